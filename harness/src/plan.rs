@@ -25,11 +25,9 @@ use history::{MissingFault, Nanos, NodeId, RunInfo, ScheduledFault};
 use nemesis::scenario::Scripts;
 use nemesis::schedule::{Quorum, Timing};
 use nemesis::{Kind, Nemesis};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
-use targets::shipped::Shipped;
-use targets::system::System;
-use targets::{Executable, IsolationLevel, Target};
+use targets::{IsolationLevel, Node, Target, Transport};
 use workloads::Workload;
 use workloads::own::Definition;
 
@@ -40,13 +38,9 @@ use crate::{digest, spelling};
 pub(crate) use applicable::SHARED_SET;
 pub(crate) use faults::{Missing, events, parse_nemeses, separated};
 pub(crate) use machine::guardian;
-pub(crate) use named::{Named, is_path, target_of_file};
+pub(crate) use named::{Named, target_of_file};
 pub(crate) use options::{Limits, Options};
 
-/// The most nodes of a cluster; links grow with the square of it.
-pub(crate) const NODE_LIMIT: usize = 9;
-/// The same for a router, which needs an address for each.
-pub(crate) const ROUTED_NODE_LIMIT: usize = 50;
 /// The most workers of a run.
 pub(crate) const CONCURRENCY_LIMIT: u32 = 1000;
 
@@ -93,8 +87,9 @@ pub(crate) struct Plan {
     /// The faults that would be in `nemesis` if the machine could apply them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) left_out: Vec<MissingFault>,
-    #[serde(skip_deserializing)]
-    pub(crate) nodes: usize,
+    /// Each with its own launch. The identity of a plan needs only their number.
+    #[serde(skip_deserializing, serialize_with = "serialize_count")]
+    pub(crate) nodes: Vec<Node>,
     pub(crate) concurrency: u32,
     pub(crate) rate: f64,
     pub(crate) time_limit_ms: u64,
@@ -150,16 +145,19 @@ impl Plan {
     }
 
     pub(crate) fn net(&self) -> Net {
-        if faults::is_program(&*self.target) {
+        if self.nodes.iter().any(|node| node.transport == Transport::Stdio) {
             return Net::Router;
         }
         self.options.net.as_deref().copied().unwrap_or(Net::Links)
     }
 
-    /// The names of the nodes. Maelstrom counts from 0, and its programs rely on that.
     pub(crate) fn node_ids(&self) -> Vec<NodeId> {
-        let first = usize::from(self.net() != Net::Router);
-        (first..first + self.nodes).map(NodeId::numbered).collect()
+        self.nodes.iter().map(|node| node.id.clone()).collect()
+    }
+
+    /// Whether the run starts any node, and so controls a process, its disk and its network.
+    pub(crate) fn starts_nodes(&self) -> bool {
+        self.nodes.iter().any(|node| node.server.is_some())
     }
 
     pub(crate) fn client_nodes(&self) -> Vec<NodeId> {
@@ -259,19 +257,20 @@ impl Plan {
             let file = if runs_already { files.at_present(run) } else { files.again(run) };
             record["target"] = file.to_string_lossy().into();
         }
+        let is_described = parsed.files().is_some() && record.get("has_binary").is_none();
         let read = |error| anyhow::anyhow!("{}: {error}", path.display());
         let (plan, info) = (Self::deserialize(&record).map_err(read)?, parsed.info);
         // The suite's own executable may have been rebuilt since: then the present one is meant.
-        let is_own = plan.target.executable() == Executable::This && info.target_digest == info.suite_digest;
-        let is_described = plan.target.system().is_some() && record.get("has_binary").is_none();
+        let is_own =
+            plan.target.provider().executable().is_shakedown() && info.target_digest == info.suite_digest;
         let binary = (!is_own && !is_described).then(|| PathBuf::from(&info.target_binary));
         let target =
             plan.target.with_choice(plan.options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
         Ok(Self {
             workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
+            nodes: target.nodes(Some(info.nodes.len())).map_err(usage)?,
             target,
             nemesis: parse_nemeses(&info.nemesis).with_context(|| path.display().to_string())?,
-            nodes: info.nodes.len(),
             schedule: of_the_load(&info),
             extended_ms: info.load_ms.map_or(0, |load| load.saturating_sub(info.time_limit_ms)),
             binary,
@@ -282,7 +281,7 @@ impl Plan {
 
     /// The definition of the workload, if the description of the system has it.
     pub(crate) fn own_workload(&self) -> Option<Definition> {
-        self.target.system()?.own_workload(self.workload.name())
+        self.target.configuration().own_workload(self.workload.name())
     }
 
     /// The identity of the plan: same plan, same binaries (by their digests), same id.
@@ -297,32 +296,28 @@ impl Plan {
 
     /// The command that repeats the run.
     pub(crate) fn repro(&self) -> String {
+        let configuration = self.target.configuration();
+        let (target, binary) = self.target.arguments(self.binary.as_deref());
+
         let mut nemesis =
             if self.nemesis.is_empty() { "none".to_owned() } else { faults::joined(&self.nemesis) };
-        if let Some(system) = self.target.system() {
+        if let Some(folder) = configuration.folder() {
             // Another machine has the description at another place.
-            nemesis = nemesis.replace(&format!(":{}/", system.here.display()), &format!(":{HERE}/"));
+            nemesis = nemesis.replace(&format!(":{}/", folder.display()), &format!(":{HERE}/"));
         }
-        // The path of a program takes the place of the target's name.
-        let program = self.binary.as_ref().filter(|_| self.net() == Net::Router);
-        let target = match (self.target.system(), program) {
-            (Some(system), _) => typed(system),
-            (None, Some(program)) => quoted_path(program),
-            (None, None) => self.target.name().to_owned(),
-        };
-        let Self { nodes, rate, concurrency, seed, .. } = self;
-        let workload = if program.is_some() { self.workload.maelstrom_name() } else { self.workload.name() };
-        let nemesis = quoted(&nemesis);
-        let mut command =
-            format!("shakedown run {target} --workload {workload} --nemesis {nemesis} --nodes {nodes}");
+
+        let Self { rate, concurrency, seed, .. } = self;
+        let workload = self.target.typed_workload(self.workload.name());
+        let mut command = format!("shakedown run {} --workload {workload}", quoted(&target));
+        command += &format!(" --nemesis {} --nodes {}", quoted(&nemesis), self.nodes.len());
         command += &format!(" --time-limit {} --rate {rate}", arguments::typed_time(self.time_limit_ms));
         command += &format!(" --concurrency {concurrency} --seed {seed}{}", self.options.command_line());
-        let binary = self.binary.as_ref().filter(|_| program.is_none());
-        for (option, path) in [("--binary", binary), ("--upgrade-to", self.upgrade_to.as_ref())] {
+        for (option, path) in [("--binary", binary), ("--upgrade-to", self.upgrade_to.as_deref())] {
             command.extend(path.map(|path| format!(" {option} {}", quoted_path(path))));
         }
-        if self.target.system().is_some_and(|system| system.addresses().is_none()) && self.net() == Net::Links
-        {
+
+        // The rest is left out where it is the default.
+        if prefers_switch(&self.nodes) && self.net() == Net::Links {
             command += " --net links";
         }
         if self.extend_ms != self.time_limit_ms {
@@ -331,13 +326,16 @@ impl Plan {
         if self.fail_fast {
             command += " --fail-fast";
         }
-        let has_default =
-            |system: &System| system.with_options(&[]).iter().any(|word| word.starts_with("--expect"));
-        if *self.expect != Expect::Valid || self.target.system().is_some_and(has_default) {
+        let has_default = configuration.with_options(&[]).iter().any(|word| word.starts_with("--expect"));
+        if *self.expect != Expect::Valid || has_default {
             command += &format!(" --expect {}", self.expect);
         }
         command
     }
+}
+
+fn serialize_count<S: Serializer>(nodes: &[Node], to: S) -> Result<S::Ok, S::Error> {
+    nodes.len().serialize(to)
 }
 
 /// The faults of a run without the restart after the load, which every run adds.
@@ -346,13 +344,22 @@ pub(crate) fn of_the_load(info: &RunInfo) -> Vec<ScheduledFault> {
     info.schedule.iter().filter(|fault| fault.at < load).cloned().collect()
 }
 
-/// A system as the command line takes it: the name of one that comes with shakedown, else the path of its description.
-pub(crate) fn typed(system: &System) -> String {
-    if let Some(shipped) = Shipped::of_path(&system.path) {
-        return shipped.name.to_owned();
+/// Whether a node cannot be told the ports of proxies, so that a switch is the better network.
+fn prefers_switch(nodes: &[Node]) -> bool {
+    nodes.iter().any(|node| node.fixed_ports().is_some())
+}
+
+/// A target as a shell takes it.
+pub(crate) fn typed(target: &dyn Target) -> String {
+    quoted(&target.arguments(None).0)
+}
+
+/// The same with its setting.
+pub(crate) fn typed_with_setting(target: &dyn Target) -> String {
+    match target.configuration().chosen_setting() {
+        Some(setting) => format!("{} --setting {}", typed(target), quoted(setting)),
+        None => typed(target),
     }
-    let path = system.path.to_string_lossy();
-    quoted(&if is_path(&path) { path.into_owned() } else { format!("./{path}") })
 }
 
 /// As a shell takes it for one word.

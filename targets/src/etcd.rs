@@ -14,6 +14,7 @@ mod client;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -24,11 +25,11 @@ use serde_json::{Value, json};
 use workloads::{Client, Feature, Reads};
 
 use self::client::{EtcdClient, encode};
-use crate::target::{Membership, Operator, Peer, Properties, StatusProbe};
 use crate::watch::Watcher;
 use crate::{
-    ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Replica, Target,
-    http,
+    ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand,
+    Operator, Peer, Peering, ProcessOptions, Promise, Properties, Provider, Replica, Routes, Server,
+    StatusFields, StatusProbe, Target, http,
 };
 
 /// With the default heartbeat interval of 100 ms, short runs would spend most of their time in elections.
@@ -69,7 +70,6 @@ impl Target for Etcd {
             description: "etcd 3.4 and later over its JSON gateway; linearizable (`--read-consistency local` = serializable reads)",
             election_timeout: Duration::from_millis(ELECTION_MS),
             request_timeout: Duration::from_millis(1500),
-            operations: &["compact", "defragment", "snapshot"],
             // No lists: Jepsen's client for etcd emulates them by reading, extending and writing back a text. No leader and members: a
             // node reports the leader of a term before that term is durable, and member lists have no revisions.
             offers: &[
@@ -84,16 +84,42 @@ impl Target for Etcd {
                 Feature::Leases,
             ],
             has_local_reads: true,
-            // When all members run a new minor version it becomes the version of the cluster, and older servers refuse to join.
-            downgrade_refusals: &[
-                "invalid downgrade; server version is lower than determined cluster version",
-            ],
             ..Properties::USUAL
         }
     }
 
+    fn provider(&self) -> Provider {
+        Provider::on_any_port(Self, Peering::Advertised)
+    }
+
+    fn clients(&self, _routes: &Routes) -> Arc<dyn Clients> {
+        Arc::new(Self)
+    }
+
+    fn control(&self) -> &dyn Control {
+        self
+    }
+
+    fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
+        let text = "Key-value requests are strictly serializable, except for serializable reads, which may be stale. \
+                    Watches deliver every change once and in order, back to the last compaction.";
+        Some(Promise::documented(text, "https://etcd.io/docs/v3.5/learning/api_guarantees/"))
+    }
+}
+
+impl Server for Etcd {
     fn executable(&self) -> Executable {
         Executable::InPath { name: "etcd", package: "etcd-server", versions: None }
+    }
+
+    fn process(&self) -> ProcessOptions {
+        ProcessOptions {
+            // When all members run a new minor version it becomes the version of the cluster, and older servers refuse to join.
+            downgrade_refusals: &[
+                "invalid downgrade; server version is lower than determined cluster version",
+            ],
+            ..ProcessOptions::default()
+        }
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
@@ -128,14 +154,30 @@ impl Target for Etcd {
         NodeCommand { args, env: crate::map_of(kept), ..NodeCommand::default() }
     }
 
+    fn forbidden_log(&self) -> Vec<&str> {
+        vec!["panic:", "fatal error:", "runtime error:", "\"level\":\"panic\"", "\"level\":\"fatal\""]
+    }
+}
+
+impl Clients for Etcd {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
         let http = http::client(self.request_timeout());
         let address = options.endpoints[&options.home];
         Box::new(Watcher::new(EtcdClient { http, address, serializable: options.reads == Reads::Local }))
     }
+}
 
-    fn status_probe(&self) -> Box<dyn StatusProbe> {
+impl Control for Etcd {
+    fn status_probe(&self, _routes: &Routes) -> Box<dyn StatusProbe> {
         Box::new(Admin(http::client(PAGE_TIMEOUT)))
+    }
+
+    fn reports(&self) -> StatusFields {
+        StatusFields::ALL
+    }
+
+    fn operations(&self) -> &[&str] {
+        &["compact", "defragment", "snapshot"]
     }
 
     fn operator(&self) -> Option<Box<dyn Operator>> {
@@ -144,16 +186,6 @@ impl Target for Etcd {
 
     fn membership(&self) -> Option<Box<dyn Membership>> {
         Some(Box::new(Admin(http::client(MEMBERSHIP_TIMEOUT))))
-    }
-
-    fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
-        let text = "Key-value requests are strictly serializable, except for serializable reads, which may be stale. \
-                    Watches deliver every change once and in order, back to the last compaction.";
-        Some(Promise::documented(text, "https://etcd.io/docs/v3.5/learning/api_guarantees/"))
-    }
-
-    fn forbidden_log(&self) -> Vec<&str> {
-        vec!["panic:", "fatal error:", "runtime error:", "\"level\":\"panic\"", "\"level\":\"fatal\""]
     }
 }
 

@@ -4,11 +4,15 @@
 //! node has the data, and the others forward the requests of clients to it. It keeps nothing on disk, so faults that end
 //! processes do not work with it.
 
-use workloads::{Client, Feature};
+use std::sync::Arc;
+
+use workloads::Feature;
 
 use crate::raft::Raft;
-use crate::target::{Properties, StatusProbe};
-use crate::{ClientOptions, Executable, Launch, NodeCommand, Peering, Target};
+use crate::{
+    Clients, Control, Executable, Launch, NodeCommand, Peering, Properties, Provider, Routes, Server,
+    StatusFields, StatusProbe, Target,
+};
 
 #[derive(Debug, Clone, Copy)]
 pub struct Liar;
@@ -18,7 +22,6 @@ impl Target for Liar {
         Properties {
             name: "liar",
             description: "a server that answers wrongly on purpose (--node-arg=--lie=stale-read), to test workloads; linearizable without that option",
-            peering: Peering::PerSource,
             // It has no elections. This determines the duration of faults, which is that of the Raft server.
             election_timeout: Raft.election_timeout(),
             request_timeout: Raft.request_timeout(),
@@ -37,6 +40,20 @@ impl Target for Liar {
         }
     }
 
+    fn provider(&self) -> Provider {
+        Provider::on_any_port(Self, Peering::PerSource)
+    }
+
+    fn clients(&self, _routes: &Routes) -> Arc<dyn Clients> {
+        Arc::new(Raft)
+    }
+
+    fn control(&self) -> &dyn Control {
+        self
+    }
+}
+
+impl Server for Liar {
     fn executable(&self) -> Executable {
         Executable::This
     }
@@ -51,15 +68,17 @@ impl Target for Liar {
         NodeCommand { args, ..NodeCommand::default() }
     }
 
-    fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        Raft.client(options)
-    }
-
-    fn status_probe(&self) -> Box<dyn StatusProbe> {
-        Raft.status_probe()
-    }
-
     fn forbidden_log(&self) -> Vec<&str> {
         vec!["panicked at"]
+    }
+}
+
+impl Control for Liar {
+    fn status_probe(&self, routes: &Routes) -> Box<dyn StatusProbe> {
+        Raft.status_probe(routes)
+    }
+
+    fn reports(&self) -> StatusFields {
+        StatusFields::ALL
     }
 }

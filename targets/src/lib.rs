@@ -22,10 +22,7 @@ pub mod target;
 mod template;
 mod watch;
 
-pub use target::{
-    ClientFinding, ClientOptions, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand,
-    Operator, Peer, Peering, Promise, Replica, StatusProbe, Target, all, find,
-};
+pub use target::*;
 
 /// A small map. `collect` would compile a sorting algorithm for each caller.
 pub fn map_of<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> std::collections::BTreeMap<K, V> {

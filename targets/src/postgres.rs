@@ -16,8 +16,14 @@
 //! only if the server reports a rollback. After a closed connection or an internal error of the server the outcome is unknown.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::{
+    ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Operator,
+    Peer, Peering, ProcessOptions, Promise, Properties, Provider, Routes, Server, Start, StatusFields,
+    StatusProbe, Target,
+};
 use async_trait::async_trait;
 use checker::Isolation;
 use history::cluster::Reply;
@@ -29,9 +35,6 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client as Session, Config, Error, NoTls};
 use workloads::{Client, Completion, Feature, Guard, Request, Step};
-
-use crate::target::{Operator, Peer, Properties, StatusProbe};
-use crate::{ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Promise, Target};
 
 /// The levels of PostgreSQL. Its `read-uncommitted` is the same as `read-committed`.
 const LEVELS: [IsolationLevel; 3] = [
@@ -65,12 +68,9 @@ impl Target for Postgres {
         Properties {
             name: "postgres",
             description: "PostgreSQL, one server (`apt-get install postgresql`); `--isolation` serializable, repeatable-read or read-committed",
-            launcher: Some(LAUNCHER),
-            refuses_root: true,
             // A single server has no elections. This determines the duration of faults.
             election_timeout: Duration::from_millis(500),
             request_timeout: Duration::from_millis(1500),
-            operations: OPERATIONS,
             offers: &[
                 Feature::Registers,
                 Feature::CompareAndSet,
@@ -83,13 +83,43 @@ impl Target for Postgres {
             ],
             isolation_levels: &LEVELS,
             default_nodes: 1,
-            compares_replicas: false,
             ..Properties::USUAL
         }
     }
 
+    fn provider(&self) -> Provider {
+        Provider::on_any_port(Self, Peering::Advertised)
+    }
+
+    fn clients(&self, _routes: &Routes) -> Arc<dyn Clients> {
+        Arc::new(Self)
+    }
+
+    fn control(&self) -> &dyn Control {
+        self
+    }
+
+    fn promise(&self, isolation: Option<IsolationLevel>) -> Option<Promise> {
+        let text = match isolation?.promises {
+            Isolation::Serializable => {
+                "Serializable: committed transactions have the same effect as if they had been executed one after another."
+            }
+            Isolation::SnapshotIsolation => {
+                "Repeatable read: a transaction sees only what was committed before it began, and serialization anomalies are possible."
+            }
+            _ => "Read committed: a query sees only what was committed before it began.",
+        };
+        Some(Promise::documented(text, "https://www.postgresql.org/docs/current/transaction-iso.html"))
+    }
+}
+
+impl Server for Postgres {
     fn executable(&self) -> Executable {
         Executable::InPath { name: "postgres", package: "postgresql", versions: Some("/usr/lib/postgresql") }
+    }
+
+    fn process(&self) -> ProcessOptions {
+        ProcessOptions { start: Start::Launcher(LAUNCHER), refuses_root: true, ..ProcessOptions::default() }
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
@@ -115,34 +145,6 @@ impl Target for Postgres {
         NodeCommand { args, env, ..NodeCommand::default() }
     }
 
-    fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        let level = options.isolation.unwrap_or(LEVELS[0]);
-        let address = options.endpoints[&options.home];
-        let begin = format!("begin isolation level {}", level.name.replace('-', " "));
-        Box::new(PostgresClient { address, begin, timeout: self.request_timeout(), session: None })
-    }
-
-    fn status_probe(&self) -> Box<dyn StatusProbe> {
-        Box::new(PostgresStatus::default())
-    }
-
-    fn operator(&self) -> Option<Box<dyn Operator>> {
-        Some(Box::new(Self))
-    }
-
-    fn promise(&self, isolation: Option<IsolationLevel>) -> Option<Promise> {
-        let text = match isolation?.promises {
-            Isolation::Serializable => {
-                "Serializable: committed transactions have the same effect as if they had been executed one after another."
-            }
-            Isolation::SnapshotIsolation => {
-                "Repeatable read: a transaction sees only what was committed before it began, and serialization anomalies are possible."
-            }
-            _ => "Read committed: a query sees only what was committed before it began.",
-        };
-        Some(Promise::documented(text, "https://www.postgresql.org/docs/current/transaction-iso.html"))
-    }
-
     /// A damaged page of a free space map is not forbidden: the server rebuilds it and logs "zeroing out page". PostgreSQL 18
     /// reports several damaged pages in one line. The server outlives a segmentation fault in one of its processes, so only its
     /// log shows that.
@@ -155,6 +157,33 @@ impl Target for Postgres {
             "FATAL:  invalid page in block",
             "invalid pages among blocks",
         ]
+    }
+}
+
+impl Clients for Postgres {
+    fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
+        let level = options.isolation.unwrap_or(LEVELS[0]);
+        let address = options.endpoints[&options.home];
+        let begin = format!("begin isolation level {}", level.name.replace('-', " "));
+        Box::new(PostgresClient { address, begin, timeout: self.request_timeout(), session: None })
+    }
+}
+
+impl Control for Postgres {
+    fn status_probe(&self, _routes: &Routes) -> Box<dyn StatusProbe> {
+        Box::new(PostgresStatus::default())
+    }
+
+    fn reports(&self) -> StatusFields {
+        StatusFields { leader: true, ..StatusFields::NONE }
+    }
+
+    fn operations(&self) -> &[&str] {
+        OPERATIONS
+    }
+
+    fn operator(&self) -> Option<Box<dyn Operator>> {
+        Some(Box::new(Self))
     }
 }
 

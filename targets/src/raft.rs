@@ -9,6 +9,7 @@ mod client;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -21,11 +22,11 @@ use workloads::{Client, Feature};
 
 use self::client::{RaftClient, leader_hint};
 use crate::http::{self, Answer};
-use crate::target::{Membership, Operator, Peer, Properties, StatusProbe};
 use crate::watch::Watcher;
 use crate::{
-    ClientOptions, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Peering, Promise, Replica,
-    Target,
+    ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand,
+    Operator, Peer, Peering, Promise, Properties, Provider, Replica, Routes, Server, StatusFields,
+    StatusProbe, Target,
 };
 
 /// Timeout of a status request on loopback.
@@ -47,7 +48,6 @@ impl Target for Raft {
         Properties {
             name: "raft",
             description: "shakedown's own Raft server (`shakedown node`); linearizable",
-            peering: Peering::PerSource,
             // The handshake has magic, version, cluster, two names and checksum. Each message follows its length and checksum.
             framing: Some(Framing {
                 preamble_bytes: 4 + 4 + 8 + 2 * NODE_NAME_BYTES + 4,
@@ -75,6 +75,25 @@ impl Target for Raft {
         }
     }
 
+    fn provider(&self) -> Provider {
+        Provider::on_any_port(Self, Peering::PerSource)
+    }
+
+    fn clients(&self, _routes: &Routes) -> Arc<dyn Clients> {
+        Arc::new(Self)
+    }
+
+    fn control(&self) -> &dyn Control {
+        self
+    }
+
+    fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
+        let text = "Requests are linearizable, except for reads with `consistency=local`, which may be stale (docs/raft-server.md).";
+        Some(Promise { text: text.to_owned(), source: None })
+    }
+}
+
+impl Server for Raft {
     fn executable(&self) -> Executable {
         Executable::This
     }
@@ -99,13 +118,25 @@ impl Target for Raft {
         NodeCommand { args, ..NodeCommand::default() }
     }
 
+    fn forbidden_log(&self) -> Vec<&str> {
+        vec!["panicked at", "invariant:", "\"level\":\"fatal\""]
+    }
+}
+
+impl Clients for Raft {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
         let http = http::client(self.request_timeout());
         Box::new(Watcher::new(RaftClient::new(http, options.clone())))
     }
+}
 
-    fn status_probe(&self) -> Box<dyn StatusProbe> {
+impl Control for Raft {
+    fn status_probe(&self, _routes: &Routes) -> Box<dyn StatusProbe> {
         Box::new(Admin(http::client(STATUS_TIMEOUT)))
+    }
+
+    fn reports(&self) -> StatusFields {
+        StatusFields::ALL
     }
 
     fn operator(&self) -> Option<Box<dyn Operator>> {
@@ -114,15 +145,6 @@ impl Target for Raft {
 
     fn membership(&self) -> Option<Box<dyn Membership>> {
         Some(Box::new(Admin(http::client(OPERATOR_TIMEOUT))))
-    }
-
-    fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
-        let text = "Requests are linearizable, except for reads with `consistency=local`, which may be stale (docs/raft-server.md).";
-        Some(Promise { text: text.to_owned(), source: None })
-    }
-
-    fn forbidden_log(&self) -> Vec<&str> {
-        vec!["panicked at", "invariant:", "\"level\":\"fatal\""]
     }
 }
 

@@ -19,3 +19,22 @@ pub(crate) fn xdg_home(variable: &str, folder: &str) -> Option<PathBuf> {
     let named = std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
     named.or_else(|| Some(std::env::home_dir()?.join(folder)))
 }
+
+/// A program in the search path, or else in the newest version of a directory with one folder per version.
+pub(crate) fn find_installed(name: &str, versions: Option<&str>) -> Option<PathBuf> {
+    find_in_path(name).or_else(|| {
+        let number = |folder: &Path| folder.file_name()?.to_str()?.parse::<u32>().ok();
+        let folders = std::fs::read_dir(versions?).ok()?.flatten().map(|entry| entry.path());
+        let holds = |folder: &PathBuf| is_executable(&folder.join("bin").join(name));
+        let newest = folders.filter(holds).max_by_key(|folder| number(folder))?;
+        Some(newest.join("bin").join(name))
+    })
+}
+
+/// A program that a command names: a path, or a name in the search path.
+pub fn located(program: &str) -> Option<PathBuf> {
+    match program.contains('/') {
+        true => Some(PathBuf::from(program)).filter(|path| is_executable(path)),
+        false => find_in_path(program),
+    }
+}

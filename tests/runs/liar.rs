@@ -10,7 +10,7 @@ use checker::{Budget, RunOutcome, Verdict, decide};
 use history::operation::Pairing;
 use history::{Clock, Event, History, Nanos, NodeId, Process, RunEvent, RunInfo};
 use liar::{Anomaly, Injection};
-use targets::ClientOptions;
+use targets::{ClientOptions, Routes};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use workloads::template::Observed;
@@ -176,7 +176,7 @@ fn run(workload: &dyn Workload, injection: Injection, load: Vec<Vec<Template>>) 
         let (home, address) = (NodeId::numbered(1), listener.local_addr().unwrap());
         tokio::spawn(liar::serve(vec![listener], injection));
         // As in a run, the load starts only when the node reports that it is ready.
-        let status = targets::find("liar").unwrap().status_probe();
+        let status = targets::find("liar").unwrap().control().status_probe(&Routes::default());
         assert!(status.is_intact(address).await);
         let (endpoints, reads) = ([(home.clone(), address)].into(), Reads::Linearizable);
         let options = ClientOptions { home, endpoints, reads, isolation: None, follow_hints: true };
@@ -210,7 +210,7 @@ impl Clients {
     /// Performs the operations of a worker. An opening or final one is repeated until it succeeds and has nothing more to return.
     async fn work(self, worker: u32, templates: Vec<Template>, is_final: bool) {
         let liar = targets::find("liar").unwrap();
-        let (mut process, mut client) = (worker, liar.client(&self.options));
+        let (mut process, mut client) = (worker, liar.clients(&Routes::default()).client(&self.options));
         let mut observed = Observed::default();
         let record = |process, event| {
             let (time, node) = (self.clock.now(), Some(self.options.home.clone()));
@@ -227,7 +227,7 @@ impl Clients {
                 observed.learn(&invocation, &completion);
                 if matches!(completion, Completion::Info(_)) {
                     process += STRIDE;
-                    client = liar.client(&self.options);
+                    client = liar.clients(&Routes::default()).client(&self.options);
                 }
                 let is_load = worker < WORKERS;
                 if is_load || completion.is_ok() && !observed.may_have_more() {

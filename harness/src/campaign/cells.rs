@@ -8,13 +8,14 @@ use nemesis::scenario::SHIPPED;
 use nemesis::{Kind, Nemesis};
 use reports::campaign::Cell;
 use targets::Target;
+use targets::system::is_path;
 
 use super::blocks::{Block, Campaign, faults};
 use crate::exit::usage;
 use crate::plan::arguments::{network, planned, single_faults};
 use crate::plan::binary::Binaries;
 use crate::plan::missing::{self, Refused};
-use crate::plan::{Named, Plan, build_digest, is_path, own_workload};
+use crate::plan::{Named, Plan, build_digest, own_workload};
 use crate::store::system_files::SystemFiles;
 use crate::{digest, print};
 
@@ -44,7 +45,8 @@ impl PlannedCell {
     pub(crate) fn of(label: Option<&str>, arguments: Vec<String>) -> anyhow::Result<(Self, Plan)> {
         let plan = planned(&[&arguments[..], &[SEED.to_owned()]].concat())?;
         let nemesis = plan.nemesis.iter().map(Nemesis::to_string).collect();
-        let cell = Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes);
+        let cell =
+            Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes.len());
         let (time_limit_ms, expect) = (plan.time_limit_ms, plan.expect.to_string());
         Ok((Self { cell, arguments, time_limit_ms, expect, seeds: 1, weight: 1 }, plan))
     }
@@ -129,14 +131,13 @@ impl Cells {
         if !self.builds.contains_key(target)
             && let Ok(binaries) = Binaries::find(plan)
         {
-            let digest = match (build_digest::of_target(&*plan.target)?, plan.target.system()) {
+            let digest = match (build_digest::of_target(&*plan.target)?, SystemFiles::of(&*plan.target)?) {
                 (Some(named), _) => named,
                 (None, None) => digest::of_file(&binaries.tested)?,
                 // The program may be a tool that builds the server, and then only the description shows a change.
-                (None, Some(system)) => digest::of_texts([
-                    &*digest::of_file(&binaries.tested)?,
-                    &SystemFiles::of(system)?.digest(),
-                ]),
+                (None, Some(files)) => {
+                    digest::of_texts([&*digest::of_file(&binaries.tested)?, &files.digest()])
+                }
             };
             self.builds.insert(target.to_owned(), digest);
         }
@@ -199,7 +200,7 @@ fn common(campaign: &Campaign, block: &Block, target: &str) -> anyhow::Result<Ve
         && !block.options.contains_key("net")
         // A file with mistakes is reported with the cells.
         && let Ok(described) = target.parse::<Named<dyn Target>>()
-        && let Some(net) = network(&*described).context("cannot choose a network")?
+        && let Some(net) = network(&described.nodes(Some(1)).unwrap_or_default()).context("cannot choose a network")?
     {
         arguments.push(format!("--net={net}"));
     }

@@ -18,13 +18,14 @@ use parking_lot::{Condvar, Mutex};
 use reports::campaign::{CampaignLink, PlannedRun, RunResult, Status};
 use rustix::process::{Pid, Signal, kill_process};
 use targets::Target;
+use targets::system::is_path;
 use tokio::sync::watch;
 
 use super::collect;
 use super::directory::Directory;
 use super::plan::OVERHEAD_MS;
 use super::shard::Shard;
-use crate::plan::{Named, is_path};
+use crate::plan::Named;
 use crate::run::cluster_lock::ClusterAddresses;
 use crate::run::machine::FreeSpace;
 use crate::run::progress::Progress;

@@ -143,7 +143,7 @@ fn settings() -> Rows {
     let described = |word: OsString| {
         let target = target_of_file(word.to_str()?)?.ok()?;
         // The first word is a program, and so a target.
-        target.system().is_some().then_some(target)
+        target.configuration().settings().is_some().then_some(target)
     };
     let system = std::env::args_os().find_map(described);
     list::settings(system.as_deref()).unwrap_or_default()

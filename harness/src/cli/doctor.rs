@@ -5,11 +5,11 @@ use std::process::Command;
 use anyhow::Context;
 use nemesis::doctor::Probe;
 use nemesis::{Kind, Nemesis};
-use targets::{Executable, Target};
+use targets::{Diagnosis, Target};
 
 use crate::exit::{self, usage};
 use crate::plan::arguments::planned;
-use crate::plan::{binary, missing, target_of_file, typed};
+use crate::plan::{missing, target_of_file, typed};
 use crate::{files, print, spelling};
 
 #[derive(Debug, clap::Args)]
@@ -64,13 +64,15 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let can_hide_root = !rustix::process::geteuid().is_root() || probes.iter().any(Probe::hides_root);
     let mut installed = Vec::new();
     for (position, target) in targets.iter().enumerate() {
-        let (found, remedy) = look_for(&**target, can_hide_root);
-        let detail = found.as_ref().unwrap_or_else(|reason| reason);
-        row(found.is_ok(), target.name(), detail, &remedy);
+        let found = look_for(&**target, can_hide_root);
+        match &found {
+            Ok(place) => row(true, target.name(), place, ""),
+            Err(Diagnosis { problem, remedy }) => row(false, target.name(), problem, remedy),
+        }
         is_available &= found.is_ok();
 
-        // A Maelstrom program has no plan without its workload, and no default faults.
-        if found.is_ok() && !matches!(target.executable(), Executable::Given(_)) {
+        // There is no plan while the workload is unknown.
+        if found.is_ok() && !target.properties().serves_one_workload {
             installed.extend(target_names.get(position).copied());
         }
     }
@@ -117,32 +119,22 @@ fn unknown(name: &str) -> anyhow::Error {
 }
 
 /// The path of a target, or why it cannot run and what to do.
-fn look_for(target: &dyn Target, can_hide_root: bool) -> (Result<String, String>, String) {
-    if let Some((system, missing)) = target.system().and_then(|system| Some((system, system.missing()?))) {
-        return (Err(missing.what), format!("{}\nor shakedown install {}", missing.lines, typed(system)));
+fn look_for(target: &dyn Target, can_hide_root: bool) -> Result<String, Diagnosis> {
+    if let Some(missing) = target.missing() {
+        let remedy = format!("{}\nor shakedown install {}", missing.lines, typed(target));
+        return Err(Diagnosis { problem: missing.what, remedy });
     }
-    let (name, found, remedy) = match target.executable() {
-        Executable::This => return (Ok("part of this binary".into()), String::new()),
-        Executable::Given(_) => return (Ok("a program of yours".into()), String::new()),
-        Executable::Running => return (Ok("runs already".into()), String::new()),
-        Executable::Named { program, place } => {
-            let name = program.display().to_string();
-            (name.clone(), binary::located(&name), format!("install it, or correct {place}"))
-        }
-        Executable::InPath { name, package, versions } => {
-            let command = format!("shakedown install {}", target.name());
-            let remedy = format!("install {package} (`{command}`), or name an executable with --binary");
-            (name.to_owned(), binary::find_installed(name, versions), remedy)
-        }
-    };
-    match found {
-        Some(_) if target.properties().refuses_root && !can_hide_root => {
-            let reason = "it refuses to run as root, which cannot be hidden from it without user namespaces";
-            (Err(reason.into()), "run shakedown as an ordinary user, or allow user namespaces".into())
-        }
-        Some(path) => (Ok(path.display().to_string()), String::new()),
-        None => (Err(format!("no `{name}` in PATH")), remedy),
+    let place = target.provider().executable().diagnose(target.name())?;
+
+    let refuses_root = target.nodes(None).iter().flatten().any(|node| node.process().refuses_root);
+    if refuses_root && !can_hide_root {
+        return Err(Diagnosis {
+            problem: "it refuses to run as root, which cannot be hidden from it without user namespaces"
+                .into(),
+            remedy: "run shakedown as an ordinary user, or allow user namespaces".into(),
+        });
     }
+    Ok(place)
 }
 
 fn row(available: bool, name: &str, detail: &str, remedy: &str) {

@@ -6,12 +6,12 @@ use std::io::{self, IsTerminal};
 use std::process::Command;
 
 use anyhow::{Context, bail, ensure};
+use targets::Target;
 use targets::search::find_in_path;
-use targets::system::{ADVICE, Missing, System, uses_installer};
-use targets::{Executable, Target};
+use targets::system::{ADVICE, Missing, uses_installer};
 
 use crate::exit::{self, usage};
-use crate::plan::{Named, binary};
+use crate::plan::Named;
 use crate::print;
 
 /// The programs that install packages for all users.
@@ -99,21 +99,7 @@ pub(super) fn install(
 
 /// What a target lacks, and the lines that install it.
 pub(super) fn missing(target: &dyn Target) -> Option<Missing> {
-    if let Some(missing) = target.system().and_then(System::missing) {
-        return Some(missing);
-    }
-    let (name, found, lines) = match target.executable() {
-        Executable::This | Executable::Given(_) | Executable::Running => return None,
-        Executable::Named { program, place } => {
-            let name = program.display().to_string();
-            (name.clone(), binary::located(&name), format!("{ADVICE}install it, or correct {place}"))
-        }
-        Executable::InPath { name, package, versions } => {
-            let found = binary::find_installed(name, versions);
-            (name.to_owned(), found, format!("apt-get install -y {package}"))
-        }
-    };
-    found.is_none().then(|| Missing { what: format!("not found: {name}"), lines })
+    target.missing().or_else(|| target.provider().executable().missing())
 }
 
 fn ask() -> anyhow::Result<bool> {

@@ -7,7 +7,6 @@ use nemesis::{Event, Kind};
 use targets::Target;
 use targets::program::Functions;
 use targets::shipped::Shipped;
-use targets::system::System;
 use workloads::{Feature, Workload};
 
 use crate::exit::{self, usage};
@@ -39,7 +38,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let rows = match (args.what, args.target.as_deref()) {
         (Category::Settings, target) => settings(target)?,
         (Category::Workloads, Some(target)) => {
-            if let Some(missing) = target.system().and_then(System::missing_for_client) {
+            if let Some(missing) = target.missing_for_client() {
                 return Err(binary::not_installed(target, &missing));
             }
             supported(target)
@@ -111,23 +110,23 @@ pub(super) fn scenarios() -> impl Iterator<Item = (String, String)> {
 }
 
 pub(super) fn settings(target: Option<&dyn Target>) -> anyhow::Result<Rows> {
-    let system = target.and_then(Target::system);
-    let system = system
+    let settings = target
+        .and_then(|target| target.configuration().settings())
         .ok_or_else(|| usage("name a system that a file describes, as in `list settings redis-sentinel`"))?;
-    Ok(system.settings().map(|(name, about)| (name.to_owned(), about.to_owned())).collect())
+    Ok(settings.into_iter().map(|(name, about)| (name.to_owned(), about.to_owned())).collect())
 }
 
 /// The workloads that a target supports, and what it lacks for the others.
 fn supported(target: &dyn Target) -> Rows {
     let row = |workload: &dyn Workload| {
         let missing = target.lacks(workload);
-        let text = match target.system() {
-            _ if missing.is_empty() => workload.description().to_owned(),
-            Some(_) => needed_functions(workload, &missing),
-            None => {
-                let missing: Vec<&str> = missing.into_iter().map(Feature::name).collect();
-                format!("not supported: {} offers no {}", target.name(), missing.join(" and no "))
-            }
+        let text = if missing.is_empty() {
+            workload.description().to_owned()
+        } else if target.properties().clients.declares_functions {
+            needed_functions(workload, &missing)
+        } else {
+            let missing: Vec<&str> = missing.into_iter().map(Feature::name).collect();
+            format!("not supported: {} offers no {}", target.name(), missing.join(" and no "))
         };
         (workload.name().to_owned(), text)
     };

@@ -9,7 +9,7 @@ use anyhow::Context;
 use history::sorting::distinct;
 use history::{NodeId, RunPaths};
 use reports::merged::{Filter, LogFile, Recording, Selection, Sources};
-use targets::system::System;
+use targets::Server;
 
 use super::output::{self, Existing, cannot_write};
 use super::report::described;
@@ -52,11 +52,15 @@ fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
         }
     };
 
-    let system = target.as_ref().and_then(|target| target.system());
+    let secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
+    let names = nodes(paths);
+    let planned = target.as_ref().and_then(|target| target.nodes(Some(names.len())).ok()).unwrap_or_default();
+    let server = |name: &NodeId| planned.iter().find(|node| node.id == *name)?.server.as_deref();
+
     Ok(Sources {
-        logs: nodes(paths).iter().flat_map(|node| log_files(paths, node, system)).collect(),
+        logs: names.iter().flat_map(|node| log_files(paths, node, server(node))).collect(),
         decode: |line| String::from_utf8_lossy(&logs::without_escapes(line)).into_owned(),
-        redact: Box::new(redact::in_place(&system.map(System::secrets).unwrap_or_default())),
+        redact: Box::new(redact::in_place(&secrets)),
     })
 }
 
@@ -66,9 +70,9 @@ pub(super) fn nodes(paths: &RunPaths) -> Vec<NodeId> {
     distinct(folders.iter().filter_map(|folder| Some(NodeId(folder.file_name()?.to_str()?.to_owned()))))
 }
 
-fn log_files(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<LogFile> {
+fn log_files(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<LogFile> {
     let mut all = distinct(files::entries(&paths.dir.join(logs::KEPT_LOGS).join(&node.0)));
-    all.extend(logs::of_node(paths, node, system));
+    all.extend(logs::of_node(paths, node, server));
 
     // Stored runs are often compressed to save space.
     let missing = logs::output(paths, node).into_iter().filter(|log| !log.exists());

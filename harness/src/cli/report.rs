@@ -10,7 +10,6 @@ use checker::Budget;
 use history::RunPaths;
 use reports::HistoryInfo;
 use targets::Target;
-use targets::system::System;
 
 use super::check;
 use crate::exit::{self, usage};
@@ -74,8 +73,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         let target = described(paths).map_err(|error| {
             usage(format!("the report must not contain secrets, but they cannot be determined: {error}"))
         })?;
-        let secrets =
-            target.as_ref().and_then(|target| target.system()).map(System::secrets).unwrap_or_default();
+        let secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
         redact::directory(&paths.dir, &secrets)?;
         judge::write_verdict(paths, &redact::value(checked.verdict, &secrets))?;
         history = secrets.is_empty().then_some(recorded);

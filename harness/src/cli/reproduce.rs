@@ -103,7 +103,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 fn install_the_rest(arguments: &[String], is_wanted: bool) -> anyhow::Result<bool> {
     let run = parsed(arguments)?;
     let target = run.chosen_target()?;
-    let has_all = target.system().is_none() && run.binary.is_some();
+    let has_all = run.binary.is_some() && target.missing().is_none();
     Ok(has_all || install(target.name(), &|| missing(&*target), is_wanted)?)
 }
 

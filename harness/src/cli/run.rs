@@ -58,7 +58,8 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     let binaries = Binaries::find(plan)?;
     missing::check(plan)?;
     let line = |word: &str, text: &str| println!("{word:>12} {text}");
-    let (nodes, seconds) = (count(plan.nodes, "node"), plan.time_limit().as_secs_f64());
+    let nodes = count(plan.nodes.len(), "node");
+    let seconds = plan.time_limit().as_secs_f64();
     let cluster = format!("{} ({}) with {nodes}", plan.target.name(), binaries.tested.display());
     let load =
         format!("{} and the workload {}", count(plan.concurrency as usize, "client"), plan.workload.name());

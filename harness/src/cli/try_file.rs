@@ -27,20 +27,21 @@ pub(super) struct Args {
 
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let target = args.target.with_choice(args.setting.as_deref(), None).map_err(usage)?;
-    let Some(system) = target.system() else {
+    if !target.properties().clients.declares_functions {
         let advice = "name a file that describes your own system";
         return Err(usage(format!("`{}` is a target of shakedown; {advice}", target.name())));
-    };
-    let net = match args.net {
-        Some(net) if system.addresses().is_none() => Some(net),
-        _ => network(&*target)?,
-    };
+    }
+
+    // --net has no effect on nodes without a choice of networks.
+    let nodes = target.nodes(None).map_err(usage)?;
+    let net = network(&nodes)?.map(|usual| args.net.unwrap_or(usual));
+
     // A run without load.
     let plan = Plan {
         left_out: Vec::new(),
         workload: Named::register(),
         nemesis: Vec::new(),
-        nodes: target.properties().default_nodes,
+        nodes,
         concurrency: 1,
         rate: 0.0,
         time_limit_ms: 0,

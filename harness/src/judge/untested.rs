@@ -27,7 +27,8 @@ pub(super) struct Gaps {
 
 impl EvidenceRecord {
     pub(crate) fn of(plan: &Plan) -> Self {
-        let unsent = plan.target.system().map(|_| evidence::unsent(&*plan.workload, plan.target.offers()));
+        let is_declared = plan.target.properties().clients.declares_functions;
+        let unsent = is_declared.then(|| evidence::unsent(&*plan.workload, plan.target.offers()));
         Self { unsent: unsent.into_iter().flatten().map(str::to_owned).collect() }
     }
 

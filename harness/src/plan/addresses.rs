@@ -4,15 +4,15 @@
 use std::net::{IpAddr, SocketAddr};
 
 use history::text::count;
-use targets::system::System;
+use targets::Node;
 
 use super::Plan;
 use crate::exit::usage;
 
 /// Rejects a plan that loads other machines. The caller has asked the user for `--yes`, and has no connection yet.
 pub(crate) fn check(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
-    let listed = plan.target.system().and_then(System::addresses).unwrap_or_default();
-    let remote: Vec<&str> = listed.iter().map(String::as_str).filter(|address| !is_local(address)).collect();
+    let listed = plan.nodes.iter().filter_map(Node::fixed_address);
+    let remote: Vec<&str> = listed.filter(|address| !is_local(address)).collect();
     if has_consent || remote.is_empty() {
         return Ok(());
     }
@@ -31,9 +31,15 @@ fn is_local(address: &str) -> bool {
     }
 }
 
+/// The addresses of the nodes that the run does not start, if there are any.
+pub(crate) fn joined(plan: &Plan) -> Option<String> {
+    let addresses: Vec<&str> = plan.nodes.iter().filter_map(Node::fixed_address).collect();
+    (!addresses.is_empty()).then(|| addresses.join(", "))
+}
+
 /// The addresses that a run loads, and how much; `None` for a cluster that the run starts.
 pub(crate) fn load(plan: &Plan) -> Option<String> {
-    let addresses = plan.target.system()?.addresses()?.join(", ");
+    let addresses = joined(plan)?;
     let rate = match plan.rate {
         0.0 => "as many operations as possible".to_owned(),
         rate => format!("{rate} operations per second"),

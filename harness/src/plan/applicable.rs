@@ -4,8 +4,7 @@ use anyhow::{bail, ensure};
 use checker::Claim;
 use nemesis::schedule::Quorum;
 use nemesis::{Kind, Nemesis};
-use targets::system::System;
-use targets::{Executable, Target};
+use targets::{CatchUp, Node, Start, Target};
 use workloads::{Feature, Reads, Workload};
 
 use super::options::TOTAL;
@@ -19,7 +18,7 @@ pub(crate) const SHARED_SET: &str =
 
 /// Checks a plan whose schedule is not made yet.
 pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
-    let rules = [external, clients, keys, target_options, network, fault_options, messages, described];
+    let rules = [external, clients, keys, target_options, network, fault_options, messages, catch_up, claim];
     rules.iter().try_for_each(|rule| rule(plan)).map_err(usage)?;
     plan.nemesis.iter().try_for_each(|nemesis| operation(&*plan.target, nemesis))
 }
@@ -31,15 +30,15 @@ fn keys(plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Options that need processes of the run, for a cluster that runs already; and the other way round.
+/// Options that need processes of the run, if it starts none; and the other way round.
 fn external(plan: &Plan) -> anyhow::Result<()> {
-    let (target, addresses) = (plan.target.name(), plan.target.system().and_then(System::addresses));
+    let target = plan.target.name();
     for nemesis in &plan.nemesis {
-        match (nemesis.kind() == Kind::Custom, addresses) {
-            (true, None) => bail!(
+        match (nemesis.kind() == Kind::Custom, plan.starts_nodes()) {
+            (true, true) => bail!(
                 "--nemesis {nemesis}: only for a cluster that runs already, which its file describes; here use command:FILE"
             ),
-            (false, Some(_)) => bail!(
+            (false, false) => bail!(
                 "--nemesis {nemesis}: `{target}` runs already, so shakedown does not control {}; write a command for the fault as \
                  [fault.NAME]",
                 needed_control(nemesis)
@@ -47,8 +46,11 @@ fn external(plan: &Plan) -> anyhow::Result<()> {
             _ => {}
         }
     }
-    let Some(addresses) = addresses else { return Ok(()) };
-    let known: Vec<&str> = plan.target.system().into_iter().flat_map(System::custom_faults).collect();
+    if plan.starts_nodes() {
+        return Ok(());
+    }
+
+    let known = plan.target.control().custom_faults();
     let is_unknown = |nemesis: &&Nemesis| !nemesis.argument().is_some_and(|name| known.contains(&name));
     if let Some(nemesis) = plan.nemesis.iter().find(is_unknown) {
         let name = nemesis.argument().unwrap_or_default();
@@ -56,7 +58,7 @@ fn external(plan: &Plan) -> anyhow::Result<()> {
             if known.is_empty() { "it describes no faults" } else { &spelling::instead(name, &known, None) };
         bail!("--nemesis {nemesis}: `{target}` has no [fault.{name}]; {instead}");
     }
-    ensure!(plan.nodes == addresses.len(), "--nodes {}: `{target}` has {}", plan.nodes, addresses.len());
+
     let why = format!("it has no effect, because `{target}` runs already");
     ensure!(plan.binary.is_none(), "--binary: {why}");
     ensure!(plan.options.node_args.is_empty(), "--node-arg: {why}");
@@ -81,17 +83,17 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
     if missing.is_empty() {
         return Ok(());
     }
-    if missing == [Feature::Set.name()] && target.system().is_some_and(|system| system.shares_set) {
+    if missing == [Feature::Set.name()] && target.properties().clients.shares_set {
         return Err(usage(format!("--workload {}: {SHARED_SET}", workload.name())));
     }
     let native = workload.native().map(|native| format!(", nor {native} instead")).unwrap_or_default();
     let (missing, possible) = (missing.join(" and no "), supported(target));
     let why = format!("the target `{}` offers no {missing}{native}", target.name());
     let possible = if possible.is_empty() { possible } else { format!("; possible are {possible}") };
-    let is_running = target
-        .system()
-        .is_some_and(|system| system.addresses().is_some() && system.own_workload(workload.name()).is_some());
-    let shared = if is_running { " (a request without {key} needs {run})" } else { "" };
+
+    let is_own = target.configuration().own_workload(workload.name()).is_some();
+    let needs_run = is_own && target.key_prefix().is_some();
+    let shared = if needs_run { " (a request without {key} needs {run})" } else { "" };
     Err(usage(format!("--workload {}: {why}{shared}{possible}", workload.name())))
 }
 
@@ -105,8 +107,12 @@ pub(super) fn supported(target: &dyn Target) -> String {
 fn clients(plan: &Plan) -> anyhow::Result<()> {
     let (name, required, nodes) = (plan.workload.name(), plan.workload.requirements(0.0), plan.node_ids());
     if required.replicas {
-        let (target, can_compare) = (plan.target.name(), plan.target.properties().compares_replicas);
-        ensure!(plan.nodes >= 2, "--workload {name}: it compares replicas, so it needs at least 2 nodes");
+        let target = plan.target.name();
+        let can_compare = plan.target.control().reports().digest;
+        ensure!(
+            plan.nodes.len() >= 2,
+            "--workload {name}: it compares replicas, so it needs at least 2 nodes"
+        );
         ensure!(can_compare, "--workload {name}: the replicas of `{target}` cannot be compared");
     }
     if let Some(name) = plan.options.clients.iter().find(|name| !nodes.iter().any(|node| node.0 == **name)) {
@@ -133,14 +139,17 @@ fn target_options(plan: &Plan) -> anyhow::Result<()> {
     ensure!(has_reads, "--read-consistency {reads}: the target `{target}` has no such reads");
     if let Some(mistake) = plan.workload.properties().mistakes_stale_read_for {
         ensure!(
-            **reads == Reads::Linearizable || plan.nodes == 1,
+            **reads == Reads::Linearizable || plan.nodes.len() == 1,
             "--read-consistency {reads}: `{}` would report a stale read as {mistake}; leave the option \
              out, or use --workload sessions",
             plan.workload.name()
         );
     }
     let Some(id) = plan.options.mutant.as_deref() else { return Ok(()) };
-    ensure!(plan.target.executable() == Executable::This, "--mutant: only the target `raft` has mutants");
+    ensure!(
+        plan.target.provider().executable().is_shakedown(),
+        "--mutant: only the target `raft` has mutants"
+    );
     let known: Vec<&str> = server::contained().mutants.iter().map(|(id, _)| *id).collect();
     let command = format!("cargo run --release --features mutants -- run --mutant {id}");
     ensure!(!known.is_empty(), "--mutant {id}: this build has no mutants; use `{command}`");
@@ -184,9 +193,10 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
         ensure!(options.quiet.is_none(), "--quiet: {why}");
         ensure!(options.quorum.is_none(), "--quorum: {why}");
     }
-    let wipes_in_place = plan.target.membership().is_none() && plan.has_faults(|kind| kind == Kind::Wipe);
+    let wipes_in_place =
+        plan.target.control().membership().is_none() && plan.has_faults(|kind| kind == Kind::Wipe);
     ensure!(
-        !wipes_in_place || plan.nodes >= 5 || options.quorum.as_deref() != Some(&Quorum::Never),
+        !wipes_in_place || plan.nodes.len() >= 5 || options.quorum.as_deref() != Some(&Quorum::Never),
         "--quorum never: without membership changes `wipe` also restarts the leader, so it needs 5 nodes"
     );
     // Under these some operations fail whatever the system does.
@@ -200,8 +210,9 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
         bail!("--disk: only faults of disks use it; add one to --nemesis, such as `power`");
     }
     // The fault and the executable come together, where nodes execute it without a launcher.
+    let has_launcher = plan.nodes.iter().any(|node| matches!(node.process().start, Start::Launcher(_)));
     match (plan.has_faults(|kind| kind == Kind::Upgrade), &plan.upgrade_to) {
-        (true, _) if plan.target.properties().launcher.is_some() => {
+        (true, _) if has_launcher => {
             bail!("--nemesis upgrade: a build of `{}` cannot replace another", plan.target.name())
         }
         (true, None) => bail!("--nemesis upgrade: name the other build with --upgrade-to PATH"),
@@ -212,24 +223,32 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
     }
 }
 
-/// Whether nothing is between the nodes, because the file of a system does not provide for proxies.
+/// Whether nothing is between the nodes, because their ports for peers are unknown.
 pub(super) fn lacks_peer_links(plan: &Plan) -> bool {
-    plan.net() != Net::Switch && plan.target.system().is_some_and(|system| system.ports.peers.is_empty())
+    let mut ports = plan.nodes.iter().filter_map(Node::fixed_ports);
+    plan.net() != Net::Switch && ports.any(|ports| ports.peers.is_empty())
 }
 
-/// What the file of a system has to say for some faults and workloads.
-fn described(plan: &Plan) -> anyhow::Result<()> {
-    let Some(system) = plan.target.system() else { return Ok(()) };
-    let file = system.path.display();
-    let kinds = || plan.nemesis.iter().map(Nemesis::kind);
-    let needs_progress = |kind: &Kind| matches!(kind, Kind::Wipe | Kind::Membership);
-    if let Some(kind) = kinds().find(needs_progress).filter(|_| !system.reports_progress()) {
-        bail!(
-            "--nemesis {kind}: the run has to know when a node has caught up; add `applied` to [status] in {file}"
-        );
+/// Faults after which the run waits for a node to catch up.
+fn catch_up(plan: &Plan) -> anyhow::Result<()> {
+    for kind in plan.nemesis.iter().map(Nemesis::kind) {
+        let catch_up = match kind {
+            Kind::Wipe => CatchUp::AfterWipe,
+            Kind::Membership => CatchUp::AsNewMember,
+            _ => continue,
+        };
+        if let Some(why) = plan.target.control().obstacle(catch_up) {
+            bail!("--nemesis {kind}: {why}");
+        }
     }
-    if let Some(claim) = system.properties().claim.filter(|_| !is_judged(system, &*plan.workload)) {
-        bail!("--workload {}: it cannot be checked for `{claim}`, the claim of {file}", plan.workload.name());
+    Ok(())
+}
+
+fn claim(plan: &Plan) -> anyhow::Result<()> {
+    let Plan { target, workload, .. } = plan;
+    if let Some(claim) = target.properties().claim.filter(|_| !is_judged(&**target, &**workload)) {
+        let origin = target.origin();
+        bail!("--workload {}: it cannot be checked for `{claim}`, the claim of {origin}", workload.name());
     }
     Ok(())
 }
@@ -249,8 +268,6 @@ pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
 /// Faults and options of single messages, for a target whose nodes have connections. It may say where a message begins.
 fn messages(plan: &Plan) -> anyhow::Result<()> {
     if plan.net() == Net::Router {
-        let why = "Maelstrom's protocol does not tell when a node has caught up";
-        ensure!(!plan.has_faults(|kind| kind == Kind::Wipe), "--nemesis wipe: {why}; use kill");
         return Ok(());
     }
     if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind().needs_framing()) {
@@ -268,10 +285,13 @@ fn messages(plan: &Plan) -> anyhow::Result<()> {
 
 /// Operations that the target does not offer.
 fn operation(target: &dyn Target, nemesis: &Nemesis) -> anyhow::Result<()> {
-    let (name, offered) = (target.name(), target.properties().operations);
-    let has_none = target.operator().is_none();
+    let name = target.name();
+    let offered = target.control().operations();
+    let has_none = target.control().operator().is_none();
     let reason = match (nemesis.kind(), nemesis.argument()) {
-        (Kind::Membership, _) if target.membership().is_none() => "offers no membership changes".to_owned(),
+        (Kind::Membership, _) if target.control().membership().is_none() => {
+            "offers no membership changes".to_owned()
+        }
         (Kind::Transfer, _) if has_none => "offers no operations".to_owned(),
         (Kind::Operation, _) if has_none || offered.is_empty() => "offers no operations".to_owned(),
         (Kind::Operation, Some(operation)) if !offered.contains(&operation) => {

@@ -12,18 +12,18 @@ use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use history::MissingFault;
 use nemesis::Nemesis;
-use targets::{Executable, Target};
+use targets::{Node, Target};
 use workloads::availability::Availability;
 use workloads::{Promised, Workload};
 
 use super::about::Labels;
-use super::faults::{self, every_fault, is_program, wants_all};
+use super::faults::{self, every_fault, wants_all};
 use super::machine::Mechanism;
 use super::missing::{self, Origin};
 use super::options::Limits;
 use super::{
-    CONCURRENCY_LIMIT, NODE_LIMIT, Named, Net, Options, Plan, ROUTED_NODE_LIMIT, addresses, applicable,
-    binary, own_workload, separated,
+    CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, own_workload,
+    prefers_switch, separated,
 };
 use crate::exit::usage;
 
@@ -110,19 +110,19 @@ impl Arguments {
 /// The arguments together with the options that the description of a system has.
 pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments> {
     let target = args.chosen_target()?;
-    let Some(system) = target.system() else { return Ok(args) };
-    let words = system.with_options(typed);
+    let words = target.configuration().with_options(typed);
     if words == typed {
-        binary::installed(system)?;
+        binary::installed(&*target)?;
         return Ok(Arguments { target, ..args });
     }
-    let all = parsed(&words).with_context(|| format!("the options in {}", system.path.display()))?;
+
+    let all = parsed(&words).with_context(|| format!("the options in {}", target.origin()))?;
     if let Some(setting) = all.options.setting.as_ref().filter(|_| args.options.setting.is_none()) {
         let typed = [&[format!("--setting={setting}")], typed].concat();
         return completed(parsed(&typed)?, &typed);
     }
     let target = if all.binary == args.binary { target } else { all.chosen_target()? };
-    target.system().map_or(Ok(()), binary::installed)?;
+    binary::installed(&*target)?;
     let mut all = Arguments { target, is_nemesis_described: args.nemesis.is_empty(), ..all };
     if matches!(&separated(&all.nemesis)[..], [none] if none == "none") {
         // Without faults these have no effect. If they were typed, that is an error.
@@ -207,10 +207,8 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     }
     addresses::check(&plan, may_load)?;
     let name = plan.workload.name();
-    if let Some(system) = plan.target.system().filter(|system| system.own_workload(name).is_some())
-        && workloads::find(name).is_some()
-    {
-        eprintln!("{:>12} the workload `{name}` is the one of {}", "note:", system.path.display());
+    if plan.own_workload().is_some() && workloads::find(name).is_some() {
+        eprintln!("{:>12} the workload `{name}` is the one of {}", "note:", plan.target.origin());
     }
     if has_all {
         plan.nemesis = every_fault(&plan)?;
@@ -227,10 +225,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
 
 /// The plan without its schedule, and without the default faults or those of `--nemesis all`.
 fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
-    let given = match args.target.executable() {
-        Executable::Given(program) => program,
-        _ => None,
-    };
+    let given = args.target.provider().executable().given();
     let workload = match args.workload.as_deref() {
         Some(name) => {
             Named::of_target(&*args.target, name).map_err(|why| usage(format!("--workload: {why}")))?
@@ -238,19 +233,13 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         None => default_workload(&*args.target)?,
     };
     applicable::features(&*args.target, &*workload)?;
+
+    let nodes = args.target.nodes(args.nodes).map_err(usage)?;
+    let usual_workers = if args.target.is_replicated() { "3n" } else { "15n" };
     if args.options.net.is_none() {
-        args.options.net = network(&*args.target)?;
+        args.options.net = network(&nodes)?;
     }
-    let default_nodes = args.target.properties().default_nodes;
-    let (usual_nodes, most, usual_workers) = match args.target.is_replicated() {
-        true if is_program(&*args.target) => (default_nodes, ROUTED_NODE_LIMIT, "3n"),
-        true => (default_nodes, NODE_LIMIT, "3n"),
-        false => (1, 1, "15n"),
-    };
-    let (name, nodes) = (args.target.name(), args.nodes.unwrap_or(usual_nodes));
-    if !(1..=most).contains(&nodes) {
-        return Err(usage(format!("--nodes {nodes}: `{name}` can have between 1 and {most}")));
-    }
+
     let rate = args.rate.unwrap_or(workload.default_rate());
     if rate != 0.0 && !(LEAST_RATE..=RATE_LIMIT).contains(&rate) {
         return Err(usage(format!(
@@ -264,8 +253,8 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     Ok(Plan {
         nemesis: faults::named(&args.nemesis, &*args.target)?,
         left_out: Vec::new(),
+        concurrency: concurrency(args.concurrency.as_deref().unwrap_or(usual_workers), nodes.len())?,
         nodes,
-        concurrency: concurrency(args.concurrency.as_deref().unwrap_or(usual_workers), nodes)?,
         rate,
         time_limit_ms: milliseconds("--time-limit", args.time_limit)?,
         extend_ms: milliseconds("--extend", args.extend.unwrap_or(args.time_limit))?,
@@ -293,7 +282,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
 /// The first workload that the target supports and that can be checked for its claim. A program of the user answers the requests
 /// of one workload only.
 fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> {
-    if is_program(target) {
+    if target.properties().serves_one_workload {
         let supported = applicable::supported(target);
         return Err(usage(format!("--workload: say what your program does: {supported}")));
     }
@@ -306,10 +295,10 @@ fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> 
     Ok(Named::of_target(target, name).expect("invariant: it is one of all"))
 }
 
-/// What connects the nodes of a system that cannot be told the addresses of proxies: a switch, where the machine allows it. `None`
-/// for other targets, and for nodes that run already.
-pub(crate) fn network(target: &dyn Target) -> anyhow::Result<Option<Named<Net>>> {
-    if target.system().is_none_or(|system| system.addresses().is_some()) {
+/// What connects nodes that cannot be told the ports of proxies: a switch, where the machine allows it. `None`
+/// for other nodes.
+pub(crate) fn network(nodes: &[Node]) -> anyhow::Result<Option<Named<Net>>> {
+    if !prefers_switch(nodes) {
         return Ok(None);
     }
     let name = if Mechanism::Switch.works()? { "switch" } else { "links" };

@@ -11,8 +11,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use targets::Target;
+use targets::search::located;
 
-use super::binary;
 use crate::store::system_files::SystemFiles;
 use crate::{digest, files};
 
@@ -33,21 +33,22 @@ const FILE_LIMIT: usize = 2000;
 
 /// The digest of a target that is described by a file; `None` for the others, and if its command does not say which files it runs.
 pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
-    let Some(system) = target.system() else { return Ok(None) };
-    let described = SystemFiles::of(system)?.digest();
-    let words = system.command_words();
+    let Some(kept) = SystemFiles::of(target)? else { return Ok(None) };
+    let described = kept.digest();
+
+    let words = target.configuration().command_words();
     let program = words.first().map(String::as_str).unwrap_or_default();
     let name = files::name(Path::new(program)).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     if TOOLS.contains(&name) || words.is_empty() {
         return Ok(None);
     }
-    let mut named = NamedFiles { root: system.here.clone(), digests: BTreeMap::new() };
+    let mut named = NamedFiles { root: kept.here().to_owned(), digests: BTreeMap::new() };
     let paths: Vec<PathBuf> = words.iter().skip(1).flat_map(|word| named.paths(word)).collect();
-    paths.into_iter().chain(system.server_path()).try_for_each(|path| named.add(&path))?;
+    paths.into_iter().chain(target.configuration().server_path()).try_for_each(|path| named.add(&path))?;
     if INTERPRETERS.contains(&name) && named.digests.is_empty() || named.digests.len() > FILE_LIMIT {
         return Ok(None);
     }
-    binary::located(program).map_or(Ok(()), |program| named.add(&program))?;
+    located(program).map_or(Ok(()), |program| named.add(&program))?;
     // In the order of their digests, because paths differ between machines.
     let contents: BTreeSet<String> = named.digests.into_values().collect();
     let all = contents.iter().map(String::as_str).chain([described.as_str()]);

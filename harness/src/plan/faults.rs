@@ -2,6 +2,7 @@
 //!
 //! Their schedule is determined by the seed, for the load and for a possible extension.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -10,11 +11,10 @@ use nemesis::scenario::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::schedule::{Quorum, Setting, Timing};
 use nemesis::{Event, Kind, Nemesis, UnknownNemesis};
 use serde::Serializer;
-use targets::system::System;
-use targets::{Peering, Target};
+use targets::{DefaultFaults, NODE_LIMIT, Target};
 
 use super::machine::Mechanism;
-use super::{HERE, NODE_LIMIT, Net, Plan, applicable, missing};
+use super::{HERE, Net, Plan, applicable, missing};
 use crate::exit::usage;
 use crate::spelling;
 
@@ -62,10 +62,10 @@ pub(super) fn serialize<S: Serializer>(nemeses: &[Nemesis], to: S) -> Result<S::
 
 /// The faults that were named one by one.
 pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec<Nemesis>> {
-    let in_full = |name: &str| match target.system() {
-        Some(system) => system.full_fault_name(&name.replace(HERE, &system.here.to_string_lossy())),
-        None => name.to_owned(),
-    };
+    let configuration = target.configuration();
+    let here = configuration.folder().map_or(HERE.into(), Path::to_string_lossy);
+    let in_full = |name: &str| configuration.full_fault_name(&name.replace(HERE, &here));
+
     let names = match &separated(typed)[..] {
         [] if !typed.is_empty() => return Err(usage("--nemesis: name a fault, or `none`")),
         [none] if none == "none" || none == "all" => Vec::new(),
@@ -75,24 +75,25 @@ pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec
 }
 
 pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
-    let target = &*plan.target;
-    // Their faults are a later step than a first valid run.
-    if is_program(target) {
-        return Ok(Vec::new());
+    let mut names = vec!["kill", "pause"];
+    if plan.nodes.len() > 1 {
+        names.push("partition");
     }
-    let is_built_in = target.system().is_none();
-    // An old leader can return only if a majority has elected another one without it.
-    let has_successor = is_built_in && plan.nodes > 2 && has_room(plan, USUAL_LOAD_UNITS);
-    let usual = [
-        ("kill", true),
-        ("pause", true),
-        ("partition", plan.nodes > 1),
-        ("idle", has_successor),
-        ("black-hole", has_successor),
-        (AT_PROMISE, is_built_in),
-    ];
-    let usual = usual.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name.to_owned());
-    let names = target.system().and_then(System::default_faults).unwrap_or_else(|| usual.collect());
+
+    let defaults = plan.target.faults().defaults;
+    match &defaults {
+        DefaultFaults::Basic => {}
+        DefaultFaults::Extended => {
+            // An old leader can return only if a majority has elected another one without it.
+            if plan.nodes.len() > 2 && has_room(plan, USUAL_LOAD_UNITS) {
+                names.extend(["idle", "black-hole"]);
+            }
+            names.push(AT_PROMISE);
+        }
+        DefaultFaults::Only(own) => names = own.iter().map(String::as_str).collect(),
+    }
+
+    let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
     parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))
 }
 
@@ -103,17 +104,12 @@ pub(super) fn wants_all(typed: &[String]) -> bool {
 /// Every fault that is possible with the other options and that the target promises to survive, also if
 /// this machine cannot apply it.
 pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
-    let promised = plan.target.system().and_then(System::default_faults);
-    let mut candidates = match promised {
+    let mut candidates = match plan.target.faults().survived {
         Some(faults) => parse_nemeses(&faults).map_err(usage)?,
-        // They may keep everything in memory, so they need not survive the end of a process.
-        None if is_program(&*plan.target) => {
-            [Kind::Partition, Kind::Latency, Kind::Pause].map(Nemesis::from).into()
-        }
         None => Kind::ALL.into_iter().filter(|kind| kind.is_survived()).map(Nemesis::from).collect(),
     };
     let operations =
-        plan.target.properties().operations.iter().map(|name| format!("{}:{name}", Kind::Operation));
+        plan.target.control().operations().iter().map(|name| format!("{}:{name}", Kind::Operation));
     candidates.extend(parse_nemeses(&operations.collect::<Vec<_>>())?);
     if candidates.contains(&Kind::Power.into()) {
         candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
@@ -136,7 +132,7 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
 pub(super) fn add_late_acknowledgements(plan: &mut Plan) -> anyhow::Result<()> {
     let has_steps =
         [Kind::Latency, Kind::Partition].iter().all(|kind| plan.nemesis.contains(&(*kind).into()));
-    let has_old_leader = plan.nodes > 2 && plan.target.properties().reports_leader;
+    let has_old_leader = plan.nodes.len() > 2 && plan.target.control().reports().leader;
     if has_steps && has_old_leader && has_room(plan, LONG_LOAD_UNITS) {
         plan.nemesis.extend(parse_nemeses(&[LATE_ACKNOWLEDGEMENTS.to_owned()])?);
     }
@@ -148,18 +144,15 @@ fn has_room(plan: &Plan, units: u32) -> bool {
     plan.time_limit() >= plan.target.election_timeout() * units && plan.fault_timing() == Timing::default()
 }
 
-/// Whether the target is a program that speaks Maelstrom's protocol.
-pub(super) fn is_program(target: &dyn Target) -> bool {
-    target.properties().peering == Peering::Messages
-}
-
 /// Every event, with the reason why it cannot be seen in runs of this plan.
 pub(crate) fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>> {
     let no_disks = (!Mechanism::Disks.works()?).then(|| Mechanism::Disks.cause().to_owned());
     let obstacle = |event: Event| match event {
         _ if event.needs_disks() => no_disks.clone(),
         _ if event.needs_links() => no_links(plan),
-        Event::Asked if plan.target.operator().is_none() && plan.target.membership().is_none() => {
+        Event::Asked
+            if plan.target.control().operator().is_none() && plan.target.control().membership().is_none() =>
+        {
             Some(format!("`{}` offers no operations", plan.target.name()))
         }
         _ => None,
@@ -170,7 +163,7 @@ pub(crate) fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>
 /// Why there are no proxies between the nodes, if that is so.
 fn no_links(plan: &Plan) -> Option<String> {
     match plan.net() {
-        _ if plan.nodes < 2 => Some("there is only one node".to_owned()),
+        _ if plan.nodes.len() < 2 => Some("there is only one node".to_owned()),
         Net::Switch => Some("needs --net links".to_owned()),
         Net::Router => Some("these nodes have no connections".to_owned()),
         Net::Links if applicable::lacks_peer_links(plan) => Some("its file has no `peer_ports`".to_owned()),
@@ -191,7 +184,7 @@ impl Plan {
     /// Plans the faults from the seed.
     pub(crate) fn with_schedule(mut self) -> anyhow::Result<Self> {
         let setting = self.setting()?;
-        if setting.scripts.change_members() && self.target.membership().is_none() {
+        if setting.scripts.change_members() && self.target.control().membership().is_none() {
             let target = self.target.name();
             return Err(usage(format!(
                 "--nemesis: a scenario changes the members, which the target `{target}` does not support"
@@ -201,12 +194,12 @@ impl Plan {
             let spares = setting.timing.quorum == Quorum::Never;
             let quorum = if spares { " and --quorum never" } else { "" };
             let allows = |&nodes: &usize| Setting { nodes, ..setting.clone() }.allows(nemesis);
-            let enough = (self.nodes..=NODE_LIMIT).find(allows);
+            let enough = (self.nodes.len()..=NODE_LIMIT).find(allows);
             let needed =
                 enough.map_or_else(String::new, |nodes| format!("; it needs at least {nodes} nodes"));
             return Err(usage(format!(
                 "--nemesis {nemesis}: this fault is impossible with --nodes {}{quorum}{needed}",
-                self.nodes
+                self.nodes.len()
             )));
         }
         self.schedule = nemesis::schedule::plan(&self.nemesis, &setting);
@@ -237,10 +230,9 @@ impl Plan {
             seed: self.seed,
             time_limit: self.time_limit(),
             election_timeout: self.target.election_timeout(),
-            nodes: self.nodes,
-            has_leader: self.target.properties().reports_leader,
-            // As in Maelstrom, whose programs may have to answer every request.
-            cuts_clients: self.net() != Net::Router,
+            nodes: self.nodes.len(),
+            has_leader: self.target.control().reports().leader,
+            cuts_clients: !self.target.faults().spares_clients,
             timing: self.fault_timing(),
             scripts: Scripts::load(&self.nemesis).map_err(no_scenario)?,
         })

@@ -4,11 +4,10 @@
 use history::MissingFault;
 use nemesis::scenario::Scripts;
 use nemesis::{Kind, Nemesis};
-use targets::shipped::Shipped;
-use targets::system::System;
+use targets::Situation;
 
 use super::machine::Mechanism;
-use super::{Net, Plan, applicable};
+use super::{Net, Plan, applicable, prefers_switch};
 use crate::exit;
 
 /// Who chose the faults of a plan.
@@ -52,7 +51,7 @@ pub(super) fn leave_out(plan: &mut Plan, origin: Origin) -> anyhow::Result<()> {
     }
 
     // Replication is hardly tested while all nodes can always reach each other.
-    let lost_network = plan.nodes > 1 && !kept.iter().any(is_network_fault);
+    let lost_network = plan.nodes.len() > 1 && !kept.iter().any(is_network_fault);
     for (nemesis, missing, is_accepted) in &mut left_out {
         let is_essential = kept.is_empty() || lost_network && is_network_fault(nemesis);
         missing.required = !*is_accepted && (is_essential || is_named_by_user(plan, origin, nemesis));
@@ -84,29 +83,25 @@ fn is_network_fault(nemesis: &Nemesis) -> bool {
     nemesis.kind().needs_peer_addresses() || nemesis.kind().needs_switch()
 }
 
-/// The description of the target, unless it comes with shakedown.
-fn user_description(plan: &Plan) -> Option<&System> {
-    plan.target.system().filter(|system| Shipped::of_path(&system.path).is_none())
-}
-
 fn is_named_by_user(plan: &Plan, origin: Origin, nemesis: &Nemesis) -> bool {
-    let Some(system) = user_description(plan) else { return false };
-    let named = system.default_faults().unwrap_or_default();
-    origin == Origin::Options
-        || named.iter().any(|name| name.parse().is_ok_and(|one: Nemesis| one == *nemesis))
+    let policy = plan.target.faults();
+    let mut listed = policy.survived.iter().flatten();
+    let is_listed = listed.any(|name| name.parse().is_ok_and(|one: Nemesis| one == *nemesis));
+    policy.is_users_choice && (origin == Origin::Options || is_listed)
 }
 
-/// Whether a fault of a described system is impossible because its nodes are on loopback.
+/// Whether a fault is impossible because nodes that should have a switch are on loopback.
 pub(super) fn lacks_switch(plan: &Plan, nemesis: &Nemesis) -> bool {
-    let starts_nodes = plan.target.system().is_some_and(|system| system.addresses().is_none());
     let lacks_proxies = nemesis.needs_peer_addresses() && applicable::lacks_peer_links(plan);
-    starts_nodes && plan.net() == Net::Links && (lacks_proxies || nemesis.kind().needs_switch())
+    prefers_switch(&plan.nodes)
+        && plan.net() == Net::Links
+        && (lacks_proxies || nemesis.kind().needs_switch())
 }
 
 /// Why a fault cannot be applied here, if that is so.
 fn obstacle(plan: &Plan, nemesis: &Nemesis) -> anyhow::Result<Option<MissingFault>> {
     // Only commands of the user change an existing cluster, and `applicable` rejects everything else.
-    if plan.target.system().is_some_and(|system| system.addresses().is_some()) {
+    if !plan.starts_nodes() {
         return Ok(None);
     }
     if lacks_switch(plan, nemesis) {
@@ -125,17 +120,19 @@ fn obstacle(plan: &Plan, nemesis: &Nemesis) -> anyhow::Result<Option<MissingFaul
 }
 
 fn without_switch(plan: &Plan, nemesis: &Nemesis) -> anyhow::Result<MissingFault> {
-    const PROXIES: &str = "add `peer_ports` to the description";
     if nemesis.needs_links() {
-        return Ok(missing(nemesis, "there are no proxies between the nodes", PROXIES));
+        let fix = "add `peer_ports` to the description";
+        return Ok(missing(nemesis, "there are no proxies between the nodes", fix));
     }
 
     let mut missing = match Mechanism::Switch.works()? {
         true => missing(nemesis, "with `--net links` the nodes have no switch", "use `--net switch`"),
         false => missing(nemesis, Mechanism::Switch.cause(), Mechanism::Switch.fix()),
     };
-    if user_description(plan).is_some() && !nemesis.kind().needs_switch() {
-        missing.fix = format!("{PROXIES}, or {}", missing.fix);
+    if let Some(hint) = plan.target.hint(Situation::NoPeerLinks)
+        && !nemesis.kind().needs_switch()
+    {
+        missing.fix = format!("{hint}, or {}", missing.fix);
     }
     Ok(missing)
 }

@@ -1,4 +1,6 @@
 //! Targets, workloads and values of options that keep the names by which they were chosen.
+//!
+//! This is the one place that builds a target, and so the only one that knows its kind.
 
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
@@ -8,11 +10,11 @@ use std::sync::Arc;
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
-use targets::maelstrom::Maelstrom;
+use targets::Target;
+use targets::maelstrom::{self, Maelstrom};
 use targets::program::ProgramCommand;
 use targets::shipped::Shipped;
-use targets::system::{Choice, System};
-use targets::{Peering, Target};
+use targets::system::{System, is_path};
 use workloads::Workload;
 use workloads::register::Register;
 
@@ -40,11 +42,6 @@ pub(crate) fn target_of_file(text: &str) -> Option<Result<Box<dyn Target>, Strin
     Some(Err(format!("unknown target `{text}`; did you mean the file {meant}?")))
 }
 
-/// Whether a target is named by the path of its file.
-pub(crate) fn is_path(target: &str) -> bool {
-    target.contains('/') || target.ends_with(".toml")
-}
-
 impl FromStr for Named<dyn Target> {
     type Err = String;
 
@@ -59,55 +56,36 @@ impl FromStr for Named<dyn Target> {
 }
 
 impl Named<dyn Target> {
-    /// The target with another setting or server, if a file describes it.
+    /// The target with another setting or server.
     pub(crate) fn with_choice(&self, setting: Option<&str>, server: Option<&Path>) -> Result<Self, String> {
-        let Some(system) = self.system() else {
-            return match setting {
-                None => Ok(self.clone()),
-                Some(name) => Err(format!("--setting {name}: the target `{}` has no settings", self.name())),
-            };
-        };
-        let server = server.filter(|_| system.server().is_some());
-        let server = server
-            .map(|path| path.canonicalize().map_err(|error| format!("--binary {}: {error}", path.display())));
-        let server = server.transpose()?;
-        let choice = Choice { setting: setting.map(str::to_owned), server };
-        if choice == Choice::default() {
-            return Ok(self.clone());
-        }
-        system.with_choice(choice).map(|system| Self { value: Arc::new(system), ..self.clone() })
+        Ok(self.replaced(self.choose(setting, server)?))
     }
 
     /// The target for one run, whose clients can use a name that no other run has, also with the same seed.
     pub(crate) fn for_new_run(&self) -> Self {
         let name =
             format!("shakedown-{:0RUN_DIGITS$x}", RandomState::new().hash_one(0) >> (64 - 4 * RUN_DIGITS));
-        let Some(system) = self.system() else { return self.clone() };
-        Self { value: Arc::new(system.for_run(&name)), ..self.clone() }
+        self.replaced(self.for_run(&name))
+    }
+
+    fn replaced(&self, by: Option<Arc<dyn Target>>) -> Self {
+        Self { name: self.name.clone(), value: by.unwrap_or_else(|| self.shared()) }
     }
 }
 
 impl Named<dyn Workload> {
-    /// The workload of a target with that name: of its description, or a built-in one. For Maelstrom's programs, Maelstrom's names come
-    /// first: the identifiers of its `unique-ids` need no order.
+    /// The workload of a target with that name: of its description, or a built-in one. Every target also
+    /// accepts Maelstrom's names.
     pub(crate) fn of_target(target: &dyn Target, name: &str) -> Result<Self, String> {
         let mut all = own_workload::all_of(target);
-        let in_maelstrom = MAELSTROM.iter().find(|(alias, _)| *alias == name).map(|(_, own)| *own);
-        let meant = match target.properties().peering {
-            Peering::Messages => [in_maelstrom, Some(name)],
-            _ => [Some(name), in_maelstrom],
-        };
+        let meant = [target.workload_name(name), maelstrom::workload_name(name)];
+
         let position = |name: &str| all.iter().position(|workload| workload.name() == name);
-        let Some(at) = meant.into_iter().flatten().find_map(position) else {
+        let Some(at) = meant.into_iter().find_map(position) else {
             let names: Vec<&str> = all.iter().map(|workload| workload.name()).collect();
             return Err(spelling::unknown("workload", name, &names, Some("workloads")));
         };
         Ok(Self { name: all[at].name().to_owned(), value: all.swap_remove(at).into() })
-    }
-
-    /// The name by which users of Maelstrom know it.
-    pub(crate) fn maelstrom_name(&self) -> &str {
-        MAELSTROM.iter().find(|(_, own)| *own == self.name).map_or(&self.name, |(alias, _)| alias)
     }
 
     /// A workload that every target has.
@@ -115,15 +93,6 @@ impl Named<dyn Workload> {
         Self { name: Register.name().to_owned(), value: Arc::new(Register) }
     }
 }
-
-/// The names of workloads in Maelstrom, and here.
-const MAELSTROM: [(&str, &str); 5] = [
-    ("kafka", "log"),
-    ("lin-kv", "register"),
-    ("txn-list-append", "list-append"),
-    ("txn-rw-register", "rw-register"),
-    ("unique-ids", "unordered-ids"),
-];
 
 /// A value and the text that it was parsed from, by which it is compared, recorded and repeated in commands.
 #[derive(Serialize, derive_more::Debug, derive_more::Deref, derive_more::Display)]

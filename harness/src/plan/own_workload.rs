@@ -24,11 +24,15 @@ pub(crate) fn in_folder(definition: &Definition, folder: PathBuf) -> OwnWorkload
     OwnWorkload::new(definition, Box::new(judge))
 }
 
+/// A workload that the configuration of a target defines.
+pub(crate) fn of_target(target: &dyn Target, definition: &Definition) -> OwnWorkload {
+    in_folder(definition, target.configuration().folder().map(PathBuf::from).unwrap_or_default())
+}
+
 /// The workloads that can be named for a target: those of its description, and the built-in ones with other names.
 pub(crate) fn all_of(target: &dyn Target) -> Vec<Box<dyn Workload>> {
-    let Some(system) = target.system() else { return workloads::all() };
-    let own = system.own_workloads();
-    let with_program = |definition| Box::new(in_folder(definition, system.here.clone())) as _;
+    let own = target.configuration().own_workloads();
+    let with_program = |definition| Box::new(of_target(target, definition)) as _;
     let others = workloads::all().into_iter().filter(|other| own.iter().all(|own| own.name != other.name()));
     own.iter().map(with_program).chain(others).collect()
 }

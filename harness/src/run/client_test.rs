@@ -20,8 +20,7 @@ use anyhow::{Context, anyhow, ensure};
 use history::Clock;
 use history::text::count;
 use nemesis::EventSink;
-use targets::Target;
-use targets::system::System;
+use targets::{ClientFinding, Target};
 use tokio::sync::{mpsc, watch};
 
 use self::fault::{Fault, Testbed, WriteResult};
@@ -32,7 +31,7 @@ use super::cluster::RunCluster;
 use super::cluster_lock;
 use super::progress::Progress;
 use crate::plan::binary::Binaries;
-use crate::plan::{Plan, SHARED_SET, quoted, typed};
+use crate::plan::{Plan, SHARED_SET, addresses, typed_with_setting};
 use crate::store::{OpenRun, redact};
 use crate::{exit, interrupts, print};
 
@@ -46,18 +45,19 @@ const SINK_EVENTS: usize = 1024;
 /// Starts the cluster of a plan, tests the client, and prints the results; returns the exit code.
 pub(crate) fn run(plan: Plan) -> anyhow::Result<u8> {
     let plan = &Plan { target: plan.target.for_new_run(), ..plan };
-    let system = plan.target.system().context("only systems of a file have a client to test")?;
+    let target = &*plan.target;
     let interrupted = interrupts::listen(|| {})?;
     let binaries = Binaries::find(plan)?;
     let _cluster_lock = cluster_lock::acquire(&*plan.target, &Progress::new(), &interrupted)?;
     let directory = tempfile::Builder::new().prefix("shakedown-try-").tempdir();
     let directory = directory.context("cannot create a directory for the nodes")?;
-    let runtime = super::runtime(system.offer.is_concurrent)?;
-    let result = runtime.block_on(with_cluster(plan, system, &binaries, directory.path(), interrupted));
+    let runtime = super::runtime(target.properties().clients.is_concurrent)?;
+    let result = runtime.block_on(with_cluster(plan, target, &binaries, directory.path(), interrupted));
     drop(runtime);
     if !matches!(result, Ok(exit::VALID | exit::INTERRUPTED)) {
         let kept = directory.keep();
-        redact::directory(&kept, &system.secrets()).context("cannot remove secrets from the logs")?;
+        redact::directory(&kept, &target.configuration().secrets())
+            .context("cannot remove secrets from the logs")?;
         let logs = format!("the logs of nodes and clients are kept in {}", kept.display());
         print::notice("Logs", &logs);
     }
@@ -66,27 +66,27 @@ pub(crate) fn run(plan: Plan) -> anyhow::Result<u8> {
 
 async fn with_cluster(
     plan: &Plan,
-    system: &System,
+    target: &dyn Target,
     binaries: &Binaries,
     directory: &Path,
     mut interrupted: watch::Receiver<bool>,
 ) -> anyhow::Result<u8> {
-    eprintln!("{:>12} {} ({})", "Starting", plan.target.name(), count(plan.nodes, "node"));
-    if let Some(addresses) = system.addresses() {
-        eprintln!("{:>12} {} with a few hundred operations", "Loading", addresses.join(", "));
+    eprintln!("{:>12} {} ({})", "Starting", plan.target.name(), count(plan.nodes.len(), "node"));
+    if let Some(addresses) = addresses::joined(plan) {
+        eprintln!("{:>12} {addresses} with a few hundred operations", "Loading");
     }
     let open = OpenRun::create(directory, "try")?;
     let (events, mut unused) = mpsc::channel(SINK_EVENTS);
     tokio::spawn(async move { while unused.recv().await.is_some() {} });
     let sink = EventSink::new(Clock::start(), events);
     let cluster = RunCluster::start(plan, binaries, &open.paths, &sink).await?;
-    let output = Output { secrets: system.secrets(), bugs: 0.into() };
+    let output = Output { secrets: target.configuration().secrets(), bugs: 0.into() };
     let result = tokio::select! {
         // Ctrl-C can also end client programs, which is not their bug.
         biased;
         _ = interrupted.wait_for(|is_interrupted| *is_interrupted) => Ok(exit::INTERRUPTED),
-        result = Box::pin(test(plan, system, &cluster, &output)) => match result {
-            Ok(untested) => Ok(conclude(system, untested, &output)),
+        result = Box::pin(test(plan, target, &cluster, &output)) => match result {
+            Ok(untested) => Ok(conclude(target, untested, &output)),
             Err(error) => Err(anyhow!(output.without_secrets(&print::with_causes(&error)))),
         },
     };
@@ -97,28 +97,28 @@ async fn with_cluster(
 /// Returns the number of faults that showed nothing.
 async fn test(
     plan: &Plan,
-    system: &System,
+    target: &dyn Target,
     cluster: &RunCluster,
     output: &Output<'_>,
 ) -> anyhow::Result<usize> {
-    let offered = system.offers();
+    let offered = target.offers();
     let Some(object) = Object::all_of(offered).next() else {
-        return without_faults(system, cluster, output).await.map(|()| 0);
+        return without_faults(target, cluster, output).await.map(|()| 0);
     };
     let deadline = Instant::now() + plan.target.start_timeout();
     cluster.initialize(deadline).await?;
 
     let mut clients = Clients::start(cluster, object, deadline, output).await?;
     functions::call_all(offered, &mut clients, output).await?;
-    functions::call_own(system, &mut clients.tested, output).await;
-    if system.addresses().is_some() {
+    functions::call_own(target, &mut clients.tested, output).await;
+    if target.key_prefix().is_some() {
         let mut other = cluster.unlinked(&plan.target.for_new_run().shared(), &clients.home()).await?;
         functions::test_separation(offered, &mut clients.tested, &mut other, output).await;
     }
     nodes::call_each(&cluster.nodes, object, &mut clients.observers, output).await;
 
-    further(system, cluster, output).await;
-    for (i, (functions, workloads)) in functions::missing(system).into_iter().enumerate() {
+    further(target, cluster, output).await;
+    for (i, (functions, workloads)) in functions::missing(target).into_iter().enumerate() {
         let word = if i == 0 { "Not offered" } else { "" };
         output.line(word, &format!("{functions} (needed by {})", workloads.join(", ")));
     }
@@ -141,9 +141,13 @@ async fn test(
 }
 
 /// Tests a client that has only functions of workloads in the description.
-async fn without_faults(system: &System, cluster: &RunCluster, output: &Output<'_>) -> anyhow::Result<()> {
+async fn without_faults(
+    target: &dyn Target,
+    cluster: &RunCluster,
+    output: &Output<'_>,
+) -> anyhow::Result<()> {
     ensure!(
-        !system.offers().is_empty(),
+        !target.offers().is_empty(),
         "the client offers too little for any workload; it needs at least `read` and `write`, or the functions of a workload in the \
          description"
     );
@@ -157,30 +161,31 @@ async fn without_faults(system: &System, cluster: &RunCluster, output: &Output<'
         }
     }
     let mut tested = cluster.linked(home).await?;
-    functions::call_own(system, &mut tested, output).await;
-    further(system, cluster, output).await;
+    functions::call_own(target, &mut tested, output).await;
+    further(target, cluster, output).await;
     output.line("Not tested", "faults: they need `read` and `write`, which show what an operation did");
     Ok(())
 }
 
 /// Prints ambiguous responses, who leads, and why a set is not offered.
-async fn further(system: &System, cluster: &RunCluster, output: &Output<'_>) {
-    for sentence in system.take_ambiguous_responses() {
+async fn further(target: &dyn Target, cluster: &RunCluster, output: &Output<'_>) {
+    for finding in cluster.clients.take_findings() {
+        let ClientFinding::AmbiguousResponse(sentence) = finding else { continue };
         let advice = "That is correct for a refusal. If it is a result, use texts that tell the two apart";
         output.line("Warning", &format!("{sentence} {advice}"));
     }
-    if system.properties().reports_leader {
+    if target.control().reports().leader {
         let leader = cluster.find_leader().await.map(|node| node.0);
         output.line("leader", &leader.unwrap_or_else(|why| format!("no node says that it leads\n{why}")));
     }
-    if system.shares_set {
+    if target.properties().clients.shares_set {
         output.line("Not offered", SHARED_SET);
     }
 }
 
 /// Prints the result; returns the exit code.
-fn conclude(system: &System, untested: usize, output: &Output<'_>) -> u8 {
-    let has_model = !system.own_workloads().is_empty();
+fn conclude(target: &dyn Target, untested: usize, output: &Output<'_>) -> u8 {
+    let has_model = !target.configuration().own_workloads().is_empty();
     let place = if has_model { "the client, or the model or check" } else { "the client" };
     let (word, text) = match (output.bugs.get(), untested) {
         (0, 0) => ("Passed", "no bug in the client was found".to_owned()),
@@ -192,14 +197,8 @@ fn conclude(system: &System, untested: usize, output: &Output<'_>) -> u8 {
     output.line(word, &text);
     let (command, code) =
         if output.bugs.get() == 0 { ("run", exit::VALID) } else { ("try", exit::VIOLATION) };
-    output.line("Next", &format!("shakedown {command} {}", arguments(system)));
+    output.line("Next", &format!("shakedown {command} {}", typed_with_setting(target)));
     code
-}
-
-/// A system with its setting, as `run` and `try` take them.
-pub(crate) fn arguments(system: &System) -> String {
-    let setting = system.chosen_setting().map(|name| format!(" --setting {}", quoted(name)));
-    typed(system) + &setting.unwrap_or_default()
 }
 
 /// Waits for a condition; returns whether it held in time.

@@ -11,8 +11,7 @@ use std::os::unix::net::{self, UnixDatagram};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use targets::Target;
-use targets::system::System;
+use targets::{Node, Target};
 use tokio::sync::watch;
 
 use super::progress::Progress;
@@ -44,7 +43,9 @@ pub(super) fn acquire(
 
 impl ClusterAddresses {
     pub(crate) fn of(target: &dyn Target) -> Self {
-        Self::resolve(target.system().and_then(System::addresses).unwrap_or_default())
+        let nodes = target.nodes(None).unwrap_or_default();
+        let listed: Vec<String> = nodes.iter().filter_map(Node::fixed_address).map(str::to_owned).collect();
+        Self::resolve(&listed)
     }
 
     /// A name that cannot be looked up is left out. The run reports it when it connects.

@@ -8,8 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use history::{Caveat, Clock, Header, Nanos, NodeId, RunEvent, RunPaths, ScheduledFault};
 use nemesis::{EventSink, Kind, runner};
-use targets::system::System;
-use targets::{ClientFinding, ClientOptions, Executable};
+use targets::{ClientFinding, ClientOptions};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, block_in_place};
 use tokio::time::Instant;
@@ -259,7 +258,7 @@ impl Run<'_> {
 
         let load = self.load();
         let properties = load.workload.properties();
-        let needs_every_node = properties.is_eventual || properties.replicas || self.plan.nodes == 1;
+        let needs_every_node = properties.is_eventual || properties.replicas || self.plan.nodes.len() == 1;
         let refusals = if needs_every_node { Vec::new() } else { follower_refusals(&load, cluster).await };
         if !refusals.is_empty() {
             let election_timeout = load.election_timeout.into();
@@ -273,14 +272,15 @@ impl Run<'_> {
     /// Reports what was wrong with client programs. One that breaks the protocol has to be corrected before a result counts; the
     /// others are worth a look.
     async fn report_client_problems(&self) {
-        let secrets = self.plan.target.system().map(System::secrets).unwrap_or_default();
-        for sentence in self.plan.target.system().into_iter().flat_map(System::take_ambiguous_responses) {
-            self.sink.caveat(Caveat::Remark { detail: redact::text(&sentence, &secrets) });
-        }
+        let secrets = self.plan.target.configuration().secrets();
+        let clients = &self.cluster.clients;
 
-        for finding in self.plan.target.take_client_findings() {
+        for finding in clients.take_findings() {
             match finding {
                 ClientFinding::Caveat(caveat) => self.sink.caveat(caveat),
+                ClientFinding::AmbiguousResponse(sentence) => {
+                    self.sink.caveat(Caveat::Remark { detail: redact::text(&sentence, &secrets) });
+                }
                 ClientFinding::ProtocolViolation { time, node, detail } => {
                     let time = self.sink.now().saturating_sub(time.elapsed().into());
                     self.recorder.run_event(RunEvent::Protocol { time, node, detail }).await;
@@ -288,9 +288,8 @@ impl Run<'_> {
             }
         }
 
-        let Some(programs) = &self.cluster.programs else { return };
-        let errors = programs.protocol_errors();
-        for problem in programs.problems().iter().filter(|problem| !errors.contains(problem)) {
+        let errors = clients.protocol_errors();
+        for problem in clients.problems().iter().filter(|problem| !errors.contains(problem)) {
             self.progress.line("note:", &redact::text(problem, &secrets));
         }
         for error in errors {
@@ -301,12 +300,12 @@ impl Run<'_> {
     fn load(&self) -> Arc<Load> {
         let (cluster, connected, start) = (&self.cluster, self.cluster.clone(), self.recorder.clock.now());
         let fitted = self.plan.workload.fitted(&cluster.target.strict_features());
-        let nodes = u32::try_from(self.plan.nodes).expect("invariant: few nodes");
+        let nodes = u32::try_from(self.plan.nodes.len()).expect("invariant: few nodes");
         let (reads, isolation) = (*self.plan.options.read_consistency, self.plan.isolation());
         let connect = move |home: &NodeId, follow_hints| {
             let endpoints = connected.endpoints.clone();
             let options = ClientOptions { home: home.clone(), endpoints, reads, isolation, follow_hints };
-            connected.client(&options)
+            connected.clients.client(&options)
         };
         Arc::new(Load {
             offers: cluster.target.offers().to_vec(),
@@ -466,7 +465,7 @@ impl Run<'_> {
 
     async fn collect_logs(&self) -> anyhow::Result<()> {
         let Self { cluster, recorder, .. } = self;
-        if self.plan.target.executable() == Executable::Running {
+        if !self.plan.starts_nodes() {
             return Ok(());
         }
 

@@ -22,7 +22,7 @@ use history::text::{count, shortened};
 use history::{NodeId, RunEvent, RunPaths};
 use memchr::memchr_iter;
 use nemesis::output;
-use targets::system::System;
+use targets::Server;
 use tokio::task::block_in_place;
 
 pub(crate) use self::escapes::{plain, without_escapes};
@@ -45,8 +45,8 @@ pub(crate) fn output(paths: &RunPaths, node: &NodeId) -> [PathBuf; 2] {
 }
 
 /// The files that a node writes itself, each with its pattern.
-fn own(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<(String, PathBuf)> {
-    let Some(system) = system else { return Vec::new() };
+fn own(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<(String, PathBuf)> {
+    let Some(server) = server else { return Vec::new() };
     let directory = paths.node(node);
     let [data, disk] = files::DATA_FOLDERS.map(|folder| directory.join(folder));
 
@@ -54,18 +54,18 @@ fn own(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<(String,
     let device = |folder: &Path| folder.metadata().ok().map(|metadata| metadata.dev());
     let is_mount_point = || device(&data) != device(&disk) || files::entries(&data).is_empty();
     if !disk.is_dir() || !is_mount_point() {
-        return system.own_logs(node, &directory, &data);
+        return server.own_logs(node, &directory, &data);
     }
 
     // An open file below the mount point would prevent the unmount.
-    let mut logs = system.own_logs(node, &directory, &disk);
+    let mut logs = server.own_logs(node, &directory, &disk);
     logs.retain(|(_, log)| log.canonicalize().is_ok_and(|file| !file.starts_with(&data)));
     logs
 }
 
 /// The logs of a node that exist, each once.
-pub(crate) fn of_node(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<PathBuf> {
-    let own = own(paths, node, system).into_iter().map(|(_, log)| log);
+pub(crate) fn of_node(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<PathBuf> {
+    let own = own(paths, node, server).into_iter().map(|(_, log)| log);
     let mut known = BTreeSet::new();
     let all = output(paths, node).into_iter().chain(own);
     all.filter(|log| log.canonicalize().is_ok_and(|file| known.insert(file))).collect()
@@ -103,7 +103,7 @@ fn last_error_or_line(lines: &[String]) -> Option<(usize, String)> {
 fn first_found(
     paths: &RunPaths,
     node: &NodeId,
-    system: Option<&System>,
+    server: Option<&dyn Server>,
     process: Option<usize>,
     find: fn(&[String]) -> Option<(usize, String)>,
 ) -> Option<(String, u64, String)> {
@@ -113,37 +113,37 @@ fn first_found(
         let file = log.strip_prefix(&paths.dir).unwrap_or(&log).display().to_string();
         Some((file, (skipped + number) as u64, text))
     };
-    block_in_place(|| by_time(paths, node, system).into_iter().rev().find_map(in_log))
+    block_in_place(|| by_time(paths, node, server).into_iter().rev().find_map(in_log))
 }
 
 /// Why the last process of a node has ended, for error messages; if that is not known, what the node wrote last.
-pub(crate) fn last_words(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> String {
-    let cause = first_found(paths, node, system, None, log_cause::cause);
+pub(crate) fn last_words(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> String {
+    let cause = first_found(paths, node, server, None, log_cause::cause);
     // The end of the log says more than one line, if it includes the error.
     let before_end = |lines: &[String]| {
         log_cause::error_before_shutdown(lines).filter(|(number, _)| number + SHOWN_LINES <= lines.len())
     };
-    match cause.or_else(|| first_found(paths, node, system, None, before_end)) {
+    match cause.or_else(|| first_found(paths, node, server, None, before_end)) {
         Some((file, number, text)) => format!("Its log says: {text} ({file}:{number})."),
-        None => end(paths, node, system),
+        None => end(paths, node, server),
     }
 }
 
 /// The logs of a node: empty ones first, and the one that it wrote to last at the end.
-fn by_time(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> Vec<PathBuf> {
+fn by_time(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<PathBuf> {
     let written = |log: &PathBuf| {
         let about = std::fs::metadata(log).ok()?;
         Some((about.len() > 0, about.modified().ok()))
     };
-    let mut logs = of_node(paths, node, system);
+    let mut logs = of_node(paths, node, server);
     logs.sort_by_key(written);
     logs
 }
 
 /// What a node wrote last, for error messages: the end of the log that it wrote to last. A line that is repeated with other numbers
 /// is shown once: a node that hangs may log each refused client, and the cause comes before that.
-pub(crate) fn end(paths: &RunPaths, node: &NodeId, system: Option<&System>) -> String {
-    let last = by_time(paths, node, system).pop();
+pub(crate) fn end(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> String {
+    let last = by_time(paths, node, server).pop();
     let last = last.unwrap_or_else(|| paths.node(node).join("stderr.log"));
     let mut later = None;
     let is_new = |line: &String| {

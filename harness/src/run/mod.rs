@@ -32,13 +32,13 @@ use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
 use history::text::count;
 use history::{History, MissingFault, RunEvent, RunInfo, RunPaths};
-use targets::system::System;
+use targets::Situation;
 use tokio::sync::watch;
 
 use self::progress::Progress;
 use crate::judge::{self, check_progress};
 use crate::plan::binary::Binaries;
-use crate::plan::{self, Net, Plan, addresses};
+use crate::plan::{self, Plan, addresses};
 use crate::store::{self, OpenRun, redact};
 use crate::{exit, interrupts, print};
 
@@ -63,10 +63,12 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
         progress.line("Left out", &group);
     }
     let cluster_lock = cluster_lock::acquire(&*plan.target, &progress, &interrupted)?;
-    let runtime = runtime(plan.target.system().is_some_and(|system| system.offer.is_concurrent))?;
+    let runtime = runtime(plan.target.properties().clients.is_concurrent)?;
     let (open, record) = runtime.block_on(record::begin(&plan, &binaries, store))?;
-    progress
-        .line("Starting", &format!("{} ({}, seed {})", open.run_id, count(plan.nodes, "node"), plan.seed));
+    progress.line(
+        "Starting",
+        &format!("{} ({}, seed {})", open.run_id, count(plan.nodes.len(), "node"), plan.seed),
+    );
     if let Some(load) = addresses::load(&plan) {
         progress.line("Loading", &load);
     }
@@ -106,7 +108,7 @@ fn conclude(
         judge::run_as(&paths, None, budget, unrecorded)
     });
     // Only now, because a check may need what is removed.
-    let secrets = plan.target.system().map(System::secrets).unwrap_or_default();
+    let secrets = plan.target.configuration().secrets();
     let redacted = redact::directory(&paths.dir, &secrets);
     let mut remarks = Vec::new();
     if let Err(error) = store::compress(&paths, &info.nodes) {
@@ -149,14 +151,12 @@ fn conclude(
     Ok(Outcome { verdict, code, paths, first_anomaly_seconds, interrupted: *interrupted.borrow() })
 }
 
-/// What a program that speaks Maelstrom's protocol has not been tested with yet: its runs have no faults unless they are named.
-fn next_step(plan: &Plan, verdict: &Verdict) -> Option<&'static str> {
-    let is_valid = plan.net() == Net::Router && verdict.outcome == RunOutcome::Valid;
-    match plan.nodes {
-        _ if !is_valid || !plan.nemesis.is_empty() => None,
-        1 => Some("add `--nodes 5`: several nodes have to agree"),
-        _ => Some("add `--nemesis partition`: messages between nodes are lost for seconds"),
+/// What the target has not been tested with yet, if its runs have no faults unless they are named.
+fn next_step(plan: &Plan, verdict: &Verdict) -> Option<String> {
+    if verdict.outcome != RunOutcome::Valid || !plan.nemesis.is_empty() {
+        return None;
     }
+    plan.target.hint(Situation::ValidWithoutFaults { nodes: plan.nodes.len() })
 }
 
 /// Stores the verdict, writes the report, and renames the directory to its final name, unless it still has secrets.

@@ -11,7 +11,6 @@ use history::UpgradeInfo;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use targets::Promise;
-use targets::system::System;
 use workloads::Feature;
 
 use crate::judge::EvidenceRecord;
@@ -35,7 +34,7 @@ pub(super) async fn begin(
         |file: &Path| if file == suite { Ok(suite_digest.clone()) } else { digest::of_file(file) };
     let target_digest = digest_of(&binaries.tested)?;
     let upgrade_digest = binaries.upgrade.as_deref().map(digest_of).transpose()?.unwrap_or_default();
-    let files = plan.target.system().map(SystemFiles::of).transpose()?;
+    let files = SystemFiles::of(&*plan.target)?;
     let named = build_digest::of_target(&*plan.target)?;
     let files_digest = named.clone().or(files.as_ref().map(SystemFiles::digest)).unwrap_or_default();
     let plan_id = plan.id(&[&target_digest, &suite_digest, &upgrade_digest, &files_digest])?;
@@ -64,7 +63,6 @@ pub(super) async fn begin(
 
 /// The record of a run that starts now. The `facts` are what its plan does not say.
 fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Result<Record> {
-    let system = plan.target.system();
     let derived = json!({
         "schema": 1,
         "claim": plan.claim(),
@@ -73,12 +71,12 @@ fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Resu
         // What the target promises, and where it says so.
         "promise": promise(plan),
         // Whether the executable of a system is not the one that its file names.
-        "has_binary": system.is_some() && plan.binary.is_some(),
+        "has_binary": files.is_some() && plan.binary.is_some(),
         // The values of the placeholders `{value.NAME}`, with those of the setting.
-        "values": system.map(System::values),
+        "values": plan.target.configuration().values(),
         // What all keys of the run begin with, in a cluster that ran already.
-        "key_prefix": system.and_then(System::key_prefix),
-        "needs_failover": system.is_some_and(System::needs_failover) && plan.node_ids().len() > 1,
+        "key_prefix": plan.target.key_prefix(),
+        "needs_failover": plan.target.properties().needs_failover && plan.nodes.len() > 1,
         // Functions of the workload that the target does not offer.
         "unused_functions": plan.workload.unused(&plan.target.strict_features()),
         "evidence": EvidenceRecord::of(plan),

@@ -10,7 +10,7 @@ use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
-use targets::system::System;
+use targets::Target;
 
 use crate::digest;
 
@@ -29,12 +29,14 @@ pub(crate) struct SystemFiles {
 }
 
 impl SystemFiles {
-    /// Those of a system at present.
-    pub(crate) fn of(system: &System) -> anyhow::Result<Self> {
-        let names = system.kept_files();
-        let target_file = system.here.join(&names[0]);
-        let target_files = digests(&system.here, names.into_iter())?;
-        Ok(Self { target_file, target_files })
+    /// Those that a target has at present, if it has any.
+    pub(crate) fn of(target: &dyn Target) -> anyhow::Result<Option<Self>> {
+        let Some(folder) = target.configuration().folder() else { return Ok(None) };
+        let names = target.configuration().kept_files();
+
+        let target_file = folder.join(&names[0]);
+        let target_files = digests(folder, names.into_iter())?;
+        Ok(Some(Self { target_file, target_files }))
     }
 
     pub(crate) fn digest(&self) -> String {
@@ -65,7 +67,7 @@ impl SystemFiles {
     }
 
     /// The folder of the description.
-    fn here(&self) -> &Path {
+    pub(crate) fn here(&self) -> &Path {
         self.target_file.parent().unwrap_or(Path::new("/"))
     }
 

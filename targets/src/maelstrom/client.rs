@@ -58,7 +58,7 @@ pub(super) struct MaelstromClient {
 
 /// An error in response to a read that may only mean that nothing was written yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReadError {
+pub(super) enum ReadError {
     KeyDoesNotExist,
     /// Libraries turn the errors of a store into a code of their own.
     Unspecific,
@@ -66,7 +66,7 @@ pub enum ReadError {
 
 impl ReadError {
     /// That of an exchange, if it ended with one.
-    pub fn of(transcript: &Transcript) -> Option<Self> {
+    pub(super) fn of(transcript: &Transcript) -> Option<Self> {
         let Message { body } = serde_json::from_str(&transcript.received).ok()?;
         match body.get("code")?.as_i64()? {
             ABSENT => Some(Self::KeyDoesNotExist),

@@ -21,15 +21,27 @@ use checker::Isolation;
 use history::NodeId;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use workloads::{Client, Feature};
+use workloads::outcome::UNREADABLE;
+use workloads::{Client, Feature, Transcript};
 
-use self::client::MaelstromClient;
-pub use self::client::ReadError;
+use self::client::{MaelstromClient, ReadError};
 use self::offsets::CommittedOffsets;
 use self::topology::Topology;
 use crate::search::is_executable;
-use crate::target::{Leadership, Properties, StatusProbe};
-use crate::{ClientFinding, ClientOptions, Executable, IsolationLevel, Launch, NodeCommand, Peering, Target};
+use crate::{
+    CatchUp, ClientFinding, ClientOptions, Clients, Control, DefaultFaults, Executable, FaultPolicy,
+    IsolationLevel, Launch, Leadership, NodeCommand, ProbeFailure, ProcessOptions, Properties, Provider,
+    Routes, Server, Situation, Start, StatusFields, StatusProbe, Target,
+};
+
+/// The names of workloads in Maelstrom, and here.
+const WORKLOADS: [(&str, &str); 5] = [
+    ("kafka", "log"),
+    ("lin-kv", "register"),
+    ("txn-list-append", "list-append"),
+    ("txn-rw-register", "rw-register"),
+    ("unique-ids", "unordered-ids"),
+];
 
 /// What transactions may promise: every level, the strongest first.
 const LEVELS: [IsolationLevel; Isolation::ALL.len()] = {
@@ -78,13 +90,10 @@ impl Target for Maelstrom {
         Properties {
             name: "maelstrom",
             description: "your program that speaks Maelstrom's protocol over standard input and output; write its path, such as ./echo.py",
-            peering: Peering::Messages,
             start_timeout: Duration::from_secs(10),
             // Programs have no common timeout. Faults last up to six times as long, and some programs repeat lost messages each second only.
             election_timeout: Duration::from_secs(1),
             request_timeout: Duration::from_secs(5),
-            compares_replicas: false,
-            reports_leader: false,
             offers: &[
                 Feature::Messages,
                 Feature::Registers,
@@ -94,16 +103,71 @@ impl Target for Maelstrom {
                 Feature::Lists,
             ],
             isolation_levels: &LEVELS,
+            has_late_messages: true,
+            serves_one_workload: true,
             ..Properties::USUAL
         }
     }
 
-    fn executable(&self) -> Executable {
-        Executable::Given(self.program.clone())
+    fn provider(&self) -> Provider {
+        Provider::message_programs(self.clone())
+    }
+
+    fn clients(&self, _routes: &Routes) -> Arc<dyn Clients> {
+        Arc::new(self.clone())
+    }
+
+    fn control(&self) -> &dyn Control {
+        self
+    }
+
+    fn faults(&self) -> FaultPolicy {
+        FaultPolicy {
+            // Faults are a later step than a first valid run.
+            defaults: DefaultFaults::Only(Vec::new()),
+            // Programs may keep everything in memory, so they need not survive the end of a process.
+            survived: Some(["partition", "latency", "pause"].map(str::to_owned).into()),
+            is_users_choice: false,
+            // As in Maelstrom, whose programs may have to respond to every request.
+            spares_clients: true,
+        }
+    }
+
+    /// The path of a program takes the place of the target's name.
+    fn arguments<'a>(&self, binary: Option<&'a Path>) -> (String, Option<&'a Path>) {
+        (binary.map_or_else(|| self.name().to_owned(), |program| program.display().to_string()), None)
+    }
+
+    /// Maelstrom's names come first: the identifiers of its `unique-ids` need no order.
+    fn workload_name<'a>(&self, typed: &'a str) -> &'a str {
+        workload_name(typed)
+    }
+
+    fn typed_workload<'a>(&self, name: &'a str) -> &'a str {
+        WORKLOADS.iter().find(|(_, ours)| *ours == name).map_or(name, |(theirs, _)| theirs)
+    }
+
+    fn hint(&self, situation: Situation<'_>) -> Option<String> {
+        let Situation::ValidWithoutFaults { nodes } = situation else { return None };
+        let step = match nodes {
+            1 => "add `--nodes 5`: several nodes have to agree",
+            _ => "add `--nemesis partition`: messages between nodes are lost for seconds",
+        };
+        Some(step.to_owned())
     }
 
     fn version_command(&self, _executable: &Path) -> Option<Vec<String>> {
         Some(Vec::new())
+    }
+}
+
+impl Server for Maelstrom {
+    fn executable(&self) -> Executable {
+        Executable::Given(self.program.clone())
+    }
+
+    fn process(&self) -> ProcessOptions {
+        ProcessOptions { start: Start::ByPath, ..ProcessOptions::default() }
     }
 
     /// Interpreters and their packages are found by the environment of the user.
@@ -114,21 +178,50 @@ impl Target for Maelstrom {
         NodeCommand { env: crate::map_of(std::env::vars_os().filter_map(text)), ..NodeCommand::default() }
     }
 
+    fn forbidden_log(&self) -> Vec<&str> {
+        Vec::new()
+    }
+}
+
+impl Clients for Maelstrom {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
         Box::new(MaelstromClient::new(options, self.request_timeout(), self.offsets.clone()))
     }
 
-    fn take_client_findings(&self) -> Vec<ClientFinding> {
+    fn take_findings(&self) -> Vec<ClientFinding> {
         std::mem::take(&mut *self.offsets.lock()).into_findings()
     }
 
-    fn status_probe(&self) -> Box<dyn StatusProbe> {
+    /// Programs are only read before the load, and may have no data yet.
+    fn classify(&self, error: &str, transcript: &Transcript) -> ProbeFailure {
+        let malformed = error.strip_prefix(UNREADABLE).and_then(|rest| rest.strip_prefix(": "));
+        match (ReadError::of(transcript), malformed) {
+            (Some(ReadError::KeyDoesNotExist), _) => ProbeFailure::NoData,
+            (_, Some(reason)) => ProbeFailure::Malformed(reason.to_owned()),
+            (Some(ReadError::Unspecific), None) => ProbeFailure::MayNeedWrite,
+            (None, None) => ProbeFailure::NotServing,
+        }
+    }
+}
+
+impl Control for Maelstrom {
+    fn status_probe(&self, _routes: &Routes) -> Box<dyn StatusProbe> {
         Box::new(self.clone())
     }
 
-    fn forbidden_log(&self) -> Vec<&str> {
-        Vec::new()
+    fn reports(&self) -> StatusFields {
+        StatusFields::NONE
     }
+
+    fn obstacle(&self, catch_up: CatchUp) -> Option<String> {
+        let why = "Maelstrom's protocol does not tell when a node has caught up; use kill";
+        (catch_up == CatchUp::AfterWipe).then(|| why.to_owned())
+    }
+}
+
+/// Our name for a workload of Maelstrom. Other names stay as they are.
+pub fn workload_name(name: &str) -> &str {
+    WORKLOADS.iter().find(|(theirs, _)| *theirs == name).map_or(name, |(_, ours)| ours)
 }
 
 /// The first request of a workload to each node.

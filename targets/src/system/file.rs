@@ -17,6 +17,7 @@ use workloads::own::Operation;
 
 use super::running::{FaultTable, Nodes};
 use super::template::Template;
+use crate::StopSignal;
 use crate::declared::{Protocol, Table};
 use crate::spelling;
 
@@ -182,16 +183,6 @@ impl TryFrom<String> for Ready {
             _ => Err("write `http://{ip}:PORT/PATH`, `tcp://{ip}:PORT`, or `log: TEXT`".to_owned()),
         }
     }
-}
-
-/// The signal for an orderly stop.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum StopSignal {
-    #[default]
-    Term,
-    Int,
-    Quit,
 }
 
 /// How to learn the state of a node.

@@ -7,6 +7,7 @@ use super::System;
 use super::file::{Description, TextError, Words};
 use super::installers::{ADVICE, install_lines};
 use super::template::{self, Values};
+use crate::Configuration;
 use crate::program::Offer;
 use crate::search::{find_in_path, xdg_home};
 use crate::template::variable;
@@ -67,7 +68,7 @@ fn normal(name: &str) -> String {
 
 impl System {
     /// What has to be installed first.
-    pub fn missing(&self) -> Option<Missing> {
+    pub(super) fn missing_packages(&self) -> Option<Missing> {
         let (mut what, mut lines) = (Vec::new(), Vec::new());
         if self.lacks_server() {
             what.push(self.server().unwrap_or_default());
@@ -87,11 +88,6 @@ impl System {
         }
         let missing = Missing { what: format!("not found: {}", what.join(", ")), lines: lines.join("\n") };
         (!what.is_empty()).then_some(missing)
-    }
-
-    /// What has to be installed before the client program can be asked what it offers.
-    pub fn missing_for_client(&self) -> Option<Missing> {
-        self.is_client_missing.then(|| self.missing()).flatten()
     }
 
     /// What the client program offers; nothing if it has yet to be installed. It may be part of the server, or be built with it.
@@ -125,13 +121,6 @@ impl System {
         let folders = [own].into_iter().chain(SYSTEM_FOLDERS.map(PathBuf::from));
         let found = folders.map(|folder| folder.join(&name)).find(|path| !is_elsewhere && path.exists());
         Some(found.unwrap_or(server).display().to_string())
-    }
-
-    /// Its path, if it exists.
-    pub fn server_path(&self) -> Option<PathBuf> {
-        let server = self.server()?;
-        if server.contains('/') { Some(server.into()) } else { find_in_path(&server) }
-            .filter(|path| path.exists())
     }
 
     fn lacks_server(&self) -> bool {

@@ -7,10 +7,14 @@
 //! Start reading at [`System`], then `file` and `target`.
 
 mod check;
+mod clients;
+mod configuration;
+mod control;
 mod file;
 mod installed;
 mod installers;
 mod running;
+mod server;
 mod setting;
 mod status;
 mod target;
@@ -18,10 +22,9 @@ mod template;
 mod workload;
 
 pub use self::check::check_name;
-pub use self::file::StopSignal;
 pub use self::installed::{Missing, packages};
 pub use self::installers::{ADVICE, install_lines, uses_installer};
-pub use self::setting::{Choice, over};
+pub use self::setting::over;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,44 +34,34 @@ use workloads::Feature;
 
 use self::file::{Client, Description, TextError};
 use self::running::NO_RUN;
+use self::setting::Choice;
 use self::template::{Template, Values};
-use crate::IsolationLevel;
 use crate::program::Offer;
 use crate::template::{RUN, Secrets, own_value, variable};
+use crate::{Configuration, IsolationLevel, Ports};
 
 /// Shorter secrets are not removed from texts, because they occur by chance.
 pub const LEAST_SECRET_CHARS: usize = 4;
 /// The most bytes of the file, and of each template.
 const FILE_LIMIT_BYTES: u64 = 1 << 20;
 
-/// The ports of a node. They are the same for all nodes.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Ports {
-    /// Those for clients; the first is that of [`ClientOptions::endpoints`](crate::ClientOptions::endpoints).
-    pub clients: Vec<u16>,
-    /// Those between nodes, as far as links can intercept them. With a switch they are not needed.
-    pub peers: Vec<u16>,
-    /// Those for status requests, beside the ones for clients.
-    pub status: Vec<u16>,
-}
-
 /// A system that a file describes.
 #[derive(Debug, Clone)]
 pub struct System {
     /// The file, as it was named.
-    pub path: PathBuf,
+    path: PathBuf,
     /// Its folder.
-    pub here: PathBuf,
+    here: PathBuf,
     description: Description,
     /// The templates of the files of a node.
     files: Vec<(PathBuf, Template)>,
     secrets: Secrets,
-    pub ports: Ports,
+    ports: Ports,
     features: Vec<Feature>,
     /// Whether the client has a set, but that of all runs.
-    pub shares_set: bool,
+    shares_set: bool,
     /// What the client program offers, if there is one.
-    pub offer: Offer,
+    offer: Offer,
     /// Whether it could not be asked, because it is not installed. That is reported before the offer is needed.
     is_client_missing: bool,
     isolation: Option<IsolationLevel>,
@@ -95,7 +88,7 @@ impl System {
     ///
     /// # Errors
     /// When there is no such setting.
-    pub fn with_choice(&self, choice: Choice) -> Result<Self, String> {
+    fn with_choice(&self, choice: Choice) -> Result<Self, String> {
         Self::read_for(&self.path, self.supervisor.clone(), choice)
     }
 
@@ -204,6 +197,12 @@ impl System {
         words
     }
 
+    /// The path of a program that may be given relative to the file.
+    fn located(&self, program: &str) -> PathBuf {
+        // Collecting the components leaves out the dot of `./start.sh`.
+        if program.contains('/') { self.here.join(program).components().collect() } else { program.into() }
+    }
+
     /// The file beside the description that a word names, unless each node gets a file of that name.
     fn beside(&self, word: &str) -> Option<PathBuf> {
         let is_written = self.files.iter().any(|(name, _)| name == Path::new(word));
@@ -218,38 +217,11 @@ impl System {
             None => self.basic(),
         }
     }
+}
 
-    /// The secrets that must not appear in files of a run. A part of the name of the system or of one of its files is none: the
-    /// run directory shows these names in any case, and `rerun` needs them.
-    pub fn secrets(&self) -> Vec<&str> {
-        let names = [self.kept_files(), vec![self.description.name.get_ref().into()]].concat();
-        let is_public = |value: &str| names.iter().any(|name| name.to_string_lossy().contains(value));
-        self.secrets.0.values().map(String::as_str).filter(|value| !is_public(value)).collect()
-    }
-
-    /// The files that a run needs beside its programs, relative to [`Self::here`]: the description first, then templates, scripts,
-    /// the client program, models and checks, and what `keep` names.
-    pub fn kept_files(&self) -> Vec<PathBuf> {
-        let description = &self.description;
-        let file = self.path.file_name().map(PathBuf::from).unwrap_or_default();
-        let words = check::commands(description).into_iter().flat_map(|(words, _)| words);
-        let mut values = self.basic();
-        values.texts.retain(|name, _| own_value(name).is_some());
-        let named = words.chain(&description.server).map(|word| {
-            let word = values.fill(word.get_ref());
-            word.split_once("{here}/").map_or(&*word, |(_, name)| name).to_owned()
-        });
-        let named = named.filter(|word| self.beside(word).is_some());
-        let templates =
-            description.files.values().chain(&description.keep).map(|name| name.get_ref().clone());
-        let mut kept = vec![file];
-        for name in named.chain(templates).map(PathBuf::from).filter(|name| name.is_relative()) {
-            if !kept.contains(&name) {
-                kept.push(name);
-            }
-        }
-        kept
-    }
+/// Whether a target is named by the path of its file.
+pub fn is_path(target: &str) -> bool {
+    target.contains('/') || target.ends_with(".toml")
 }
 
 /// The text of a file, up to a limit.

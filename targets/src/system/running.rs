@@ -7,22 +7,19 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use history::NodeId;
-use history::cluster::CustomFault;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use workloads::Feature;
 use workloads::own::interned;
-use workloads::{Feature, Prefixed};
 
 use super::System;
-use super::file::{Client, Description, Ready, StopSignal, Words, seconds, time};
-use super::template::{index, names};
+use super::file::{Client, Description, Ready, Words, seconds, time};
+use super::template::names;
 use crate::template::RUN;
+use crate::{Configuration, StopSignal};
 
 /// What a client program gets as the name of the run when it is only asked for its functions.
 pub(super) const NO_RUN: &str = "shakedown-0";
-/// The beginning of the names of faults that a description defines, on the command line.
-const CUSTOM: &str = "custom:";
 
 /// The nodes of a cluster: how many to start, or the addresses of those that run already.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +80,7 @@ pub(super) struct FaultTable {
     #[serde(default)]
     pub(super) check: Words,
     #[serde(default = "seconds::<60>", deserialize_with = "time")]
-    timeout: Duration,
+    pub(super) timeout: Duration,
 }
 
 impl Description {
@@ -160,32 +157,8 @@ impl Description {
 
 impl System {
     /// The addresses of the nodes as the description has them, `HOST:PORT`, if they run already.
-    pub fn addresses(&self) -> Option<&[String]> {
+    pub(super) fn addresses(&self) -> Option<&[String]> {
         if let Nodes::Running(addresses) = &self.description.nodes { Some(addresses) } else { None }
-    }
-
-    /// The same system for one run. `run` is a name that no other run has.
-    #[must_use]
-    pub fn for_run(&self, run: &str) -> Self {
-        let mut system = self.clone();
-        run.clone_into(&mut system.run);
-        if let Client::Table(table) = &mut system.description.client {
-            table.constants.0.insert(RUN.to_owned(), run.to_owned());
-        }
-        system
-    }
-
-    /// The beginning of all keys of a run with a cluster that runs already. Others may have data there.
-    pub fn key_prefix(&self) -> Option<String> {
-        self.addresses().map(|_| format!("{}-", self.run))
-    }
-
-    /// Keeps a client of such a cluster to the keys of this run.
-    pub fn separated(&self, client: Box<dyn workloads::Client>) -> Box<dyn workloads::Client> {
-        match self.key_prefix() {
-            Some(prefix) => Box::new(Prefixed::new(client, prefix)),
-            None => client,
-        }
     }
 
     /// What the client would do with data of other runs, because neither a key nor the name of the run separates it: with a cluster that
@@ -211,38 +184,5 @@ impl System {
         let shares_set = is_program || shared.iter().any(|name| ["add", "elements"].contains(name));
         let functions = shared.into_iter().map(|name| Feature::Function(interned(name)));
         functions.chain(shares_set.then_some(Feature::Set)).collect()
-    }
-
-    /// The names of the faults that the description defines.
-    pub fn custom_faults(&self) -> impl Iterator<Item = &str> {
-        self.description.fault.keys().map(String::as_str)
-    }
-
-    /// The name of a fault as the schedule has it: one that the description defines can be named without `custom:`.
-    pub fn full_fault_name(&self, typed: &str) -> String {
-        let is_custom = self.custom_faults().any(|name| name == typed);
-        if is_custom { format!("{CUSTOM}{typed}") } else { typed.to_owned() }
-    }
-
-    /// The faults of a run that names none: those that the description says, or all that it defines for nodes that run already;
-    /// `None` for those of every target.
-    pub fn default_faults(&self) -> Option<Vec<String>> {
-        let named = self.description.faults.clone();
-        let all = || self.addresses().map(|_| self.custom_faults().map(str::to_owned).collect());
-        Some(named.or_else(all)?.iter().map(|name| self.full_fault_name(name)).collect())
-    }
-
-    /// The commands of a fault for a node that clients reach at an address.
-    pub fn fault_commands(&self, fault: &str, node: &NodeId, address: SocketAddr) -> Option<CustomFault> {
-        let FaultTable { start, heal, check, timeout } = self.description.fault.get(fault)?;
-        let number: usize = index(node).parse().ok()?;
-        let values = self.common().of(node).at(address).with("node", self.addresses()?.get(number - 1)?);
-        // They run in the folder of the description, and their arguments may name files of another machine.
-        let line = |words: &Words| -> Vec<String> {
-            let program = self.command_line(words, &values).into_iter().take(1);
-            program.chain(values.words(words).into_iter().skip(1)).collect()
-        };
-        let [start, heal, check] = [start, heal, check].map(line);
-        Some(CustomFault { start, heal, check, directory: self.here.clone(), timeout: *timeout })
     }
 }

@@ -1,28 +1,21 @@
 //! Settings: other values and options of a run, which the description of a system names.
 
-use std::collections::BTreeMap;
-
 use super::System;
-use super::file::{Setting, Words};
-use crate::spelling;
+use super::file::Setting;
+use crate::{Configuration, spelling};
 
-const NODE_ARG: &str = "--node-arg";
+pub(super) const NODE_ARG: &str = "--node-arg";
 
 /// What a run chooses of a system.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Choice {
+pub(super) struct Choice {
     /// One of the settings of its description.
-    pub setting: Option<String>,
+    pub(super) setting: Option<String>,
     /// The server in place of the one that the description names.
-    pub server: Option<std::path::PathBuf>,
+    pub(super) server: Option<std::path::PathBuf>,
 }
 
 impl System {
-    /// The names of its settings, and what they are about.
-    pub fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.description.settings.iter().map(|(name, setting)| (name.as_str(), setting.about.as_str()))
-    }
-
     /// Checks that the chosen setting exists, and that settings change known values.
     pub(super) fn check_settings(&self) -> Result<(), String> {
         let settings = &self.description.settings;
@@ -42,48 +35,13 @@ impl System {
         Err(spelling::unknown("setting", name, &known, None))
     }
 
-    /// The name of the chosen setting.
-    pub fn chosen_setting(&self) -> Option<&str> {
-        self.choice.setting.as_deref()
-    }
-
     pub(super) fn setting(&self) -> Option<&Setting> {
         self.description.settings.get(self.chosen_setting()?)
-    }
-
-    /// The values of its own placeholders.
-    pub fn values(&self) -> BTreeMap<String, String> {
-        let mut values = self.description.values.clone();
-        values.extend(self.setting().into_iter().flat_map(|setting| setting.values.clone()));
-        values
-    }
-
-    /// The words of a command line with the options of the description and of the chosen setting. What was typed replaces those of
-    /// the setting, and these replace those of the description.
-    pub fn with_options(&self, typed: &[String]) -> Vec<String> {
-        let mut values = self.common();
-        // The arguments of nodes are stored and printed, so they get their secrets only when a node starts.
-        values.texts.retain(|name, _| !self.secrets.0.contains_key(name));
-        let complete =
-            |word: String| if word.starts_with(NODE_ARG) { word } else { self.with_secrets(&word) };
-        let filled =
-            |words: &Words| joined(&values.words(words)).into_iter().map(complete).collect::<Vec<_>>();
-        let setting = self.setting();
-        let mut chosen = setting.map(|setting| filled(&setting.options)).unwrap_or_default();
-        let expect = setting.and_then(|setting| setting.expect.as_ref());
-        chosen.extend(expect.map(|outcome| format!("--expect={outcome}")));
-        over(&filled(&self.description.options), &over(&chosen, typed))
-    }
-
-    /// A word with the values of the environment variables that the description names.
-    pub fn with_secrets(&self, word: &str) -> String {
-        let secrets = self.secrets.0.iter();
-        secrets.fold(word.to_owned(), |word, (name, value)| word.replace(&format!("{{{name}}}"), value))
     }
 }
 
 /// The words with each `--node-arg` joined to its value, which may look like an option.
-fn joined(words: &[String]) -> Vec<String> {
+pub(super) fn joined(words: &[String]) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     for word in words {
         match all.last_mut().filter(|last| *last == NODE_ARG) {

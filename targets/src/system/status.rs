@@ -63,7 +63,7 @@ impl Answers {
 
 impl System {
     /// Asks nodes for their state. `advertised` has what each node advertises to the others, by the address at which it is asked.
-    pub fn probe(&self, advertised: BTreeMap<SocketAddr, IpAddr>) -> Box<dyn StatusProbe> {
+    pub(super) fn probe(&self, advertised: BTreeMap<SocketAddr, IpAddr>) -> Box<dyn StatusProbe> {
         Box::new(Arc::new(Probe {
             http: http::client(LIMIT),
             values: self.common(),
@@ -222,6 +222,11 @@ impl StatusProbe for Arc<Probe> {
 
 #[async_trait]
 impl Membership for System {
+    /// The user's command may show the local state of one node.
+    fn lists_linearizably(&self) -> bool {
+        false
+    }
+
     async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Reply<BTreeSet<NodeId>> {
         Ok(named(&self.administer(|members| &members.list, contact, contact).await?, nodes))
     }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::target::StatusProbe;
 use crate::target::tests::launch;
-use crate::{ClientOptions, Executable, Launch, Promise, Target};
+use crate::{ClientOptions, Control, Executable, Launch, Promise, Routes, Server, Target};
 
 const FILE: &str = r#"
 name    = "mykv"
@@ -201,7 +201,7 @@ fn setting_changes_requests_of_clients_and_the_promise() {
             follow_hints: false,
         };
         let read = workloads::Request::Read { key: "k1".to_owned() };
-        assert_eq!(system.client(&options).transcript(&read).sent, sent);
+        assert_eq!(system.clients(&Routes::default()).client(&options).transcript(&read).sent, sent);
         let documented = Promise::documented(promise, "https://kv.test/");
         assert_eq!(system.promise(None), Some(documented));
     }
@@ -348,8 +348,11 @@ timeout = "5s"
 #[test]
 fn nodes_that_run_already_have_addresses_and_faults_of_the_user() {
     let (dir, system) = read(RUNNING);
-    assert_eq!((system.properties().default_nodes, system.executable()), (2, Executable::Running));
-    assert_eq!(system.default_faults(), Some(vec!["custom:restart".to_owned()]));
+    assert_eq!(
+        (system.properties().default_nodes, system.executable()),
+        (2, Executable::Running(system.path.clone()))
+    );
+    assert_eq!(system.faults().survived, Some(vec!["custom:restart".to_owned()]));
     let address = "127.0.0.1:8001".parse().unwrap();
     let commands = system.fault_commands("restart", &NodeId::numbered(1), address).unwrap();
     let script = dir.path().canonicalize().unwrap().join("mykv.py").display().to_string();

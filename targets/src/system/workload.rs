@@ -9,26 +9,15 @@ use super::System;
 use super::check::check_characters;
 use super::file::{Client, Description, OwnWorkload, TextError};
 use super::template::Template;
+use crate::Configuration;
 use crate::declared::{FUNCTIONS, Table};
 use crate::program::ProgramError;
 use crate::spelling::unknown;
 use crate::template::variable;
 
 impl System {
-    /// The workloads that its description defines, in the order of the file.
-    pub fn own_workloads(&self) -> Vec<Definition> {
-        let mut all: Vec<(&Spanned<String>, &OwnWorkload)> = self.description.workload.iter().collect();
-        all.sort_by_key(|(name, _)| name.span().start);
-        all.into_iter().map(|(name, workload)| self.definition(name.get_ref(), workload)).collect()
-    }
-
-    /// The one with that name.
-    pub fn own_workload(&self, name: &str) -> Option<Definition> {
-        self.own_workloads().into_iter().find(|workload| workload.name == name)
-    }
-
     /// Names of files stay relative to the folder of the description, because a run keeps a copy of them.
-    fn definition(&self, name: &str, workload: &OwnWorkload) -> Definition {
+    pub(super) fn definition(&self, name: &str, workload: &OwnWorkload) -> Definition {
         let values = self.common().with("here", ".");
         Definition {
             name: name.to_owned(),

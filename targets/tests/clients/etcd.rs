@@ -9,7 +9,7 @@ use history::EventKind::{self, Fail, Info};
 use history::NodeId;
 use serde_json::{Value, json};
 use targets::etcd::Etcd;
-use targets::{Peer, Replica, StatusProbe, Target};
+use targets::{Control, Peer, Replica, Routes, StatusProbe};
 use workloads::{Completion, Request};
 
 use crate::servers::{self, answer, serve};
@@ -21,7 +21,7 @@ const MANY_KEYS: usize = 2500;
 const TRANSACTION_KEYS: usize = 128;
 
 fn probe() -> Box<dyn StatusProbe> {
-    Etcd.status_probe()
+    Etcd.status_probe(&Routes::default())
 }
 
 async fn replica(member: SocketAddr) -> Replica {
@@ -137,7 +137,7 @@ async fn member_reports_its_status_and_is_administered() {
     let nodes = [peer(1, address), peer(2, servers::free())];
     let [member, other] = &nodes;
     let (operator, membership) = (Etcd.operator().unwrap(), Etcd.membership().unwrap());
-    for operation in Etcd.properties().operations {
+    for operation in Etcd.operations() {
         operator.operate(operation, client).await.expect(operation);
     }
     operator.transfer(client, member).await.unwrap();

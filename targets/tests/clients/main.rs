@@ -16,7 +16,7 @@ use history::NodeId;
 use serde::de::DeserializeSeed;
 use serde_json::{Value, json};
 use targets::declared::{Protocol, Table};
-use targets::{ClientOptions, Target};
+use targets::{ClientOptions, Clients};
 use workloads::{Client, Completion, Reads, Request};
 
 /// How long a client waits for an answer that never comes.
@@ -43,7 +43,7 @@ fn documented(text: &str) -> Vec<Table> {
 }
 
 /// A client of a target with one node.
-fn client_of(target: &dyn Target, address: SocketAddr) -> Box<dyn Client> {
+fn client_of(target: &dyn Clients, address: SocketAddr) -> Box<dyn Client> {
     target.client(&options(&[address], false))
 }
 

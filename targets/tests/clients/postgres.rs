@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 
 use history::NodeId;
 use targets::postgres::Postgres;
-use targets::{Launch, Target};
+use targets::{Launch, Server as _, Start};
 use tokio_postgres::{Config, NoTls, SimpleQueryMessage};
 use workloads::{Completion, Request};
 
@@ -77,7 +77,7 @@ impl Server {
         let started = Postgres.command(&launch);
         let log = OpenOptions::new().append(true).create(true).open(self.log_path()).expect("a log");
         let mut command = self.command(Path::new("/bin/sh"));
-        let launcher = Postgres.properties().launcher.expect("it has one");
+        let Start::Launcher(launcher) = Postgres.process().start else { panic!("it has a launcher") };
         command.args(["-c", launcher]).arg(self.binaries.join("postgres"));
         command.args(started.args).args(extra).envs(started.env).stdout(Stdio::null()).stderr(log);
         self.process = Some(command.spawn().expect("a shell"));

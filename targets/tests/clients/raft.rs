@@ -6,7 +6,7 @@ use std::sync::mpsc::Receiver;
 use history::{EventKind, NodeId};
 use serde_json::json;
 use targets::raft::Raft;
-use targets::{Leadership, Peer, Target};
+use targets::{Clients, Control, Leadership, Peer, Routes};
 use workloads::request::Copies;
 use workloads::{Completion, Request};
 
@@ -32,7 +32,7 @@ fn node(number: usize, applied: u64) -> (Peer, Receiver<String>) {
 #[tokio::test]
 async fn members_are_accepted_only_from_a_node_that_is_up_to_date() {
     let nodes = [node(1, 7).0, node(2, 7).0, node(3, 6).0];
-    let (probe, membership) = (Raft.status_probe(), Raft.membership().unwrap());
+    let (probe, membership) = (Raft.status_probe(&Routes::default()), Raft.membership().unwrap());
     for (node, leads) in nodes.iter().zip([true, false]) {
         let leadership = eventually(async || probe.leadership(node.client).await).await;
         assert_eq!(leadership, Some(Leadership { leads, term: 3 }));

@@ -11,7 +11,6 @@ use history::{Clock, History, Operation, Outcome};
 use serde_json::{Value, json};
 use targets::Target;
 use targets::program::Functions;
-use targets::system::System;
 use workloads::message_queue::Delivery;
 use workloads::own::{Definition, JudgedBy, OwnWorkload};
 use workloads::template::Observed;
@@ -218,12 +217,12 @@ pub(super) async fn test_separation(
 }
 
 /// Calls the functions of all workloads of the description that the client supports, and prints the exchanges.
-pub(super) async fn call_own(system: &System, tested: &mut NodeClient, output: &Output<'_>) {
-    for (number, definition) in system.own_workloads().into_iter().enumerate() {
+pub(super) async fn call_own(target: &dyn Target, tested: &mut NodeClient, output: &Output<'_>) {
+    for (number, definition) in target.configuration().own_workloads().into_iter().enumerate() {
         // On one key, operations soon find what earlier ones left.
         let one_key = Definition { keys: definition.keys.map(|_| 1), ..definition };
-        let workload = own_workload::in_folder(&one_key, system.here.clone());
-        if !system.lacks(&workload).is_empty() {
+        let workload = own_workload::of_target(target, &one_key);
+        if !target.lacks(&workload).is_empty() {
             continue;
         }
         let called = call(&workload, &format!("{KEYS}{number}"), tested).await;

@@ -64,7 +64,7 @@ impl Cluster for RunCluster {
     }
 
     fn custom_fault(&self, name: &str, node: &NodeId) -> Option<CustomFault> {
-        self.target.system()?.fault_commands(name, node, self.address(node)?)
+        self.target.control().fault_commands(name, node, self.address(node)?)
     }
 
     async fn operate(&self, operation: &Operation, node: &NodeId) -> Reply<String> {
@@ -109,12 +109,11 @@ impl Cluster for RunCluster {
     }
 
     fn lists_linearizably(&self) -> bool {
-        self.target.system().is_none()
+        self.membership().is_ok_and(Membership::lists_linearizably)
     }
 
     fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
-        let launch = Launch { joins: Some(members.clone()), ..self.launches[node].clone() };
-        self.arguments(self.command(&launch).args)
+        self.launcher.arguments(&Launch { joins: Some(members.clone()), ..self.launches[node].clone() })
     }
 
     fn data(&self, node: &NodeId) -> PathBuf {
@@ -196,7 +195,7 @@ mod tests {
             }
         });
         let peer = Peer { node: NodeId::numbered(1), address, client: address };
-        let membership = targets::find("etcd").unwrap().membership().unwrap();
+        let membership = targets::find("etcd").unwrap().control().membership().unwrap();
         let error = membership.add(&peer, &peer).await.unwrap_err();
         // The client closes its connection in another task.
         tokio::task::spawn_blocking(move || serving.join().unwrap()).await.unwrap();

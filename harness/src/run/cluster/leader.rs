@@ -40,17 +40,9 @@ impl Claims {
 impl RunCluster {
     /// Asks one node whether it leads.
     pub(super) fn leadership_of(&self, node: &NodeId) -> impl Future<Output = Option<Leadership>> + use<> {
-        let programs = self.leader_programs.clone();
         let probe = self.probe.clone();
         let address = self.direct[node];
-        let node = node.clone();
-        async move {
-            match programs {
-                // Client programs know no terms.
-                Some(programs) => programs.leads(&node).await.map(|leads| Leadership { leads, term: 0 }),
-                None => probe.leadership(address).await,
-            }
-        }
+        async move { probe.leadership(address).await }
     }
 
     /// Asks all nodes concurrently for the leader.

@@ -17,8 +17,7 @@ use anyhow::{Context, bail};
 use history::NodeId;
 use nemesis::Links;
 use nemesis::links::{ANY_PORT, Unattributed};
-use targets::system::Ports;
-use targets::{Peering, Target};
+use targets::{Node, Peering, Ports, Transport};
 
 /// The port of the socket that reserves a block, on its last address.
 const CLAIM_PORT: u16 = 20_001;
@@ -42,127 +41,148 @@ pub(super) struct Network {
     pub(super) peers: BTreeMap<NodeId, PeerAddresses>,
 }
 
+/// The addresses of one node.
+struct NodeAddresses {
+    listens: ListenAddresses,
+    endpoint: SocketAddr,
+    direct: SocketAddr,
+    /// For peers, unless each of them has a link of its own.
+    advertised: SocketAddr,
+}
+
 impl Network {
-    pub(super) async fn open(
-        target: &dyn Target,
-        nodes: &[NodeId],
-        links: &Links,
-        block: &AddressBlock,
-    ) -> anyhow::Result<Self> {
-        let ports = target.system().map(|system| &system.ports);
-        let fixed = ports.map(|ports| (ports.clients[0], *ports.peers.first().unwrap_or(&ports.clients[0])));
-        let (clients, peers) = fixed.unwrap_or((CLIENT_PORT, PEER_PORT));
+    /// Opens the links of each node, as its transport needs them.
+    pub(super) async fn open(nodes: &[Node], links: &Links, block: &AddressBlock) -> anyhow::Result<Self> {
         let mut network = Self::default();
-        for (i, node) in nodes.iter().enumerate() {
-            let host = links.address(node).unwrap_or_else(|| block.side(Side::Own, i));
-            let listens = ListenAddresses { clients: (host, clients).into(), peers: (host, peers).into() };
-            network.listens.insert(node.clone(), listens);
-        }
-        match ports {
-            Some(ports) => network.open_fixed(ports, links, block).await?,
-            None => network.open_free(target.properties().peering, links, block).await?,
-        }
-        Ok(network)
-    }
-
-    /// The addresses of nodes that run already. Nothing is between them and the clients.
-    pub(super) async fn of_running(nodes: &[NodeId], listed: &[String]) -> anyhow::Result<Self> {
-        let mut network = Self::default();
-        for (node, address) in nodes.iter().zip(listed) {
-            let found = tokio::net::lookup_host(address).await;
-            let found = found.with_context(|| format!("{node}: cannot look up {address}"))?;
-            // `localhost` has two addresses, and many servers listen only at that of IPv4.
-            let found = found.min_by_key(SocketAddr::is_ipv6);
-            let at = found.with_context(|| format!("{node}: {address} has no IP address"))?;
-            network.listens.insert(node.clone(), ListenAddresses { clients: at, peers: at });
-            network.direct.insert(node.clone(), at);
-        }
-        network.endpoints = network.direct.clone();
-        network.share(network.direct.clone());
-        Ok(network)
-    }
-
-    /// For a target that accepts every address.
-    async fn open_free(
-        &mut self,
-        peering: Peering,
-        links: &Links,
-        block: &AddressBlock,
-    ) -> anyhow::Result<()> {
-        for (i, (node, listens)) in self.listens.iter().enumerate() {
-            if peering == Peering::Messages {
-                links.listen_messages(listens.clients, node).await?;
-            }
-            let at = SocketAddr::from((block.side(Side::Clients, i), listens.clients.port()));
-            let clients = links.listen_clients(at, node, listens.clients).await?;
-            self.endpoints.insert(node.clone(), clients);
-            let direct = match links.are_switched() {
-                false => listens.clients,
-                true => links.listen_past(ANY_PORT, listens.clients).await?,
+        let mut advertised = PeerAddresses::new();
+        for (position, Node { id, transport, .. }) in nodes.iter().enumerate() {
+            let host = Host { node: id, position, links, block };
+            let addresses = match transport {
+                Transport::AnyPort(peering) => host.with_any_port(*peering).await?,
+                Transport::FixedPorts(ports) => host.with_fixed_ports(ports).await?,
+                Transport::Stdio => host.with_messages().await?,
+                Transport::Address(address) => look_up(id, address).await?,
             };
-            self.direct.insert(node.clone(), direct);
+
+            network.listens.insert(id.clone(), addresses.listens);
+            network.endpoints.insert(id.clone(), addresses.endpoint);
+            network.direct.insert(id.clone(), addresses.direct);
+            advertised.insert(id.clone(), addresses.advertised);
         }
-        let mut shared = PeerAddresses::new();
-        for (node, &ListenAddresses { peers, .. }) in &self.listens {
-            let address = match peering == Peering::Advertised && !links.are_switched() {
-                true => links.listen_attributed(ANY_PORT, node, peers, Unattributed::IsRefused).await?,
-                false => peers,
-            };
-            shared.insert(node.clone(), address);
-        }
-        self.share(shared);
-        if peering == Peering::PerSource && !links.are_switched() {
-            // A link for each ordered pair of nodes.
-            for (source, peers) in &mut self.peers {
-                for (node, address) in peers.iter_mut().filter(|(node, _)| *node != source) {
-                    *address = links.listen_pair(source, node, *address).await?;
+
+        for source in nodes {
+            let mut peers = advertised.clone();
+            if source.transport == Transport::AnyPort(Peering::PerSource) && !links.are_switched() {
+                for (node, address) in peers.iter_mut().filter(|(node, _)| **node != source.id) {
+                    *address = links.listen_pair(&source.id, node, *address).await?;
                 }
             }
+            network.peers.insert(source.id.clone(), peers);
         }
-        Ok(())
+        Ok(network)
+    }
+}
+
+/// The addresses of an existing node. Nothing is between it and the clients.
+async fn look_up(node: &NodeId, address: &str) -> anyhow::Result<NodeAddresses> {
+    let found = tokio::net::lookup_host(address).await;
+    let found = found.with_context(|| format!("{node}: cannot look up {address}"))?;
+
+    // `localhost` has two addresses, and many servers listen only at that of IPv4.
+    let found = found.min_by_key(SocketAddr::is_ipv6);
+    let at = found.with_context(|| format!("{node}: {address} has no IP address"))?;
+
+    let listens = ListenAddresses { clients: at, peers: at };
+    Ok(NodeAddresses { listens, endpoint: at, direct: at, advertised: at })
+}
+
+/// The place of one node in the network of a run.
+struct Host<'a> {
+    node: &'a NodeId,
+    position: usize,
+    links: &'a Links,
+    block: &'a AddressBlock,
+}
+
+impl Host<'_> {
+    fn at(&self, side: Side, port: u16) -> SocketAddr {
+        (self.block.side(side, self.position), port).into()
     }
 
-    /// For a system whose ports are fixed.
-    async fn open_fixed(&mut self, ports: &Ports, links: &Links, block: &AddressBlock) -> anyhow::Result<()> {
-        let is_linked = !links.are_switched() && !ports.peers.is_empty();
-        let mut shared = BTreeMap::new();
-        for (i, (node, listens)) in self.listens.iter().enumerate() {
-            let own = listens.clients.ip();
-            let at = |side, port| SocketAddr::from((block.side(side, i), port));
-            if !links.are_switched() {
-                check_free(block.side(Side::Own, i), ports)?;
-            }
-            for port in &ports.clients {
-                let opened = links.listen_clients(at(Side::Clients, *port), node, (own, *port).into()).await;
-                opened.with_context(|| taken(*port))?;
-            }
-            for port in ports.clients.iter().chain(&ports.status).filter(|_| links.are_switched()) {
-                let opened = links.listen_past(at(Side::Harness, *port), (own, *port).into()).await;
-                opened.with_context(|| taken(*port))?;
-            }
-            for port in ports.peers.iter().filter(|_| is_linked) {
-                // The command that initializes the cluster connects here too.
-                let (upstream, others) = ((own, *port).into(), Unattributed::IsClient);
-                let opened = links.listen_attributed(at(Side::Peers, *port), node, upstream, others).await;
-                opened.with_context(|| taken(*port))?;
-            }
-            self.endpoints.insert(node.clone(), at(Side::Clients, ports.clients[0]));
-            let direct =
-                if links.are_switched() { at(Side::Harness, ports.clients[0]) } else { listens.clients };
-            self.direct.insert(node.clone(), direct);
-            let advertised = if is_linked { at(Side::Peers, ports.peers[0]) } else { listens.peers };
-            shared.insert(node.clone(), advertised);
+    /// Where the node itself listens.
+    fn own(&self, port: u16) -> SocketAddr {
+        self.links.address(self.node).map_or_else(|| self.at(Side::Own, port), |ip| (ip, port).into())
+    }
+
+    /// The link of clients, to a port that the run chooses.
+    async fn with_client_link(&self) -> anyhow::Result<NodeAddresses> {
+        let Self { node, links, .. } = self;
+        let listens = ListenAddresses { clients: self.own(CLIENT_PORT), peers: self.own(PEER_PORT) };
+
+        let endpoint =
+            links.listen_clients(self.at(Side::Clients, CLIENT_PORT), node, listens.clients).await?;
+        let mut direct = listens.clients;
+        if links.are_switched() {
+            direct = links.listen_past(ANY_PORT, direct).await?;
         }
-        if !links.are_switched() && !is_linked {
+        Ok(NodeAddresses { listens, endpoint, direct, advertised: listens.peers })
+    }
+
+    async fn with_any_port(&self, peering: Peering) -> anyhow::Result<NodeAddresses> {
+        let Self { node, links, .. } = self;
+        let mut addresses = self.with_client_link().await?;
+        if peering == Peering::Advertised && !links.are_switched() {
+            let upstream = addresses.listens.peers;
+            addresses.advertised =
+                links.listen_attributed(ANY_PORT, node, upstream, Unattributed::IsRefused).await?;
+        }
+        Ok(addresses)
+    }
+
+    /// The router listens in place of the node.
+    async fn with_messages(&self) -> anyhow::Result<NodeAddresses> {
+        self.links.listen_messages(self.own(CLIENT_PORT), self.node).await?;
+        self.with_client_link().await
+    }
+
+    async fn with_fixed_ports(&self, ports: &Ports) -> anyhow::Result<NodeAddresses> {
+        let Self { node, links, .. } = self;
+        let client_port = ports.clients[0];
+        let peer_port = ports.peers.first().copied().unwrap_or(client_port);
+        let mut addresses = NodeAddresses {
+            listens: ListenAddresses { clients: self.own(client_port), peers: self.own(peer_port) },
+            endpoint: self.at(Side::Clients, client_port),
+            direct: self.own(client_port),
+            advertised: self.own(peer_port),
+        };
+
+        if !links.are_switched() {
+            check_free(self.block.side(Side::Own, self.position), ports)?;
+        }
+        for &port in &ports.clients {
+            let opened = links.listen_clients(self.at(Side::Clients, port), node, self.own(port)).await;
+            opened.with_context(|| taken(port))?;
+        }
+
+        if links.are_switched() {
+            // The harness is outside of the switch.
+            for &port in ports.clients.iter().chain(&ports.status) {
+                let opened = links.listen_past(self.at(Side::Harness, port), self.own(port)).await;
+                opened.with_context(|| taken(port))?;
+            }
+            addresses.direct = self.at(Side::Harness, client_port);
+        } else if ports.peers.is_empty() {
             links.exclude_nodes();
+        } else {
+            // The command that initializes the cluster connects here too, as a client.
+            for &port in &ports.peers {
+                let at = self.at(Side::Peers, port);
+                let opened = links.listen_attributed(at, node, self.own(port), Unattributed::IsClient).await;
+                opened.with_context(|| taken(port))?;
+            }
+            addresses.advertised = self.at(Side::Peers, peer_port);
         }
-        self.share(shared);
-        Ok(())
-    }
-
-    /// Gives all nodes the same addresses.
-    fn share(&mut self, addresses: PeerAddresses) {
-        self.peers = targets::map_of(self.listens.keys().map(|node| (node.clone(), addresses.clone())));
+        Ok(addresses)
     }
 }
 

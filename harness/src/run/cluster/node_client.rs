@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use history::NodeId;
 use nemesis::links::ANY_PORT;
-use targets::program::ClientPrograms;
-use targets::{ClientOptions, Target};
+use targets::{ClientOptions, Clients, Routes, Target};
 use tokio::net::TcpSocket;
 use workloads::{Client, Completion, Request, Transcript};
 
@@ -40,19 +39,21 @@ impl Exchange {
 pub(crate) struct NodeClient {
     target: Arc<dyn Target>,
     pub(crate) options: ClientOptions,
-    programs: Option<ClientPrograms>,
+    clients: Arc<dyn Clients>,
     client: Option<Box<dyn Client>>,
 }
 
 impl NodeClient {
     pub(crate) async fn invoke(&mut self, request: &Request) -> Exchange {
-        let new = || super::client(&*self.target, self.programs.as_ref(), &self.options);
-        let mut client = self.client.take().unwrap_or_else(new);
-        let problems = || self.programs.as_ref().map(ClientPrograms::problems).unwrap_or_default();
-        let (known, start) = (problems(), Instant::now());
+        let mut client = self.client.take().unwrap_or_else(|| self.clients.client(&self.options));
+        let known = self.clients.problems();
+
+        let start = Instant::now();
         let completion = client.invoke(request).await;
-        let (took, transcript) = (start.elapsed(), client.transcript(request));
-        let problem = problems().into_iter().find(|problem| !known.contains(problem));
+        let took = start.elapsed();
+
+        let transcript = client.transcript(request);
+        let problem = self.clients.problems().into_iter().find(|problem| !known.contains(problem));
         self.client = completion.is_ok().then_some(client);
         Exchange { completion, transcript, took, problem }
     }
@@ -120,13 +121,16 @@ impl RunCluster {
         node: &NodeId,
         endpoints: &BTreeMap<NodeId, SocketAddr>,
     ) -> anyhow::Result<NodeClient> {
-        let (advertised, logs) = (&self.launches[node].peers, &self.paths.dir);
-        let programs = target.system().and_then(|system| system.client_programs(endpoints, advertised, logs));
-        if let Some(programs) = &programs {
-            programs.prepare(node, 1).await.map_err(anyhow::Error::msg)?;
-        }
+        let advertised = self.launches[node].peers.clone();
+        let clients = target.clients(&Routes {
+            endpoints: endpoints.clone(),
+            advertised,
+            logs: self.paths.dir.clone(),
+        });
+        clients.prepare(node, 1).await.map_err(anyhow::Error::msg)?;
+
         let endpoints = targets::map_of([(node.clone(), endpoints[node])]);
         let options = ClientOptions { endpoints, follow_hints: false, ..self.own_options(node) };
-        Ok(NodeClient { target: target.clone(), options, programs, client: None })
+        Ok(NodeClient { target: target.clone(), options, clients, client: None })
     }
 }

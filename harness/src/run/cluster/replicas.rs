@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use checker::run_health::PATIENCE;
 use history::NodeId;
 use targets::Replica;
-use targets::system::System;
 
 use super::{RunCluster, WRITE_PAUSE};
 use crate::run::stall::StallDetector;
@@ -18,15 +17,14 @@ const BEHIND_PERIOD: Duration = Duration::from_millis(200);
 impl RunCluster {
     /// Whether nodes report how much of the log they have applied.
     pub(super) fn reports_progress(&self) -> bool {
-        self.target.properties().compares_replicas
-            || self.target.system().is_some_and(System::reports_progress)
+        self.target.control().reports().progress
     }
 
     /// The replica of the leader before a write that was acknowledged while it led. All voting members must get there: an index
     /// that is not confirmed by a later write may belong to entries that are lost with the leader.
     pub(crate) async fn leading_replica(&self) -> Option<(NodeId, Replica)> {
         let can_write = self.own_requests.len() > 1;
-        if !self.reports_progress() || !can_write || !self.target.properties().reports_leader {
+        if !self.reports_progress() || !can_write || !self.target.control().reports().leader {
             return None;
         }
         let deadline = Instant::now() + REPLICA_LIMIT;
@@ -58,7 +56,7 @@ impl RunCluster {
                 let replica = self.probe.replica(self.direct[*node]).await;
                 replicas.extend(replica.map(|replica| ((*node).clone(), replica)));
             }
-            let is_level = if self.target.properties().compares_replicas {
+            let is_level = if self.target.control().reports().digest {
                 replicas.windows(2).all(|pair| pair[0].1.applied == pair[1].1.applied)
             } else {
                 replicas.iter().all(|(_, replica)| replica.applied >= wanted)

@@ -70,8 +70,8 @@ impl Run<'_> {
         let running = (0..).zip(nodes).filter(|(_, node)| cluster.processes.is_running(node));
         let sessions =
             running.map(|(i, node)| Session::open(load.clone(), load.workers + i, node, true)).collect();
-        // In Maelstrom's protocol a message of a log may become visible late.
-        let has_late_messages = cluster.links.are_routed() && properties.native == Some(Feature::Logs);
+        let has_late_messages =
+            cluster.target.properties().has_late_messages && properties.native == Some(Feature::Logs);
         let reads = async {
             if properties.is_emptied || has_late_messages {
                 let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };

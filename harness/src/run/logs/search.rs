@@ -1,17 +1,17 @@
 //! Keeps the logs of a run's nodes, and searches them at its end for lines that the target must never write.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use history::{Caveat, Nanos, NodeId, RunEvent, RunPaths};
 use nemesis::{ProcessError, Processes};
 use parking_lot::Mutex;
-use targets::Target;
-use targets::system::System;
+use targets::{Server, Target};
 
 use super::scan::{Line, Rules};
 use super::{own, plain, shown};
+use crate::plan::Plan;
 use crate::store::redact;
 
 /// The folder of a run with the lines that are not in the nodes' own files any more.
@@ -23,8 +23,9 @@ const FINDINGS_LIMIT: usize = 30;
 pub(crate) struct RunLogs {
     paths: RunPaths,
     target: Arc<dyn Target>,
+    servers: BTreeMap<NodeId, Arc<dyn Server>>,
     /// The patterns of `logs` that have not matched a file of any node so far.
-    unmatched: Arc<Mutex<Vec<String>>>,
+    unmatched: Arc<Mutex<BTreeSet<String>>>,
 }
 
 #[derive(Default)]
@@ -38,9 +39,17 @@ pub(crate) struct SearchResult {
 }
 
 impl RunLogs {
-    pub(crate) fn new(paths: &RunPaths, target: Arc<dyn Target>) -> Self {
-        let unmatched = target.system().map(System::log_patterns).unwrap_or_default();
-        Self { paths: paths.clone(), target, unmatched: Arc::new(Mutex::new(unmatched)) }
+    pub(crate) fn new(paths: &RunPaths, plan: &Plan) -> Self {
+        let started = plan.nodes.iter().filter_map(|node| Some((node.id.clone(), node.server.clone()?)));
+        let servers: BTreeMap<_, _> = started.collect();
+        let patterns = servers.values().flat_map(|server| server.log_patterns()).collect();
+
+        Self {
+            paths: paths.clone(),
+            target: plan.target.shared(),
+            servers,
+            unmatched: Arc::new(Mutex::new(patterns)),
+        }
     }
 
     /// Call it before the first start of a node.
@@ -53,8 +62,8 @@ impl RunLogs {
 
     fn files(&self, node: &NodeId) -> Vec<PathBuf> {
         let mut files = Vec::new();
-        for (pattern, file) in own(&self.paths, node, self.target.system()) {
-            self.unmatched.lock().retain(|unmatched| *unmatched != pattern);
+        for (pattern, file) in own(&self.paths, node, Some(&*self.servers[node])) {
+            self.unmatched.lock().remove(&pattern);
             files.push(file);
         }
         files
@@ -62,13 +71,11 @@ impl RunLogs {
 
     /// Searches everything that the nodes have logged. They must have exited.
     pub(crate) fn search(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
-        let allowed = self.target.system().map(System::allowed_log).unwrap_or_default();
-        let rules = Rules::new(&self.target.forbidden_log(), &allowed)?;
-
         let mut result = SearchResult::default();
         let mut lines = 0;
-        for node in processes.nodes() {
-            lines += self.search_node(processes, &node, &rules, now, &mut result);
+        for (node, server) in &self.servers {
+            let rules = Rules::new(&server.forbidden_log(), &server.allowed_log())?;
+            lines += self.search_node(processes, node, &rules, now, &mut result);
         }
         result.events.push(RunEvent::LogsSearched { time: now, lines });
         let _not_empty = std::fs::remove_dir(self.paths.dir.join(KEPT_LOGS));
@@ -128,7 +135,7 @@ impl RunLogs {
 
     /// Secrets are removed first, because one that is cut would not be found.
     fn quoted(&self, line: &str) -> String {
-        let secrets = self.target.system().map(System::secrets).unwrap_or_default();
+        let secrets = self.target.configuration().secrets();
         shown(&redact::text(&plain(line.as_bytes()), &secrets))
     }
 }

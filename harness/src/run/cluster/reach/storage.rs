@@ -51,7 +51,7 @@ impl Storage {
         let tree = cluster.processes.tree(node);
         let open = Vec::from_iter(tree.iter().flat_map(|process| procfs::open_files(process.pid)));
 
-        let mut logs = logs::of_node(&cluster.paths, node, cluster.target.system());
+        let mut logs = logs::of_node(&cluster.paths, node, cluster.server(node));
         logs.push(cluster.launches[node].trace.clone());
         let mut logs = BTreeSet::from_iter(logs.into_iter().map(canonical));
         logs.extend(open.iter().filter(|(number, _)| OUTPUTS.contains(number)).map(|(_, file)| file.clone()));

@@ -1,0 +1,199 @@
+//! Turns the server of each node into what the guardian starts: executable, arguments, environment, disk and clock.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context;
+use history::{NodeId, RunPaths};
+use nemesis::guardian::{Account, NodeSignal, OpenExecutable, SpawnCommand};
+use nemesis::procfs::Image;
+use nemesis::{Disk, Processes, Upgrade};
+use targets::{Launch, NodeCommand, Server, Start, StopSignal, Transport};
+
+use crate::files;
+use crate::plan::Plan;
+use crate::plan::binary::{Binaries, interpreter};
+use crate::run::short_path::ShortPath;
+
+/// The environment variable that identifies all processes of a run.
+pub(super) const RUN_VARIABLE: &str = "SHAKEDOWN_RUN_DIR";
+/// The interpreter of the launchers of targets.
+const SHELL: &str = "/bin/sh";
+
+pub(super) struct Launcher {
+    processes: Arc<Processes>,
+    /// Only the nodes that the run starts.
+    nodes: BTreeMap<NodeId, StartedNode>,
+    /// Those of `--node-arg`, with their secrets.
+    extra_args: Vec<String>,
+    paths: RunPaths,
+    short_path: ShortPath,
+}
+
+struct StartedNode {
+    server: Arc<dyn Server>,
+    executable: OpenExecutable,
+    /// See [`Program::words`].
+    words: Vec<String>,
+    is_piped: bool,
+}
+
+impl Launcher {
+    /// Opens each executable once, so that a new build during the run does not change the nodes.
+    pub(super) async fn open(
+        plan: &Plan,
+        binaries: &Binaries,
+        paths: &RunPaths,
+        processes: &Arc<Processes>,
+    ) -> anyhow::Result<Self> {
+        let mut opened = BTreeMap::new();
+        let mut nodes = BTreeMap::new();
+        for node in &plan.nodes {
+            let Some(server) = node.server.clone() else { continue };
+            let Program { executable: path, words } =
+                Program::of(server.process().start, &binaries.of_nodes[&node.id]);
+            if !opened.contains_key(&path) {
+                opened.insert(path.clone(), open(processes, &path).await?);
+            }
+
+            let is_piped = node.transport == Transport::Stdio;
+            nodes.insert(node.id.clone(), StartedNode { server, executable: opened[&path], words, is_piped });
+        }
+
+        let configuration = plan.target.configuration();
+        let needs_short_path = plan.nodes.iter().any(|node| node.process().needs_short_path);
+        Ok(Self {
+            processes: processes.clone(),
+            nodes,
+            extra_args: plan.options.node_args.iter().map(|word| configuration.with_secrets(word)).collect(),
+            paths: paths.clone(),
+            short_path: if needs_short_path { ShortPath::to(paths) } else { ShortPath::unchanged(paths) },
+        })
+    }
+
+    /// The two builds between which the fault `upgrade` switches.
+    pub(super) async fn upgrade(&self, binaries: &Binaries) -> anyhow::Result<Option<Upgrade>> {
+        let Some(path) = binaries.upgrade.clone() else { return Ok(None) };
+        let tested = self.nodes.iter().find(|(node, _)| binaries.of_nodes[node] == binaries.target);
+        let (_, node) = tested.context("no node runs the build that is to be upgraded")?;
+
+        Ok(Some(Upgrade {
+            from: node.executable,
+            to: open(&self.processes, &path).await?,
+            image: Image::of_file(&path).with_context(|| format!("cannot inspect {}", path.display()))?,
+            refusals: node.server.process().downgrade_refusals,
+            path,
+        }))
+    }
+
+    /// Writes the files of a node, and makes it known to the nemesis. It does not start yet.
+    pub(super) fn register(&self, plan: &Plan, launch: &Launch) -> anyhow::Result<()> {
+        let node = &launch.node;
+        let Some(started) = self.nodes.get(node) else {
+            self.processes.add_external(node.clone());
+            return Ok(());
+        };
+
+        let directory = self.paths.node(node);
+        for (name, text) in &self.command(launch).files {
+            files::write(&directory.join(name), text)?;
+        }
+
+        let options = started.server.process();
+        let command = SpawnCommand {
+            environment: self.environment(launch),
+            stdout: directory.join("stdout.log"),
+            stderr: directory.join("stderr.log"),
+            directory: directory.clone(),
+            account: options.refuses_root.then_some(Account::Disguised),
+            is_piped: started.is_piped,
+            ..SpawnCommand::new(started.executable, self.arguments(launch))
+        };
+        self.processes.add(node.clone(), command);
+        self.processes.set_stop(node, signal(options.stop_signal));
+
+        if launch.loses_power {
+            // The mount would hide the files of the description that are in the data directory.
+            let backing = directory.join("disk");
+            std::fs::rename(&launch.data, &backing)
+                .with_context(|| format!("cannot create {}", backing.display()))?;
+            files::create_folder(&launch.data)?;
+
+            let promises = plan.options.disk.as_deref().copied().unwrap_or_default();
+            self.processes.set_disk(node, Disk::new(launch.data.clone(), backing, promises));
+        }
+
+        if plan.has_faults(|kind| kind.clock().is_some()) {
+            let clock = directory.join("clock");
+            let given = std::path::absolute(&clock).and_then(|path| self.processes.give_clock(node, &path));
+            given.with_context(|| format!("cannot write {}", clock.display()))?;
+        }
+        Ok(())
+    }
+
+    /// All arguments of a started node, beginning with the program name.
+    pub(super) fn arguments(&self, launch: &Launch) -> Vec<String> {
+        [&self.nodes[&launch.node].words[..], &self.command(launch).args, &self.extra_args].concat()
+    }
+
+    /// Its environment: minimal, and the same on every machine, unless the server adds to it.
+    pub(super) fn environment(&self, launch: &Launch) -> Vec<(String, String)> {
+        let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/local/bin:/usr/bin:/bin".into());
+        let home = self.short_path.paths.dir.display().to_string();
+        let usual = [("PATH", &*path), ("HOME", &home), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
+
+        // Programs use the first of two variables with the same name, or the last.
+        let mut all = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        all.extend(self.command(launch).env);
+        all.insert(RUN_VARIABLE.to_owned(), self.paths.dir.display().to_string());
+        all.into_iter().collect()
+    }
+
+    fn command(&self, launch: &Launch) -> NodeCommand {
+        let data = self.short_path.paths.node(&launch.node).join("data");
+        self.nodes[&launch.node].server.command(&Launch { data, ..launch.clone() })
+    }
+}
+
+fn signal(stop: StopSignal) -> NodeSignal {
+    match stop {
+        StopSignal::Term => NodeSignal::Terminate,
+        StopSignal::Int => NodeSignal::Interrupt,
+        StopSignal::Quit => NodeSignal::Quit,
+    }
+}
+
+async fn open(processes: &Processes, path: &Path) -> anyhow::Result<OpenExecutable> {
+    processes.open(path).await.with_context(|| format!("cannot open {}", path.display()))
+}
+
+/// What the guardian executes.
+pub(super) struct Program {
+    pub(super) executable: PathBuf,
+    /// The name of the program, and the arguments of an interpreter.
+    pub(super) words: Vec<String>,
+}
+
+impl Program {
+    pub(super) fn of(start: Start, path: &Path) -> Self {
+        match start {
+            Start::ByName => {
+                let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+                Self { executable: path.to_owned(), words: vec![name] }
+            }
+            // The guardian executes files by descriptor. But a script may look for files beside its own path, and
+            // an interpreter in a virtual environment finds its packages by the path with which it was started.
+            Start::ByPath => {
+                let mut words = interpreter(path).unwrap_or_default();
+                let executable = words.first().map_or(path, Path::new).to_owned();
+                words.push(path.to_string_lossy().into_owned());
+                Self { executable, words }
+            }
+            Start::Launcher(script) => {
+                let words = ["sh", "-c", script, &path.to_string_lossy()].map(str::to_owned).to_vec();
+                Self { executable: SHELL.into(), words }
+            }
+        }
+    }
+}

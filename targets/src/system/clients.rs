@@ -1,0 +1,141 @@
+//! The clients of a description: a table of requests, or a client program.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use history::NodeId;
+use parking_lot::Mutex;
+use workloads::Prefixed;
+
+use super::file::{Client, TextError, Words};
+use super::template::Values;
+use super::{LEAST_SECRET_CHARS, System};
+use crate::declared::Table;
+use crate::program::{ClientPrograms, Offer, ProgramCommand, greeting};
+use crate::template::RUN;
+use crate::{ClientFinding, ClientOptions, Clients, Configuration, Routes, Target};
+
+/// How long a client program may take to start and to say what it offers.
+const GREETING_LIMIT: Duration = Duration::from_secs(30);
+
+struct TableClients {
+    table: Table,
+    timeout: Duration,
+    key_prefix: Option<String>,
+}
+
+impl Clients for TableClients {
+    fn client(&self, options: &ClientOptions) -> Box<dyn workloads::Client> {
+        let client = self.table.client(options.endpoints[&options.home], self.timeout);
+        separated(client, self.key_prefix.clone())
+    }
+
+    fn take_findings(&self) -> Vec<ClientFinding> {
+        self.table.ambiguous.take().into_iter().map(ClientFinding::AmbiguousResponse).collect()
+    }
+}
+
+struct ProgramClients {
+    programs: ClientPrograms,
+    key_prefix: Option<String>,
+}
+
+#[async_trait]
+impl Clients for ProgramClients {
+    fn client(&self, options: &ClientOptions) -> Box<dyn workloads::Client> {
+        separated(self.programs.client(&options.home), self.key_prefix.clone())
+    }
+
+    async fn prepare(&self, node: &NodeId, clients: usize) -> Result<(), String> {
+        self.programs.prepare(node, clients).await
+    }
+
+    fn problems(&self) -> Vec<String> {
+        self.programs.problems()
+    }
+
+    fn protocol_errors(&self) -> Vec<String> {
+        self.programs.protocol_errors()
+    }
+}
+
+/// Keeps a client of an existing cluster to the keys of its run.
+fn separated(client: Box<dyn workloads::Client>, key_prefix: Option<String>) -> Box<dyn workloads::Client> {
+    match key_prefix {
+        Some(prefix) => Box::new(Prefixed::new(client, prefix)),
+        None => client,
+    }
+}
+
+impl System {
+    pub(super) fn described_clients(&self, routes: &Routes) -> Arc<dyn Clients> {
+        let key_prefix = self.key_prefix();
+        match &self.description.client {
+            Client::Table(table) => Arc::new(TableClients {
+                table: Table::clone(table),
+                timeout: self.request_timeout(),
+                key_prefix,
+            }),
+            Client::Program(words) => {
+                Arc::new(ProgramClients { programs: self.client_programs(words, routes), key_prefix })
+            }
+        }
+    }
+
+    pub(super) fn client_programs(&self, words: &Words, routes: &Routes) -> ClientPrograms {
+        let pair = |(node, reached): (&NodeId, &SocketAddr)| {
+            format!("{}={}", routes.advertised.get(node).unwrap_or(reached).ip(), reached.ip())
+        };
+        let addresses: Vec<String> = routes.endpoints.iter().map(pair).collect();
+
+        let mut commands = BTreeMap::new();
+        for (node, address) in &routes.endpoints {
+            let values = self.common().of(node).at(*address).with("addresses", addresses.join(","));
+            let log = routes.logs.join(format!("clients-{node}.log"));
+            commands.insert(node.clone(), self.program(words, values, log));
+        }
+        ClientPrograms::new(self.request_timeout(), self.offer.clone(), commands)
+    }
+
+    /// The client program, with the values of its node.
+    fn program(&self, words: &Words, values: Values, log: PathBuf) -> ProgramCommand {
+        let values = values.with(RUN, &self.run).with("timeout_ms", self.request_timeout().as_millis());
+        let mut words = self.words(words, &values).into_iter();
+        ProgramCommand {
+            program: self.located(&words.next().unwrap_or_default()),
+            args: words.collect(),
+            directory: self.here.clone(),
+            log,
+            supervisor: self.supervisor.clone(),
+        }
+    }
+
+    /// What the client program offers.
+    pub(super) fn greeted(&self, words: &Words) -> Result<Offer, TextError> {
+        let first = words.first().ok_or_else(|| "client: name the program and its arguments".to_owned())?;
+        let values = self.common().of(&NodeId::numbered(1)).with("ip", "127.0.0.1").with("addresses", "");
+        let command = self.program(words, values, "/dev/null".into());
+        // The error has the command, and what the program has printed.
+        let secrets =
+            self.secrets().into_iter().filter(|secret| secret.chars().count() >= LEAST_SECRET_CHARS);
+        let cleaned = |error: String| secrets.fold(error, |error, secret| error.replace(secret, "[removed]"));
+        offered(&command).map_err(|error| TextError::at(first.span(), cleaned(error)))
+    }
+}
+
+/// What a client program offers. It is asked once, because an interpreter takes up to seconds to start.
+fn offered(command: &ProgramCommand) -> Result<Offer, String> {
+    static KNOWN: Mutex<Vec<(Vec<String>, Offer)>> = Mutex::new(Vec::new());
+    let words = [vec![command.program.display().to_string()], command.args.clone()].concat();
+    let mut known = KNOWN.lock();
+    if let Some((_, offer)) = known.iter().find(|(asked, _)| *asked == words) {
+        return Ok(offer.clone());
+    }
+    let offer = greeting(command, GREETING_LIMIT)?;
+    known.push((words, offer.clone()));
+    Ok(offer)
+}

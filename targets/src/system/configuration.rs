@@ -1,0 +1,108 @@
+//! What a description lets the user set, and the files and secrets that it names.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use toml::Spanned;
+use workloads::own::Definition;
+
+use super::file::{OwnWorkload, Words};
+use super::setting::{NODE_ARG, joined, over};
+use super::{System, check};
+use crate::search::find_in_path;
+use crate::template::own_value;
+use crate::{Configuration, Control};
+
+impl Configuration for System {
+    fn folder(&self) -> Option<&Path> {
+        Some(&self.here)
+    }
+
+    /// After the description: templates, scripts, the client program, models and checks, and what `keep` names.
+    fn kept_files(&self) -> Vec<PathBuf> {
+        let description = &self.description;
+        let file = self.path.file_name().map(PathBuf::from).unwrap_or_default();
+        let words = check::commands(description).into_iter().flat_map(|(words, _)| words);
+        let mut values = self.basic();
+        values.texts.retain(|name, _| own_value(name).is_some());
+        let named = words.chain(&description.server).map(|word| {
+            let word = values.fill(word.get_ref());
+            word.split_once("{here}/").map_or(&*word, |(_, name)| name).to_owned()
+        });
+        let named = named.filter(|word| self.beside(word).is_some());
+        let templates =
+            description.files.values().chain(&description.keep).map(|name| name.get_ref().clone());
+        let mut kept = vec![file];
+        for name in named.chain(templates).map(PathBuf::from).filter(|name| name.is_relative()) {
+            if !kept.contains(&name) {
+                kept.push(name);
+            }
+        }
+        kept
+    }
+
+    fn command_words(&self) -> Vec<String> {
+        self.words(self.description.command.get_ref(), &self.common())
+    }
+
+    fn server_path(&self) -> Option<PathBuf> {
+        let server = self.server()?;
+        if server.contains('/') { Some(server.into()) } else { find_in_path(&server) }
+            .filter(|path| path.exists())
+    }
+
+    fn settings(&self) -> Option<Vec<(&str, &str)>> {
+        let settings = self.description.settings.iter();
+        Some(settings.map(|(name, setting)| (name.as_str(), setting.about.as_str())).collect())
+    }
+
+    fn chosen_setting(&self) -> Option<&str> {
+        self.choice.setting.as_deref()
+    }
+
+    fn values(&self) -> BTreeMap<String, String> {
+        let mut values = self.description.values.clone();
+        values.extend(self.setting().into_iter().flat_map(|setting| setting.values.clone()));
+        values
+    }
+
+    /// What was typed replaces the options of the setting, and these replace those of the description.
+    fn with_options(&self, typed: &[String]) -> Vec<String> {
+        let mut values = self.common();
+        // The arguments of nodes are stored and printed, so they get their secrets only when a node starts.
+        values.texts.retain(|name, _| !self.secrets.0.contains_key(name));
+        let complete =
+            |word: String| if word.starts_with(NODE_ARG) { word } else { self.with_secrets(&word) };
+        let filled =
+            |words: &Words| joined(&values.words(words)).into_iter().map(complete).collect::<Vec<_>>();
+        let setting = self.setting();
+        let mut chosen = setting.map(|setting| filled(&setting.options)).unwrap_or_default();
+        let expect = setting.and_then(|setting| setting.expect.as_ref());
+        chosen.extend(expect.map(|outcome| format!("--expect={outcome}")));
+        over(&filled(&self.description.options), &over(&chosen, typed))
+    }
+
+    /// A fault that the description defines can be named without `custom:`.
+    fn full_fault_name(&self, typed: &str) -> String {
+        if self.custom_faults().contains(&typed) { format!("custom:{typed}") } else { typed.to_owned() }
+    }
+
+    fn own_workloads(&self) -> Vec<Definition> {
+        let mut all: Vec<(&Spanned<String>, &OwnWorkload)> = self.description.workload.iter().collect();
+        all.sort_by_key(|(name, _)| name.span().start);
+        all.into_iter().map(|(name, workload)| self.definition(name.get_ref(), workload)).collect()
+    }
+
+    /// A part of the name of the system or of one of its files is not a secret: the run directory shows these
+    /// names in any case, and `rerun` needs them.
+    fn secrets(&self) -> Vec<&str> {
+        let names = [self.kept_files(), vec![self.description.name.get_ref().into()]].concat();
+        let is_public = |value: &str| names.iter().any(|name| name.to_string_lossy().contains(value));
+        self.secrets.0.values().map(String::as_str).filter(|value| !is_public(value)).collect()
+    }
+
+    fn with_secrets(&self, word: &str) -> String {
+        let secrets = self.secrets.0.iter();
+        secrets.fold(word.to_owned(), |word, (name, value)| word.replace(&format!("{{{name}}}"), value))
+    }
+}

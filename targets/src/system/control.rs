@@ -1,0 +1,98 @@
+//! What a description lets a run ask or order: `[status]`, `[members]` and `[fault.NAME]`.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use async_trait::async_trait;
+use history::NodeId;
+use history::cluster::CustomFault;
+
+use super::System;
+use super::file::{Client, Words};
+use super::running::FaultTable;
+use super::template::index;
+use crate::program::ClientPrograms;
+use crate::{CatchUp, Control, Leadership, Membership, Routes, StatusFields, StatusProbe};
+
+impl Control for System {
+    fn status_probe(&self, routes: &Routes) -> Box<dyn StatusProbe> {
+        let advertised = routes.endpoints.iter().map(|(node, asked)| (*asked, routes.advertised[node].ip()));
+        let probe = self.probe(advertised.collect());
+
+        match &self.description.client {
+            Client::Program(words) if self.client_names_leader() => Box::new(ProgramProbe {
+                programs: self.client_programs(words, routes),
+                nodes: routes.endpoints.iter().map(|(node, address)| (*address, node.clone())).collect(),
+                readiness: probe,
+            }),
+            _ => probe,
+        }
+    }
+
+    fn reports(&self) -> StatusFields {
+        let status = self.description.status.as_ref();
+        StatusFields {
+            leader: status.is_some() || self.client_names_leader(),
+            progress: status.is_some_and(|status| status.applied.is_some()),
+            digest: false,
+        }
+    }
+
+    fn membership(&self) -> Option<Box<dyn Membership>> {
+        self.description.members.as_ref()?;
+        Some(Box::new(self.clone()))
+    }
+
+    fn obstacle(&self, _catch_up: CatchUp) -> Option<String> {
+        let fix = format!("add `applied` to [status] in {}", self.path.display());
+        (!self.reports().progress).then(|| format!("the run has to know when a node has caught up; {fix}"))
+    }
+
+    fn custom_faults(&self) -> Vec<&str> {
+        self.description.fault.keys().map(String::as_str).collect()
+    }
+
+    fn fault_commands(&self, fault: &str, node: &NodeId, address: SocketAddr) -> Option<CustomFault> {
+        let FaultTable { start, heal, check, timeout } = self.description.fault.get(fault)?;
+        let number: usize = index(node).parse().ok()?;
+        let values = self.common().of(node).at(address).with("node", self.addresses()?.get(number - 1)?);
+        // They run in the folder of the description, and their arguments may name files of another machine.
+        let line = |words: &Words| -> Vec<String> {
+            let program = self.command_line(words, &values).into_iter().take(1);
+            program.chain(values.words(words).into_iter().skip(1)).collect()
+        };
+        let [start, heal, check] = [start, heal, check].map(line);
+        Some(CustomFault { start, heal, check, directory: self.here.clone(), timeout: *timeout })
+    }
+}
+
+impl System {
+    /// Whether the client program has to be asked which node leads.
+    fn client_names_leader(&self) -> bool {
+        self.description.status.is_none() && self.offer.functions.has("leader")
+    }
+}
+
+/// Asks client programs of its own which node leads.
+struct ProgramProbe {
+    programs: ClientPrograms,
+    nodes: BTreeMap<SocketAddr, NodeId>,
+    readiness: Box<dyn StatusProbe>,
+}
+
+#[async_trait]
+impl StatusProbe for ProgramProbe {
+    async fn leadership(&self, client: SocketAddr) -> Option<Leadership> {
+        let leads = self.programs.leads(self.nodes.get(&client)?).await?;
+        // Client programs know no terms.
+        Some(Leadership { leads, term: 0 })
+    }
+
+    fn has_reasons(&self) -> bool {
+        false
+    }
+
+    async fn is_ready(&self, client: SocketAddr) -> bool {
+        self.readiness.is_ready(client).await
+    }
+}

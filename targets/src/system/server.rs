@@ -1,0 +1,101 @@
+//! The process of a node, as a description has it.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use history::NodeId;
+
+use super::System;
+use super::template::{Values, index};
+use crate::{Configuration, Executable, Launch, NodeCommand, ProcessOptions, Server, Start};
+
+impl Server for System {
+    fn executable(&self) -> Executable {
+        match self.command_words().first() {
+            Some(program) => Executable::Named { program: self.located(program), place: self.place.clone() },
+            None => Executable::Running(self.path.clone()),
+        }
+    }
+
+    fn process(&self) -> ProcessOptions {
+        ProcessOptions {
+            start: Start::ByPath,
+            stop_signal: self.description.stop_signal,
+            refuses_root: self.description.refuses_root,
+            needs_short_path: true,
+            downgrade_refusals: &[],
+        }
+    }
+
+    fn command(&self, launch: &Launch) -> NodeCommand {
+        let values = self.of_node(launch);
+        let joins = self.description.members.as_ref().filter(|_| launch.joins.is_some());
+        let further = joins.into_iter().flat_map(|members| self.words(&members.join, &values));
+        let args = self.words(self.description.command.get_ref(), &values).into_iter().skip(1).chain(further);
+        let env =
+            self.description.env.iter().map(|(name, value)| (name.clone(), values.fill(value.get_ref())));
+        let files = self.files.iter().map(|(path, template)| (path.clone(), values.fill(template)));
+        NodeCommand { args: args.collect(), env: crate::map_of(env), files: crate::map_of(files) }
+    }
+
+    fn initialization(&self, launch: &Launch) -> Option<Vec<String>> {
+        Some(self.command_line(&self.description.init, &self.of_node(launch)))
+            .filter(|words| !words.is_empty())
+    }
+
+    fn forbidden_log(&self) -> Vec<&str> {
+        self.description.forbidden_log.iter().map(String::as_str).collect()
+    }
+
+    fn allowed_log(&self) -> Vec<&str> {
+        self.description.allowed_log.iter().map(String::as_str).collect()
+    }
+
+    fn log_patterns(&self) -> Vec<String> {
+        self.description.logs.iter().map(|pattern| Values::default().fill(pattern.get_ref())).collect()
+    }
+
+    fn own_logs(&self, node: &NodeId, directory: &Path, data: &Path) -> Vec<(String, PathBuf)> {
+        let mut values = self.common().of(node).with("dir", directory.display()).with("data", data.display());
+        values.texts.values_mut().for_each(|value| *value = glob::Pattern::escape(value));
+
+        // `{dir}/data/` is another name of `{data}/`.
+        let below_directory = format!("{}/data/", values.texts["dir"]);
+        let stored = format!("{}/", values.texts["data"]);
+
+        let mut logs = Vec::new();
+        for (pattern, template) in self.log_patterns().into_iter().zip(&self.description.logs) {
+            let filled = values.fill(template.get_ref()).replacen(&below_directory, &stored, 1);
+            let paths = glob::glob(&filled).into_iter().flatten().flatten();
+            logs.extend(paths.filter(|path| path.is_file()).map(|path| (pattern.clone(), path)));
+        }
+        logs
+    }
+}
+
+impl System {
+    fn of_node(&self, launch: &Launch) -> Values {
+        let directory = launch.data.parent().unwrap_or(&launch.data);
+        let mut values = self
+            .common()
+            .of(&launch.node)
+            .with("ip", launch.client_listen.ip())
+            .with("advertised", launch.peers[&launch.node].ip())
+            .with("data", launch.data.display())
+            .with("dir", directory.display());
+        let peers = &self.description.peers;
+        let one = |(node, address): (&NodeId, &SocketAddr)| {
+            let values = self.common().with("peer.ip", address.ip()).with("peer.name", node);
+            values.with("peer.index", index(node)).fill(peers.each.get_ref())
+        };
+        // Each list of nodes is there as one text and as several words.
+        for (name, left_out) in [("peers", None), ("others", Some(&launch.node))] {
+            let nodes: Vec<_> =
+                launch.members().filter(|(node, _)| Some(*node) != left_out).map(one).collect();
+            let (list, text) = (format!("{name}..."), nodes.join(&peers.join));
+            values = values.with(name, &text).with(&list, &text);
+            values.lists.push((list, nodes));
+        }
+        values
+    }
+}

@@ -1,0 +1,77 @@
+//! What the user can set about a target, and the files and secrets that this involves.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use workloads::own::Definition;
+
+/// The default of each method is the result for a target with nothing to set.
+pub trait Configuration: Send + Sync {
+    /// The folder in which relative paths begin, and for which `{here}` stands.
+    fn folder(&self) -> Option<&Path> {
+        None
+    }
+
+    /// The files that a run keeps, relative to that folder: the description first.
+    fn kept_files(&self) -> Vec<PathBuf> {
+        Vec::new()
+    }
+
+    /// The arguments of a node, as far as they may name files of the tested build. Placeholders whose values
+    /// differ between nodes keep their names.
+    fn command_words(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The file or folder that is tested, if it is named apart from the command and exists.
+    fn server_path(&self) -> Option<PathBuf> {
+        None
+    }
+
+    /// The names of the settings, and what they are about; `None` if there cannot be any.
+    fn settings(&self) -> Option<Vec<(&str, &str)>> {
+        None
+    }
+
+    fn chosen_setting(&self) -> Option<&str> {
+        None
+    }
+
+    /// The values of the placeholders `{value.NAME}`, with those of the chosen setting.
+    fn values(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+
+    /// A command line with the default options added. What was typed replaces them.
+    fn with_options(&self, typed: &[String]) -> Vec<String> {
+        typed.to_vec()
+    }
+
+    /// The name of a fault as the schedule has it.
+    fn full_fault_name(&self, typed: &str) -> String {
+        typed.to_owned()
+    }
+
+    /// The workloads that the user has defined, in their order.
+    fn own_workloads(&self) -> Vec<Definition> {
+        Vec::new()
+    }
+
+    fn own_workload(&self, name: &str) -> Option<Definition> {
+        self.own_workloads().into_iter().find(|workload| workload.name == name)
+    }
+
+    /// The secrets that must not appear in the files of a run.
+    fn secrets(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// An argument with the values of the secrets that it names.
+    fn with_secrets(&self, word: &str) -> String {
+        word.to_owned()
+    }
+}
+
+pub(super) struct Empty;
+
+impl Configuration for Empty {}

@@ -1,0 +1,176 @@
+//! What can be asked of a cluster, or ordered: status, members, operations, and the user's own faults.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use async_trait::async_trait;
+use history::NodeId;
+use history::cluster::{CustomFault, Reply};
+
+use super::Routes;
+
+/// Everything but the status probe is optional.
+pub trait Control: Send + Sync {
+    /// Creates a client for the status of nodes. The routes bypass the links.
+    fn status_probe(&self, routes: &Routes) -> Box<dyn StatusProbe>;
+
+    /// What that probe can tell.
+    fn reports(&self) -> StatusFields;
+
+    /// The names of the administrative operations, other than leadership transfer.
+    fn operations(&self) -> &[&str] {
+        &[]
+    }
+
+    /// Creates a client for administrative operations; `None` when there are none.
+    fn operator(&self) -> Option<Box<dyn Operator>> {
+        None
+    }
+
+    /// Creates a client for membership changes; `None` when the members are fixed.
+    fn membership(&self) -> Option<Box<dyn Membership>> {
+        None
+    }
+
+    /// Why a node cannot be made to catch up in this way, and what to do; `None` if nothing is known against it.
+    fn obstacle(&self, _catch_up: CatchUp) -> Option<String> {
+        None
+    }
+
+    /// The names of the faults that the user has defined.
+    fn custom_faults(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// The commands of such a fault, for a node that clients reach at an address.
+    fn fault_commands(&self, _fault: &str, _node: &NodeId, _address: SocketAddr) -> Option<CustomFault> {
+        None
+    }
+}
+
+/// What the nodes report about themselves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StatusFields {
+    /// Which of them leads.
+    pub leader: bool,
+    /// How much of the log each has applied.
+    pub progress: bool,
+    /// A digest by which their data can be compared.
+    pub digest: bool,
+}
+
+impl StatusFields {
+    pub(crate) const ALL: Self = Self { leader: true, progress: true, digest: true };
+    pub(crate) const NONE: Self = Self { leader: false, progress: false, digest: false };
+}
+
+/// Why a node has to get all data from the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CatchUp {
+    AfterWipe,
+    AsNewMember,
+}
+
+/// A node's view of the leadership.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leadership {
+    /// Whether the node is the leader.
+    pub leads: bool,
+    pub term: u64,
+}
+
+/// The state of a node's replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replica {
+    /// The index of the last applied log entry, or the revision.
+    pub applied: u64,
+    /// A digest of the replicated data, or of the applied entries. Nodes with equal `applied` must have equal digests.
+    pub digest: String,
+}
+
+/// Requests the status of nodes, over connections that faults do not affect. The parameter `client` is the node's client address.
+#[async_trait]
+pub trait StatusProbe: Send + Sync {
+    /// Whether the node leads, and its term; `None` when it did not answer.
+    async fn leadership(&self, client: SocketAddr) -> Option<Leadership>;
+
+    /// The current state of the replica; `None` when the node did not answer, was still applying entries, or cannot be compared.
+    async fn replica(&self, _client: SocketAddr) -> Option<Replica> {
+        None
+    }
+
+    /// The state that the replica had when `_applied` was its last applied entry. Few systems support this.
+    async fn replica_at(&self, _client: SocketAddr, _applied: u64) -> Option<Replica> {
+        None
+    }
+
+    /// The number of log entries that the node does not know to be committed. Few systems report this.
+    async fn uncommitted(&self, _client: SocketAddr) -> Option<u64> {
+        None
+    }
+
+    /// Why the node did not count as the leader when it was asked last; `None` if that is unknown.
+    fn why_no_leader(&self, _client: SocketAddr) -> Option<String> {
+        None
+    }
+
+    /// Whether [`Self::why_no_leader`] gives a reason once a node has responded.
+    fn has_reasons(&self) -> bool {
+        true
+    }
+
+    /// Whether the node serves requests.
+    async fn is_ready(&self, client: SocketAddr) -> bool {
+        self.leadership(client).await.is_some()
+    }
+
+    /// Whether the node has all data that it has acknowledged. The default is for systems that exit when they detect lost data.
+    async fn is_intact(&self, _client: SocketAddr) -> bool {
+        true
+    }
+}
+
+/// Performs administrative operations, over connections that faults do not affect. Each returns what it did, or why it failed.
+#[async_trait]
+pub trait Operator: Send + Sync {
+    /// Requests a leadership transfer from the node with the client address `leader`. It does not wait for the new leader.
+    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Reply<String>;
+
+    /// Performs one of the [`Control::operations`] on the node with the client address `node`.
+    async fn operate(&self, operation: &str, node: SocketAddr) -> Reply<String>;
+}
+
+/// A node and its addresses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Peer {
+    /// Its name.
+    pub node: NodeId,
+    /// The address that it advertises to its peers.
+    pub address: SocketAddr,
+    /// The address for clients.
+    pub client: SocketAddr,
+}
+
+/// Changes the members of the cluster, over connections that faults do not affect. Requests are sent to the node `contact`.
+#[async_trait]
+pub trait Membership: Send + Sync {
+    /// Whether [`Self::members`] includes all changes that were committed before.
+    fn lists_linearizably(&self) -> bool {
+        true
+    }
+
+    /// The members, all of which must be among `nodes`.
+    async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Reply<BTreeSet<NodeId>>;
+
+    /// Adds a member.
+    async fn add(&self, contact: &Peer, member: &Peer) -> Reply<String>;
+
+    /// Removes a member.
+    async fn remove(&self, contact: &Peer, member: &Peer) -> Reply<String>;
+
+    /// Makes a running learner a voter. It fails while the learner is not up to date. The default is for systems without
+    /// learners.
+    async fn promote(&self, _contact: &Peer, member: &Peer) -> Reply<String> {
+        Ok(format!("{} votes", member.node))
+    }
+}

@@ -1,0 +1,123 @@
+//! The process of a node that shakedown starts: its command, how it is stopped, and its logs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use history::NodeId;
+use serde::Deserialize;
+
+use super::Executable;
+
+/// How to run one node. The nodes of a cluster may share one, or each have its own.
+pub trait Server: Send + Sync {
+    /// Where the executable comes from.
+    fn executable(&self) -> Executable;
+
+    fn process(&self) -> ProcessOptions {
+        ProcessOptions::default()
+    }
+
+    /// The command line and environment of a node.
+    fn command(&self, launch: &Launch) -> NodeCommand;
+
+    /// The command that initializes the cluster once, when all nodes listen. Only the first node is asked.
+    fn initialization(&self, _launch: &Launch) -> Option<Vec<String>> {
+        None
+    }
+
+    /// Strings that must not occur in its logs, such as the beginnings of panics and failed assertions.
+    fn forbidden_log(&self) -> Vec<&str>;
+
+    /// Strings of harmless lines, which may contain a forbidden one.
+    fn allowed_log(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// The patterns of the log files that it writes beside its output.
+    fn log_patterns(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// These files as far as they exist, each with its pattern. `data` is where the node's data is stored.
+    fn own_logs(&self, _node: &NodeId, _directory: &Path, _data: &Path) -> Vec<(String, PathBuf)> {
+        Vec::new()
+    }
+}
+
+/// How the process of a node is started and stopped.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ProcessOptions {
+    pub start: Start,
+    pub stop_signal: StopSignal,
+    /// Whether the program refuses to run as root.
+    pub refuses_root: bool,
+    /// Whether it may create Unix sockets in its directory, whose paths have to be short.
+    pub needs_short_path: bool,
+    /// Log messages of a build that is too old for data, or for a cluster, that a newer one has used. An exit
+    /// with one of them is expected when an upgrade is reverted.
+    pub downgrade_refusals: &'static [&'static str],
+}
+
+/// How the executable of a node is run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Start {
+    /// Directly, under its file name.
+    #[default]
+    ByName,
+    /// Under its whole path, and by its interpreter if it is a script.
+    ByPath,
+    /// By this shell script. `$0` is the path of the program, and `$@` has the arguments of [`Server::command`].
+    Launcher(&'static str),
+}
+
+/// The signal for an orderly stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum StopSignal {
+    #[default]
+    Term,
+    Int,
+    Quit,
+}
+
+/// The configuration of a node.
+#[derive(Debug, Clone)]
+pub struct Launch {
+    pub node: NodeId,
+    /// Its data directory.
+    pub data: PathBuf,
+    /// The file for a trace of its protocol, one event per line. Disk faults do not affect it.
+    pub trace: PathBuf,
+    /// The address on which it listens for clients.
+    pub client_listen: SocketAddr,
+    /// The address on which it listens for peers.
+    pub peer_listen: SocketAddr,
+    /// The address by which it reaches each node, including itself. Under [`Advertised`](super::Peering::Advertised) it is the same for all nodes.
+    pub peers: BTreeMap<NodeId, SocketAddr>,
+    /// The mutant to run, for targets that have mutants.
+    pub mutant: Option<String>,
+    /// The members, including this node, when it joins an existing cluster with an empty data directory; `None` when it starts a
+    /// new cluster together with the other nodes.
+    pub joins: Option<BTreeSet<NodeId>>,
+    /// Whether its disk can lose unsynced data.
+    pub loses_power: bool,
+}
+
+impl Launch {
+    /// The peers that are members.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (&NodeId, &SocketAddr)> {
+        self.peers.iter().filter(|(node, _)| self.joins.as_ref().is_none_or(|members| members.contains(node)))
+    }
+}
+
+/// The command line and environment of a node, without its executable.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct NodeCommand {
+    /// The arguments, without the name of the program.
+    pub args: Vec<String>,
+    /// Environment variables in addition to those that every node has.
+    pub env: BTreeMap<String, String>,
+    /// Files that are written into the directory of the node before its first start, by their path in it.
+    pub files: BTreeMap<PathBuf, String>,
+}
