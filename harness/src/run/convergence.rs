@@ -20,7 +20,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use workloads::template::Observed;
 use workloads::{Completion, Template, Workload};
 
-use super::load::{Halted, Load, Session, join};
+use super::load::{Load, Session, join};
+use super::stop::{Reason, Stop};
 
 /// The most time in which no node receives anything. Some systems exchange their state only every 5 s, and then need a second exchange.
 const PATIENCE: Duration = Duration::from_secs(12);
@@ -46,12 +47,12 @@ pub(super) async fn wait(
     nodes: &[NodeId],
     history: &Path,
     uses_services: bool,
-    mut stop: Halted,
+    stop: Stop,
 ) -> anyhow::Result<()> {
     tokio::select! {
         () = sleep(WITHOUT_READS), if uses_services => Ok(()),
         result = read_until_complete(load, nodes, history), if !uses_services => result,
-        _ = stop.wait_for(|stop| *stop) => Ok(()),
+        () = stop.wait_for(Reason::Broken) => Ok(()),
     }
 }
 
@@ -136,7 +137,7 @@ pub(super) async fn empty_queues(
     mut sessions: Vec<Session>,
     history: &Path,
     limit: Duration,
-    stop: Halted,
+    stop: Stop,
     templates: Arc<Vec<Template>>,
 ) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
@@ -151,7 +152,7 @@ pub(super) async fn empty_queues(
         }
         sessions = join(running, "a client panicked while it emptied the queues").await?;
         sleep(QUEUE_PAUSE).await;
-        let is_over = *stop.borrow() || Instant::now() > deadline;
+        let is_over = stop.has(Reason::Broken) || Instant::now() > deadline;
         if is_over || has_everything(load.workload.clone(), history, Vec::new()).await {
             return Ok(());
         }

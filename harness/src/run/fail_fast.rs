@@ -8,27 +8,24 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use checker::{Budget, CheckOutcome, Claim, RunOutcome, Verdict, raft_trace, run_health};
 use history::{RunPaths, read_run_events};
-use tokio::sync::watch;
 
-use super::progress::{Progress, Stop};
+use super::progress::Progress;
+use super::stop::{Reason, Stop};
 use crate::judge;
 use crate::judge::follow::Follow;
 use crate::plan::Plan;
 
 const CRASH_PERIOD: Duration = Duration::from_secs(1);
 
-/// Starts checking the run in `paths`. The thread ends soon after the load `is_over`.
-pub(super) fn start(
-    plan: &Plan,
-    paths: &RunPaths,
-    stop: &watch::Sender<Stop>,
-    progress: &Progress,
-    is_over: watch::Receiver<bool>,
-) -> anyhow::Result<()> {
+/// Starts checking the run in `paths`. The thread ends soon after the load.
+pub(super) fn start(plan: &Plan, paths: &RunPaths, stop: &Stop, progress: &Progress) -> anyhow::Result<()> {
     // The incremental check knows only linearizability, and a system may claim less.
     let model = plan.workload.model().filter(|_| plan.claim() == Claim::Linearizable.name());
-    let (paths, stop, progress) = (paths.clone(), stop.clone(), progress.clone());
+    let paths = paths.clone();
+    let stop = stop.clone();
+    let progress = progress.clone();
     let ignores_traces = plan.options.ignore_traces;
+
     let judge = move || {
         // The other processors are needed for the run.
         history::threads::choose(NonZeroUsize::MIN);
@@ -49,13 +46,15 @@ pub(super) fn start(
         let mut search_crashes = |_, _| {
             if searched.elapsed() >= CRASH_PERIOD {
                 if has_crash(&paths) {
-                    Stop::Violated.ask(&stop);
+                    stop.request(Reason::Violated);
                 }
                 searched = Instant::now();
             }
         };
-        match follow.run(move || *is_over.borrow(), &mut search_crashes) {
-            Ok(followed) if followed.is_violation() => Stop::Violated.ask(&stop),
+
+        let watched = stop.clone();
+        match follow.run(move || watched.is_load_over(), &mut search_crashes) {
+            Ok(followed) if followed.is_violation() => stop.request(Reason::Violated),
             Ok(_) => {}
             Err(error) => {
                 let why = crate::print::with_causes(&error);

@@ -16,7 +16,8 @@ use workloads::template::Observed;
 use workloads::{Completion, Invocation, Request, Template};
 
 use super::cluster::{OWN_KEY, RunCluster};
-use super::load::{Halted, Load, Session, join};
+use super::load::{Load, Session, join};
+use super::stop::Stop;
 
 /// How long followers must refuse, in election timeouts. One that forwards requests refuses them too, until it has heard
 /// from the leader.
@@ -104,7 +105,7 @@ pub(super) struct FinalReads {
     pub(super) refusals: Vec<String>,
     /// A system that has not recovered has had its time, so its reads are not repeated.
     pub(super) has_recovered: bool,
-    pub(super) halted: Halted,
+    pub(super) stop: Stop,
 }
 
 impl FinalReads {
@@ -130,7 +131,7 @@ impl FinalReads {
             let is_follower = self.refusals.iter().any(|refusal| is_same_refusal(refusal, error));
             !self.has_recovered || is_follower && is_one_complete.load(Ordering::Relaxed)
         };
-        if session.one_by_one(&self.templates, &self.halted, true, gives_up).await {
+        if session.one_by_one(&self.templates, &self.stop, true, gives_up).await {
             is_one_complete.store(true, Ordering::Relaxed);
         }
     }

@@ -18,9 +18,9 @@ use nemesis::OpenOperations;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };
+use targets::ClientOptions;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::generator::{Pace, caught_up};
@@ -28,9 +28,12 @@ use workloads::log::Action;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Invocation, Template, Workload};
 
+use super::cluster::RunCluster;
 use super::home::Home;
 use super::recorder::Recorder;
 use super::stall::Patience;
+use super::stop::{Reason, Stop};
+use crate::plan::Plan;
 
 /// The maximum attempts for an operation before or after the load. Each is recorded as a separate operation.
 const PATIENT_ATTEMPTS: u32 = 40;
@@ -47,9 +50,6 @@ const SKIPPED_PAUSE: Duration = Duration::from_millis(1);
 
 /// Creates the client of a process, from its node and whether it follows hints about the leader.
 pub(crate) type Connect = Box<dyn Fn(&NodeId, bool) -> Box<dyn Client> + Send + Sync>;
-
-/// Becomes true when clients have to stop.
-pub(super) type Halted = watch::Receiver<bool>;
 
 /// What all workers share.
 pub(crate) struct Load {
@@ -77,9 +77,52 @@ pub(crate) struct Load {
     pub(crate) foremost: AtomicU64,
 }
 
+/// Runs all workers until the load has reached its maximum time, or is stopped. Returns how many templates the
+/// busiest one used.
+pub(super) async fn workers(load: Arc<Load>, stop: Stop) -> anyhow::Result<u64> {
+    let running = (0..load.workers).map(|worker| load.clone().work(worker, stop.clone())).collect();
+    let used = join(running, "a worker panicked").await;
+
+    stop.request(Reason::LoadComplete);
+    Ok(used?.into_iter().max().unwrap_or(0))
+}
+
 impl Load {
+    /// The load of a plan, which starts now.
+    pub(super) fn new(plan: &Plan, cluster: &RunCluster, recorder: &Recorder) -> Arc<Self> {
+        let clients = cluster.clients.clone();
+        let endpoints = cluster.endpoints.clone();
+        let reads = *plan.options.read_consistency;
+        let isolation = plan.isolation();
+        let connect = move |home: &NodeId, follow_hints| {
+            let endpoints = endpoints.clone();
+            clients.client(&ClientOptions { home: home.clone(), endpoints, reads, isolation, follow_hints })
+        };
+
+        let fitted = plan.workload.fitted(&plan.target.strict_features());
+        let nodes = u32::try_from(plan.nodes.len()).expect("invariant: few nodes");
+        let start = recorder.clock.now();
+        Arc::new(Self {
+            offers: plan.target.offers().to_vec(),
+            connect: Box::new(connect),
+            workload: fitted.map_or_else(|| plan.workload.shared(), Arc::from),
+            recorder: recorder.clone(),
+            operations: cluster.links.operations().clone(),
+            client_nodes: plan.client_nodes(),
+            election_timeout: plan.target.election_timeout(),
+            seed: plan.seed,
+            workers: plan.concurrency,
+            process_stride: plan.concurrency + nodes + 1,
+            rate: plan.rate,
+            keys: plan.options.keys.clone(),
+            start,
+            end: start + Nanos::from(plan.load_time() + plan.extension()),
+            foremost: 0.into(),
+        })
+    }
+
     /// Runs one worker until the end of the load, or until `stop`; returns how many templates it used or skipped.
-    pub(crate) async fn work(self: Arc<Self>, worker: u32, mut stop: Halted) -> anyhow::Result<u64> {
+    pub(crate) async fn work(self: Arc<Self>, worker: u32, stop: Stop) -> anyhow::Result<u64> {
         let follow_hints = self.workload.follows_hints(worker, self.workers);
         let keeps_session = self.workload.keeps_session(worker, self.workers);
         let own_node = std::slice::from_ref(&self.client_nodes[worker as usize % self.client_nodes.len()]);
@@ -94,7 +137,7 @@ impl Load {
         let mut repeated = None;
         for turn in 0.. {
             let intended = self.intended(worker, turn);
-            if intended >= self.end || !self.wait_until(intended, &mut alarm, &mut stop).await? {
+            if intended >= self.end || !self.wait_until(intended, &mut alarm, &stop).await? {
                 break;
             }
             // A worker that lags behind does not extend the load.
@@ -134,7 +177,7 @@ impl Load {
             if leaves {
                 session.go_to(home.node().clone());
             }
-            if !self.wait_until(now + pause.into(), &mut alarm, &mut stop).await? {
+            if !self.wait_until(now + pause.into(), &mut alarm, &stop).await? {
                 break;
             }
         }
@@ -142,28 +185,28 @@ impl Load {
     }
 
     /// Waits until a point in time; returns whether the load continues.
-    async fn wait_until(&self, moment: Nanos, alarm: &mut Alarm, stop: &mut Halted) -> anyhow::Result<bool> {
+    async fn wait_until(&self, moment: Nanos, alarm: &mut Alarm, stop: &Stop) -> anyhow::Result<bool> {
         let clock = self.recorder.clock;
         if moment <= clock.now() {
-            return Ok(!*stop.borrow());
+            return Ok(!stop.is_load_over());
         }
         tokio::select! {
             rung = alarm.wait_until(clock.instant(moment).into()) => rung.context("a timer failed").map(|()| true),
-            _ = stop.wait_for(|stop| *stop) => Ok(false),
+            () = stop.load_over() => Ok(false),
         }
     }
 
     /// Performs the operations before the load, each through the first node that serves it. It is an error if one is
     /// not acknowledged.
     pub(crate) async fn open(self: Arc<Self>, nodes: &[NodeId], refusals: &[String]) -> anyhow::Result<()> {
-        let (_halt, halted) = watch::channel(false);
+        let never = Stop::default();
         let is_follower = |error: &str| refusals.iter().any(|refusal| is_same_refusal(refusal, error));
         let mut session = Session::open(self.clone(), self.process_stride - 1, nodes[0].clone(), true);
 
         // If followers serve, another node would not do better.
         let mut others = nodes.iter().skip(1).filter(|_| !refusals.is_empty());
         for template in self.workload.opening_templates() {
-            while !session.one_by_one(std::slice::from_ref(&template), &halted, false, is_follower).await {
+            while !session.one_by_one(std::slice::from_ref(&template), &never, false, is_follower).await {
                 let next = others
                     .next()
                     .context("the workload could not start: its first operations were not answered")?;
@@ -246,7 +289,7 @@ impl Session {
     pub(super) async fn one_by_one(
         &mut self,
         templates: &[Template],
-        stop: &Halted,
+        stop: &Stop,
         is_final: bool,
         gives_up: impl Fn(&str) -> bool,
     ) -> bool {
@@ -259,7 +302,7 @@ impl Session {
             let mut patience = Patience::new(limit);
             let mut attempts = 0;
             let mut parts = 0;
-            while parts < MOST_PARTS && !*stop.borrow() {
+            while parts < MOST_PARTS && !stop.has(Reason::Broken) {
                 let Some(invocation) = self.observed.resolve(template) else { break };
                 match self.perform(invocation, load.recorder.clock.now(), is_final).await {
                     Completion::Ok(_) if !self.observed.may_have_more() => break,
@@ -279,12 +322,12 @@ impl Session {
 
     /// Performs each of these final operations until it has returned everything, or is not answered. After the deadline the first one
     /// without an answer is the last.
-    pub(super) async fn complete_each(&mut self, templates: &[Template], deadline: Instant, stop: &Halted) {
+    pub(super) async fn complete_each(&mut self, templates: &[Template], deadline: Instant, stop: &Stop) {
         let load = self.load.clone();
         for template in templates.iter().filter(|template| load.is_wanted(template)) {
             for _ in 0..MOST_PARTS {
                 let Some(invocation) = self.observed.resolve(template) else { break };
-                if *stop.borrow() {
+                if stop.has(Reason::Broken) {
                     return;
                 }
                 let is_answered = self.perform(invocation, load.recorder.clock.now(), true).await.is_ok();

@@ -14,7 +14,7 @@ use checker::coverage::measure_operations;
 use checker::{Measured, Need, Requirements};
 use history::operation::Pairing;
 use history::{RunInfo, RunPaths, read_run_events};
-use tokio::sync::watch;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use super::cluster::reach::Reach;
@@ -35,17 +35,17 @@ pub(super) struct Extension {
     progress: Progress,
     end: Instant,
     limit: Duration,
-    goes_on: watch::Sender<Option<Missing>>,
+    ask_for_faults: oneshot::Sender<Missing>,
 }
 
 impl Extension {
-    /// For a load that starts now. `goes_on` gets a value once, if the load is extended.
+    /// For a load that starts now. `ask_for_faults` gets a value once, if the load is extended.
     pub(super) fn new(
         plan: &Plan,
         info: &RunInfo,
         paths: &RunPaths,
         progress: &Progress,
-        goes_on: watch::Sender<Option<Missing>>,
+        ask_for_faults: oneshot::Sender<Missing>,
         reach: Arc<Reach>,
     ) -> Self {
         let meter = CoverageMeter::new(info.clone(), paths.clone(), of_the_load(plan));
@@ -54,12 +54,14 @@ impl Extension {
             progress: progress.clone(),
             end: Instant::now() + plan.load_time(),
             limit: plan.extension(),
-            goes_on,
+            ask_for_faults,
         }
     }
 
     pub(super) async fn over(self) {
-        let (mut meter, latest) = (self.meter, self.end + self.limit);
+        let mut meter = self.meter;
+        let mut nemesis = Some(self.ask_for_faults);
+        let latest = self.end + self.limit;
         if self.limit < PERIOD {
             return sleep_until(self.end).await;
         }
@@ -72,10 +74,11 @@ impl Extension {
             // A file that cannot be read ends the extension; the check after the run reports it.
             let Ok((Ok(measured), read)) = measured else { return };
             let Some(missing) = measured.iter().find(|one| !one.is_met()) else { return };
-            if self.goes_on.borrow().is_none() {
+            if let Some(nemesis) = nemesis.take() {
                 let more = format!("extending the load by at most {} s (--extend)", self.limit.as_secs_f64());
                 self.progress.line("Extending", &format!("{}; {more}", missing.words));
-                self.goes_on.send_replace(Some(missing_faults(&measured)));
+                // A nemesis that has panicked is reported when the faults are healed.
+                _ = nemesis.send(missing_faults(&measured));
             }
             meter = read;
             sleep_until((Instant::now() + pause).min(latest)).await;
@@ -250,20 +253,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn load_goes_on_until_the_last_requirement_is_met() {
+    async fn load_ask_for_faults_until_the_last_requirement_is_met() {
         let mut recording = Recording::start();
         let text = recording.operations("read", 19) + &recording.operations("write", 1);
         recording.write(&text);
-        let (goes_on, mut extended) = watch::channel(None);
+        let (ask_for_faults, extended) = oneshot::channel();
         let extension = Extension {
             meter: recording.meter(20),
             progress: Progress::silent(),
             end: Instant::now(),
             limit: Duration::from_secs(3600),
-            goes_on,
+            ask_for_faults,
         };
         let over = tokio::spawn(extension.over());
-        extended.wait_for(Option::is_some).await.unwrap();
+        extended.await.unwrap();
         assert!(!over.is_finished());
         let last = recording.operations("read", 1);
         recording.write(&last);

@@ -23,6 +23,7 @@ mod recorder;
 mod short_path;
 mod sought;
 mod stall;
+mod stop;
 
 use std::io;
 use std::path::Path;
@@ -73,7 +74,7 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
         progress.line("Loading", &load);
     }
     let unrecorded =
-        runtime.block_on(execute::execute(&plan, &binaries, &open, &record, &progress, &interrupted));
+        runtime.block_on(execute::execute(&plan, &binaries, &open.paths, &record, &progress, &interrupted));
     drop(runtime);
     drop(cluster_lock);
     progress.now("Judging", "");

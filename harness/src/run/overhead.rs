@@ -17,15 +17,15 @@ use history::{Clock, Nanos, NodeId, RunInfo, RunPaths};
 use nemesis::OpenOperations;
 use serde_json::{Map, Value, json};
 use targets::program::{ClientPrograms, ProgramCommand, greeting};
-use tokio::sync::watch;
 use workloads::client::Pending;
 use workloads::register::Register;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Request, Workload};
 
-use super::execute::{header, workers};
-use super::load::Load;
+use super::execute::recording::header;
+use super::load::{Load, workers};
 use super::recorder::{Ending, Recorder};
+use super::stop::Stop;
 use crate::exit;
 use crate::store::Record;
 
@@ -80,8 +80,7 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
             load.connect = Box::new(move |home, _| programs.client(home));
         }
         let load = Arc::new(load);
-        let (_never, halted) = watch::channel(false);
-        workers(&load, halted).await?;
+        workers(load.clone(), Stop::default()).await?;
         let (counts, clock) = (load.recorder.counts.clone(), load.recorder.clock);
         drop(load);
         ending.wait().await?;
@@ -177,8 +176,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (load, ending) = load(dir.path(), 1, 0.0, Duration::from_millis(100)).unwrap();
         let load = Arc::new(Load { keys: vec!["none".to_owned()], ..load });
-        let (_never, halted) = watch::channel(false);
-        let used = workers(&load, halted).await.unwrap();
+        let used = workers(load.clone(), Stop::default()).await.unwrap();
         assert!(used <= 100, "{used} templates in 100 ms");
         drop(load);
         ending.wait().await.unwrap();
@@ -194,7 +192,7 @@ mod tests {
         load.connect = Box::new(move |_, _| if is_back() { Box::new(Ready) } else { refusing() });
         let (counts, templates) = (load.recorder.counts.clone(), Register.final_templates(1));
         let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
-        assert!(session.one_by_one(&templates, &watch::channel(false).1, true, |_| false).await);
+        assert!(session.one_by_one(&templates, &Stop::default(), true, |_| false).await);
         drop(session);
         ending.wait().await.unwrap();
         assert_eq!(counts.ok.load(Ordering::Relaxed), templates.len() as u64);
@@ -217,9 +215,7 @@ mod tests {
         load.connect = Box::new(move |_, _| Box::new(Answering(answers.lock().next().unwrap())));
         let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
         assert!(
-            session
-                .one_by_one(&Register.final_templates(1)[..1], &watch::channel(false).1, true, |_| false)
-                .await
+            session.one_by_one(&Register.final_templates(1)[..1], &Stop::default(), true, |_| false).await
         );
         drop(session);
         ending.wait().await.unwrap();

@@ -3,38 +3,29 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use tokio::sync::watch;
 use tokio::time::{Instant, interval, sleep_until};
 
-use super::progress::{Progress, Stop};
+use super::progress::Progress;
+use super::stop::{Reason, Stop};
 
 /// How long a run goes on after an interrupt of its load. A healthy cluster is healed and read in this time, so that the
 /// interrupted run still finds lost writes.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The error of a phase that an interrupt or [`Stop::Reproduced`] has ended.
+/// The error of a phase that [`Reason::Interrupted`] or [`Reason::Reproduced`] has ended.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
-pub(super) struct Interrupted;
+pub(super) struct CutOff;
 
 pub(super) struct Phases {
     progress: Progress,
-    interrupted: watch::Receiver<bool>,
-    stop: watch::Receiver<Stop>,
+    stop: Stop,
     end_of_grace: OnceLock<Instant>,
 }
 
 impl Phases {
-    pub(super) fn new(
-        progress: Progress,
-        interrupted: watch::Receiver<bool>,
-        stop: watch::Receiver<Stop>,
-    ) -> Self {
-        Self { progress, interrupted, stop, end_of_grace: OnceLock::new() }
-    }
-
-    pub(super) fn is_interrupted(&self) -> bool {
-        *self.interrupted.borrow()
+    pub(super) fn new(progress: Progress, stop: Stop) -> Self {
+        Self { progress, stop, end_of_grace: OnceLock::new() }
     }
 
     /// Gives the following phases a short time, although there was an interrupt.
@@ -48,12 +39,11 @@ impl Phases {
         word: &str,
         text: &str,
         phase: impl Future<Output = T>,
-    ) -> Result<T, Interrupted> {
-        let mut stop = self.stop.clone();
+    ) -> Result<T, CutOff> {
         tokio::select! {
             biased;
-            Ok(_) = stop.wait_for(|stop| *stop == Stop::Reproduced) => Err(Interrupted),
-            () = self.cut_off() => Err(Interrupted),
+            () = self.stop.wait_for(Reason::Reproduced) => Err(CutOff),
+            () = self.grace_over() => Err(CutOff),
             result = self.run_to_end(word, text, Box::pin(phase)) => Ok(result),
         }
     }
@@ -73,10 +63,8 @@ impl Phases {
         }
     }
 
-    async fn cut_off(&self) {
-        if self.interrupted.clone().wait_for(|is_interrupted| *is_interrupted).await.is_err() {
-            return std::future::pending().await;
-        }
+    async fn grace_over(&self) {
+        self.stop.wait_for(Reason::Interrupted).await;
         if let Some(end) = self.end_of_grace.get() {
             sleep_until(*end).await;
         }

@@ -10,7 +10,6 @@ use history::text::count;
 use history::{FaultPhase, NodeId, RunEvent};
 use indicatif::{ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::recorder::{LiveCounts, Recorder};
 use crate::print;
@@ -122,28 +121,4 @@ fn counted(counts: &LiveCounts) -> String {
     let get = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
     let [ok, fail, info, faults] = [&counts.ok, &counts.fail, &counts.info, &counts.faults].map(get);
     format!("{ok} ok  {fail} fail  {info} info  {}", count(faults as usize, "fault"))
-}
-
-/// Whether and why the load ends early.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stop {
-    No,
-    Interrupted,
-    /// There is a violation, and --fail-fast was given.
-    Violated,
-    /// An attempt of --shrink has shown what it seeks. This also ends all later phases.
-    Reproduced,
-    /// The harness cannot continue: for example the disk is full, or the guardian has died.
-    Broken,
-}
-
-impl Stop {
-    /// Ends the load for this reason, unless it already ends for another one.
-    pub(crate) fn ask(self, stop: &watch::Sender<Self>) {
-        stop.send_if_modified(|stop| {
-            let first = *stop == Self::No;
-            *stop = if first { self } else { *stop };
-            first
-        });
-    }
 }

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use checker::{Budget, Expect};
 use history::{Clock, RunEvent, RunPaths};
-use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use super::progress::Stop;
+use super::stop::{Reason, Stop};
 use crate::judge;
 
 /// The shortest pause between two checks.
@@ -25,7 +24,7 @@ const CHECK_LIMIT: Duration = Duration::from_secs(2);
 pub(super) const REPLICA_KINDS: [&str; 2] = ["replicas-diverged", "replica-stuck"];
 
 /// Checks the growing files of a run until they prove an anomaly of this kind.
-pub(super) async fn watch(kind: String, paths: RunPaths, clock: Clock, stop: watch::Sender<Stop>) {
+pub(super) async fn watch(kind: String, paths: RunPaths, clock: Clock, stop: Stop) {
     let mut pause = PERIOD;
     loop {
         sleep(pause).await;
@@ -34,7 +33,7 @@ pub(super) async fn watch(kind: String, paths: RunPaths, clock: Clock, stop: wat
         let expected = Expect::Violation(Some(kind.clone()));
         let paths = paths.clone();
         if spawn_blocking(move || is_proven(&expected, &paths, clock)).await.unwrap_or(false) {
-            return Stop::Reproduced.ask(&stop);
+            return stop.request(Reason::Reproduced);
         }
         pause = PERIOD.max(began.elapsed() * PAUSE_FACTOR);
     }

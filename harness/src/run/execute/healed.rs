@@ -11,9 +11,11 @@ use workloads::Feature;
 use super::Run;
 use crate::run::convergence::{self, empty_queues};
 use crate::run::final_reads::FinalReads;
-use crate::run::load::{Halted, Load, Session};
-use crate::run::progress::Stop;
+use crate::run::load::{Load, Session};
+use crate::run::phase::CutOff;
+use crate::run::sought::REPLICA_KINDS;
 use crate::run::stall::StallDetector;
+use crate::run::stop::Reason;
 
 /// The time limit for the first acknowledged write after healing.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
@@ -41,50 +43,64 @@ impl Run<'_> {
         recovery.is_ok()
     }
 
-    /// Waits for recovery after healing, and reads everything.
-    pub(super) async fn final_phase(
+    /// Waits until the system serves again, and until nodes that converge have done so. Returns whether it serves.
+    pub(super) async fn recover(&self, load: &Arc<Load>) -> anyhow::Result<bool> {
+        let serves = self.recovery(self.recovery_limit());
+        let has_recovered = self.phases.run("Waiting", "for the cluster to serve again", serves).await?;
+
+        if load.workload.properties().is_eventual {
+            let history = self.paths.history_plain();
+            let services = self.cluster.links.has_used_services();
+            let converged =
+                convergence::wait(load, &self.cluster.nodes, &history, services, self.stop.clone());
+            self.phases.run("Waiting", "until every node has everything", converged).await??;
+        }
+        Ok(has_recovered)
+    }
+
+    /// A server that starts slowly also recovers slowly.
+    fn recovery_limit(&self) -> Duration {
+        RECOVERY_LIMIT.max(self.cluster.target.start_timeout() / 2)
+    }
+
+    /// Reads everything through every node.
+    pub(super) async fn final_reads(
         &self,
         load: &Arc<Load>,
         used: u64,
         refusals: Vec<String>,
-        halted: Halted,
+        has_recovered: bool,
     ) -> anyhow::Result<()> {
         let cluster = &self.cluster;
         let nodes = self.plan.node_ids();
         let history = self.paths.history_plain();
         let properties = load.workload.properties();
-
-        // A server that starts slowly also recovers slowly.
-        let limit = RECOVERY_LIMIT.max(cluster.target.start_timeout() / 2);
-        let has_recovered =
-            self.phases.run("Waiting", "for the cluster to serve again", self.recovery(limit)).await?;
-        if properties.is_eventual {
-            let services = cluster.links.has_used_services();
-            let converged = convergence::wait(load, &nodes, &history, services, halted.clone());
-            self.phases.run("Waiting", "until every node has everything", converged).await??;
-        }
+        let limit = self.recovery_limit();
+        let stop = self.stop.clone();
 
         self.recorder.phase("final-reads").await;
         let templates = Arc::new(load.workload.final_templates(used));
+
         // A process that has ended would let every attempt fail.
         let running = (0..).zip(nodes).filter(|(_, node)| cluster.processes.is_running(node));
         let sessions =
             running.map(|(i, node)| Session::open(load.clone(), load.workers + i, node, true)).collect();
+
         let has_late_messages =
             cluster.target.properties().has_late_messages && properties.native == Some(Feature::Logs);
         let reads = async {
             if properties.is_emptied || has_late_messages {
                 let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };
-                return empty_queues(load, sessions, &history, limit, halted, templates).await;
+                return empty_queues(load, sessions, &history, limit, stop, templates).await;
             }
-            FinalReads { templates, refusals, has_recovered, halted }.perform(sessions).await
+            FinalReads { templates, refusals, has_recovered, stop }.perform(sessions).await
         };
 
         // A longer load leaves more to read.
         let deadline = FINAL_READS_LIMIT + limit + self.plan.load_time();
         let ended =
             self.phases.run("Reading", "final reads through every node", timeout(deadline, reads)).await;
-        if !matches!(ended, Ok(Ok(_))) || *self.stop.borrow() == Stop::Broken {
+        if !matches!(ended, Ok(Ok(_))) || self.stop.has(Reason::Broken) {
             self.sink.caveat(Caveat::FinalReadsInconclusive);
         }
         ended?.unwrap_or_else(|_| {
@@ -96,14 +112,23 @@ impl Run<'_> {
     }
 
     /// Records what the nodes have applied. A voting member that is behind gets time to catch up.
-    pub(super) async fn compare_replicas(&self, stalls: &StallDetector) {
+    pub(super) async fn compare_replicas(&self, stalls: &StallDetector) -> Result<(), CutOff> {
+        if self.plan.sought_kind.as_deref().is_some_and(|kind| !REPLICA_KINDS.contains(&kind)) {
+            return Ok(());
+        }
+        self.phases.run("Waiting", "for every replica to catch up", self.observe_replicas(stalls)).await
+    }
+
+    async fn observe_replicas(&self, stalls: &StallDetector) {
         let cluster = &self.cluster;
         let leading = cluster.leading_replica().await;
         let wanted = leading.as_ref().map_or(0, |(_, replica)| replica.applied);
         self.record_replicas(leading.as_slice()).await;
+
         let replicas = cluster.replicas(wanted).await;
         self.record_replicas(&replicas).await;
         self.record_replicas(&cluster.replicas_at_common_index(&replicas).await).await;
+
         let behind: Vec<_> = replicas.into_iter().filter(|(_, replica)| replica.applied < wanted).collect();
         self.record_replicas(&cluster.stuck(behind, stalls).await).await;
     }

@@ -1,0 +1,108 @@
+//! The nemesis of a run: the planned faults, those of an extended load, and the restart after it.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use history::ScheduledFault;
+use nemesis::Kind;
+use nemesis::runner::{self, Part, Rules};
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use super::Run;
+use crate::plan::Missing;
+
+/// In one run of so many, faults last as planned although no client is served: some bugs need a long outage.
+const LONG_OUTAGE_EVERY: u64 = 10;
+
+/// Injects faults until it is told to heal them.
+pub(super) struct RunningNemesis {
+    task: JoinHandle<anyhow::Result<Injected>>,
+    heal: watch::Sender<bool>,
+}
+
+/// What the nemesis has done.
+pub(super) struct Injected {
+    /// The faults that were due.
+    pub(super) schedule: Vec<ScheduledFault>,
+    /// The errors of healing.
+    pub(super) unhealed: Vec<String>,
+    pub(super) was_extended: bool,
+}
+
+impl Run<'_> {
+    /// Injects the faults of the schedule, and more if `extension` tells what a longer load lacks.
+    pub(super) fn start_nemesis(
+        &self,
+        begin: Instant,
+        extension: oneshot::Receiver<Missing>,
+    ) -> RunningNemesis {
+        let plan = self.plan.clone();
+        let cluster = self.cluster.clone();
+        let sink = self.sink.clone();
+        let (heal, healing) = watch::channel(false);
+
+        let allows_long_outage = plan.seed.is_multiple_of(LONG_OUTAGE_EVERY);
+        let served = (!allows_long_outage).then(|| self.recorder.counts.served.clone());
+        let rules = Rules { quorum: plan.fault_timing().quorum, served };
+
+        let task = tokio::spawn(async move {
+            let planned = Part { schedule: &plan.schedule, ..Part::default() };
+            let first =
+                runner::run(planned, cluster.clone(), sink.clone(), healing.clone(), rules.clone()).await;
+            let Ok(missing) = extension.await else {
+                return Ok(Injected {
+                    schedule: plan.schedule,
+                    unhealed: first.unhealed,
+                    was_extended: false,
+                });
+            };
+
+            let elapsed = begin.elapsed();
+            let mut schedule = plan.extended_schedule(elapsed, &missing)?;
+            let added = Part { schedule: &schedule, done: plan.schedule.len(), elapsed };
+            let second = runner::run(added, cluster, sink, healing, rules).await;
+
+            schedule.truncate(second.begun);
+            Ok(Injected {
+                schedule,
+                unhealed: [first.unhealed, second.unhealed].concat(),
+                was_extended: true,
+            })
+        });
+        RunningNemesis { task, heal }
+    }
+
+    /// Ends all faults, and waits until they are healed.
+    pub(super) async fn stop_nemesis(&self, nemesis: RunningNemesis) -> anyhow::Result<Injected> {
+        const TEXT: &str = "waiting for all faults to end";
+
+        let RunningNemesis { mut task, heal } = nemesis;
+        heal.send_replace(true);
+
+        // What commands of the user have changed would outlast the run. All other faults end with its processes.
+        let ended = if self.plan.has_faults(|kind| matches!(kind, Kind::Command | Kind::Custom)) {
+            Ok(self.phases.run_to_end("Healing", TEXT, &mut task).await)
+        } else {
+            self.phases.run("Healing", TEXT, &mut task).await
+        };
+        task.abort();
+        ended?.context("the nemesis panicked")?
+    }
+
+    /// Restarts all nodes at once if the run ends their processes at all, so that the final reads show what is on
+    /// their disks.
+    pub(super) async fn restart_all(&self, injected: &mut Injected, load: Duration) {
+        let Some(fault) = self.plan.last_restart(load) else { return };
+        let done = injected.schedule.len();
+        let elapsed = fault.at.into();
+        injected.schedule.push(fault);
+
+        let part = Part { schedule: &injected.schedule, done, elapsed };
+        let rules = Rules { quorum: self.plan.fault_timing().quorum, served: None };
+        let never = watch::Sender::new(false).subscribe();
+        let summary = runner::run(part, self.cluster.clone(), self.sink.clone(), never, rules).await;
+        injected.unhealed = summary.unhealed;
+    }
+}

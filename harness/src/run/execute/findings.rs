@@ -1,0 +1,105 @@
+//! What a run records beside its operations and faults: how long it lasted, and what clients and logs show.
+
+use std::time::{Duration, Instant};
+
+use history::{Caveat, RunEvent, ScheduledFault};
+use targets::ClientFinding;
+use tokio::task::block_in_place;
+
+use super::Run;
+use crate::run::logs;
+use crate::run::stop::Reason;
+use crate::store::{self, Record, redact};
+
+impl Run<'_> {
+    /// Records the actual load time and faults.
+    pub(super) fn record_load(&self, load: Duration, schedule: Vec<ScheduledFault>) -> anyhow::Result<()> {
+        let load_ms = u64::try_from(load.as_millis()).ok();
+        if load > self.plan.load_time() {
+            let load = load.as_secs_f64();
+            let limit = self.plan.load_time().as_secs_f64();
+            self.progress.line("Extended", &format!("the load lasted {load:.1} s instead of {limit} s"));
+        }
+
+        let mut record = self.record.clone();
+        record.info.load_ms = load_ms;
+        record.info.schedule = schedule;
+        store::write_json(&self.paths.run(), &record)
+    }
+
+    pub(super) async fn record_message_counts(&self) {
+        if let Some([between_nodes, with_services]) = self.cluster.links.message_counts() {
+            let event = RunEvent::Messages { time: self.recorder.clock.now(), between_nodes, with_services };
+            self.recorder.run_event(event).await;
+        }
+    }
+
+    /// Reports what was wrong with client programs. One that breaks the protocol has to be corrected before a result counts; the
+    /// others are worth a look.
+    pub(super) async fn report_client_problems(&self) {
+        let secrets = self.plan.target.configuration().secrets();
+        let clients = &self.cluster.clients;
+
+        for finding in clients.take_findings() {
+            match finding {
+                ClientFinding::Caveat(caveat) => self.sink.caveat(caveat),
+                ClientFinding::AmbiguousResponse(sentence) => {
+                    self.sink.caveat(Caveat::Remark { detail: redact::text(&sentence, &secrets) });
+                }
+                ClientFinding::ProtocolViolation { time, node, detail } => {
+                    let time = self.sink.now().saturating_sub(time.elapsed().into());
+                    self.recorder.run_event(RunEvent::Protocol { time, node, detail }).await;
+                }
+            }
+        }
+
+        let errors = clients.protocol_errors();
+        for problem in clients.problems().iter().filter(|problem| !errors.contains(problem)) {
+            self.progress.line("note:", &redact::text(problem, &secrets));
+        }
+        for error in errors {
+            self.recorder.infrastructure(error).await;
+        }
+    }
+
+    /// Tells the verdict why the run is incomplete. `is_cut_off` is whether a phase was dropped.
+    pub(super) async fn record_early_end(&self, is_cut_off: bool) {
+        let is_interrupted = self.stop.has(Reason::Interrupted);
+        if is_interrupted {
+            self.recorder.run_event(RunEvent::Interrupted { time: self.recorder.clock.now() }).await;
+        }
+
+        if is_cut_off && is_interrupted {
+            let detail = "The interrupt came before the checks after the load were complete.".to_owned();
+            self.sink.caveat(Caveat::Untested { detail });
+        } else if is_cut_off {
+            self.sink.caveat(Caveat::FinalReadsInconclusive);
+        }
+
+        if let Some(kind) = &self.plan.sought_kind {
+            let detail = format!("This attempt of --shrink left out what was not needed to show `{kind}`.");
+            self.sink.caveat(Caveat::Untested { detail });
+        }
+    }
+
+    pub(super) async fn search_logs(&self) -> anyhow::Result<()> {
+        let Self { cluster, recorder, .. } = self;
+        if !self.plan.starts_nodes() {
+            return Ok(());
+        }
+
+        self.progress.now("Searching", "the logs of the nodes");
+        let began = Instant::now();
+        let found = block_in_place(|| cluster.logs.search(&cluster.processes, recorder.clock.now()))?;
+        let duration_ms = began.elapsed().as_millis() as u64;
+
+        self.machine.set_no_space(found.no_space);
+        found.caveats.into_iter().for_each(|caveat| self.sink.caveat(caveat));
+        for event in found.events {
+            self.sink.record(event).await;
+        }
+        Record::update(self.paths, |record| {
+            _ = record.more.insert(logs::SEARCH_TIME.into(), duration_ms.into())
+        })
+    }
+}

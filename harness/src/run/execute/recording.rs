@@ -1,0 +1,132 @@
+//! What records a run from its first event to its last: the recorder, the events of the nemesis, and the state
+//! of the test machine.
+
+use std::sync::Arc;
+
+use history::{Caveat, Clock, Header, RunEvent, RunPaths};
+use nemesis::EventSink;
+use tokio::sync::mpsc;
+
+use crate::print::with_causes;
+use crate::run::machine::{Machine, reserve_space};
+use crate::run::progress::Progress;
+use crate::run::recorder::Recorder;
+use crate::store::Record;
+
+const SINK_EVENTS: usize = 1024;
+
+pub(super) struct Recording {
+    pub(super) recorder: Recorder,
+    pub(super) sink: EventSink,
+    pub(super) machine: Arc<Machine>,
+}
+
+/// Records a run, and also its error. Returns the run events that could not be written.
+pub(super) async fn record(
+    paths: &RunPaths,
+    record: &Record,
+    progress: &Progress,
+    run: impl AsyncFnOnce(&Recording) -> anyhow::Result<()>,
+) -> Vec<RunEvent> {
+    let clock = Clock::start();
+    let broken = |error| RunEvent::Infrastructure { time: clock.now(), detail: with_causes(&error) };
+    let (recorder, ending) = match Recorder::start(paths, &header(record, clock), clock) {
+        Ok(started) => started,
+        Err(error) => return vec![broken(error)],
+    };
+
+    let reserve = reserve_space(&paths.dir);
+    let machine = Machine::watch(&paths.dir, clock);
+    let (events, forwarded) = mpsc::channel(SINK_EVENTS);
+    let forward = tokio::spawn(forward(forwarded, recorder.clone(), progress.clone(), machine.clone()));
+    let recording = Recording { recorder, sink: EventSink::new(clock, events), machine };
+
+    recording.recorder.phase("start").await;
+    if let Err(error) = run(&recording).await {
+        recording.recorder.infrastructure(with_causes(&error)).await;
+    }
+
+    // Each task ends when its last sender is dropped. The others went with the tasks of the cluster.
+    let Recording { recorder, sink, machine } = recording;
+    let caveats = sink.caveats();
+    drop(sink);
+    let log_events = forward.await.unwrap_or_default();
+    recorder.phase("end").await;
+    drop(recorder);
+    let recorded = ending.wait().await;
+
+    // On a full disk, this makes room for the verdict.
+    drop(reserve);
+
+    let mut unrecorded = store_caveats(paths, &machine, caveats, clock);
+    if let Err(error) = recorded {
+        // Forbidden lines are found last, and may be older than the failure of the recorder.
+        let (stored, _) = history::read_run_events(&paths.nemesis()).unwrap_or_default();
+        unrecorded.extend(log_events.into_iter().filter(|event| !stored.contains(event)));
+        unrecorded.push(broken(error));
+    }
+    unrecorded
+}
+
+/// Adds the caveats that turned up during the run to those of its plan. If that fails, as on a full disk,
+/// returns events that tell the verdict instead.
+fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock: Clock) -> Vec<RunEvent> {
+    machine.measure();
+    let disk_failures = machine.disk_failures();
+    let lacked_space = !disk_failures.is_empty();
+    let caveats = [disk_failures, machine.memory_failures(), others].concat();
+    if caveats.is_empty() {
+        return Vec::new();
+    }
+
+    let stored = Record::update(paths, |record| {
+        record.caveats.extend_from_slice(&caveats);
+        record.lacked_space = lacked_space;
+    });
+    let Err(error) = stored else { return Vec::new() };
+
+    let failures = caveats.into_iter().filter_map(|caveat| match caveat {
+        Caveat::MachineFailure { time, detail, .. } => Some((time, detail)),
+        _ => None,
+    });
+    let failures = failures.chain([(clock.now(), with_causes(&error))]);
+    failures.map(|(time, detail)| RunEvent::Infrastructure { time, detail }).collect()
+}
+
+pub(in crate::run) fn header(record: &Record, clock: Clock) -> Header {
+    let (info, is_own) = (&record.info, record.more.contains_key("own_workload"));
+    // Without the run, a workload of the user must not be taken for a built-in one.
+    let workload =
+        if is_own { format!("{} of {}", info.workload, info.target) } else { info.workload.clone() };
+    // A guarantee of its own has the name of the workload.
+    let claim = if info.claim == info.workload { &workload } else { &info.claim };
+    Header {
+        shakedown_history: history::event::FORMAT_VERSION,
+        claim: claim.clone(),
+        workload,
+        clock: "CLOCK_MONOTONIC".to_owned(),
+        run_id: info.run_id.clone(),
+        wall_origin_ms: clock.wall_origin_ms(),
+        target_digest: info.target_digest.clone(),
+        suite_digest: info.suite_digest.clone(),
+    }
+}
+
+/// Returns the events about forbidden lines.
+async fn forward(
+    mut events: mpsc::Receiver<RunEvent>,
+    recorder: Recorder,
+    progress: Progress,
+    machine: Arc<Machine>,
+) -> Vec<RunEvent> {
+    let mut log_events = Vec::new();
+    while let Some(event) = events.recv().await {
+        progress.observe(&event);
+        machine.observe(&event);
+        if matches!(event, RunEvent::ForbiddenLog { .. }) {
+            log_events.push(event.clone());
+        }
+        recorder.run_event(event).await;
+    }
+    log_events
+}
