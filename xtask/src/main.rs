@@ -35,11 +35,7 @@ use bench::{checker, node, recorder, transactions};
 enum Task {
     /// What continuous integration runs beside the tests: format, lints, house rules, documentation, benchmark programs, and a
     /// sample of the acceptance runs
-    Ci {
-        /// Only this part
-        #[arg(long)]
-        only: Option<ci::Part>,
-    },
+    Ci,
     /// What takes too long for `ci`: the tests of the faults without privileges, all acceptance runs, a campaign on Slurm, every
     /// scenario, and pairs of a workload and a fault that the seed draws
     Nightly(nightly::Options),
@@ -118,7 +114,7 @@ fn minutes(text: &str) -> Result<Duration, String> {
 
 fn main() -> ExitCode {
     let result = match Task::parse() {
-        Task::Ci { only } => ci::run(root(), only),
+        Task::Ci => ci::run(root()),
         Task::Nightly(options) => nightly::run(root(), &options),
         Task::Tidy => tidy::check(root()),
         Task::Examples => examples::check_python(root()).and_then(|()| examples::check_go(root())),
@@ -170,13 +166,10 @@ fn step<T>(name: &str, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Resu
     Ok(result)
 }
 
-/// Cargo in the root of the workspace, with the configuration that `.ci/run` names for all its builds.
+/// Cargo in the root of the workspace.
 fn cargo_command() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
-    if let Some(configuration) = std::env::var_os("SHAKEDOWN_CARGO_CONFIG") {
-        command.arg("--config").arg(configuration);
-    }
     command
 }
 
