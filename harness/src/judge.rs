@@ -16,19 +16,19 @@ mod reading;
 mod untested;
 pub(crate) mod user_program;
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context, bail};
-use checker::raft_trace::{Trace, raft_trace};
+use checker::raft_trace::raft_trace;
 use checker::{Budget, Claim, Finding, Verdict, decide_with_caveats};
 use history::import::{Choices, EventReader, ReadOptions};
 use history::{
-    FaultPhase, History, MissingFault, NodeId, Operation, RunEvent, RunInfo, RunPaths, Truncation,
-    open_input, read_history, read_run_events,
+    FaultPhase, History, MissingFault, Operation, RunEvent, RunInfo, RunPaths, Truncation, read_history,
+    read_run_events,
 };
 use nemesis::Kind;
+pub(crate) use reports::raft_traces as traces;
 use reports::{HistoryInfo, KnownKinds, Proof, StoredVerdict};
 use serde::Serialize;
 use workloads::outcome::unreadable_reads;
@@ -244,19 +244,6 @@ fn recorded_claim(info: &RunInfo, workload: &dyn Workload) -> anyhow::Result<Opt
     let Some(own) = workload.claim() else { return Ok(None) };
     let recorded: Claim = info.claim.parse().context("run.json")?;
     Ok((recorded != own).then_some(recorded))
-}
-
-/// The traces of the nodes that have written one.
-pub(crate) fn traces(paths: &RunPaths, nodes: &[NodeId]) -> Vec<Trace> {
-    let trace = |node: &NodeId| {
-        let candidates = [paths.trace_compressed(node), paths.trace_plain(node)];
-        let path = candidates.into_iter().find(|path| path.exists())?;
-        Some(Trace {
-            node: node.clone(),
-            open: Box::new(move || open_input(&path).map_err(io::Error::other)),
-        })
-    };
-    nodes.iter().filter_map(trace).collect()
 }
 
 /// Whether a fault corrupted stored data, so that a node may lose acknowledged entries. Wiped data is not included, because such

@@ -10,6 +10,7 @@ pub(crate) mod terminal;
 pub(crate) mod terms;
 #[cfg(test)]
 mod tests;
+pub(crate) mod traced;
 
 use checker::{Anomaly, run_health};
 use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
@@ -39,6 +40,8 @@ pub(crate) struct Incident<'a> {
     pub(crate) time: Nanos,
     /// `None` if the whole system did not recover.
     pub(crate) node: Option<&'a NodeId>,
+    /// What happened, unless the name of the anomaly says it.
+    pub(crate) what: Option<&'static str>,
 }
 
 impl<'a> Evidence<'a> {
@@ -55,18 +58,27 @@ impl<'a> Evidence<'a> {
         self.contradicted.into_iter().chain(self.failing)
     }
 
-    /// Diverged replicas and forbidden log lines are found after the load, so they have no incident.
+    /// The run event behind the anomaly. For anomalies in Raft traces, see [`traced`].
     pub(crate) fn incident<'e>(&self, events: &'e [RunEvent]) -> Option<Incident<'e>> {
         let Anomaly { kind, explanation, .. } = self.anomaly;
+
+        // The only candidate needs no comparison, so another version may have worded it differently.
+        let mut candidates = run_health::moments(events);
+        candidates.retain(|(found, _)| found.kind == *kind);
+        let same =
+            candidates.iter().find(|(found, _)| candidates.len() == 1 || found.explanation == *explanation);
+        if let Some((_, Some(moment))) = same {
+            return Some(Incident { time: moment.time, node: Some(moment.node), what: Some(moment.what) });
+        }
+
         let incidents = events.iter().filter_map(|event| {
             let node = match (kind.as_str(), event) {
                 ("crash", RunEvent::Exited { node, licensed: false, .. })
-                | ("restart-failed", RunEvent::RestartFailed { node, .. })
-                | ("protocol", RunEvent::Protocol { node, .. }) => Some(node),
+                | ("restart-failed", RunEvent::RestartFailed { node, .. }) => Some(node),
                 ("not-recovered", RunEvent::NotRecovered { .. }) => None,
                 _ => return None,
             };
-            Some(Incident { time: event.time(), node })
+            Some(Incident { time: event.time(), node, what: None })
         });
 
         // There may be several. A stored anomaly has the node and the time of its own only in its sentence.

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::campaign::CampaignLink;
+use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
 use crate::logs::{self, Log};
 use crate::order::KnownKinds;
@@ -75,6 +76,9 @@ pub(crate) struct Run {
     pub(crate) events: Vec<RunEvent>,
     pub(crate) faults: Vec<Fault>,
     pub(crate) logs: Vec<Log>,
+    pub(crate) traced: Traced,
+    /// The start of the run in milliseconds since 1970.
+    pub(crate) wall_origin_ms: u64,
     /// The messages between nodes that concern anomalies, by the value of the anomaly.
     pub(crate) messages: Vec<(String, Vec<Message>)>,
     /// Descriptions of what could not be read, drawn or written.
@@ -106,7 +110,9 @@ impl Run {
             or_empty(read_run_events(&dir.nemesis()), "The run events", dir, &mut problems);
         problems.extend(damage.map(|damage| damaged(&dir.nemesis(), damage)));
         let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
-        let logs = logs::read_all(dir, wall_origin_ms.unwrap_or(info.started_wall_ms), &mut problems);
+        let wall_origin_ms = wall_origin_ms.unwrap_or(info.started_wall_ms);
+        let traced = Traced::read(dir, &info.nodes, &verdict.checks, &mut problems);
+        let logs = logs::read_all(dir, wall_origin_ms, &mut problems);
         let end = axis_end(&history, &events);
         let load = load_window(&history, &events, end);
         let mut faults = faults::collect(&events, end);
@@ -120,6 +126,8 @@ impl Run {
             events,
             faults,
             logs,
+            traced,
+            wall_origin_ms,
             messages,
             problems,
             end,

@@ -1,5 +1,6 @@
 //! Renders complete run directories and checks the contents of the files.
 
+mod context;
 mod fixture;
 mod latency;
 

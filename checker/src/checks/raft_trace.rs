@@ -29,6 +29,7 @@
 //! The check needs no clocks of the nodes, because terms provide the necessary order.
 
 mod replay;
+mod steps;
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
@@ -39,6 +40,8 @@ use serde::Deserialize;
 
 use self::replay::{Evidence, Judge, Log};
 use crate::Finding;
+
+pub use self::steps::{Located, Step};
 
 /// The name of the check.
 pub const NAME: &str = "raft-trace";
@@ -142,6 +145,14 @@ pub struct Trace {
 enum Line {
     Event(TraceEvent),
     Evidence(Evidence),
+    Time(Time),
+}
+
+/// The wall-clock time of the following lines.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Time {
+    ts_ms: u64,
 }
 
 /// Statistics of one pass over a trace.
@@ -163,6 +174,15 @@ impl Trace {
             if line.is_empty() {
                 continue;
             }
+
+            // A failed parse is slow, so the start of the line is checked first.
+            if line.starts_with(br#"{"ts_ms""#)
+                && let Ok(time) = serde_json::from_slice(&line)
+            {
+                visit(number, Line::Time(time));
+                continue;
+            }
+
             let event = serde_json::from_slice(&line).map(Line::Event);
             let line = event.or_else(|_| serde_json::from_slice(&line).map(Line::Evidence)).ok();
             if !matches!(line, Some(Line::Event(TraceEvent::Begin { .. }))) {
@@ -184,12 +204,21 @@ impl Trace {
 /// # Errors
 /// When a trace cannot be read.
 pub fn raft_trace(traces: &[Trace], damaged: bool) -> io::Result<Finding> {
-    let (anomalies, read) = Judge::of(traces, damaged)?;
+    let (located, read) = Judge::of(traces, damaged)?;
+    let anomalies = located.into_iter().map(|located| located.anomaly).collect();
     let examined = read.iter().map(|lines| lines.events).sum();
     let unreadable = traces.iter().zip(&read).find_map(|(trace, lines)| Some((trace, lines.unreadable?)));
     let doubt = unreadable.map(|(trace, line)| format!("{}:{line} cannot be read", file(&trace.node.0)));
     let remark = damaged.then(|| "data was damaged on purpose, so lost promises were not checked".to_owned());
     Ok(Finding::new(NAME, examined, anomalies, doubt).with_remark(remark))
+}
+
+/// The anomalies that [`raft_trace`] finds without `damaged`, with the events that prove them.
+///
+/// # Errors
+/// When a trace cannot be read.
+pub fn locate(traces: &[Trace]) -> io::Result<Vec<Located>> {
+    Judge::of(traces, false).map(|(located, _)| located)
 }
 
 fn file(node: &str) -> String {

@@ -4,11 +4,13 @@
 //! setup (`infrastructure`); after that it is an error of the system (`violation`).
 
 mod exits;
+mod moments;
 
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
 use rustc_hash::FxHashMap;
 
 pub use self::exits::{NOT_STARTED, crash, failed_start, forbidden_log, unexplained_crashes};
+pub use self::moments::{Moment, moments};
 
 use crate::events::{FaultEvent, Replica, fault_events, phase, replicas, stalled, stalls};
 use crate::grouping::Keyed;
@@ -153,15 +155,10 @@ pub fn protocol(events: &[RunEvent]) -> Option<Finding> {
 pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
     let replicas = replicas(events);
     let first = replicas.first()?;
-    // The last report of each node at each index.
-    let mut last = replicas.clone();
-    last.reverse();
-    sort_by_key(&mut last, |replica| (replica.applied, replica.node));
-    last.dedup_by_key(|replica| (replica.applied, replica.node));
-    last.retain(|replica| !replica.digest.is_empty());
-    sort_by_key(&mut last, |replica| (replica.applied, replica.digest));
+    let last = last_digests(&replicas);
     let mut by_index = last.chunk_by(|one, other| one.applied == other.applied);
-    let anomalies = Vec::from_iter(by_index.clone().filter_map(diverged).chain(stuck(&replicas, events)));
+    let stuck = stuck(&replicas, events).into_iter().map(|(anomaly, _)| anomaly);
+    let anomalies = Vec::from_iter(by_index.clone().filter_map(diverged).chain(stuck));
     let is_alone = replicas.iter().all(|replica| replica.node == first.node);
     let is_decided =
         is_alone || last.is_empty() || !anomalies.is_empty() || by_index.any(|all| all.len() > 1);
@@ -171,6 +168,17 @@ pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
     // A node can report several times.
     let nodes = crate::sorting::distinct(replicas.iter().map(|replica| replica.node));
     Some(Finding::new("replicas", nodes.len() as u64, anomalies, doubt).with_remark(remark))
+}
+
+/// The last report of each node at each index, sorted by index and digest.
+fn last_digests<'a>(replicas: &[Replica<'a>]) -> Vec<Replica<'a>> {
+    let mut last = replicas.to_vec();
+    last.reverse();
+    sort_by_key(&mut last, |replica| (replica.applied, replica.node));
+    last.dedup_by_key(|replica| (replica.applied, replica.node));
+    last.retain(|replica| !replica.digest.is_empty());
+    sort_by_key(&mut last, |replica| (replica.applied, replica.digest));
+    last
 }
 
 /// Compares replicas at the same index, which are sorted by their digests.
@@ -186,7 +194,7 @@ fn diverged(replicas: &[Replica]) -> Option<Anomaly> {
 
 /// Finds members that made no progress for [`PATIENCE`] although they were behind the leader. The first replica of a
 /// run is the leader's, and a write was acknowledged after it.
-fn stuck(replicas: &[Replica], events: &[RunEvent]) -> Vec<Anomaly> {
+fn stuck<'a>(replicas: &[Replica<'a>], events: &[RunEvent]) -> Vec<(Anomaly, Moment<'a>)> {
     let Replica { node: leader, applied: reached, .. } = replicas[0];
     let mut behind = Vec::from_iter(replicas.iter().filter(|replica| replica.applied < reached));
     sort_by_key(&mut behind, |replica| (replica.node, replica.applied));
@@ -196,7 +204,9 @@ fn stuck(replicas: &[Replica], events: &[RunEvent]) -> Vec<Anomaly> {
         let stayed = format!("it stayed at index {applied} of the log for {}", duration(to - from));
         let ahead = format!("although the leader {leader} had applied {reached} before");
         let text = format!("Node {node} does not catch up: {stayed}, without load or faults, {ahead}.");
-        (quiet(events, (from, to), |other| other == node) >= PATIENCE).then(|| anomaly("replica-stuck", text))
+        let moment = Moment { time: from, node, what: "the first report without progress" };
+        (quiet(events, (from, to), |other| other == node) >= PATIENCE)
+            .then(|| (anomaly("replica-stuck", text), moment))
     });
     long.collect()
 }

@@ -7,6 +7,7 @@
 //!
 //! | line | meaning |
 //! |---|---|
+//! | `{"ts_ms":1788523203250}` | the wall-clock time of the following lines, for reports; optional |
 //! | `{"event":"begin","term":2,"vote":"n1","base":[5,1],"entries":[[6,2,77]]}` | a process starts with this stored state: term, vote, `[index, term]` of the last compacted entry, and `[index, term, digest]` of every later entry |
 //! | `{"event":"begin","joins":true,…}` | the same, for a process with an empty data directory that waits to be added; it has no state of earlier processes of that name |
 //! | `{"event":"vote","term":3,"vote":null}` | term or vote has changed |
@@ -27,6 +28,7 @@ use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use serde_json::{Value, json};
 
@@ -40,6 +42,8 @@ pub(crate) struct Trace {
     file: File,
     /// Lines that are not written yet.
     lines: String,
+    /// The last time that was written, in milliseconds since 1970.
+    wall_ms: u128,
     hard_state: HardState,
     status: Status,
     /// The last term in which each node voted for this one. Taken from the messages, like `rounds`: the core
@@ -56,7 +60,7 @@ impl Trace {
         let (hard_state, status) = (core.hard_state(), core.status());
         let (votes, rounds) = Default::default();
         // An earlier process may have been killed in the middle of a line.
-        let mut trace = Self { file, lines: "\n".to_owned(), hard_state, status, votes, rounds };
+        let mut trace = Self { file, lines: "\n".to_owned(), wall_ms: 0, hard_state, status, votes, rounds };
         let is_new = hard_state == HardState::default() && status.last == LogPosition::default();
         let joins = if join && is_new { r#","joins":true"# } else { "" };
         let (vote, base, entries) = (term_and_vote(hard_state), position(status.base), core.log().entries());
@@ -186,6 +190,12 @@ impl Trace {
     }
 
     fn line(&mut self, event: &str) {
+        let wall_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+        if wall_ms != self.wall_ms {
+            self.wall_ms = wall_ms;
+            self.lines.extend([r#"{"ts_ms":"#, &wall_ms.to_string(), "}\n"]);
+        }
+
         self.lines.extend([r#"{"event":"#, event, "}\n"]);
     }
 
@@ -256,7 +266,13 @@ mod tests {
                 next = effects.persist.map(|write| Input::Persisted(write.io));
             }
         }
+
+        let text = std::fs::read_to_string(file.path()).expect("a file");
+        let is_time = |line: &str| line.starts_with(r#"{"ts_ms":"#);
+        assert!(is_time(text.trim_start()));
+
+        let events: String = text.split_inclusive('\n').filter(|line| !is_time(line)).collect();
         expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/src/server/trace.txt")]
-            .assert_eq(&std::fs::read_to_string(file.path()).expect("a file"));
+            .assert_eq(&events);
     }
 }

@@ -14,12 +14,13 @@ mod tracks;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use checker::Anomaly;
+use checker::{Anomaly, CheckResult};
 use history::{Nanos, NodeId, Operations, RunEvent, RunInfo, RunPaths, read_history, read_run_events};
 use serde::Deserialize;
 
 use crate::ReportError;
 use crate::evidence::Evidence;
+use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
 use crate::load::{axis_end, damaged, or_empty, read_json};
 use crate::text::printable;
@@ -58,6 +59,7 @@ pub struct Recording {
     faults: Vec<Fault>,
     /// `None` without a verdict.
     anomalies: Option<Vec<Anomaly>>,
+    traced: Traced,
     wall_origin_ms: u64,
     end: Nanos,
     /// What could not be read.
@@ -78,8 +80,10 @@ impl Recording {
             or_empty(read_run_events(&dir.nemesis()), "The run events", dir, &mut problems);
         problems.extend(damage.map(|damage| damaged(&dir.nemesis(), damage)));
 
-        let anomalies = dir.verdict().exists().then(|| read_anomalies(dir));
-        let anomalies = anomalies.and_then(|read| read.map_err(|error| problems.push(error.0)).ok());
+        let stored = dir.verdict().exists().then(|| read_json::<Stored>(&dir.verdict()));
+        let stored = stored.and_then(|read| read.map_err(|error| problems.push(error.0)).ok());
+        let checks = stored.as_ref().map_or(&[][..], |stored| &stored.checks);
+        let traced = Traced::read(dir, &info.nodes, checks, &mut problems);
 
         let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
         let end = axis_end(&history, &events);
@@ -91,7 +95,8 @@ impl Recording {
             operations: history.operations,
             faults: faults::collect(&events, end),
             events,
-            anomalies,
+            anomalies: stored.map(|stored| stored.anomalies),
+            traced,
             end,
             problems,
         })
@@ -126,23 +131,16 @@ impl Recording {
     /// When an anomaly became visible: at the end of its proof, or at its event.
     fn time_of(&self, anomaly: &Anomaly) -> Option<Nanos> {
         let ends = self.proof(anomaly).into_iter().map(|at| self.period(at).1);
-        let incident = || Evidence::of(anomaly, &[]).incident(&self.events).map(|incident| incident.time);
-        ends.max().or_else(incident).or_else(|| self.time_of_forbidden_line(anomaly))
+        ends.max().or_else(|| self.moments(anomaly).into_iter().max())
     }
 
-    fn time_of_forbidden_line(&self, anomaly: &Anomaly) -> Option<Nanos> {
-        let is_quoted = |part: &str| anomaly.kind == "forbidden-log" && anomaly.explanation.contains(part);
-        let found = self.events.iter().find_map(|event| match event {
-            RunEvent::ForbiddenLog { time, file, text, .. } if is_quoted(file) && is_quoted(text) => {
-                Some(*time)
-            }
-            _ => None,
-        })?;
-
-        // A line has the time of the search if it is not known when it was written.
-        let is_search =
-            |event: &RunEvent| matches!(event, RunEvent::LogsSearched { time, .. } if *time == found);
-        (!self.events.iter().any(is_search)).then_some(found)
+    /// The times of the events behind an anomaly without operations.
+    fn moments(&self, anomaly: &Anomaly) -> Vec<Nanos> {
+        if let Some(incident) = Evidence::of(anomaly, &[]).incident(&self.events) {
+            return vec![incident.time];
+        }
+        let traced = self.traced.moments(anomaly, &self.events, self.wall_origin_ms);
+        traced.iter().map(|moment| moment.time).collect()
     }
 
     /// Makes a text one printable line without secrets. All output passes through here.
@@ -164,15 +162,19 @@ fn is_plain(text: &str) -> bool {
     text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
 }
 
+/// A part of `verdict.json`.
+#[derive(Deserialize)]
+struct Stored {
+    anomalies: Vec<Anomaly>,
+    #[serde(default)]
+    checks: Vec<CheckResult>,
+}
+
 /// The anomalies of a run's verdict.
 ///
 /// # Errors
 /// When `verdict.json` cannot be read.
 pub fn read_anomalies(dir: &RunPaths) -> Result<Vec<Anomaly>, ReportError> {
-    #[derive(Deserialize)]
-    struct Stored {
-        anomalies: Vec<Anomaly>,
-    }
     read_json(&dir.verdict()).map(|stored: Stored| stored.anomalies)
 }
 

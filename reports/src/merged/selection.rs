@@ -112,12 +112,13 @@ fn around(run: &Recording, id: &str, notes: &mut Vec<String>) -> Result<Vec<(Nan
         let ids: Vec<String> = anomalies.iter().map(|anomaly| anomaly.id.clone()).collect();
         return Err(unknown(run, "--around", "anomaly", id, &ids));
     };
-    let Some(time) = run.time_of(anomaly) else {
+    if run.time_of(anomaly).is_none() {
         notes.push(format!("the time of {id} is not known, so the whole run is shown"));
         return Ok(vec![WHOLE_RUN]);
-    };
+    }
 
-    let periods = run.proof(anomaly).into_iter().map(|at| run.period(at)).chain([(time, time)]);
+    let moments = run.moments(anomaly).into_iter().map(|time| (time, time));
+    let periods = run.proof(anomaly).into_iter().map(|at| run.period(at)).chain(moments);
     let mut windows = periods.map(|(from, to)| (from - RADIUS, to + RADIUS)).collect();
     merge_ranges(&mut windows, |end, next| next <= end);
     Ok(windows)

@@ -4,7 +4,6 @@ use checker::{Anomaly, Verdict};
 use history::{Nanos, Operation};
 
 use super::moments::{self, Moment};
-use super::near::Focus;
 use crate::diagram::lanes::{self, Lanes};
 use crate::diagram::{self, Background, Diagram, range};
 
@@ -151,16 +150,19 @@ fn in_run<'a>(
         facts,
         terms: evidence.terms.all().map(|term| clip(term, 40)).collect::<Vec<_>>().join(" or "),
         mentions: mentions::find(&run.logs, &evidence, MAX_MENTIONS),
-        faults: moments.first().map(|moment| faults(run, &moment.focus, found)),
+        faults: faults(run, &moments, found),
         log_gaps: start.map(|start| logs::gaps(&run.logs, start - RADIUS)).unwrap_or_default(),
         moments,
     }
 }
 
-/// The faults that were active from two seconds before the first operation to two seconds after the last one.
-fn faults(run: &Run, focus: &Focus, operations: &[Operation]) -> Vec<String> {
+/// The faults that were active from two seconds before the first moment to two seconds after the last one.
+fn faults(run: &Run, moments: &[Moment<'_>], operations: &[Operation]) -> Option<Vec<String>> {
     let ends = operations.iter().flat_map(|operation| [Some(operation.call), operation.ret]).flatten();
-    let (first, last) = (ends.clone().fold(focus.from, Nanos::min), ends.fold(focus.to, Nanos::max));
+    let ends = ends.chain(moments.iter().flat_map(|moment| [moment.focus.from, moment.focus.to]));
+    let first = ends.clone().min()?;
+    let last = ends.max()?;
+
     let active = active(&run.faults, first - RADIUS, last + RADIUS).into_iter().map(|(fault, (from, to))| {
         let until = if fault.healed.is_some() { &to.to_string() } else { "the end of the run (not healed)" };
         format!("{}, from {from} to {until}", clip(&fault.label(), 120))
@@ -170,5 +172,5 @@ fn faults(run: &Run, focus: &Focus, operations: &[Operation]) -> Vec<String> {
         let between = format!("… {} more", all.len() - MAX_FAULTS);
         all.splice(MAX_FAULTS / 2..all.len() - MAX_FAULTS / 2, [between]);
     }
-    all
+    Some(all)
 }

@@ -92,8 +92,12 @@ fn title(group: &[&Operation]) -> String {
 }
 
 fn of_incident<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Vec<Moment<'a>> {
-    let Some(incident) = evidence.incident(&run.events) else { return Vec::new() };
-    let mut moments = vec![Moment::new(run, incident.time.to_string(), Focus::at(incident.time))];
+    let Some(incident) = evidence.incident(&run.events) else { return of_trace(run, evidence) };
+    let heading = match incident.what.zip(incident.node) {
+        Some((what, node)) => format!("{what} of {node} ({})", incident.time),
+        None => incident.time.to_string(),
+    };
+    let mut moments = vec![Moment::new(run, heading, Focus::at(incident.time))];
 
     if incident.node.is_none() {
         // This incident is the end of a time limit. The system stopped serving long before.
@@ -112,4 +116,14 @@ fn of_incident<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Vec<Moment<'a>> {
         moments.push(Moment::new(run, title, Focus::at(*from)));
     }
     moments
+}
+
+fn of_trace<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Vec<Moment<'a>> {
+    let traced = run.traced.moments(evidence.anomaly, &run.events, run.wall_origin_ms);
+    let last = traced.iter().map(|moment| moment.time).max().unwrap_or_default();
+
+    traced
+        .into_iter()
+        .map(|moment| Moment::new(run, moment.title, Focus::before(moment.time, last)))
+        .collect()
 }

@@ -31,7 +31,12 @@ impl Focus {
 
     /// A moment of the run without an operation.
     pub(super) fn at(moment: Nanos) -> Self {
-        Self { from: moment, to: moment, deadline: moment, operation: None }
+        Self::before(moment, moment)
+    }
+
+    /// A moment of an anomaly that is complete at `deadline`.
+    pub(super) fn before(moment: Nanos, deadline: Nanos) -> Self {
+        Self { from: moment, to: moment, deadline, operation: None }
     }
 
     /// `19 ms before the read began`.
@@ -42,6 +47,7 @@ impl Focus {
             Some(f) if time > self.to => format!("{} after the {f}", span(time - self.to)),
             Some(f) => format!("during the {f}, {} before its end", span(self.to.saturating_sub(time))),
             None if time < self.from => format!("{} before", span(before)),
+            None if time > self.to => format!("{} after", span(time - self.to)),
             None => "at that time".to_owned(),
         }
     }

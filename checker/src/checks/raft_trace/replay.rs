@@ -6,6 +6,7 @@ use std::io;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Deserialize;
 
+use super::steps::{Located, Promises, Step};
 use super::{Line, Lines, Position, Trace, TraceEntry, TraceEvent, file};
 use crate::Anomaly;
 
@@ -15,35 +16,41 @@ struct Committed {
     content: Content,
     /// The earliest term in which it was known to be committed; only leaders of later terms must have it.
     term: u64,
+    /// Its first commit.
+    step: Step,
 }
 
 /// The state of the check over all nodes.
 #[derive(Default)]
 pub(super) struct Judge {
     damaged: bool,
-    leaders: FxHashMap<u64, String>,
+    leaders: FxHashMap<u64, (String, Step)>,
     /// By index and term: the digest, and the term of the previous entry.
     entries: FxHashMap<(u64, u64), (u64, u64)>,
     committed: BTreeMap<u64, Committed>,
     applied: BTreeMap<u64, (String, String)>,
     /// The terms within which a node forgot that it voted for itself, with that node.
-    withdrawn: Vec<(u64, String, Anomaly)>,
+    withdrawn: Vec<(u64, String, Located)>,
     /// By term: the entries of earlier terms that followers acknowledged to its leader, with their indices.
-    matched: FxHashMap<u64, Vec<(u64, Content, Anomaly)>>,
-    anomalies: Vec<Anomaly>,
+    matched: FxHashMap<u64, Vec<(u64, Content, Located)>>,
+    anomalies: Vec<Located>,
 }
 
 impl Judge {
     /// All anomalies of the traces, and the statistics of each.
-    pub(super) fn of(traces: &[Trace], damaged: bool) -> io::Result<(Vec<Anomaly>, Vec<Lines>)> {
+    pub(super) fn of(traces: &[Trace], damaged: bool) -> io::Result<(Vec<Located>, Vec<Lines>)> {
         let mut judge = Self { damaged, ..Self::default() };
         let mut read = Vec::new();
-        for trace in traces {
-            let mut node = NodeState::of(trace);
+        for (position, trace) in traces.iter().enumerate() {
+            let mut node = NodeState::of(position, trace);
             read.push(trace.read(&mut |number, line| {
-                node.line = number;
+                node.advance(number, &line);
                 match line {
-                    Line::Event(event) => judge.take(&mut node, &event),
+                    Line::Time(_) => {}
+                    Line::Event(event) => {
+                        judge.take(&mut node, &event);
+                        node.promises.update(node.held, node.step);
+                    }
                     Line::Evidence(evidence) => {
                         if let (kind, Some(what)) = node.weigh(evidence) {
                             judge.report_event(&node, kind, &what);
@@ -53,11 +60,11 @@ impl Judge {
             })?);
         }
         // All commits must be known before the leaders can be checked.
-        for trace in traces {
-            let mut node = NodeState::of(trace);
+        for (position, trace) in traces.iter().enumerate() {
+            let mut node = NodeState::of(position, trace);
             trace.read(&mut |number, line| {
+                node.advance(number, &line);
                 let Line::Event(event) = line else { return };
-                node.line = number;
                 node.log.follow(&event);
                 if let TraceEvent::Lead { term } = event {
                     judge.check_leader(&node, term);
@@ -67,7 +74,7 @@ impl Judge {
         // A candidate that learns of another leader may forget its own vote: it did not elect a leader, and a second
         // leader would need another node that voted for both.
         for (term, node, anomaly) in std::mem::take(&mut judge.withdrawn) {
-            if judge.leaders.get(&term).is_none_or(|leader| *leader == node) {
+            if judge.leaders.get(&term).is_none_or(|(leader, _)| *leader == node) {
                 judge.report(anomaly);
             }
         }
@@ -83,10 +90,10 @@ impl Judge {
                 }
                 let mut stored = Log { base: *base, entries: Vec::new() };
                 self.append(node, &mut stored, entries);
-                if let Some(reason) = node.broken_promise(*term, vote.as_deref(), &stored)
+                if let Some(broken) = node.broken_promise(*term, vote.as_deref(), &stored)
                     && !self.damaged
                 {
-                    self.report_event(node, "promise-broken", &reason);
+                    self.report(broken);
                 }
                 node.begin(*term, vote.clone(), stored);
             }
@@ -99,20 +106,23 @@ impl Judge {
             }
             TraceEvent::Durable { io } => node.durable(*io),
             TraceEvent::Granted { term, to } => {
-                let first = node.granted.entry(*term).or_insert_with(|| to.clone());
+                let (first, step) = node.granted.entry(*term).or_insert_with(|| (to.clone(), node.step));
                 // A node without its data does not know its votes.
                 if first != to && !self.damaged {
                     let what = format!("gave its vote in term {term} to {first} and to {to}");
-                    self.report_event(node, "second-vote", &what);
+                    let contradicted = Some(("the first vote".to_owned(), *step));
+                    self.report(Located { contradicted, ..node.anomaly("second-vote", &what) });
                 }
             }
             TraceEvent::Acknowledged { term, index, .. } => self.acknowledged(node, *term, *index),
             TraceEvent::Lead { term } => {
                 node.leads = Some(*term);
-                let leader = self.leaders.entry(*term).or_insert_with(|| node.name.clone());
+                let (leader, step) =
+                    self.leaders.entry(*term).or_insert_with(|| (node.name.clone(), node.step));
                 if *leader != node.name {
                     let what = format!("was elected in term {term}, as {leader} was");
-                    self.report_event(node, "two-leaders", &what);
+                    let contradicted = Some(("the other election".to_owned(), *step));
+                    self.report(Located { contradicted, ..node.anomaly("two-leaders", &what) });
                 }
             }
             TraceEvent::Commit { term, index } => self.commit(node, *term, *index),
@@ -171,7 +181,7 @@ impl Judge {
             if from <= node.commit {
                 let known = format!("although it knew that {} is committed", node.commit);
                 let what = format!("truncated its log at {from}, {known}");
-                self.report_event(node, "committed-truncated", &what);
+                self.report_loss(from, node.anomaly("committed-truncated", &what));
             } else if node.leads == Some(node.term) {
                 let what = format!("truncated its log at {from} while it led term {}", node.term);
                 self.report_event(node, "leader-truncates", &what);
@@ -211,14 +221,17 @@ impl Judge {
         }
         for index in before + 1..=index {
             let Some(content) = node.log.get(index) else { continue };
-            let known = self.committed.entry(index).or_insert(Committed { content, term });
+            let known = self.committed.entry(index).or_insert(Committed { content, term, step: node.step });
+            if known.content == content && (term, node.step.wall_ms) < (known.term, known.step.wall_ms) {
+                known.step = node.step;
+            }
             known.term = known.term.min(term);
             if known.content != content {
                 let [here, there] =
                     [content, known.content].map(|(of, digest)| format!("{of} (digest {digest})"));
                 let what =
                     format!("committed an entry {index} of term {here}; elsewhere it is of term {there}");
-                self.report_event(node, "commit-differs", &what);
+                self.report_loss(index, node.anomaly("commit-differs", &what));
                 break;
             }
         }
@@ -247,7 +260,7 @@ impl Judge {
             let elected =
                 format!("was elected in term {term} without entry {index} of term {}", known.content.0);
             let what = format!("{elected}, which was committed in term {} at the latest", known.term);
-            self.report_event(node, "leader-incomplete", &what);
+            self.report_loss(*index, node.anomaly("leader-incomplete", &what));
         }
         for (index, content, anomaly) in self.matched.remove(&term).unwrap_or_default() {
             if lacks(index, content) {
@@ -260,9 +273,17 @@ impl Judge {
         self.report(node.anomaly(kind, what));
     }
 
-    fn report(&mut self, anomaly: Anomaly) {
-        if self.anomalies.iter().filter(|known| known.kind == anomaly.kind).count() < MAX_PER_KIND {
-            self.anomalies.push(anomaly);
+    /// Reports an anomaly that contradicts the commit of an entry.
+    fn report_loss(&mut self, index: u64, found: Located) {
+        let commit = self.committed.get(&index);
+        let contradicted = commit.map(|commit| (format!("the commit of entry {index}"), commit.step));
+        self.report(Located { contradicted, ..found });
+    }
+
+    fn report(&mut self, found: Located) {
+        let same_kind = self.anomalies.iter().filter(|known| known.anomaly.kind == found.anomaly.kind);
+        if same_kind.count() < MAX_PER_KIND {
+            self.anomalies.push(found);
         }
     }
 }
@@ -353,7 +374,10 @@ pub(super) struct Members {
 #[derive(Default)]
 struct NodeState {
     name: String,
-    line: u64,
+    step: Step,
+    /// Whether the last line was a time.
+    is_after_time: bool,
+    promises: Promises,
     term: u64,
     vote: Option<String>,
     log: Log,
@@ -361,7 +385,7 @@ struct NodeState {
     applied: u64,
     leads: Option<u64>,
     /// Votes that the node sent, by term, in all its processes.
-    granted: BTreeMap<u64, String>,
+    granted: BTreeMap<u64, (String, Step)>,
     /// Writes that are not durable yet, each with the last index that it still covers, and the term.
     writes: VecDeque<(u64, u64, u64)>,
     /// The last durable term.
@@ -375,8 +399,24 @@ struct NodeState {
 }
 
 impl NodeState {
-    fn of(trace: &Trace) -> Self {
-        Self { name: trace.node.to_string(), ..Self::default() }
+    fn of(position: usize, trace: &Trace) -> Self {
+        let step = Step { trace: position, ..Step::default() };
+        Self { name: trace.node.to_string(), step, ..Self::default() }
+    }
+
+    fn advance(&mut self, number: u64, line: &Line) {
+        // A restarted node may be an earlier version, which writes no times.
+        if matches!(line, Line::Event(TraceEvent::Begin { .. })) && !self.is_after_time {
+            self.step.wall_ms = None;
+        }
+        self.is_after_time = matches!(line, Line::Time(_));
+
+        self.step.line = number;
+        match line {
+            Line::Event(event) => self.step.follow(event, self.term),
+            Line::Evidence(_) => self.step.term = Some(self.term),
+            Line::Time(time) => self.step.wall_ms = Some(time.ts_ms),
+        }
     }
 
     fn begin(&mut self, term: u64, vote: Option<String>, stored: Log) {
@@ -405,29 +445,36 @@ impl NodeState {
     }
 
     /// A promise of the previous process that the stored state breaks.
-    fn broken_promise(&self, term: u64, vote: Option<&str>, stored: &Log) -> Option<String> {
-        let (promise, state) = if let Some((granted, to)) = self.granted.last_key_value()
+    fn broken_promise(&self, term: u64, vote: Option<&str>, stored: &Log) -> Option<Located> {
+        let mut contradicted = None;
+        let (promise, state) = if let Some((granted, (to, step))) = self.granted.last_key_value()
             && (term < *granted || term == *granted && vote != Some(to))
         {
+            contradicted = Some(("the vote".to_owned(), *step));
             let state = format!("was in term {term} with a vote for {}", vote.unwrap_or("no node"));
             (format!("gave its vote in term {granted} to {to}"), state)
         } else if term < self.stored_term {
             (format!("had stored term {}", self.stored_term), format!("was in term {term}"))
         } else if stored.last() < self.held {
+            contradicted = self.promises.of_entry(stored.last() + 1);
             (format!("had acknowledged entry {}", self.held), format!("its log ended at {}", stored.last()))
         } else {
             let first = stored.base.0.max(self.log.base.0) + 1;
             let lost = (first..=self.held).find(|&index| stored.get(index) != self.log.get(index))?;
+            contradicted = self.promises.of_entry(lost);
             (format!("had acknowledged entry {lost}"), "has another one in its place".to_owned())
         };
-        self.is_known.then(|| format!("{promise}, but after a restart {state}"))
+
+        let what = format!("{promise}, but after a restart {state}");
+        self.is_known.then(|| Located { contradicted, ..self.anomaly("promise-broken", &what) })
     }
 
     /// An anomaly in the present line.
-    fn anomaly(&self, kind: &str, what: &str) -> Anomaly {
-        let Self { name, line, .. } = self;
+    fn anomaly(&self, kind: &str, what: &str) -> Located {
+        let Self { name, step: Step { line, .. }, .. } = self;
         let sentence = format!("node {name} {what}, according to its trace ({}:{line}).", file(name));
-        Anomaly::new(kind, None, &sentence, Vec::new())
+        let anomaly = Anomaly::new(kind, None, &sentence, Vec::new());
+        Located { anomaly, contradicted: None, violation: self.step }
     }
 
     /// Whether a majority meets the condition. Traces without members do not tell.
