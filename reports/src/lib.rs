@@ -48,6 +48,7 @@ use checker::Verdict;
 use history::{History, RunPaths, Truncation};
 
 use crate::load::Run;
+use crate::logs::sources::Sources;
 use crate::metrics::Metrics;
 use crate::plots::Drawing;
 
@@ -74,7 +75,19 @@ pub fn render(
     dir: &RunPaths,
     history: Option<(History, Option<Truncation>)>,
 ) -> Result<Vec<String>, ReportError> {
-    let mut run = Run::load(dir, history)?;
+    render_with(dir, history, Sources::outputs(dir))
+}
+
+/// Like [`render`], with other logs than the standard output and error of the nodes.
+///
+/// # Errors
+/// Those of [`render`].
+pub fn render_with(
+    dir: &RunPaths,
+    history: Option<(History, Option<Truncation>)>,
+    sources: Sources,
+) -> Result<Vec<String>, ReportError> {
+    let mut run = Run::load(dir, history, sources)?;
     let metrics = Metrics::of(&run);
     let drawings = plots::draw_all(&run, &metrics);
     write(dir.metrics(), &(generated("metrics.json", serde_json::to_string_pretty(&metrics))? + "\n"))?;

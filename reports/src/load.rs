@@ -22,6 +22,7 @@ use serde_json::Value;
 use crate::campaign::CampaignLink;
 use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
+use crate::logs::sources::Sources;
 use crate::logs::{self, Log};
 use crate::order::KnownKinds;
 use crate::text::plural;
@@ -75,6 +76,7 @@ pub(crate) struct Run {
     /// `nemesis.jsonl`, empty when it cannot be read.
     pub(crate) events: Vec<RunEvent>,
     pub(crate) faults: Vec<Fault>,
+    pub(crate) sources: Sources,
     pub(crate) logs: Vec<Log>,
     pub(crate) traced: Traced,
     /// The start of the run in milliseconds since 1970.
@@ -94,6 +96,7 @@ impl Run {
     pub(crate) fn load(
         dir: &RunPaths,
         history: Option<(History, Option<Truncation>)>,
+        sources: Sources,
     ) -> Result<Self, ReportError> {
         let (info, origin): (RunInfo, Origin) = (read_json(&dir.run())?, read_json(&dir.run())?);
         let StoredVerdict { mut verdict, missing_faults } = read_json(&dir.verdict())?;
@@ -112,7 +115,7 @@ impl Run {
         let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
         let wall_origin_ms = wall_origin_ms.unwrap_or(info.started_wall_ms);
         let traced = Traced::read(dir, &info.nodes, &verdict.checks, &mut problems);
-        let logs = logs::read_all(dir, wall_origin_ms, &mut problems);
+        let logs = logs::read_all(dir, &sources, &mut problems);
         let end = axis_end(&history, &events);
         let load = load_window(&history, &events, end);
         let mut faults = faults::collect(&events, end);
@@ -125,6 +128,7 @@ impl Run {
             history,
             events,
             faults,
+            sources,
             logs,
             traced,
             wall_origin_ms,

@@ -55,7 +55,8 @@ pub fn summary_with(
         out.extend(pace.and_then(|rate| rate.warning()).map(|warning| labelled("load", &warning)));
         out.extend(messages.map(|traffic| labelled("network", &traffic.words())));
     }
-    let records = dir.filter(|_| !anomalies.is_empty()).map(Records::read).unwrap_or_default();
+    let read = |dir| Records::read(dir, anomalies.iter().take(MAX_ANOMALIES), proof);
+    let records = dir.filter(|_| !anomalies.is_empty()).map(read).unwrap_or_default();
     out.extend(
         anomalies.iter().take(MAX_ANOMALIES).map(|found| anomaly(verdict, found, proof, &records, width)),
     );

@@ -17,7 +17,7 @@ mod new;
 mod node;
 mod output;
 mod prune;
-mod recording;
+pub(crate) mod recording;
 mod report;
 mod reproduce;
 mod rerun;

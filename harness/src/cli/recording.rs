@@ -1,6 +1,6 @@
-//! What `logs` and `export --format trace` share: they find the logs and secrets of a run, and write it out.
+//! What reports, `logs` and `export --format trace` share: they find the logs and secrets of a run.
 //!
-//! The run directory is not changed, so the run may still be going on.
+//! [`write()`] does not change the run directory, so the run may still be going on.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -36,6 +36,12 @@ pub(super) fn write(run: &Path, filter: Filter, format: Format, out: &Path) -> a
         print::notice("note:", &note);
     }
     Ok(exit::VALID)
+}
+
+/// Writes the report of a run that has a verdict, from the same logs. Returns its problems.
+pub(crate) fn render(paths: &RunPaths, history: Option<judge::Recorded>) -> anyhow::Result<Vec<String>> {
+    let paths = RunPaths::new(paths.dir.canonicalize()?);
+    Ok(reports::render_with(&paths, history, sources(&paths)?)?)
 }
 
 fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {

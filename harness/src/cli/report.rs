@@ -79,7 +79,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         history = secrets.is_empty().then_some(recorded);
         eprintln!("{:>12} the run did not finish; its history was checked now", "note:");
     }
-    for problem in reports::render(paths, history).map_err(usage)? {
+    for problem in super::recording::render(paths, history).map_err(usage)? {
         eprintln!("{:>12} {problem}", "note:");
     }
     println!("{:>12} {}", "report:", paths.report().display());

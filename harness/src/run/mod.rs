@@ -173,7 +173,7 @@ fn finish(
         remarks.push(format!("the data directories are kept: {error}"));
     }
     judge::write_verdict(&open.paths, verdict)?;
-    match reports::render(&open.paths, recorded) {
+    match crate::cli::recording::render(&open.paths, recorded) {
         Ok(problems) => remarks.extend(problems),
         Err(error) => remarks.push(format!("cannot write the report: {error}")),
     }

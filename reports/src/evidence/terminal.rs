@@ -1,11 +1,16 @@
 //! The evidence in a few lines, for the summary of a run. It does not need the history in memory.
 
+use checker::Anomaly;
 use history::{EventReader, Format, RunEvent, RunPaths, read_run_events};
 
 use super::{Evidence, facts};
 use crate::diagram::Background;
 use crate::faults::{self, Fault};
+use crate::logs::excerpt::{self, Interest};
+use crate::logs::reader::Context;
+use crate::logs::sources::Sources;
 use crate::logs::{self, Log, mentions};
+use crate::proof::Proof;
 use crate::text::wrapped;
 
 /// How many facts are shown for an anomaly.
@@ -22,13 +27,27 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    pub(crate) fn read(dir: &RunPaths) -> Self {
+    pub(crate) fn read<'a>(
+        dir: &RunPaths,
+        anomalies: impl Iterator<Item = &'a Anomaly>,
+        proof: &Proof,
+    ) -> Self {
         let (events, _) = read_run_events(&dir.nemesis()).unwrap_or_default();
-        let faults = faults::collect(&events, events.iter().map(RunEvent::time).max().unwrap_or_default());
+        let end = events.iter().map(RunEvent::time).max().unwrap_or_default();
+        let faults = faults::collect(&events, end);
 
         let reader = EventReader::open(&dir.history(), Some(Format::Jsonl)).ok();
         let origin_ms = reader.and_then(|reader| Some(reader.header()?.wall_origin_ms));
-        let logs = logs::read_all(dir, origin_ms.unwrap_or_default(), &mut Vec::new());
+        let wall_origin_ms = origin_ms.unwrap_or_default();
+        let sources = Sources::outputs(dir);
+        let run = Context { sources: &sources, events: &events, faults: &faults, wall_origin_ms, end };
+
+        let interests = anomalies.filter_map(|anomaly| {
+            let operations = Vec::from_iter(proof.operations(anomaly).cloned());
+            Interest::mentions(&Evidence::of(anomaly, &operations))
+        });
+        let logs = logs::read_all(dir, &sources, &mut Vec::new());
+        excerpt::read(&logs, run, &Vec::from_iter(interests));
 
         Self { events, faults, logs }
     }

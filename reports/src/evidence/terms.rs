@@ -22,7 +22,7 @@ const STRING_CHARACTERS: usize = 24;
 /// Stands for the omitted parts of an excerpt.
 pub(crate) const GAP: &str = "…";
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Terms {
     pub(crate) keys: Vec<String>,
     pub(crate) values: Vec<String>,

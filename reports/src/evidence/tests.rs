@@ -1,7 +1,7 @@
 //! The evidence of small histories. Times are in milliseconds, and the index of an operation is its start.
 
 use expect_test::expect;
-use history::{FaultPhase, RunPaths};
+use history::FaultPhase;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -156,22 +156,19 @@ fn long_transaction_is_shortened_to_the_key_of_the_anomaly() {
 
 #[test]
 fn log_lines_with_the_value_come_before_those_with_the_key() {
-    let dir = tempfile::tempdir().unwrap();
-    let paths = RunPaths::new(dir.path());
-    let node = paths.node(&NodeId::numbered(1));
     let log = "\
 1970-01-01 00:00:01,000 INFO 593 long before
 1970-01-01 00:00:09,010 INFO cannot invalidate price:k7
 1970-01-01 00:00:09,593 INFO k70 has 5930 after 0.593 s, last_index=593
 1970-01-01 00:00:15,000 INFO retrying 593.
 ";
-    std::fs::create_dir_all(&node).unwrap();
-    std::fs::write(node.join("stderr.log"), log).unwrap();
-    std::fs::write(node.join("stdout.log"), "started\nput k7=593\n").unwrap();
+    let files = [("n1/stderr.log", log), ("n1/stdout.log", "started\nput k7=593\n")];
 
-    let logs = logs::read_all(&paths, 0, &mut Vec::new());
     let proof = [write(9000, 593), read(30_000, "n2", Value::Null)];
-    let found = logs::mentions::find(&logs, &Evidence::of(&Anomaly::default(), &proof), 10);
+    let anomaly = Anomaly::default();
+    let evidence = Evidence::of(&anomaly, &proof);
+    let logs = logs::tests::read(&files, logs::excerpt::Interest::mentions(&evidence).unwrap());
+    let found = logs::mentions::find(&logs, &evidence, 10);
 
     let lines = found.lines.iter().map(|line| format!("{}: {}", line.place(), line.text));
     expect![[r#"
@@ -179,7 +176,7 @@ fn log_lines_with_the_value_come_before_those_with_the_key() {
         15.000 s, stderr.log:4: retrying 593.
         9.010 s, stderr.log:2: cannot invalidate price:k7
         No timestamps were recognized in n1/stdout.log."#]]
-    .assert_eq(&Vec::from_iter(lines.chain(logs::gaps(&logs, Nanos(0)))).join("\n"));
+    .assert_eq(&Vec::from_iter(lines.chain(logs::gaps(&logs))).join("\n"));
 }
 
 #[test]

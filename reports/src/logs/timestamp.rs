@@ -14,9 +14,13 @@ pub(super) const FIELDS: [&str; 4] = ["ts", "time", "timestamp", "@timestamp"];
 const DATE_TIME_BYTES: usize = 19;
 
 /// The timestamp that is the first word of a line, or follows its level, and the line without it.
-pub(super) fn split(line: &str) -> Option<(Timestamp, String)> {
-    if let Some((time, rest)) = numeric_date(line) {
+pub(super) fn split(line: &str, wall_origin_ms: u64) -> Option<(Timestamp, String)> {
+    let line = without_priority(line).unwrap_or(line);
+    if let Some((time, rest)) = numeric_date(line).or_else(|| syslog_date(line, wall_origin_ms)) {
         return Some((time, rest.to_owned()));
+    }
+    if let Some(found) = glog_date(line, wall_origin_ms) {
+        return Some(found);
     }
 
     let (first, rest) = line.split_once(' ')?;
@@ -55,6 +59,45 @@ fn redis_date<'a>(process: &str, text: &'a str) -> Option<(Timestamp, &'a str)> 
     Some((time, text.get(length..)?.trim_start()))
 }
 
+/// What follows `<34>` (RFC 3164) or `<34>1 ` (RFC 5424).
+fn without_priority(line: &str) -> Option<&str> {
+    let rest = line.strip_prefix('<')?.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix('>')?;
+    Some(rest.strip_prefix("1 ").unwrap_or(rest))
+}
+
+/// `Sep  4 12:00:03`.
+fn syslog_date(text: &str, wall_origin_ms: u64) -> Option<(Timestamp, &str)> {
+    if !matches!(text.as_bytes(), [b'A'..=b'Z', _, _, b' ', _, b'0'..=b'9', b' ', _, _, b':', ..]) {
+        return None;
+    }
+    in_nearest_year("%b %e %H:%M:%S%.f", text, wall_origin_ms)
+}
+
+/// `W0904 12:00:03.250000`, or `W20260904 …`. The letter becomes a level.
+fn glog_date(line: &str, wall_origin_ms: u64) -> Option<(Timestamp, String)> {
+    let (letter, text) = line.split_at_checked(1)?;
+    let level = ["INFO", "WARN", "ERROR", "FATAL"].into_iter().find(|level| level.starts_with(letter))?;
+    let text = match text.bytes().take_while(u8::is_ascii_digit).count() {
+        4 => text,
+        8 => &text[4..],
+        _ => return None,
+    };
+
+    let (time, rest) = in_nearest_year("%m%d %H:%M:%S%.f", text, wall_origin_ms)?;
+    Some((time, format!("{level} {rest}")))
+}
+
+/// A date without a year is in that of the run, or in the next one if the run started in December.
+fn in_nearest_year<'a>(format: &str, text: &'a str, wall_origin_ms: u64) -> Option<(Timestamp, &'a str)> {
+    let (mut parsed, length) = BrokenDownTime::parse_prefix(format, text).ok()?;
+    let start = Offset::UTC.to_datetime(Timestamp::from_millisecond(wall_origin_ms.try_into().ok()?).ok()?);
+    let is_next_year = start.month() == 12 && parsed.month() == Some(1);
+    parsed.set_year(Some(start.year() + i16::from(is_next_year))).ok()?;
+
+    let time = Offset::UTC.to_timestamp(parsed.to_datetime().ok()?).ok()?;
+    Some((time, text.get(length..)?.trim_start()))
+}
+
 /// The milliseconds since 1970 in a JSON field. The size of a number shows its unit; a small one is a duration.
 pub(super) fn of_field(field: &Value) -> Option<f64> {
     if let Some(text) = field.as_str() {
@@ -79,6 +122,13 @@ mod tests {
         }
     }
 
+    #[test]
+    fn date_without_a_year_may_be_after_new_year() {
+        let start: Timestamp = "2026-12-31T23:59:59Z".parse().unwrap();
+        let line = timed_line("<34>Jan  1 00:00:01 host kv: hello", start.as_millisecond() as u64).unwrap();
+        assert!((line.time - 2_000_000_000).abs() < 10_000);
+    }
+
     proptest! {
         #[test]
         fn every_format_gives_the_same_time(ms in 1_100_000_000_000_i64..4_000_000_000_000) {
@@ -91,6 +141,10 @@ mod tests {
                 "WARN  [%FT%T%.3f+0000] hello",
                 "time=\"%FT%T%.3fZ\" msg=hello",
                 "71:M %d %b %Y %T%.3f * hello",
+                "I%m%d %T%.6f      71 main.go:9] hello",
+                "E%Y%m%d %T%.6f 71 main.cc:9] hello",
+                "%b %e %T%.3f host kv[71]: hello",
+                "<34>1 %FT%T%.3fZ host kv 71 - - hello",
                 r#"{"@timestamp":"%FT%T%.3fZ","message":"hello"}"#,
                 r#"{"ts":%s%.3f,"msg":"hello"}"#,
                 r#"{"time":%s%3f,"msg":"hello"}"#,
@@ -105,8 +159,10 @@ mod tests {
         }
 
         #[test]
-        fn damaged_timestamp_does_not_panic(line in "(2026-09-04 |71:M 04 Sep 2026 )[0-9:.é]{0,12}\\PC{0,9}") {
-            split(&line);
+        fn damaged_timestamp_does_not_panic(
+            line in "(2026-09-04 |71:M 04 Sep 2026 |I0229 |<3>Sep  4 |)[0-9:.é]{0,12}\\PC{0,9}",
+        ) {
+            split(&line, 0);
         }
     }
 }

@@ -12,10 +12,10 @@ mod trace;
 mod tracks;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use checker::{Anomaly, CheckResult};
-use history::{Nanos, NodeId, Operations, RunEvent, RunInfo, RunPaths, read_history, read_run_events};
+use history::{Nanos, Operations, RunEvent, RunInfo, RunPaths, read_history, read_run_events};
 use serde::Deserialize;
 
 use crate::ReportError;
@@ -28,26 +28,10 @@ use crate::text::printable;
 pub use self::lines::write_lines;
 pub use self::selection::{Filter, Period, Selection};
 pub use self::trace::write_trace;
+pub use crate::logs::sources::{LogFile, Sources};
 
 /// The smallest difference between times that the outputs show.
-const RESOLUTION: Nanos = Nanos(1000);
-
-/// A log of a node.
-pub struct LogFile {
-    pub node: NodeId,
-    pub path: PathBuf,
-    /// Its length in lines at each exit of the node; empty if that was not recorded.
-    pub exits: Vec<usize>,
-}
-
-/// What only the caller knows about the system of a run.
-pub struct Sources {
-    pub logs: Vec<LogFile>,
-    /// The text of a log line, without colours.
-    pub decode: fn(&[u8]) -> String,
-    /// Removes secrets. They remain in the files of an unfinished run, and in the data of nodes.
-    pub redact: Box<dyn Fn(&mut String)>,
-}
+pub(crate) const RESOLUTION: Nanos = Nanos(1000);
 
 /// A run directory, read except for its logs.
 pub struct Recording {

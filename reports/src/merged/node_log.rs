@@ -1,204 +1,48 @@
-//! Streams a log of any size, and gives each line a time on the run's clock.
-//!
-//! The order of a file is certain, and its timestamps are not: lines may have none, and clocks may be wrong.
-//! So lines keep their order, and the timestamps that count are the longest sequence that never goes back and
-//! lies within the lifetime of the process. All other times are estimates, and are marked.
+//! The selected lines of the nodes' logs.
 
-use std::collections::VecDeque;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
 use std::slice;
 
-use history::{Nanos, RunEvent, open_input};
+use history::Nanos;
 
-use super::{LogFile, RESOLUTION, Recording, Selection};
-use crate::logs::timed_line;
+use super::{LogFile, Selection};
+pub(super) use crate::logs::reader::Line;
+use crate::logs::reader::{Context, Reader};
 use crate::text::joined;
 
-/// The length after which a line is cut.
-const LINE_BYTES: usize = 16 << 10;
-/// How much of a log is compared to find wrong timestamps, in lines and in bytes.
-const LOOKAHEAD_LINES: usize = 8192;
-const LOOKAHEAD_BYTES: usize = 2 << 20;
-/// How far a timestamp may be outside the lifetime of its process. Some logs have only whole seconds.
-const TOLERANCE: Nanos = Nanos::from_millis(1500);
-/// How many lines without timestamps before a crash are taken for its message.
-const CRASH_LINES: usize = 200;
-/// The fault that changes the time of day.
-const CLOCK_FAULT: &str = "clock";
-
-pub(super) struct Line {
-    pub(super) time: Nanos,
-    pub(super) is_estimated: bool,
-    /// From 1.
-    pub(super) number: usize,
-    pub(super) text: String,
-}
-
-/// A line that has no time yet.
-struct Unplaced {
-    number: usize,
-    original: String,
-    /// Its timestamp in nanoseconds since the start of the run, and the rest of it.
-    parsed: Option<(i128, String)>,
-}
-
-/// The lifetime of a process, or of several if it is not known which of them wrote a line.
-#[derive(Clone, Copy)]
-struct Lifetime {
-    start: Nanos,
-    end: Nanos,
-    has_crashed: bool,
-    last_line: usize,
-}
-
-/// The selected lines of a log. Their times never go back.
+/// The selected lines of a log, with their levels as part of the text.
 pub(super) struct NodeLog<'a> {
     pub(super) file: &'a LogFile,
-    /// The path below the directory of the node.
     pub(super) name: String,
     selection: &'a Selection<'a>,
-    input: Box<dyn BufRead>,
-    error: Option<String>,
-    /// The first one wrote the lines of `unplaced`.
-    lifetimes: VecDeque<Lifetime>,
-    clock_faults: Vec<(Nanos, Nanos)>,
-    unplaced: Vec<Unplaced>,
-    placed: VecDeque<Line>,
-    lines_read: usize,
-    has_timestamps: bool,
-    /// The time of the last line that was placed.
-    latest: Nanos,
+    reader: Reader<'a>,
 }
 
 impl<'a> NodeLog<'a> {
     /// The logs of the selected nodes.
     pub(super) fn open_all(selection: &'a Selection<'a>) -> Vec<Self> {
-        let files = selection.run.sources.logs.iter();
-        let selected = files.filter(|file| selection.has_any_node(slice::from_ref(&file.node)));
-        selected.map(|file| Self::open(selection, file)).collect()
-    }
-
-    fn open(selection: &'a Selection<'a>, file: &'a LogFile) -> Self {
         let run = selection.run;
-        let name = file.path.strip_prefix(run.dir.node(&file.node));
-        let name = name.or_else(|_| file.path.strip_prefix(&run.dir.dir)).unwrap_or(&file.path);
 
-        let input = if file.path.extension().is_some_and(|extension| extension == "gz") {
-            open_input(&file.path).map_err(|error| error.to_string())
-        } else {
-            let opened = File::open(&file.path).map_err(|error| error.to_string());
-            opened.map(|file| Box::new(BufReader::new(file)) as Box<dyn BufRead>)
+        // The nodes of a run that was killed may have logged long after its last event.
+        let end = run.end + Nanos(run.info.time_limit_ms.saturating_mul(1_000_000));
+        let end = if run.anomalies.is_some() && run.problems.is_empty() { run.end } else { end };
+        let context = Context {
+            sources: &run.sources,
+            events: &run.events,
+            faults: &run.faults,
+            wall_origin_ms: run.wall_origin_ms,
+            end,
         };
 
-        let faults = run.faults.iter().filter(|fault| fault.nodes.contains(&file.node));
-        let clock_faults = faults.filter(|fault| fault.kind.split([':', '@']).next() == Some(CLOCK_FAULT));
-        Self {
-            file,
-            name: name.display().to_string(),
-            selection,
-            error: input.as_ref().err().cloned(),
-            input: input.unwrap_or_else(|_| Box::new(io::empty())),
-            lifetimes: lifetimes(run, file),
-            clock_faults: clock_faults.filter_map(|fault| fault.window).collect(),
-            unplaced: Vec::new(),
-            placed: VecDeque::new(),
-            lines_read: 0,
-            has_timestamps: false,
-            latest: Nanos(0),
-        }
-    }
-
-    /// The next line of the file; `None` at its end.
-    fn read_line(&mut self, bytes: &mut Vec<u8>) -> io::Result<Option<String>> {
-        bytes.clear();
-        if self.input.by_ref().take(LINE_BYTES as u64).read_until(b'\n', bytes)? == 0 {
-            return Ok(None);
-        }
-        self.lines_read += 1;
-
-        let sources = &self.selection.run.sources;
-        let mut text = (sources.decode)(bytes.trim_ascii_end());
-        if !bytes.ends_with(b"\n") && self.input.skip_until(b'\n')? > 1 {
-            text.push('…');
-        }
-        Ok(Some(text))
-    }
-
-    /// Reads ahead. Returns whether the process has no further lines.
-    fn fill(&mut self, lifetime: Lifetime) -> bool {
-        let mut buffer = Vec::new();
-        let mut bytes: usize = self.unplaced.iter().map(|line| line.original.len()).sum();
-
-        while self.lines_read < lifetime.last_line && self.error.is_none() {
-            if self.unplaced.len() >= LOOKAHEAD_LINES || bytes >= LOOKAHEAD_BYTES {
-                return false;
-            }
-            match self.read_line(&mut buffer) {
-                Ok(Some(original)) if original.is_empty() => {}
-                Ok(Some(original)) => {
-                    bytes += original.len();
-                    let parsed = timed_line(&original, self.selection.run.wall_origin_ms);
-                    let parsed = parsed.map(|line| (line.time, joined(&[&line.level, &line.text], " ")));
-                    self.unplaced.push(Unplaced { number: self.lines_read, original, parsed });
-                }
-                Ok(None) => break,
-                Err(error) => self.error = Some(error.to_string()),
-            }
-        }
-        true
-    }
-
-    /// The lines of `unplaced` whose timestamps count: their positions and times.
-    fn trusted(&self, lifetime: Lifetime) -> Vec<(usize, Nanos)> {
-        let possible = self.latest.max(lifetime.start - TOLERANCE)..=lifetime.end + TOLERANCE;
-        let candidates = self.unplaced.iter().enumerate().filter_map(|(position, line)| {
-            let (time, _) = line.parsed.as_ref()?;
-            let time = Nanos(u64::try_from(*time).ok()?);
-            possible.contains(&time).then_some((position, time))
-        });
-        longest_ascending(&candidates.collect::<Vec<_>>())
-    }
-
-    /// Gives times to the next lines of a process.
-    fn place(&mut self, lifetime: Lifetime) {
-        let is_complete = self.fill(lifetime);
-        if is_complete {
-            self.lifetimes.pop_front();
-        }
-        let mut trusted = self.trusted(lifetime).into_iter().peekable();
-        self.has_timestamps |= trusted.peek().is_some();
-
-        // The second half waits until it can be compared with what follows.
-        let count = if is_complete { self.unplaced.len() } else { self.unplaced.len().div_ceil(2) };
-        let last_untimed =
-            self.unplaced.iter().rev().take(CRASH_LINES).take_while(|line| line.parsed.is_none());
-        let crash_lines = if is_complete && lifetime.has_crashed { last_untimed.count() } else { 0 };
-
-        for (position, line) in self.unplaced.drain(..count).enumerate() {
-            let own = trusted.next_if(|(next, _)| *next == position).map(|(_, time)| time);
-            let next = trusted.peek().map_or(lifetime.end, |(_, time)| *time);
-            let clock_fault =
-                |from, to| self.clock_faults.iter().find(|fault| fault.0 <= to && from <= fault.1);
-
-            let time = match own {
-                Some(time) => time,
-                None if position >= count - crash_lines => lifetime.end - RESOLUTION,
-                None => {
-                    let fault = line.parsed.as_ref().and_then(|_| clock_fault(self.latest, next));
-                    fault.map_or(lifetime.start, |(start, _)| lifetime.start.max(*start)).min(next)
-                }
-            };
-            let time = time.max(self.latest);
-            self.latest = time;
-
-            // A timestamp that does not count stays in the text.
-            let text = line.parsed.filter(|_| own.is_some()).map_or(line.original, |(_, text)| text);
-            if self.selection.has_time(time) && self.selection.has_log_text(&text) {
-                let is_estimated = own.is_none() || clock_fault(time, time).is_some();
-                self.placed.push_back(Line { time, is_estimated, number: line.number, text });
-            }
-        }
+        let files = run.sources.logs.iter();
+        let selected = files.filter(|file| selection.has_any_node(slice::from_ref(&file.node)));
+        selected
+            .map(|file| Self {
+                file,
+                name: file.name(&run.dir),
+                selection,
+                reader: Reader::open(context, file),
+            })
+            .collect()
     }
 }
 
@@ -206,11 +50,13 @@ impl Iterator for NodeLog<'_> {
     type Item = Line;
 
     fn next(&mut self) -> Option<Line> {
-        while self.placed.is_empty() && self.latest <= self.selection.end() {
-            let lifetime = *self.lifetimes.front()?;
-            self.place(lifetime);
-        }
-        self.placed.pop_front()
+        let selection = self.selection;
+        let lines = self.reader.by_ref().take_while(|line| line.time <= selection.end());
+
+        lines
+            .filter(|line| selection.has_time(line.time))
+            .map(|line| Line { text: joined(&[&line.level, &line.text], " "), ..line })
+            .find(|line| selection.has_log_text(&line.text))
     }
 }
 
@@ -221,9 +67,9 @@ pub(super) fn notes(selection: &Selection<'_>, logs: &[NodeLog<'_>]) -> Vec<Stri
 
     for log in logs {
         let name = format!("{} of {}", log.name, log.file.node);
-        if let Some(error) = &log.error {
+        if let Some(error) = &log.reader.error {
             notes.push(format!("{name} cannot be read: {error}"));
-        } else if log.lines_read > 0 && !log.has_timestamps {
+        } else if log.reader.lacks_timestamps() {
             untimed.push(name);
         }
     }
@@ -234,76 +80,4 @@ pub(super) fn notes(selection: &Selection<'_>, logs: &[NodeLog<'_>]) -> Vec<Stri
 
     notes.iter_mut().for_each(|note| selection.run.sanitize(note));
     notes
-}
-
-/// The processes that wrote a log. The last one has all remaining lines.
-fn lifetimes(run: &Recording, file: &LogFile) -> VecDeque<Lifetime> {
-    let mut lifetimes = VecDeque::new();
-    let mut exits = file.exits.iter();
-    let mut started = None;
-
-    for event in &run.events {
-        match event {
-            RunEvent::Started { time, node, .. } if *node == file.node => started = started.or(Some(*time)),
-            RunEvent::Exited { time, node, licensed, .. } if *node == file.node => {
-                let Some(&last_line) = exits.next() else { break };
-                let start = started.take().unwrap_or_default();
-                lifetimes.push_back(Lifetime { start, end: *time, has_crashed: !licensed, last_line });
-            }
-            _ => {}
-        }
-    }
-
-    // The nodes of a run that was killed may have logged long after its last event.
-    let end = run.end + Nanos(run.info.time_limit_ms.saturating_mul(1_000_000));
-    let end = if run.anomalies.is_some() && run.problems.is_empty() { run.end } else { end };
-    let start = started.unwrap_or_default();
-    lifetimes.push_back(Lifetime { start, end, has_crashed: false, last_line: usize::MAX });
-    lifetimes
-}
-
-/// The longest subsequence whose times do not go back, by patience sorting.
-fn longest_ascending(items: &[(usize, Nanos)]) -> Vec<(usize, Nanos)> {
-    if items.is_sorted_by_key(|(_, time)| *time) {
-        return items.to_vec();
-    }
-
-    // For each length, the item with the earliest time that ends a subsequence of that length.
-    let mut ends: Vec<usize> = Vec::new();
-    let mut predecessors = Vec::new();
-    for (position, (_, time)) in items.iter().enumerate() {
-        let length = ends.partition_point(|end| items[*end].1 <= *time);
-        predecessors.push(ends[..length].last().copied());
-        match ends.get_mut(length) {
-            Some(end) => *end = position,
-            None => ends.push(position),
-        }
-    }
-
-    let backwards = std::iter::successors(ends.last().copied(), |position| predecessors[*position]);
-    let mut longest: Vec<_> = backwards.map(|position| items[position]).collect();
-    longest.reverse();
-    longest
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    proptest! {
-        #[test]
-        fn no_ascending_subsequence_is_longer(times in prop::collection::vec(0..6_u64, 0..9)) {
-            let items: Vec<_> = times.into_iter().map(Nanos).enumerate().collect();
-            let found = longest_ascending(&items);
-            prop_assert!(found.is_sorted_by(|a, b| a.0 < b.0 && a.1 <= b.1));
-
-            for subset in 0..1_u32 << items.len() {
-                let chosen = items.iter().filter(|(position, _)| (subset >> position) & 1 == 1);
-                let is_longer = subset.count_ones() as usize > found.len();
-                prop_assert!(!is_longer || !chosen.is_sorted_by_key(|item| item.1));
-            }
-        }
-    }
 }

@@ -1,7 +1,7 @@
 //! An anomaly: its explanation, the drawings and operations that prove it, and what happened near it.
 
 use checker::{Anomaly, Verdict};
-use history::{Nanos, Operation};
+use history::Operation;
 
 use super::moments::{self, Moment};
 use crate::diagram::lanes::{self, Lanes};
@@ -11,7 +11,9 @@ use crate::evidence::{Evidence, RADIUS, facts, later_reads};
 use crate::faults::active;
 use crate::load::Run;
 use crate::logs;
+use crate::logs::excerpt::{self, Interest};
 use crate::logs::mentions::{self, Mentions};
+use crate::logs::reader::Context;
 use crate::op::{OpRow, decisive};
 use crate::proof::{MAX_ANOMALIES, Proof};
 use crate::surroundings::{self, Surroundings};
@@ -66,6 +68,8 @@ pub(super) struct InRun<'a> {
 
 /// The first anomalies of a run.
 pub(super) fn of_run(run: &Run) -> Vec<AnomalyView<'_>> {
+    read_logs(run);
+
     let anomalies = run.verdict.anomalies.iter().take(MAX_ANOMALIES);
     let background = Background { faults: &run.faults, events: &run.events };
     let mut views = Vec::new();
@@ -78,6 +82,24 @@ pub(super) fn of_run(run: &Run) -> Vec<AnomalyView<'_>> {
         views.push(view);
     }
     views
+}
+
+/// Reads the log lines that the first anomalies may show.
+fn read_logs(run: &Run) {
+    let mut interests = Vec::new();
+    for anomaly in run.verdict.anomalies.iter().take(MAX_ANOMALIES) {
+        let operations = run.operations(anomaly);
+        let evidence = Evidence::of(anomaly, &operations);
+
+        interests.extend(Interest::mentions(&evidence));
+        interests.extend(
+            moments::of(run, &evidence).iter().map(|(_, focus)| Interest::period(focus.from, focus.to)),
+        );
+    }
+
+    let Run { sources, events, faults, .. } = run;
+    let context = Context { sources, events, faults, wall_origin_ms: run.wall_origin_ms, end: run.end };
+    excerpt::read(&run.logs, context, &interests);
 }
 
 /// The first anomalies of a single history.
@@ -137,21 +159,23 @@ fn in_run<'a>(
     let mut facts = facts::of(&evidence, Background { faults: &run.faults, events: &run.events });
     facts.extend(later_reads::fact(&evidence, &run.history.operations));
 
-    let mut moments = moments::of(run, &evidence);
+    let mut moments = Vec::new();
+    for (title, focus) in moments::of(run, &evidence) {
+        moments.push(Moment::new(run, title, focus));
+    }
     for moment in moments.iter_mut().filter(|moment| !moment.log.is_empty()) {
         let has_lines = |other: &Moment<'_>| moment.log.iter().all(|line| other.log.contains(line));
         let same = earlier.iter().find(|other| other.run.moments.iter().any(has_lines));
         moment.same_log = same.map(|other| (&*other.anomaly.id, other.anchor.clone()));
     }
 
-    let start = moments.iter().map(|moment| moment.focus.from).min();
     InRun {
         missing,
         facts,
         terms: evidence.terms.all().map(|term| clip(term, 40)).collect::<Vec<_>>().join(" or "),
         mentions: mentions::find(&run.logs, &evidence, MAX_MENTIONS),
         faults: faults(run, &moments, found),
-        log_gaps: start.map(|start| logs::gaps(&run.logs, start - RADIUS)).unwrap_or_default(),
+        log_gaps: if moments.is_empty() { Vec::new() } else { logs::gaps(&run.logs) },
         moments,
     }
 }
@@ -159,9 +183,8 @@ fn in_run<'a>(
 /// The faults that were active from two seconds before the first moment to two seconds after the last one.
 fn faults(run: &Run, moments: &[Moment<'_>], operations: &[Operation]) -> Option<Vec<String>> {
     let ends = operations.iter().flat_map(|operation| [Some(operation.call), operation.ret]).flatten();
-    let ends = ends.chain(moments.iter().flat_map(|moment| [moment.focus.from, moment.focus.to]));
-    let first = ends.clone().min()?;
-    let last = ends.max()?;
+    let first = ends.clone().fold(moments.first()?.focus.from, Ord::min);
+    let last = ends.chain(moments.iter().map(|moment| moment.focus.to)).max()?;
 
     let active = active(&run.faults, first - RADIUS, last + RADIUS).into_iter().map(|(fault, (from, to))| {
         let until = if fault.healed.is_some() { &to.to_string() } else { "the end of the run (not healed)" };

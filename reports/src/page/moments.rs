@@ -34,7 +34,7 @@ pub(super) struct Moment<'a> {
 }
 
 impl<'a> Moment<'a> {
-    fn new(run: &'a Run, title: String, focus: Focus) -> Self {
+    pub(super) fn new(run: &'a Run, title: String, focus: Focus) -> Self {
         let (log, omitted_lines) = logs::near(&run.logs, [focus.from, focus.to], RADIUS, MAX_LOG_LINES);
         Self { title, events: near::events(run, &focus), focus, log, omitted_lines, same_log: None }
     }
@@ -44,17 +44,17 @@ impl<'a> Moment<'a> {
     }
 
     /// Whether a line was written while the operation ran. Most logs round their times down to milliseconds.
-    pub(super) fn contains(&self, line: &logs::TimedLine) -> bool {
-        logs::distance(line.time, self.focus.from - Nanos::from_millis(1), self.focus.to) == 0
+    pub(super) fn contains(&self, line: &logs::reader::Line) -> bool {
+        logs::distance(line.time, self.focus.from - Nanos::from_millis(1), self.focus.to) == Nanos(0)
     }
 }
 
-/// Empty if the time of the anomaly is unknown.
-pub(super) fn of<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Vec<Moment<'a>> {
+/// The title and the time of each moment. Empty if the time of the anomaly is unknown.
+pub(super) fn of(run: &Run, evidence: &Evidence<'_>) -> Vec<(String, Focus)> {
     let Some(last) = evidence.main_operations().map(end).max() else { return of_incident(run, evidence) };
 
     let groups = groups(evidence).into_iter().take(MAX_MOMENTS);
-    groups.map(|group| Moment::new(run, title(&group), Focus::on(group[0], last))).collect()
+    groups.map(|group| (title(&group), Focus::on(group[0], last))).collect()
 }
 
 fn groups<'a>(evidence: &Evidence<'a>) -> Vec<Vec<&'a Operation>> {
@@ -91,13 +91,13 @@ fn title(group: &[&Operation]) -> String {
     }
 }
 
-fn of_incident<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Vec<Moment<'a>> {
+fn of_incident(run: &Run, evidence: &Evidence<'_>) -> Vec<(String, Focus)> {
     let Some(incident) = evidence.incident(&run.events) else { return of_trace(run, evidence) };
     let heading = match incident.what.zip(incident.node) {
         Some((what, node)) => format!("{what} of {node} ({})", incident.time),
         None => incident.time.to_string(),
     };
-    let mut moments = vec![Moment::new(run, heading, Focus::at(incident.time))];
+    let mut moments = vec![(heading, Focus::at(incident.time))];
 
     if incident.node.is_none() {
         // This incident is the end of a time limit. The system stopped serving long before.
@@ -107,23 +107,20 @@ fn of_incident<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Vec<Moment<'a>> {
 
         if let Some(last) = succeeded.max_by_key(|at| history.ret(*at)).map(|at| history.get(at)) {
             let title = format!("the last successful operation, {}", title(&[&last]));
-            moments.insert(0, Moment::new(run, title, Focus::on(&last, incident.time)));
+            moments.insert(0, (title, Focus::on(&last, incident.time)));
         }
     } else if let Some((fault, (from, _))) = facts::earlier_faults(&run.faults, &incident).first()
         && *from + RADIUS < incident.time
     {
         let title = format!("the node's last fault, {} ({from})", shortened(&fault.label(), NAME_CHARACTERS));
-        moments.push(Moment::new(run, title, Focus::at(*from)));
+        moments.push((title, Focus::at(*from)));
     }
     moments
 }
 
-fn of_trace<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Vec<Moment<'a>> {
+fn of_trace(run: &Run, evidence: &Evidence<'_>) -> Vec<(String, Focus)> {
     let traced = run.traced.moments(evidence.anomaly, &run.events, run.wall_origin_ms);
     let last = traced.iter().map(|moment| moment.time).max().unwrap_or_default();
 
-    traced
-        .into_iter()
-        .map(|moment| Moment::new(run, moment.title, Focus::before(moment.time, last)))
-        .collect()
+    traced.into_iter().map(|moment| (moment.title, Focus::before(moment.time, last))).collect()
 }

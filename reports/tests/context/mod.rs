@@ -109,6 +109,9 @@ fn trace_without_times_is_placed_by_elections_and_restarts() {
 
     assert_shown(&run, &check_trace(&run, &[BEGIN, WRITE, DURABLE, BEGIN]), &["beta", "gamma"]);
     assert!(run.html().contains("which has no times"));
+
+    // Only the first process writes times.
+    assert_shown(&run, &check_trace(&run, &["1", BEGIN, WRITE, DURABLE, BEGIN]), &["alpha", "gamma"]);
 }
 
 fn forbidden(ms: u64) -> RunEvent {
@@ -145,4 +148,22 @@ fn anomaly_of_run_events_is_shown_at_its_own_event() {
         let finding = finding.unwrap_or_else(|| run_health::forbidden_log(&events));
         assert_shown(&run_with(&events), &finding, &["beta"]);
     }
+}
+
+#[test]
+fn early_line_of_a_large_own_log_is_shown_without_secrets() {
+    let events = [forbidden(1000)];
+    let run = run_with(&events);
+    store(&run, &run_health::forbidden_log(&events));
+
+    let line = |second, text: &str| {
+        let time = jiff::Timestamp::from_millisecond(wall_ms(&run, second) as i64).unwrap();
+        format!("{} 7 main.go:1] {text}\n", time.strftime("E%m%d %T%.6f"))
+    };
+    let filler = line(7, &"x".repeat(9000)).repeat(1000);
+    write(&run, "nodes/n1/own.log", &[line(1, "cause hunter2"), filler, line(8, "hunter2")]);
+
+    reports::render_with(&run.dir, None, sources(&run, "own.log")).unwrap();
+    assert!(section(&run.html(), 1).contains("cause [removed]"));
+    assert!(!run.html().contains("hunter2"));
 }
