@@ -19,12 +19,12 @@ mod evidence;
 
 mod expect;
 mod faults;
+mod glossary;
 mod junit;
 mod latency;
 mod load;
 mod load_rate;
 mod logs;
-mod manual;
 pub mod merged;
 mod metrics;
 mod op;

@@ -13,7 +13,7 @@ use crate::campaign::finding::{self, Finding, Topic, findings, share};
 use crate::campaign::known_entry::KnownEntry;
 use crate::campaign::summary::group_by;
 use crate::campaign::{Cell, Gone, Known, Night, Row, Status, Summary, headline, last_pass, missing_faults};
-use crate::manual;
+use crate::glossary;
 use crate::svg::escape;
 use crate::text::{self, clip, grouped, joined, plural, prefixed, printable, span, versioned, wall};
 
@@ -70,8 +70,8 @@ struct CampaignPage<'a> {
     others: Vec<&'a List<'a>>,
     /// The entries that the fields of the tables link to, by cell.
     anchors: BTreeMap<String, String>,
-    /// The meanings of the entries' tags that the manual explains.
-    names: BTreeMap<String, String>,
+    /// The meanings of the entries' tags that the glossary explains.
+    names: BTreeMap<String, &'static str>,
 }
 
 /// One of [`LISTS`] that has entries.
@@ -91,7 +91,7 @@ pub(crate) fn render(summary: &Summary) -> Result<String, askama::Error> {
         let entries: Vec<_> = found.by_ref().take(MAX_ENTRIES).collect();
         for (number, entry) in (1..).zip(&entries) {
             anchors.entry(entry.cell.name.clone()).or_insert(format!("{id}-{number}"));
-            names.extend(entry.tag().and_then(|tag| manual::meaning(&tag).map(|meaning| (tag, meaning))));
+            names.extend(entry.tag().and_then(|tag| glossary::meaning(&tag).map(|meaning| (tag, meaning))));
         }
         if !entries.is_empty() {
             lists.push(List { id, title, note, entries, hidden: found.count() });
