@@ -56,8 +56,14 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let dir = args.run_dir.canonicalize().map_err(|e| usage(format!("{}: {e}", args.run_dir.display())))?;
     let paths = RunPaths::new(&dir);
     let Record { info, .. } = read_json(&paths.run()).map_err(usage)?;
-    let before: Verdict = read_json(&paths.verdict()).map_err(usage)?;
+    let mut before: Verdict = read_json(&paths.verdict()).map_err(usage)?;
     let mut plan = Plan::of_run(&paths.run()).map_err(usage)?;
+
+    // Verdicts list an expected kind last, but it is the one that the run was made for.
+    if let Expect::Violation(Some(expected)) = &*plan.expect {
+        before.anomalies.sort_by_key(|anomaly| anomaly.kind != *expected);
+    }
+
     addresses::check(&plan, args.yes)?;
     plan.binary = args.binary.clone().or(plan.binary);
     let has_upgrade = plan.upgrade_to.is_some();
