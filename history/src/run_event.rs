@@ -41,6 +41,7 @@ impl FaultPhase {
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum RunEvent {
     /// The run entered a phase: `start`, `ready`, `load`, `heal`, `final-reads`, `end`.
+    /// [`RunPhase`](crate::RunPhase) writes and reads it.
     Phase {
         /// The start of the phase.
         time: Nanos,
