@@ -48,6 +48,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::vec::IntoIter;
 
 use history::{History, NameId, Operations, ValueId};
+use internal::lists::distinct;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
@@ -57,7 +58,6 @@ use crate::linearizable::numbers::{Table, as_returned};
 use crate::linearizable::object::{CallOf, Case, Contrast, Object, Parsed, Removal, Row};
 use crate::meter::{Limit, Meter};
 use crate::model::Effect;
-use crate::sorting::distinct;
 use crate::text::show_value;
 use crate::{Budget, CheckError, Finding};
 

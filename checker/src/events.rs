@@ -3,8 +3,6 @@
 use history::{FaultPhase, Nanos, NodeId, Operations, Outcome, RunEvent};
 use rustc_hash::FxHashSet;
 
-pub use crate::sorting::merge_ranges;
-
 /// When a phase of the run began.
 pub fn phase(events: &[RunEvent], wanted: &str) -> Option<Nanos> {
     events.iter().find_map(|event| match event {

@@ -5,8 +5,6 @@ use std::ops::{Index, Range};
 
 use rustc_hash::FxHashMap;
 
-use crate::sorting::sort_by_key;
-
 /// Numbered lists, stored one after another: the edges of each node, or the accesses to each key.
 pub(crate) struct Groups<T> {
     /// The start of every group, and the end of the last.
@@ -97,7 +95,7 @@ impl<K: Copy + Ord + Hash, V: Default> Keyed<K, V> {
     /// The entries by ascending keys, with much less machine code than a tree.
     pub(crate) fn sorted(self) -> Vec<(K, V)> {
         let mut entries = Vec::from_iter(self.into_entries());
-        sort_by_key(&mut entries, |(key, _)| *key);
+        entries.sort_by_key(|(key, _)| *key);
         entries
     }
 }

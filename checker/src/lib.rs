@@ -86,8 +86,6 @@ mod rows;
 mod text;
 mod verdicts;
 
-use history::sorting;
-
 pub use checks::availability::{AvailabilityLimits, availability, successful_share};
 pub use checks::bank::bank;
 pub use checks::broadcast::broadcast;

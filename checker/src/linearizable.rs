@@ -26,10 +26,10 @@
 //! reached. Weaker models are not checked, and replicas are not compared.
 
 use history::{History, Operations, Outcome};
+use internal::lists::best_places;
 
 use crate::meter::{ALLOCATION_BYTES, Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
-use crate::sorting::{best_places, sort_by_key};
 use crate::spec::Spec;
 use crate::text::{count, grouped, notes};
 use crate::total_queue::{never_removed, unchecked_note};
@@ -181,7 +181,7 @@ fn explain_all(
         ((seconds, anomaly.operations.len(), changes.is_none()), anomaly)
     });
     let mut explained = Vec::from_iter(explained);
-    sort_by_key(&mut explained, |(rank, _)| *rank);
+    explained.sort_by_key(|(rank, _)| *rank);
 
     let repeated = repetitions(explained.iter().map(|(_, anomaly)| anomaly.name()));
     let kept = best_places(explained.len(), MAX_ANOMALIES, |at| repeated[at] > 0);

@@ -2,8 +2,6 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::sorting::sort_by_key;
-
 /// With fewer operations per thread, another thread costs more than it saves.
 pub(crate) const OPERATIONS_PER_THREAD: usize = 20_000;
 
@@ -26,7 +24,7 @@ pub(crate) fn in_parallel<W, T: Send>(
         let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, worker).ok();
         let (others, mut done) = (Vec::from_iter((1..threads).filter_map(spawn)), worker());
         done.extend(others.into_iter().flat_map(|other| other.join().expect("invariant: no check panics")));
-        sort_by_key(&mut done, |(at, _)| *at);
+        done.sort_by_key(|(at, _)| *at);
         done
     })
 }

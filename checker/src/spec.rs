@@ -2,38 +2,60 @@
 
 use std::str::FromStr;
 
-history::named_enum! {
-    /// A model by name.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-    pub enum Spec {
-        /// Read, write, compare-and-set.
-        Register = "register",
-        /// The same, with observable versions.
-        VersionedRegister = "versioned-register",
-        /// Strings: get, put, append, compare-and-set, delete.
-        Kv = "kv",
-        /// Add, remove, contains, read.
-        Set = "set",
-        /// Add a number, read the sum.
-        Counter = "counter",
-        /// First in, first out.
-        Queue = "queue",
-        /// A queue without an order.
-        UnorderedQueue = "unordered-queue",
-        /// Last in, first out.
-        Stack = "stack",
-        /// A lock with fencing tokens.
-        Mutex = "mutex",
-        /// An append-only list.
-        AppendList = "append-list",
-        /// Transactions over append-only lists.
-        ListAppend = "list-append",
-        /// Transactions over registers.
-        RwRegister = "rw-register",
-    }
+use strum::VariantArray;
+
+/// A model by name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display, VariantArray)]
+#[display("{}", self.name())]
+pub enum Spec {
+    /// Read, write, compare-and-set.
+    Register,
+    /// The same, with observable versions.
+    VersionedRegister,
+    /// Strings: get, put, append, compare-and-set, delete.
+    Kv,
+    /// Add, remove, contains, read.
+    Set,
+    /// Add a number, read the sum.
+    Counter,
+    /// First in, first out.
+    Queue,
+    /// A queue without an order.
+    UnorderedQueue,
+    /// Last in, first out.
+    Stack,
+    /// A lock with fencing tokens.
+    Mutex,
+    /// An append-only list.
+    AppendList,
+    /// Transactions over append-only lists.
+    ListAppend,
+    /// Transactions over registers.
+    RwRegister,
 }
 
 impl Spec {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Register => "register",
+            Self::VersionedRegister => "versioned-register",
+            Self::Kv => "kv",
+            Self::Set => "set",
+            Self::Counter => "counter",
+            Self::Queue => "queue",
+            Self::UnorderedQueue => "unordered-queue",
+            Self::Stack => "stack",
+            Self::Mutex => "mutex",
+            Self::AppendList => "append-list",
+            Self::ListAppend => "list-append",
+            Self::RwRegister => "rw-register",
+        }
+    }
+
     /// Models whose operations each concern one object, unlike transactions.
     pub const OBJECTS: [Self; 10] = *Self::ALL.first_chunk().expect("invariant: transactions come last");
 

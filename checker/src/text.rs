@@ -1,11 +1,10 @@
 //! Text for explanations: processes, values, numbers.
 
-pub(crate) use history::text::{capitalized, count, grouped};
-use history::text::{quoted, shortened};
 use history::{Nanos, Operation, Operations, ValueId, Values};
+use internal::lists::distinct;
+pub(crate) use internal::text::{capitalized, count, grouped};
+use internal::text::{quoted, shortened};
 use serde_json::Value;
-
-use crate::sorting::distinct;
 
 /// Formats the operations of a history, given by position.
 #[derive(Clone, Copy)]

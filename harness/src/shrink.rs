@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use checker::delta_debugging::reduce;
 use history::Nanos;
-use history::text::count;
+use internal::text::count;
 
 use crate::plan::Plan;
 

@@ -6,6 +6,7 @@
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use strum::VariantArray;
 
 use crate::{Nanos, canonical};
 
@@ -39,20 +40,46 @@ impl Process {
     pub(crate) const FIRST_RENEWED: Self = Self(100);
 }
 
-crate::named_enum! {
-    /// The type of an event.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-    #[serde(rename_all = "lowercase")]
-    pub enum EventKind {
-        /// The client is about to send the operation.
-        #[default]
-        Invoke = "invoke",
-        /// The operation took effect.
-        Ok = "ok",
-        /// The operation definitely had no effect.
-        Fail = "fail",
-        /// The outcome is unknown. The operation may take effect at any later time.
-        Info = "info",
+/// The type of an event.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    Hash,
+    Default,
+    Serialize,
+    Deserialize,
+    derive_more::Display,
+    VariantArray,
+)]
+#[display("{}", self.name())]
+#[serde(rename_all = "lowercase")]
+pub enum EventKind {
+    /// The client is about to send the operation.
+    #[default]
+    Invoke,
+    /// The operation took effect.
+    Ok,
+    /// The operation definitely had no effect.
+    Fail,
+    /// The outcome is unknown. The operation may take effect at any later time.
+    Info,
+}
+
+impl EventKind {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Invoke => "invoke",
+            Self::Ok => "ok",
+            Self::Fail => "fail",
+            Self::Info => "info",
+        }
     }
 }
 

@@ -68,6 +68,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use serde_json::Value;
+use strum::VariantArray;
 
 use crate::Event;
 use crate::file::{LINE_LIMIT_BYTES, ReadError};
@@ -101,32 +102,49 @@ pub const NESTING_LIMIT: usize = 128;
 /// The maximum number of operations in a format that is sorted in memory.
 pub const WHOLE_OPERATIONS_LIMIT: usize = 10_000_000;
 
-crate::named_enum! {
-    /// A file format of histories.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-    pub enum Format {
-        /// Shakedown's own format: a header, and one event per line.
-        Jsonl = "jsonl",
-        /// `history.edn` of Jepsen and Knossos: one map per line, or one vector or list of maps.
-        Edn = "edn",
-        /// Jepsen's log: `INFO  jepsen.util - 0 :invoke :write 3`.
-        JepsenLog = "jepsen-log",
-        /// The key-value logs in Porcupine's test data: `{:process 0, :type :invoke, :f :get, :key "0", :value nil}`.
-        PorcupineKv = "porcupine-kv",
-        /// The JSON of elle-cli: an array of operations, or one operation per line.
-        ElleJson = "elle-json",
-        /// `operations.json` of etcd's robustness tests.
-        EtcdOperations = "etcd-operations",
-        /// A table with column names in the first line: `process,type,f,value`.
-        Csv = "csv",
-        /// The lines of PolySI and Plume: `r(key,value,session,transaction)`.
-        Plume = "plume",
-        /// The text format of dbcop, `[x:=1 y==2]`, and its JSON.
-        Dbcop = "dbcop",
-    }
+/// A file format of histories.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display, VariantArray)]
+#[display("{}", self.name())]
+pub enum Format {
+    /// Shakedown's own format: a header, and one event per line.
+    Jsonl,
+    /// `history.edn` of Jepsen and Knossos: one map per line, or one vector or list of maps.
+    Edn,
+    /// Jepsen's log: `INFO  jepsen.util - 0 :invoke :write 3`.
+    JepsenLog,
+    /// The key-value logs in Porcupine's test data: `{:process 0, :type :invoke, :f :get, :key "0", :value nil}`.
+    PorcupineKv,
+    /// The JSON of elle-cli: an array of operations, or one operation per line.
+    ElleJson,
+    /// `operations.json` of etcd's robustness tests.
+    EtcdOperations,
+    /// A table with column names in the first line: `process,type,f,value`.
+    Csv,
+    /// The lines of PolySI and Plume: `r(key,value,session,transaction)`.
+    Plume,
+    /// The text format of dbcop, `[x:=1 y==2]`, and its JSON.
+    Dbcop,
 }
 
 impl Format {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Jsonl => "jsonl",
+            Self::Edn => "edn",
+            Self::JepsenLog => "jepsen-log",
+            Self::PorcupineKv => "porcupine-kv",
+            Self::ElleJson => "elle-json",
+            Self::EtcdOperations => "etcd-operations",
+            Self::Csv => "csv",
+            Self::Plume => "plume",
+            Self::Dbcop => "dbcop",
+        }
+    }
+
     /// Detects the format of a file, plain or gzip, from its first bytes. An empty file is [`Self::Jsonl`].
     ///
     /// # Errors
@@ -186,7 +204,7 @@ fn key_text(key: Value) -> String {
 
 fn shortened(text: &str) -> String {
     const SHOWN_CHARACTERS: usize = 60;
-    crate::text::shortened(text, SHOWN_CHARACTERS)
+    internal::text::shortened(text, SHOWN_CHARACTERS)
 }
 
 /// Whether a text consists of one or more digits.

@@ -17,8 +17,6 @@ mod batch;
 #[doc(hidden)]
 pub mod canonical;
 pub mod caveat;
-#[doc(hidden)]
-pub mod cluster;
 pub mod columns;
 pub mod event;
 pub mod file;
@@ -33,7 +31,6 @@ mod lookup;
 mod memory;
 pub mod merge;
 pub mod message;
-mod named_enum;
 pub mod names;
 pub mod operation;
 pub mod pairing;
@@ -41,12 +38,8 @@ mod phase;
 mod plain;
 pub mod run;
 pub mod run_event;
-#[doc(hidden)]
-pub mod sorting;
 mod stamp;
 mod stop;
-#[doc(hidden)]
-pub mod text;
 pub mod threads;
 pub mod time;
 pub mod timeline;

@@ -2,22 +2,50 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use strum::VariantArray;
 
 pub use crate::pairing::{PairError, Pairing};
 use crate::{Header, Nanos, NodeId, Operations, Process};
 
-crate::named_enum! {
-    /// The outcome of an operation.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-    #[serde(rename_all = "lowercase")]
-    pub enum Outcome {
-        /// It took effect.
-        Ok = "ok",
-        /// It definitely had no effect.
-        Fail = "fail",
-        /// Unknown. It may take effect at any later time.
-        #[default]
-        Info = "info",
+/// The outcome of an operation.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Default,
+    Serialize,
+    Deserialize,
+    derive_more::Display,
+    VariantArray,
+)]
+#[display("{}", self.name())]
+#[serde(rename_all = "lowercase")]
+pub enum Outcome {
+    /// It took effect.
+    Ok,
+    /// It definitely had no effect.
+    Fail,
+    /// Unknown. It may take effect at any later time.
+    #[default]
+    Info,
+}
+
+impl Outcome {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Ok => "ok",
+            Self::Fail => "fail",
+            Self::Info => "info",
+        }
     }
 }
 

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use history::cluster::Reply;
 use history::{Caveat, Clock, Nanos, NodeId, RunEvent};
+use internal::cluster::Reply;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 

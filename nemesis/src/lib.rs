@@ -43,7 +43,7 @@ pub use cluster::{Answer, Cluster, EventSink, NodeStatus, Operation, Upgrade};
 pub use disk::{Disk, Promises};
 pub use fault::FaultError;
 pub use faults::{Kind, scenario};
-pub use history::cluster::{CustomFault, RequestError};
+pub use internal::cluster::{CustomFault, RequestError};
 pub use links::Links;
 pub use links::audit::Bypass;
 pub use links::endpoint::{Endpoint, Link};

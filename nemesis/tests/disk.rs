@@ -14,6 +14,7 @@ use common::{eventually, n, within};
 use expect_test::expect;
 use nemesis::guardian::ExitStatus;
 use nemesis::{Disk, Promises, doctor};
+use strum::VariantArray;
 
 /// What the writer writes to a file.
 fn lines(name: &str) -> String {
@@ -157,7 +158,7 @@ async fn disk_has_posix_behaviour() {
     assert!(output.status.success(), "{output:?}");
     let expected = format!("{}finished\n", String::from_utf8(output.stdout).unwrap());
     assert!(expected.lines().count() > 300);
-    for promises in Promises::ALL {
+    for &promises in Promises::VARIANTS {
         let script = format!("{USES} echo finished; sleep 3600");
         let Some(scene) = Scene::with_shell(promises, &script).await else { return };
         scene.start_until("finished").await;

@@ -15,7 +15,7 @@ mod tests;
 use checker::Anomaly;
 use checker::transactions::{CycleReason, CycleStep, MicroOperation, TransactionCycle};
 use history::Outcome;
-use history::text::count;
+use internal::text::count;
 
 use crate::diagram::{Diagram, NARROW, WIDE};
 use crate::svg::{Anchor, Svg, bold_width, text_width, through};

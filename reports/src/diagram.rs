@@ -12,7 +12,6 @@ pub(crate) mod range;
 mod scene;
 
 use checker::Anomaly;
-use history::sorting::sort_by_key;
 use history::{Nanos, Operation, Outcome, RunEvent};
 
 use self::leaders::{LEADER_ROW, draw_leaders, leaders};
@@ -88,7 +87,7 @@ pub(crate) fn draw(
     operations: &[Operation],
 ) -> Option<Diagram> {
     let mut drawn: Vec<&Operation> = operations.iter().take(MAX_OPERATIONS).collect();
-    sort_by_key(&mut drawn, |operation| (operation.call, operation.index));
+    drawn.sort_by_key(|operation| (operation.call, operation.index));
     drawn.dedup_by_key(|operation| operation.index);
     let recorded = drawn.iter().filter(|operation| !operation.is_assumed());
     let ends = recorded.flat_map(|operation| [Some(operation.call), operation.effective_end()]);

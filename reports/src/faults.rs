@@ -2,8 +2,8 @@
 //!
 //! A partition is described by its groups, `n1 n3 | n2 n4 n5`, or by the nodes that cannot receive from others.
 
-use history::sorting::distinct;
 use history::{FaultPhase, Nanos, NodeId, RunEvent};
+use internal::lists::distinct;
 use serde::Serialize;
 
 use crate::events::leaders;

@@ -10,8 +10,8 @@ pub(crate) mod outages;
 mod tests;
 pub(crate) mod waiting;
 
-use history::text::DECLINED;
 use history::{Nanos, Operation, Outcome, Process};
+use internal::text::DECLINED;
 use serde::{Deserialize, Serialize};
 
 use crate::load::meets;

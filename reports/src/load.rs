@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use checker::events::{merge_ranges, phase};
+use checker::events::phase;
 use checker::{Anomaly, Verdict};
 use history::Operations;
-use history::sorting::distinct;
 use history::{
     History, Message, MissingFault, Nanos, Operation, ReadError, RunEvent, RunInfo, RunPaths, Truncation,
     read_history, read_run_events,
 };
+use internal::lists::{distinct, merge_ranges};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -15,9 +15,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use history::sorting::{distinct, sort_by_key};
-use history::text::end_of;
 use history::{Nanos, RunPaths};
+use internal::lists::distinct;
+use internal::text::end_of;
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -191,7 +191,7 @@ pub(crate) fn near(
 
     // Lines within the period come first, and of these the ones next to its start or end.
     let from_ends = |time| distance(time, from, from).min(distance(time, to, to));
-    sort_by_key(&mut lines, |(_, line)| (distance(line.time, from, to), from_ends(line.time)));
+    lines.sort_by_key(|(_, line)| (distance(line.time, from, to), from_ends(line.time)));
 
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let mut ranked = Vec::new();
@@ -200,11 +200,11 @@ pub(crate) fn near(
         *count += 1;
         ranked.push((*count, line));
     }
-    sort_by_key(&mut ranked, |(rank, _)| *rank);
+    ranked.sort_by_key(|(rank, _)| *rank);
 
     let omitted = ranked.len().saturating_sub(limit);
     let mut lines: Vec<NearLine<'_>> = ranked.into_iter().take(limit).map(|(_, line)| line).collect();
-    sort_by_key(&mut lines, |(node, line)| (line.time, *node, line.number));
+    lines.sort_by_key(|(node, line)| (line.time, *node, line.number));
     (lines, omitted)
 }
 

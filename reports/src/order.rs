@@ -7,7 +7,6 @@
 use std::collections::{HashMap, HashSet};
 
 use checker::{Anomaly, Expect, Verdict};
-use history::sorting::sort_by_key;
 
 use crate::campaign::CampaignLink;
 use crate::text::{clip, grouped, plural};
@@ -55,7 +54,7 @@ impl KnownKinds {
             let repeats_title = !titles.insert((anomaly.kind.clone(), anomaly.title.clone()));
             ranked.push(((repeats_kind, self.contains(&anomaly.kind), repeats_title), anomaly));
         }
-        sort_by_key(&mut ranked, |(rank, _)| *rank);
+        ranked.sort_by_key(|(rank, _)| *rank);
         verdict.anomalies.extend(ranked.into_iter().map(|(_, anomaly)| anomaly));
 
         // A reason is the explanation of the first anomaly, followed by remarks on the whole run.

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use checker::{Anomaly, Verdict};
 use history::import::locate;
-use history::sorting::{best_places, distinct};
 use history::{EventReader, Format, History, Operation, Outcome, Process, ReadError, RunPaths};
+use internal::lists::{best_places, distinct};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 

@@ -7,8 +7,8 @@ use std::ops::Range;
 
 use checker::{Anomaly, Verdict};
 use history::message::Envelope;
-use history::sorting::distinct;
 use history::{Message, NodeId, RunPaths};
+use internal::lists::distinct;
 use serde_json::{Number, Value};
 
 use crate::diagram::Diagram;

@@ -1,8 +1,8 @@
 //! The operations around the contradiction of an anomaly, on the same key, so that a reader can check the proof.
 
 use checker::Anomaly;
-use history::sorting::distinct;
 use history::{NameId, Nanos, Operation, Operations, Outcome, ValueId};
+use internal::lists::distinct;
 
 /// How many operations are shown around an anomaly.
 const MAX_OPERATIONS: usize = 300;

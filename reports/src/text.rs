@@ -7,7 +7,7 @@ use checker::Counts;
 use history::Nanos;
 use serde_json::Value;
 
-pub(crate) use history::text::{grouped, shortened};
+pub(crate) use internal::text::{grouped, shortened};
 
 /// Whether a character is invisible, changes the direction of text, or is not allowed in XML.
 pub(crate) fn is_unprintable(c: char) -> bool {

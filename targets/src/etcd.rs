@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::cluster::Reply;
+use internal::cluster::Reply;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use workloads::{Client, Feature, Reads};
@@ -151,7 +151,7 @@ impl Server for Etcd {
         ];
         let args = settings.into_iter().map(|(name, value)| format!("--{name}={value}")).collect();
         let kept = CATCH_UP_ENTRIES.map(|name| (name.to_owned(), KEPT_ENTRIES.to_string()));
-        NodeCommand { args, env: crate::map_of(kept), ..NodeCommand::default() }
+        NodeCommand { args, env: kept.into(), ..NodeCommand::default() }
     }
 
     fn forbidden_log(&self) -> Vec<&str> {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use history::cluster::{Reply, RequestError};
-use history::text::shortened;
+use internal::cluster::{Reply, RequestError};
+use internal::text::shortened;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, RequestBuilder};

@@ -23,10 +23,3 @@ mod template;
 mod watch;
 
 pub use target::*;
-
-/// A small map. `collect` would compile a sorting algorithm for each caller.
-pub fn map_of<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> std::collections::BTreeMap<K, V> {
-    let mut map = std::collections::BTreeMap::new();
-    map.extend(entries);
-    map
-}

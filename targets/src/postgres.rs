@@ -15,6 +15,7 @@
 //! Before COMMIT is sent, every error is a definite failure: the transaction had no effect. Afterwards the failure is definite
 //! only if the server reports a rollback. After a closed connection or an internal error of the server the outcome is unknown.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +27,8 @@ use crate::{
 };
 use async_trait::async_trait;
 use checker::Isolation;
-use history::cluster::Reply;
-use history::cluster::RequestError::{Refused, Unanswered};
+use internal::cluster::Reply;
+use internal::cluster::RequestError::{Refused, Unanswered};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
@@ -141,7 +142,7 @@ impl Server for Postgres {
         let settings =
             settings.into_iter().flat_map(|(name, value)| ["-c".into(), format!("{name}={value}")]);
         let args = [launch.data.display().to_string()].into_iter().chain(settings).collect();
-        let env = crate::map_of([("LOSES_POWER".to_owned(), launch.loses_power.to_string())]);
+        let env = BTreeMap::from([("LOSES_POWER".to_owned(), launch.loses_power.to_string())]);
         NodeCommand { args, env, ..NodeCommand::default() }
     }
 

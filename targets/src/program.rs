@@ -27,7 +27,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use history::canonical::with_long_integers_as_text;
-use history::text::{last_message, quoted};
+use internal::text::{last_message, quoted};
 use serde::de::DeserializeOwned;
 use serde_json::error::Category;
 use serde_json::json;

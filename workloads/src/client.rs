@@ -36,18 +36,29 @@ impl Completion {
     }
 }
 
-history::named_enum! {
-    /// How clients read.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    pub enum Reads {
-        /// Linearizable, the default.
-        Linearizable = "linearizable",
-        /// From the memory of the node that is asked. Such reads may be stale.
-        Local = "local",
+/// How clients read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::IntoStaticStr, strum::VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Reads {
+    /// Linearizable, the default.
+    Linearizable,
+    /// From the memory of the node that is asked. Such reads may be stale.
+    Local,
+}
+
+impl Reads {
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 
-history::parsed_by_name!(Reads);
+impl std::str::FromStr for Reads {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        internal::text::parse_variant(name)
+    }
+}
 
 pub type Pending<'a> = Pin<Box<dyn Future<Output = Completion> + Send + 'a>>;
 

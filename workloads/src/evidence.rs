@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::text::{count, quoted};
 use history::{Caveat, Operation, Operations, Outcome};
+use internal::text::{count, quoted};
 use serde_json::Value;
 
 use crate::{Feature, Workload};

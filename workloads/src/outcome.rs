@@ -5,8 +5,8 @@
 //! * Everything else after the first byte may have been sent: a write has an unknown outcome; a read has no result and fails.
 
 use checker::Finding;
-use history::text::count;
 use history::{Operation, Operations, Outcome};
+use internal::text::count;
 
 use crate::Completion;
 

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use checker::{Budget, CheckError, Finding, Requirements};
 use history::History;
-use history::sorting::distinct;
+use internal::lists::distinct;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;

@@ -4,7 +4,7 @@
 //! atomic by the target's own guarded transactions: it depends only on the values that it read, and the guards expect these
 //! values when it writes. If a concurrent update came first, nothing is written, and the update starts over.
 
-use history::text::DECLINED;
+use internal::text::DECLINED;
 use serde_json::Value;
 
 use crate::client::ask;

@@ -9,21 +9,23 @@ use anyhow::ensure;
 const LONG_FILE_LINES: usize = 600;
 
 /// Which crates of the workspace a crate may depend on. The arrows of ARCHITECTURE.md.
-const LAYERS: [(&str, &[&str]); 10] = [
-    ("history", &[]),
-    ("checker", &["history"]),
-    ("workloads", &["history", "checker"]),
-    ("targets", &["history", "checker", "workloads"]),
-    ("nemesis", &["history"]),
-    ("reports", &["history", "checker"]),
+const LAYERS: [(&str, &[&str]); 11] = [
+    ("internal", &[]),
+    ("history", &["internal"]),
+    ("checker", &["internal", "history"]),
+    ("workloads", &["internal", "history", "checker"]),
+    ("targets", &["internal", "history", "checker", "workloads"]),
+    ("nemesis", &["internal", "history"]),
+    ("reports", &["internal", "history", "checker"]),
     ("node", &[]),
     ("liar", &[]),
-    ("harness", &["history", "checker", "workloads", "targets", "nemesis", "reports", "liar"]),
-    ("xtask", &["history", "checker"]),
+    ("harness", &["internal", "history", "checker", "workloads", "targets", "nemesis", "reports", "liar"]),
+    ("xtask", &["internal", "history", "checker"]),
 ];
 
 /// Crates that may not know a runtime or a network.
-const PURE: [(&str, &[&str]); 4] = [
+const PURE: [(&str, &[&str]); 5] = [
+    ("internal", &["tokio", "reqwest", "rand"]),
     ("history", &["tokio", "reqwest", "rand"]),
     ("checker", &["tokio", "reqwest"]),
     ("workloads", &["tokio", "reqwest"]),
@@ -175,7 +177,7 @@ mod tests {
         std::fs::create_dir(root.path().join("checker")).unwrap();
         std::fs::write(root.path().join("checker/Cargo.toml"), manifest).unwrap();
         let higher = "checker may not depend on harness (see the layers in ARCHITECTURE.md)";
-        let complaints = layer(root.path(), "checker", &["history"]).unwrap();
+        let complaints = layer(root.path(), "checker", &["internal", "history"]).unwrap();
         assert_eq!(complaints, [higher, "checker may not use tokio"]);
     }
 }

@@ -19,15 +19,15 @@
 
 use std::time::Duration;
 
-use history::text::DECLINED;
 use history::{FaultPhase, History, NameId, Nanos, Operation, Operations, Outcome, RunEvent};
+use internal::lists::merge_ranges;
+use internal::text::DECLINED;
 use rustc_hash::FxHashSet;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
 use crate::coverage::{Window, windows};
 use crate::events::{FaultEvent, fault_events, phase, stalled, stalls};
 use crate::linearizable::completion;
-use crate::sorting::merge_ranges;
 use crate::text::{Precision, count, duration, grouped, joined, shorten};
 use crate::{Budget, CheckError, Finding};
 

@@ -16,7 +16,6 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
 use crate::checks::visibility::{Read, Visibility};
-use crate::sorting::sort_by_key;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks that reads contain inserts in real-time order.
@@ -60,7 +59,7 @@ fn acknowledged(inspection: &Inspection) -> Acknowledged {
             of_keys.entry(operations.key(at).0).or_default().push((operations.input(at), at));
         }
     }
-    of_keys.values_mut().for_each(|inserts| sort_by_key(inserts, |(_, at)| text.end(*at)));
+    of_keys.values_mut().for_each(|inserts| inserts.sort_by_key(|(_, at)| text.end(*at)));
     for (key, inserts) in &of_keys {
         first.extend(inserts.iter().rev().map(|(element, at)| ((*key, *element), *at)));
     }

@@ -3,33 +3,50 @@
 use std::str::FromStr;
 
 use history::History;
+use strum::VariantArray;
 
 use crate::{Budget, CheckError, Delivery, Finding, Spec};
 
-history::named_enum! {
-    /// A check by name.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-    pub enum Check {
-        /// See [`mod@crate::bank`].
-        Bank = "bank",
-        /// See [`mod@crate::broadcast`].
-        Broadcast = "broadcast",
-        /// See [`mod@crate::etcd`].
-        Etcd = "etcd",
-        /// See [`mod@crate::log`].
-        Log = "log",
-        /// See [`mod@crate::pn_counter`].
-        PnCounter = "pn-counter",
-        /// See [`mod@crate::total_queue`].
-        TotalQueue = "total-queue",
-        /// See [`mod@crate::unique_ids`].
-        UniqueIds = "unique-ids",
-        /// See [`mod@crate::write_skew`].
-        WriteSkew = "write-skew",
-    }
+/// A check by name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display, VariantArray)]
+#[display("{}", self.name())]
+pub enum Check {
+    /// See [`mod@crate::bank`].
+    Bank,
+    /// See [`mod@crate::broadcast`].
+    Broadcast,
+    /// See [`mod@crate::etcd`].
+    Etcd,
+    /// See [`mod@crate::log`].
+    Log,
+    /// See [`mod@crate::pn_counter`].
+    PnCounter,
+    /// See [`mod@crate::total_queue`].
+    TotalQueue,
+    /// See [`mod@crate::unique_ids`].
+    UniqueIds,
+    /// See [`mod@crate::write_skew`].
+    WriteSkew,
 }
 
 impl Check {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Bank => "bank",
+            Self::Broadcast => "broadcast",
+            Self::Etcd => "etcd",
+            Self::Log => "log",
+            Self::PnCounter => "pn-counter",
+            Self::TotalQueue => "total-queue",
+            Self::UniqueIds => "unique-ids",
+            Self::WriteSkew => "write-skew",
+        }
+    }
+
     /// The functions with their inputs and outputs.
     pub const fn functions(self) -> &'static str {
         match self {

@@ -9,7 +9,6 @@ use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
 use crate::linearizable::object::function;
-use crate::sorting::sort_by_key;
 use crate::text::{Text, capitalized};
 use crate::{Budget, CheckError, Finding};
 
@@ -61,7 +60,7 @@ fn judge(inspection: &mut Inspection) -> Doubt {
             *newest = (published, delivered);
         }
     }
-    sort_by_key(&mut late, |(key, _)| *key);
+    late.sort_by_key(|(key, _)| *key);
     let queues = late.chunk_by(|one, other| one.0 == other.0);
     let allowed = |key| unanswered.get(&key).copied().unwrap_or(0);
     for (key, late) in queues.filter(|late| late.len() > allowed(late[0].0)).flatten() {

@@ -24,7 +24,6 @@ use crate::checks::inspection::{Inspection, Proof, Row, doubt_if, inspect};
 use crate::grouping::Keyed;
 use crate::meter::Limit;
 use crate::monotonicity::Numbered;
-use crate::sorting::sort_by_key;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks locks, one per key.
@@ -130,7 +129,7 @@ fn token(row: &Row, token: ValueId) -> Result<Option<Numbered>, CheckError> {
 
 /// Checks that no hold begins before all earlier ones have ended.
 fn two_holders(key: NameId, mut holds: Vec<Hold>, inspection: &mut Inspection) {
-    sort_by_key(&mut holds, |hold| (hold.from, hold.acquire));
+    holds.sort_by_key(|hold| (hold.from, hold.acquire));
     let mut longest: Option<Hold> = None;
     for hold in holds {
         if let Some(other) = longest.filter(|other| hold.from < other.to) {

@@ -12,11 +12,11 @@
 //! them by size and compare neighbours. The definition follows Jepsen's `long-fork`.
 
 use history::{History, ValueId};
+use internal::lists::only_in;
 use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
 use crate::checks::visibility::{Read, Visibility};
-use crate::sorting::{only_in, sort_by_key};
 use crate::{Budget, CheckError, Finding};
 
 /// Checks that reads agree on an order of inserts.
@@ -41,11 +41,11 @@ fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection) -> Doubt {
         groups.entry(asked).or_default().entry(sorted(read.seen)).or_insert(read.at);
     }
     let mut groups = Vec::from_iter(groups.iter().filter(|(_, answers)| answers.len() > 1));
-    sort_by_key(&mut groups, |(asked, _)| *asked);
+    groups.sort_by_key(|(asked, _)| *asked);
     for &((place, _), answers) in &groups {
         inspection.meter.check_time()?;
         let mut answers = Vec::from_iter(answers);
-        sort_by_key(&mut answers, |(seen, at)| (seen.len(), **at));
+        answers.sort_by_key(|(seen, at)| (seen.len(), **at));
         for &[(fewer, &one), (more, &other)] in answers.array_windows() {
             let Some(first) = only_in(fewer, more) else { continue };
             let second = only_in(more, fewer).expect("invariant: it is not smaller, and lacks an element");

@@ -14,7 +14,6 @@ pub use self::moments::{Moment, moments};
 
 use crate::events::{FaultEvent, Replica, fault_events, phase, replicas, stalled, stalls};
 use crate::grouping::Keyed;
-use crate::sorting::sort_by_key;
 use crate::text::{Precision, duration, joined};
 use crate::{Anomaly, Finding};
 
@@ -166,7 +165,7 @@ pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
     let remark =
         last.is_empty().then(|| "the nodes report their progress, but no digests of their data".into());
     // A node can report several times.
-    let nodes = crate::sorting::distinct(replicas.iter().map(|replica| replica.node));
+    let nodes = internal::lists::distinct(replicas.iter().map(|replica| replica.node));
     Some(Finding::new("replicas", nodes.len() as u64, anomalies, doubt).with_remark(remark))
 }
 
@@ -174,10 +173,10 @@ pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
 fn last_digests<'a>(replicas: &[Replica<'a>]) -> Vec<Replica<'a>> {
     let mut last = replicas.to_vec();
     last.reverse();
-    sort_by_key(&mut last, |replica| (replica.applied, replica.node));
+    last.sort_by_key(|replica| (replica.applied, replica.node));
     last.dedup_by_key(|replica| (replica.applied, replica.node));
     last.retain(|replica| !replica.digest.is_empty());
-    sort_by_key(&mut last, |replica| (replica.applied, replica.digest));
+    last.sort_by_key(|replica| (replica.applied, replica.digest));
     last
 }
 
@@ -197,7 +196,7 @@ fn diverged(replicas: &[Replica]) -> Option<Anomaly> {
 fn stuck<'a>(replicas: &[Replica<'a>], events: &[RunEvent]) -> Vec<(Anomaly, Moment<'a>)> {
     let Replica { node: leader, applied: reached, .. } = replicas[0];
     let mut behind = Vec::from_iter(replicas.iter().filter(|replica| replica.applied < reached));
-    sort_by_key(&mut behind, |replica| (replica.node, replica.applied));
+    behind.sort_by_key(|replica| (replica.node, replica.applied));
     let stays = behind.chunk_by(|one, other| (one.node, one.applied) == (other.node, other.applied));
     let long = stays.filter_map(|stay| {
         let (Replica { node, applied, time: from, .. }, to) = (*stay[0], stay.last()?.time);

@@ -27,7 +27,6 @@ use crate::checks::inspection::{Proof, Row};
 use crate::grouping::Keyed;
 use crate::linearizable::object::function;
 use crate::meter::{Limit, Meter};
-use crate::sorting::sort_by_key;
 use crate::text::{Text, capitalized, grouped, joined, quoted_error};
 use crate::verdicts::order::TimeSpan;
 use crate::{Affected, Anomaly, Budget, CheckError, Finding};
@@ -76,7 +75,7 @@ fn split(operations: &Operations) -> Result<Vec<Set>, CheckError> {
         sets.entry(row.key()).push(u32::try_from(at).expect("invariant: fewer than 2^32 operations"));
     }
     let mut sets = Vec::from_iter(sets.into_entries());
-    sort_by_key(&mut sets, |(key, _)| operations.names().get(*key));
+    sets.sort_by_key(|(key, _)| operations.names().get(*key));
     Ok(sets)
 }
 
@@ -131,7 +130,7 @@ struct Ledger<'a> {
 impl<'a> Ledger<'a> {
     fn new(operations: &'a Operations, positions: &'a [u32], meter: &mut Meter) -> Result<Self, Limit> {
         let mut reads = Vec::from_iter(reads(operations, positions));
-        sort_by_key(&mut reads, |read| read.call);
+        reads.sort_by_key(|read| read.call);
         let mut ledger = Self { operations, reads, elements: Keyed::new() };
         ledger.take_adds(positions, meter)?;
         for number in 0..ledger.reads.len() {
@@ -264,7 +263,7 @@ fn anomaly_of_order(ledger: &Ledger<'_>, meter: &mut Meter) -> Result<Option<Ano
     ledger.check(size_of_val(&*ledger.reads) + elements * per_element, meter)?;
 
     let mut reads = ledger.reads.clone();
-    sort_by_key(&mut reads, |read| (read.values.len(), read.at));
+    reads.sort_by_key(|read| (read.values.len(), read.at));
     let mut places = vec![NEVER; elements];
     let mut smaller: &[_] = &[];
     for (place, read) in reads.iter().enumerate() {

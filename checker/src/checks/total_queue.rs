@@ -38,7 +38,6 @@ use crate::checks::inspection::{Doubt, Inspection, Proof, Row, inspect};
 use crate::checks::writer_index::{PerValue, WriterIndex};
 use crate::grouping::Keyed;
 use crate::linearizable::object::function;
-use crate::sorting::sort_by_key;
 use crate::text::{Text, count, grouped, notes};
 use crate::verdict::NOT_CHECKED;
 use crate::{Budget, CheckError, Finding};
@@ -287,7 +286,7 @@ impl Trace {
         let (mut unavailable, undecided): (Vec<_>, _) = silent.partition(|(first, last)| {
             inspection.text.end(*last) - inspection.text.begin(*first) >= REDELIVERY
         });
-        sort_by_key(&mut unavailable, |(first, _)| *first);
+        unavailable.sort_by_key(|(first, _)| *first);
         for (first, last) in unavailable {
             inspection.report("unavailable", last, |text| {
                 let (from, to, key) = (text.began(first), text.ended(last), text.operations.key(last));

@@ -34,6 +34,7 @@
 //! write it does not show.
 
 use history::{History, ValueId};
+use strum::VariantArray;
 
 use crate::checks::inspection::Proof;
 use crate::meter::Meter;
@@ -49,22 +50,34 @@ pub(crate) mod trace;
 /// The maximum number of explained violations per guarantee.
 const MAX_ANOMALIES: usize = 5;
 
-history::named_enum! {
-    /// A session guarantee.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-    pub enum Guarantee {
-        /// A session never reads an older value than before.
-        MonotonicReads = "monotonic-reads",
-        /// A session sees its own writes.
-        ReadYourWrites = "read-your-writes",
-        /// The writes of a session are seen in its order.
-        MonotonicWrites = "monotonic-writes",
-        /// A write comes after the values that its session had read.
-        WritesFollowReads = "writes-follow-reads",
-    }
+/// A session guarantee.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display, VariantArray)]
+#[display("{}", self.name())]
+pub enum Guarantee {
+    /// A session never reads an older value than before.
+    MonotonicReads,
+    /// A session sees its own writes.
+    ReadYourWrites,
+    /// The writes of a session are seen in its order.
+    MonotonicWrites,
+    /// A write comes after the values that its session had read.
+    WritesFollowReads,
 }
 
 impl Guarantee {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::MonotonicReads => "monotonic-reads",
+            Self::ReadYourWrites => "read-your-writes",
+            Self::MonotonicWrites => "monotonic-writes",
+            Self::WritesFollowReads => "writes-follow-reads",
+        }
+    }
+
     /// What it guarantees, in one line.
     pub fn promise(self) -> &'static str {
         match self {

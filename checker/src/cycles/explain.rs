@@ -1,12 +1,12 @@
 //! Explains cycles.
 
 use history::ValueId;
+use internal::lists::best_places;
 
 use super::cyclic_graph::Step;
 use super::graph::{Dependency, Timeline};
 use super::{CycleReason, CycleStep, MicroOperation, TransactionCycle, Versions};
 use crate::Anomaly;
-use crate::sorting::best_places;
 use crate::text::{Precision, capitalized, joined};
 
 /// The maximum number of steps that are described.

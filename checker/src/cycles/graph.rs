@@ -16,7 +16,6 @@ use rustc_hash::FxHashMap;
 use super::Order;
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter};
-use crate::sorting::sort_by_number;
 use crate::text::{Precision, number, who};
 
 /// Why one transaction comes before another.
@@ -372,7 +371,7 @@ pub(crate) fn by_invocation(operations: &Operations) -> Vec<u32> {
     let len = u32::try_from(operations.len()).expect("invariant: fewer than 2^31 operations in a history");
     let mut positions: Vec<u32> = (0..len).collect();
     if !positions.is_sorted_by_key(|at| operations.call(*at as usize)) {
-        sort_by_number(&mut positions, |at| operations.call(at as usize).0);
+        positions.sort_by_cached_key(|&at| operations.call(at as usize).0);
     }
     positions
 }

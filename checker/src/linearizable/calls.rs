@@ -8,7 +8,6 @@ use super::numbers::NumberedCall;
 use super::object::{CallOf, Object};
 use crate::CheckError;
 use crate::model::Effect;
-use crate::sorting::sort_by_key;
 
 /// One operation of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,7 +121,7 @@ pub(crate) fn calls_of<O: Object>(object: &O, operations: &Operations, positions
 
 pub(super) fn by_start(calls: &[NumberedCall]) -> Vec<&NumberedCall> {
     let mut by_start: Vec<&NumberedCall> = calls.iter().collect();
-    sort_by_key(&mut by_start, |call| (call.start, call.position));
+    by_start.sort_by_key(|call| (call.start, call.position));
     by_start
 }
 

@@ -16,13 +16,13 @@
 //! a general search decides these. Start reading at [`decide`].
 
 use history::ValueId;
+use internal::lists::distinct;
 
 use super::objects::collection::CollectionCall;
 use crate::grouping::Keyed;
 use crate::meter::{Limit, Poller};
 use crate::model::collection::Kind;
 use crate::model::{CollectionOp, CollectionRet};
-use crate::sorting::{distinct, sort_by_key, sort_by_number};
 
 mod stack;
 
@@ -189,7 +189,7 @@ impl Span {
 /// The indices of some spans, by one of their times.
 fn sorted(spans: &[Span], keep: impl Fn(&Span) -> bool, time: impl Fn(&Span) -> u64) -> Vec<u32> {
     let mut indices: Vec<u32> = (0..).zip(spans).filter(|(_, span)| keep(span)).map(|(at, _)| at).collect();
-    sort_by_number(&mut indices, |at| time(&spans[at as usize]));
+    indices.sort_by_cached_key(|&at| time(&spans[at as usize]));
     indices
 }
 
@@ -224,7 +224,7 @@ impl<'a> Spans<'a> {
         all.extend((0..).zip(&lifetimes.values).filter_map(Span::new));
         let unremoved = sorted(&all, Span::is_unremoved, |span| span.insert_end);
         let mut pending_removes = lifetimes.pending_removes.clone();
-        sort_by_key(&mut pending_removes, |remove| (remove.start, remove.id));
+        pending_removes.sort_by_key(|remove| (remove.start, remove.id));
         let mut spans = Self { lifetimes, all, unremoved: Vec::new(), pending_removes };
         spans.assign(unremoved);
         spans

@@ -15,7 +15,6 @@ use super::shrink::Core;
 use super::time_slices::{TimeSlice, inside};
 use crate::delta_debugging::reduce;
 use crate::meter::Meter;
-use crate::sorting::sort_by_key;
 
 /// A core of up to so many operations is shown whole.
 const SHORT_CORE: usize = 3;
@@ -154,7 +153,7 @@ fn legal_order(
         is_legal(object, &[&calls, pending].concat(), object.initial(), meter) == Some(true)
     });
     calls.extend(needed);
-    sort_by_key(&mut calls, NumberedCall::end_or_never);
+    calls.sort_by_key(NumberedCall::end_or_never);
 
     // Each configuration on the path, with the call that was last tried in it.
     let initial = Configuration { next: 0, early: Vec::new(), state: object.initial() };

@@ -9,7 +9,6 @@ use std::iter::successors;
 use rustc_hash::FxHashMap;
 
 use super::numbers::{Numbered, NumberedCall, State, Transitions};
-use crate::sorting::sort_by_key;
 
 /// The maximum number of operations.
 const MAX_CALLS: usize = u128::BITS as usize;
@@ -83,7 +82,7 @@ pub(super) fn surroundings(
     let last = successors(places.last().and_then(|at| step_to(*at)), |(before, ..)| step_to(*before))
         .find(|(before, call, at)| call.is_certain() || walk.nodes[*before].state != walk.nodes[*at].state)
         .map(|(_, call, _)| call.position);
-    sort_by_key(&mut places, |at| walk.nodes[*at].state.0);
+    places.sort_by_key(|at| walk.nodes[*at].state.0);
     places.dedup_by_key(|at| walk.nodes[*at].state);
     Surroundings {
         states: places.into_iter().map(|at| walk.nodes[at].state).collect(),

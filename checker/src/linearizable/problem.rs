@@ -16,7 +16,6 @@ use rustc_hash::FxHashMap;
 use super::bits::{COUNTERS_PER_WORD, WORD_BITS};
 use super::numbers::{Kind, Numbered, NumberedCall, Transitions};
 use crate::model::Effect;
-use crate::sorting::sort_by_key;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum EventKind {
@@ -139,7 +138,7 @@ fn assign_counters(operations: &[Operation]) -> (Vec<u32>, Vec<Operation>) {
         members.entry(operation.kind).or_default().push(at);
     }
     let mut groups: Vec<Vec<u32>> = members.into_values().filter(|group| group.len() > 1).collect();
-    sort_by_key(&mut groups, |group| group[0]);
+    groups.sort_by_key(|group| group[0]);
     let mut counters = Vec::new();
     for chunk in groups.iter().flat_map(|group| group.chunks(MAX_COUNT as usize)) {
         chunk.iter().for_each(|at| counter_of[*at as usize] = counters.len() as u32);

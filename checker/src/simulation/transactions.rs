@@ -17,6 +17,7 @@ use std::rc::Rc;
 use std::str::FromStr;
 
 use serde_json::{Value, json};
+use strum::VariantArray;
 
 use super::clients::{Effect, Falsified, Model, Turn};
 use super::{Random, Simulation, UnknownName, find};
@@ -31,37 +32,36 @@ const LAG_COMMITS: u64 = 64;
 /// The share of transactions that their client aborts, in percent.
 const ABORTED_PERCENT: u64 = 3;
 
-history::named_enum! {
-    /// How a simulated database isolates transactions.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-    pub enum Database {
-        /// A transaction takes effect atomically between its invocation and its completion: no anomalies.
-        #[default]
-        StrictSerializable = "strict-serializable",
-        /// Transactions that only read may be stale, but never older than their own session.
-        StrongSessionSerializable = "strong-session-serializable",
-        /// Transactions that only read may be stale.
-        Serializable = "serializable",
-        /// Reads see a snapshot of the start of the transaction; of two concurrent writers of a key one is refused. Write skew is
-        /// possible.
-        StrongSnapshotIsolation = "strong-snapshot-isolation",
-        /// The snapshot may be older, but not older than the session.
-        StrongSessionSnapshotIsolation = "strong-session-snapshot-isolation",
-        /// The snapshot may be older.
-        SnapshotIsolation = "snapshot-isolation",
-        /// Two sites, each with snapshot isolation, that replicate with a delay (parallel snapshot isolation): long forks.
-        Causal = "causal",
-        /// Locks for writes; each read sees the data that is committed at its time. Updates get lost.
-        ReadCommitted = "read-committed",
-        /// Locks for writes; reads see everything, also aborted and intermediate writes.
-        ReadUncommitted = "read-uncommitted",
-        /// A bug: snapshot isolation without detection of write conflicts.
-        LostUpdate = "lost-update",
-        /// A bug: some reads go to a replica that lags behind.
-        StaleReplica = "stale-replica",
-        /// A bug: no isolation, and aborted writes stay.
-        DirtyWrite = "dirty-write",
-    }
+/// How a simulated database isolates transactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, derive_more::Display, VariantArray)]
+#[display("{}", self.name())]
+pub enum Database {
+    /// A transaction takes effect atomically between its invocation and its completion: no anomalies.
+    #[default]
+    StrictSerializable,
+    /// Transactions that only read may be stale, but never older than their own session.
+    StrongSessionSerializable,
+    /// Transactions that only read may be stale.
+    Serializable,
+    /// Reads see a snapshot of the start of the transaction; of two concurrent writers of a key one is refused. Write skew is
+    /// possible.
+    StrongSnapshotIsolation,
+    /// The snapshot may be older, but not older than the session.
+    StrongSessionSnapshotIsolation,
+    /// The snapshot may be older.
+    SnapshotIsolation,
+    /// Two sites, each with snapshot isolation, that replicate with a delay (parallel snapshot isolation): long forks.
+    Causal,
+    /// Locks for writes; each read sees the data that is committed at its time. Updates get lost.
+    ReadCommitted,
+    /// Locks for writes; reads see everything, also aborted and intermediate writes.
+    ReadUncommitted,
+    /// A bug: snapshot isolation without detection of write conflicts.
+    LostUpdate,
+    /// A bug: some reads go to a replica that lags behind.
+    StaleReplica,
+    /// A bug: no isolation, and aborted writes stay.
+    DirtyWrite,
 }
 
 /// When a transaction reads and writes.
@@ -76,6 +76,27 @@ enum Scheme {
 }
 
 impl Database {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::StrictSerializable => "strict-serializable",
+            Self::StrongSessionSerializable => "strong-session-serializable",
+            Self::Serializable => "serializable",
+            Self::StrongSnapshotIsolation => "strong-snapshot-isolation",
+            Self::StrongSessionSnapshotIsolation => "strong-session-snapshot-isolation",
+            Self::SnapshotIsolation => "snapshot-isolation",
+            Self::Causal => "causal",
+            Self::ReadCommitted => "read-committed",
+            Self::ReadUncommitted => "read-uncommitted",
+            Self::LostUpdate => "lost-update",
+            Self::StaleReplica => "stale-replica",
+            Self::DirtyWrite => "dirty-write",
+        }
+    }
+
     /// The consistency model that the database claims; one with a bug does not keep it.
     pub fn claim(self) -> Isolation {
         match self {

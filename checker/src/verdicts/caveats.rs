@@ -1,8 +1,8 @@
 //! What the [caveats](history::Caveat) of a run mean for its verdict, and the sentences that say so.
 
 use history::{Caveat, MissingFault, RunEvent};
+use internal::lists::distinct;
 
-use crate::sorting::distinct;
 use crate::{Anomaly, Need};
 
 /// The caveats of one run.

@@ -13,6 +13,7 @@ mod tests;
 use history::{
     Caveat, FaultPhase, History, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo,
 };
+use internal::lists::merge_ranges;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
@@ -20,7 +21,6 @@ use self::final_reads::FinalReads;
 pub use self::final_reads::is_same_refusal;
 use crate::events::{self, FaultEvent, fault_events, faults, phase};
 use crate::grouping::Keyed;
-use crate::sorting::merge_ranges;
 use crate::{Counts, Coverage, FaultTally};
 
 /// The minimum coverage of a workload.

@@ -5,8 +5,8 @@
 
 use std::borrow::Cow;
 
-use history::text::DISK_IS_FULL;
 use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo};
+use internal::text::DISK_IS_FULL;
 
 use super::caveats::Caveats;
 use super::lost_append;

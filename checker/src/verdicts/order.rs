@@ -6,7 +6,6 @@ use rustc_hash::FxHashMap;
 use crate::Anomaly;
 use crate::coverage::windows;
 use crate::run_health::first_acknowledged;
-use crate::sorting::sort_by_key;
 use crate::verdict::LOSSES;
 
 /// From the first invocation of a proof to its last event.
@@ -79,11 +78,11 @@ pub(super) fn sort(anomalies: &mut Vec<Anomaly>, history: &History, events: &[Ru
         });
         Ranked { anomaly, span, difficulty }
     }));
-    sort_by_key(&mut ranked, |one| (one.span.map_or(usize::MAX, TimeSpan::seconds), one.difficulty));
+    ranked.sort_by_key(|one| (one.span.map_or(usize::MAX, TimeSpan::seconds), one.difficulty));
 
     let rounds = repetitions(ranked.iter().map(|one| &*one.anomaly.kind));
     let mut ranked = Vec::from_iter(rounds.into_iter().zip(ranked));
-    sort_by_key(&mut ranked, |(round, one)| {
+    ranked.sort_by_key(|(round, one)| {
         (*round, one.anomaly.kind == "unavailable", one.span.is_none(), !one.is_loss(), one.difficulty)
     });
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use history::{History, Nanos, Outcome};
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use crate::Progress;
 use crate::cycles::Order;
@@ -38,17 +39,30 @@ impl Default for Budget {
     }
 }
 
-history::named_enum! {
-    /// The outcome of one check.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-    #[serde(rename_all = "lowercase")]
-    pub enum CheckOutcome {
-        /// The history satisfies the claim.
-        Valid = "valid",
-        /// An anomaly is proven.
-        Violation = "violation",
-        /// The budget was exhausted, or there was nothing to check.
-        Unknown = "unknown",
+/// The outcome of one check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display, VariantArray)]
+#[display("{}", self.name())]
+#[serde(rename_all = "lowercase")]
+pub enum CheckOutcome {
+    /// The history satisfies the claim.
+    Valid,
+    /// An anomaly is proven.
+    Violation,
+    /// The budget was exhausted, or there was nothing to check.
+    Unknown,
+}
+
+impl CheckOutcome {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Valid => "valid",
+            Self::Violation => "violation",
+            Self::Unknown => "unknown",
+        }
     }
 }
 
@@ -311,19 +325,46 @@ impl Finding {
     }
 }
 
-history::named_enum! {
-    /// The outcome of a run.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-    #[serde(rename_all = "lowercase")]
-    pub enum RunOutcome {
-        /// The history satisfies the claim, and the coverage is sufficient.
-        Valid = "valid",
-        /// A check exhausted its budget, or the coverage is too low.
-        Unknown = "unknown",
-        /// The harness failed.
-        Infrastructure = "infrastructure",
-        /// An anomaly is proven.
-        Violation = "violation",
+/// The outcome of a run.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    derive_more::Display,
+    VariantArray,
+)]
+#[display("{}", self.name())]
+#[serde(rename_all = "lowercase")]
+pub enum RunOutcome {
+    /// The history satisfies the claim, and the coverage is sufficient.
+    Valid,
+    /// A check exhausted its budget, or the coverage is too low.
+    Unknown,
+    /// The harness failed.
+    Infrastructure,
+    /// An anomaly is proven.
+    Violation,
+}
+
+impl RunOutcome {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Valid => "valid",
+            Self::Unknown => "unknown",
+            Self::Infrastructure => "infrastructure",
+            Self::Violation => "violation",
+        }
     }
 }
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::{Anomaly, Expect, RunOutcome, Verdict, run_health};
-use history::sorting::distinct;
 use history::{RunPaths, read_history};
+use internal::lists::distinct;
 use reports::campaign::{Cell, Figures, FirstAnomaly, PlannedRun, Row, RunResult, Status};
 use reports::first_of_each_kind;
 use serde_json::Value;

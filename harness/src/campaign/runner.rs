@@ -13,10 +13,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use checker::{Expect, RunOutcome};
-use history::text::count;
+use internal::text::count;
 use parking_lot::{Condvar, Mutex};
 use reports::campaign::{CampaignLink, PlannedRun, RunResult, Status};
 use rustix::process::{Pid, Signal, kill_process};
+use strum::VariantArray;
 use targets::Target;
 use targets::system::is_path;
 use tokio::sync::watch;
@@ -87,7 +88,7 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
             running: Vec::new(),
             full_disk: None,
             overhead: Duration::from_millis(OVERHEAD_MS),
-            counts: [0; Status::ALL.len()],
+            counts: [0; Status::VARIANTS.len()],
             last_line: Instant::now(),
             failed: None,
         }),
@@ -153,7 +154,7 @@ struct State<'a> {
     all: usize,
     /// What runs took besides their load.
     overhead: Duration,
-    counts: [usize; Status::ALL.len()],
+    counts: [usize; Status::VARIANTS.len()],
     last_line: Instant,
     /// Why the campaign cannot go on.
     failed: Option<anyhow::Error>,
@@ -384,7 +385,7 @@ impl State<'_> {
     }
 
     fn counted(&self) -> String {
-        let named = Status::ALL.iter().zip(self.counts).filter(|(_, count)| *count > 0);
+        let named = Status::VARIANTS.iter().zip(self.counts).filter(|(_, count)| *count > 0);
         let named: Vec<String> = named.map(|(status, count)| format!("{count} {}", status.name())).collect();
         format!("{} of {}: {}", self.done, count(self.all, "run"), named.join(", "))
     }

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use history::MissingFault;
-use history::sorting::distinct;
-use history::text::count;
+use internal::lists::distinct;
+use internal::text::count;
 use jiff::civil::Date;
 use reports::campaign::{PlanHeader, Summary};
 

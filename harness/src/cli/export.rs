@@ -7,8 +7,8 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use history::import::{Choices, EdnWriter, EventReader, Format, ReadOptions};
-use history::text::count;
 use history::{Event, EventKind, Nanos, Order, ReadError, Truncation};
+use internal::text::count;
 use reports::merged::{Filter, write_trace};
 use serde_json::Value;
 
@@ -95,7 +95,8 @@ fn interpretation(
         return Ok((Some(EventReader::find_order(path, options)?), Choices::default(), CasResults::new()));
     };
     let cas_rows = history.operations.iter().filter(|row| row.f == "cas");
-    let results = targets::map_of(cas_rows.filter_map(|row| Some((row.index, row.output.as_bool()?))));
+    let results: BTreeMap<_, _> =
+        cas_rows.filter_map(|row| Some((row.index, row.output.as_bool()?))).collect();
     Ok((Some(reader.order()), reader.choices(), results))
 }
 

@@ -27,17 +27,19 @@ pub(super) struct Args {
     yes: bool,
 }
 
-history::named_enum! {
-    /// What happens to a line, with the word that is printed before it.
-    #[derive(Debug, Clone, Copy, PartialEq)]
-    enum LineAction {
-        Run = "to run:",
-        AsRoot = "as root:",
-        /// It needs what the line before it provides, which is left to the user.
-        Later = "then:",
-        /// It is no command.
-        ByHand = "to do:",
-    }
+/// What happens to a line, with the word that is printed before it.
+#[derive(Debug, Clone, Copy, PartialEq, strum::Display)]
+enum LineAction {
+    #[strum(to_string = "to run:")]
+    Run,
+    #[strum(to_string = "as root:")]
+    AsRoot,
+    /// It needs what the line before it provides, which is left to the user.
+    #[strum(to_string = "then:")]
+    Later,
+    /// It is no command.
+    #[strum(to_string = "to do:")]
+    ByHand,
 }
 
 fn ways(lines: &str, is_root: bool, has: impl Fn(&str) -> bool) -> Vec<(LineAction, &str)> {
@@ -118,7 +120,7 @@ mod tests {
     fn only_root_runs_lines_that_need_its_rights() {
         let lines = "apt-get install -y maven\nmvn -q -f pom.xml\ncd /\n# get it from its maker, …";
         let found =
-            |is_root| Vec::from_iter(ways(lines, is_root, |_| false).iter().map(|(way, _)| way.name()));
+            |is_root| Vec::from_iter(ways(lines, is_root, |_| false).iter().map(|(way, _)| way.to_string()));
         assert_eq!(found(true), ["to run:", "to run:", "to run:", "to do:"]);
         assert_eq!(found(false), ["as root:", "then:", "to run:", "to do:"]);
     }

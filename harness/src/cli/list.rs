@@ -1,9 +1,10 @@
 //! `shakedown list`: the names that the command line accepts.
 
 use checker::{Claim, Spec};
-use history::sorting::distinct;
+use internal::lists::distinct;
 use nemesis::scenario::SHIPPED;
 use nemesis::{Event, Kind};
+use strum::VariantArray;
 use targets::Target;
 use targets::program::Functions;
 use targets::shipped::Shipped;
@@ -98,7 +99,7 @@ fn nemeses() -> Rows {
     let faults = Kind::ALL.into_iter().filter(|kind| kind.may_wait_for_event());
     let faults: Vec<&str> = faults.map(Kind::name).collect();
     let text = |event: Event| format!("when {} ({})", event.summary(), faults.join(", "));
-    let events = Event::ALL.map(|event| (format!("FAULT@{event}[:N]"), text(event)));
+    let events = Event::VARIANTS.iter().copied().map(|event| (format!("FAULT@{event}[:N]"), text(event)));
     kinds.into_iter().chain(events).chain(scenarios()).collect()
 }
 

@@ -12,7 +12,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, ensure};
 use checker::RunOutcome;
-use history::{RunPaths, text};
+use history::RunPaths;
+use internal::text;
 use serde::Deserialize;
 
 use crate::exit::{self, usage};

@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use anyhow::Context;
-use history::sorting::distinct;
 use history::{NodeId, RunPaths};
+use internal::lists::distinct;
 use reports::merged::{Filter, LogFile, Recording, Selection, Sources};
 use targets::Server;
 

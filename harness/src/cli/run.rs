@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use history::MissingFault;
-use history::text::count;
+use internal::text::count;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
 use crate::plan::arguments::{Arguments, completed, parsed, plan};

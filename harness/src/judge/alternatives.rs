@@ -21,8 +21,8 @@ use history::import::{
     EventReader, Format, InitialState, assume_initial_state, has_unexplained_state, rename_inserts,
     write_initial_state,
 };
-use history::text::capitalized;
 use history::{Header, History, NameId, Nanos, Operation, Operations, Order, Outcome, Process, ValueId};
+use internal::text::capitalized;
 use reports::HistoryInfo;
 use serde::Serialize;
 use serde_json::Value;

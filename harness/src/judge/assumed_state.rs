@@ -6,7 +6,7 @@
 
 use checker::{Check, RunOutcome, Spec};
 use history::import::InitialState;
-use history::text::{capitalized, count, shortened};
+use internal::text::{capitalized, count, shortened};
 use serde::Serialize;
 use serde_json::Value;
 

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
 
 use checker::{Anomaly, Budget, CheckError, Finding};
-use history::text::quoted;
 use history::{Event, EventKind, History, Nanos, Operations, Outcome};
+use internal::text::quoted;
 use serde::Deserialize;
 use serde_json::Value;
 

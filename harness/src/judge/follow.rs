@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use checker::{Budget, Check, CheckResult, RunOutcome, Spec, Standing, Stream, decide_counted};
-use history::text::count;
 use history::{Event, Header, HistoryReader, Order, ReadError, Timeline, Truncation};
+use internal::text::count;
 
 use super::{CheckReport, truncation_remark};
 

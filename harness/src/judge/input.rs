@@ -7,9 +7,9 @@ use checker::Claim;
 use history::import::{
     EventReader, Format, InitialState, ReadOptions, adopt_completions, locate, unify_numbers,
 };
-use history::text::count;
 use history::timeline::{Found, Unit};
 use history::{Header, History, Merger, Nanos, Order, Truncation};
+use internal::text::count;
 use serde_json::Value;
 
 use super::{Reading, clock_error};

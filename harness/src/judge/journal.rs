@@ -7,8 +7,8 @@ use std::path::Path;
 
 use checker::Finding;
 use checker::run_health::show;
-use history::text::{count, shortened};
 use history::{Message, Nanos, Operations, open_input};
+use internal::text::{count, shortened};
 use reports::carries;
 use serde_json::Value;
 

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use checker::{Budget, CheckError, CheckOutcome, Claim, CustomModel, Finding, Invocation, linearizable_as};
 use history::canonical::{is_rounded, write_whole_numbers};
-use history::text::quoted;
 use history::{History, Operation};
+use internal::text::quoted;
 use parking_lot::{Condvar, Mutex};
 use serde::Deserialize;
 use serde::de::IgnoredAny;

@@ -69,7 +69,7 @@ fn of_environment(variable: impl Fn(&str) -> Option<String>) -> About {
         return About::new();
     };
     let known = [("commit", commit), ("branch", branch), ("job", job)];
-    targets::map_of(known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))))
+    known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
 /// A path as CI systems know it, for links in `junit.xml`: Jenkins wants absolute ones, and GitLab those below the project.

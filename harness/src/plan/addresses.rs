@@ -3,7 +3,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use history::text::count;
+use internal::text::count;
 use targets::Node;
 
 use super::Plan;

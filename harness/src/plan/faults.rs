@@ -11,6 +11,7 @@ use nemesis::scenario::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::schedule::{Quorum, Setting, Timing};
 use nemesis::{Event, Kind, Nemesis, UnknownNemesis};
 use serde::Serializer;
+use strum::VariantArray;
 use targets::{DefaultFaults, NODE_LIMIT, Target};
 
 use super::machine::Mechanism;
@@ -157,7 +158,7 @@ pub(crate) fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>
         }
         _ => None,
     };
-    Ok(Event::ALL.into_iter().map(|event| (event, obstacle(event))).collect())
+    Ok(Event::VARIANTS.iter().copied().map(|event| (event, obstacle(event))).collect())
 }
 
 /// Why there are no proxies between the nodes, if that is so.

@@ -18,8 +18,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
 use history::Clock;
-use history::text::count;
+use internal::text::count;
 use nemesis::EventSink;
+use strum::VariantArray;
 use targets::{ClientFinding, Target};
 use tokio::sync::{mpsc, watch};
 
@@ -123,7 +124,7 @@ async fn test(
         output.line(word, &format!("{functions} (needed by {})", workloads.join(", ")));
     }
     if output.bugs.get() > 0 {
-        return Ok(Fault::ALL.len());
+        return Ok(Fault::VARIANTS.len());
     }
     if !clients.uses_links() {
         let what = "the client does not use {ip}:{port}: its requests succeeded without a \
@@ -131,7 +132,7 @@ async fn test(
         let advice = "pass {ip} and {port} in `client` and connect to them, so that faults reach the \
                       client and each operation goes to the node that the history names";
         output.report("Address", what, advice);
-        return Ok(Fault::ALL.len());
+        return Ok(Fault::VARIANTS.len());
     }
 
     let home = clients.home();
@@ -216,7 +217,7 @@ async fn holds_by(deadline: Instant, pause: Duration, mut condition: impl AsyncF
 async fn faults(mut testbed: Testbed<'_>, output: &Output<'_>) -> anyhow::Result<usize> {
     if !testbed.clients.observers.can_read() {
         output.line("Not tested", "faults: no other client can read what this one writes");
-        return Ok(Fault::ALL.len());
+        return Ok(Fault::VARIANTS.len());
     }
     testbed.counts_effects = testbed.can_count_effects().await?;
     if !testbed.counts_effects {
@@ -225,7 +226,7 @@ async fn faults(mut testbed: Testbed<'_>, output: &Output<'_>) -> anyhow::Result
         output.line("Not tested", &format!("whether the client sends a write twice: {reason}"));
     }
     let (mut bugs, mut untested) = (Vec::new(), usize::from(!testbed.counts_effects));
-    'faults: for fault in Fault::ALL {
+    'faults: for &fault in Fault::VARIANTS {
         let (name, mut once, mut reason) = (fault.name(), Vec::new(), String::new());
         for _ in 0..ATTEMPTS {
             match testbed.write_under(fault).await? {

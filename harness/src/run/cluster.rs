@@ -276,5 +276,5 @@ fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId
         };
         (node.clone(), launch)
     };
-    targets::map_of(network.listens.iter().map(launch))
+    network.listens.iter().map(launch).collect()
 }

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use checker::coverage::is_same_refusal;
-use history::text::DECLINED;
 use history::{Event, Nanos, NodeId, Process};
+use internal::text::DECLINED;
 use nemesis::OpenOperations;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,

@@ -18,8 +18,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use checker::run_health;
-use history::text::{count, shortened};
 use history::{NodeId, RunEvent, RunPaths};
+use internal::text::{count, shortened};
 use memchr::memchr_iter;
 use nemesis::output;
 use targets::Server;

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::text::DISK_IS_FULL;
 use history::{Caveat, Clock, Nanos, NodeId, RunEvent};
+use internal::text::DISK_IS_FULL;
 use nemesis::guardian::ExitStatus;
 use parking_lot::Mutex;
 

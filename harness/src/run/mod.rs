@@ -31,8 +31,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
-use history::text::count;
 use history::{History, MissingFault, RunEvent, RunInfo, RunPaths};
+use internal::text::count;
 use targets::Situation;
 use tokio::sync::watch;
 

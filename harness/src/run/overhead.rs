@@ -5,6 +5,7 @@
 //! faults. The caller measures memory and processor time from outside, and reads latencies from the recorded history. The cost of
 //! real clients is not included, unless the answers come from a client program.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::future::ready;
 use std::path::{Path, PathBuf};
@@ -101,7 +102,7 @@ fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientProgram
         supervisor: Some(ProgramCommand::THIS.into()),
     };
     let offer = greeting(&command, GREETING_LIMIT).map_err(anyhow::Error::msg)?;
-    Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, targets::map_of([(NodeId::numbered(1), command)]))))
+    Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, BTreeMap::from([(NodeId::numbered(1), command)]))))
 }
 
 /// A load that is recorded in `dir`.

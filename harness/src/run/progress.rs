@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use history::text::count;
 use history::{FaultPhase, NodeId, RunEvent};
 use indicatif::{ProgressBar, ProgressStyle};
+use internal::text::count;
 use parking_lot::Mutex;
 
 use super::recorder::{LiveCounts, Recorder};

@@ -156,7 +156,7 @@ pub(crate) fn environment() -> BTreeMap<String, String> {
         ("load_average", field("/proc/loadavg", "")),
         ("uid", Some(rustix::process::getuid().as_raw().to_string())),
     ];
-    targets::map_of(all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))))
+    all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }
 
 #[cfg(test)]

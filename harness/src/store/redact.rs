@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
-use history::sorting::distinct;
+use internal::lists::distinct;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use targets::system::LEAST_SECRET_CHARS;

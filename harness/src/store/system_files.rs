@@ -103,7 +103,7 @@ fn digests(here: &Path, names: impl Iterator<Item = PathBuf>) -> anyhow::Result<
         let digest = if path.is_dir() { String::new() } else { digest::of_file(&path)? };
         Ok((name, digest))
     };
-    names.map(digest).collect::<anyhow::Result<Vec<_>>>().map(targets::map_of)
+    names.map(digest).collect()
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
-use crate::sorting::sort_by_key;
 use crate::{NameId, Nanos, Operations, Outcome, ValueId};
 
 /// Functions that write values, and functions that observe them.
@@ -234,7 +233,7 @@ impl Adoption<'_> {
         let known: FxHashSet<Keyed> = (0..self.operations.len()).filter_map(keyed).collect();
         let observed = self.observed.iter().filter(|(keyed, _)| !known.contains(keyed));
         let mut unexplained: Vec<(Nanos, Keyed)> = observed.map(|(keyed, first)| (*first, *keyed)).collect();
-        sort_by_key(&mut unexplained, |observed| *observed);
+        unexplained.sort();
         unexplained
     }
 

@@ -7,6 +7,7 @@
 use std::io::{BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 
+use internal::lists::distinct;
 use serde_json::{Map, Value};
 
 use super::edn::Forms;
@@ -21,7 +22,6 @@ use super::{Format, shortened};
 use crate::Event;
 use crate::file::{LINE_LIMIT_BYTES, ReadError, open_input};
 use crate::input::from_parts;
-use crate::sorting::distinct;
 use crate::stop::Stop;
 
 /// How much of a file is examined.

@@ -32,7 +32,6 @@ use super::json::Objects;
 use super::order::Ordered;
 use super::source::Source;
 use super::{CompleteOperations, Origin, check_number, incomplete};
-use crate::sorting::sort_by_key;
 use crate::stop::Stop;
 use crate::{Event, EventKind, Nanos, Process, ReadError, open_input};
 
@@ -81,7 +80,7 @@ pub(super) fn read(
         read_file(file, Objects::new(Source::new(input))).map_err(|stop| incomplete(stop).in_file(path))?;
     }
     // The sort is stable, so operations of a client with equal times keep the order of the file.
-    sort_by_key(&mut operations, |(_, [invocation, _])| invocation.time);
+    operations.sort_by_key(|(_, [invocation, _])| invocation.time);
     let mut ordered = Ordered::default();
     for (origin, events) in operations {
         for event in events {
@@ -104,7 +103,7 @@ fn client_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
         let reason = format!("no client-*/{CLIENT_FILE} in this directory");
         return Err(io::Error::new(io::ErrorKind::NotFound, reason));
     }
-    sort_by_key(&mut files, |file| (file.as_os_str().len(), file.clone()));
+    files.sort_by_key(|file| (file.as_os_str().len(), file.clone()));
     Ok(files)
 }
 

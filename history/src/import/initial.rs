@@ -9,7 +9,6 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
-use crate::sorting::sort_by_key;
 use crate::{History, NameId, Nanos, Operation, Operations, Outcome, Process, ValueId, Values};
 
 /// Keys with their initial values. The key is `null` if the history has only one object.
@@ -116,7 +115,7 @@ impl Earliest {
 
 /// The keys with their initial values, in the order in which these were observed. `name` gives the key with an id.
 fn state(values: &Values, mut found: Vec<(Observation, u32)>, name: &dyn Fn(u32) -> Value) -> InitialState {
-    sort_by_key(&mut found, |read| *read);
+    found.sort();
     found.into_iter().map(|((.., value), key)| (name(key), values.get(value).unwrap_or_default())).collect()
 }
 
@@ -280,7 +279,7 @@ pub fn write_initial_values(history: &mut History) -> Vec<(Value, Value)> {
         }
     }
     let mut found: Vec<_> = first.into_values().collect();
-    sort_by_key(&mut found, |read| *read);
+    found.sort();
     let json = |id| operations.values().get(id).unwrap_or_default();
     let state: InitialState = found.into_iter().map(|(.., key, value)| (json(key), json(value))).collect();
     if !state.is_empty() {

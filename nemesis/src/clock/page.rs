@@ -22,6 +22,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::skew::{Movement, Skew};
@@ -48,18 +49,24 @@ pub(crate) const READINGS_OFFSET: usize = 8;
 /// never goes back.
 const CARRY_MARGIN: Duration = Duration::from_millis(250);
 
-history::named_enum! {
-    /// Clocks that are changed together.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-    pub enum Area {
-        /// The time of day.
-        Wall = "wall clock",
-        /// The time since boot.
-        Monotonic = "monotonic clock",
-    }
+/// Clocks that are changed together.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display, strum::IntoStaticStr, VariantArray,
+)]
+pub enum Area {
+    /// The time of day.
+    #[strum(to_string = "wall clock")]
+    Wall,
+    /// The time since boot.
+    #[strum(to_string = "monotonic clock")]
+    Monotonic,
 }
 
 impl Area {
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// The clock that represents the others.
     pub(crate) fn clock(self) -> libc::clockid_t {
         match self {
@@ -136,9 +143,9 @@ pub struct NodeClock {
     /// Held during a change of a clock.
     writer: Mutex<()>,
     /// Held by the fault that has reserved a clock.
-    claims: [Arc<AsyncMutex<()>>; Area::ALL.len()],
+    claims: [Arc<AsyncMutex<()>>; Area::VARIANTS.len()],
     /// Whether the server has not read a clock since the load began.
-    lacks_reader: [AtomicBool; Area::ALL.len()],
+    lacks_reader: [AtomicBool; Area::VARIANTS.len()],
 }
 
 impl NodeClock {
@@ -154,7 +161,7 @@ impl NodeClock {
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path)?;
         file.write_all_at(&vec![0; FILE_BYTES], 0)?;
         let memory = Memory::of(&file)?;
-        for area in Area::ALL {
+        for &area in Area::VARIANTS {
             memory.word(area.start()).store(VERSION_STEP, Ordering::Release);
         }
         Ok(Self {
@@ -233,7 +240,7 @@ impl NodeClock {
 
     /// Treats each clock as unused until the server reads it again.
     pub(crate) fn require_reader(&self) {
-        for area in Area::ALL {
+        for &area in Area::VARIANTS {
             // This changes nothing but the version, which a program reports when it reads the clock.
             self.make_right(area);
             self.lacks_reader[area as usize].store(true, Ordering::Relaxed);

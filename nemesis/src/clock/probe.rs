@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use history::NodeId;
+use strum::VariantArray;
 
 use super::ClockFile;
 use super::page::{Area, NodeClock, Reader, shown_ns, true_ns};
@@ -39,7 +40,7 @@ pub(crate) fn run_if_requested() {
 
 fn parse(asked: &str) -> Option<(Area, Duration)> {
     let (name, pause) = asked.rsplit_once(' ')?;
-    let area = Area::ALL.into_iter().find(|area| area.name() == name)?;
+    let area = Area::VARIANTS.iter().copied().find(|area| area.name() == name)?;
     Some((area, Duration::from_nanos(pause.parse().ok()?)))
 }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::text::count;
+use internal::text::count;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep};
 

@@ -11,19 +11,24 @@ use super::image::{PAGE_BYTES, Page, read_up_to};
 use super::inodes::{Inode, Inodes};
 use crate::rng::SeededRng;
 
-history::named_enum! {
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    pub(crate) enum Form {
-        /// Reads return the page with a flipped bit; the stored page is correct.
-        Read = "read",
-        /// The page is stored with a flipped bit.
-        Stored = "stored",
-        /// The last write of the page, which an fsync saved, never reached the disk.
-        Stale = "stale",
-    }
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Form {
+    /// Reads return the page with a flipped bit; the stored page is correct.
+    Read,
+    /// The page is stored with a flipped bit.
+    Stored,
+    /// The last write of the page, which an fsync saved, never reached the disk.
+    Stale,
 }
 
-history::parsed_by_name!(Form);
+impl std::str::FromStr for Form {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        internal::text::parse_variant(name)
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Corruption {

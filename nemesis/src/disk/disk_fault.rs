@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::text::count;
+use internal::text::count;
 use regex_lite::Regex;
 
 use crate::disk::{Disk, Failure, Files, Operation, PROBE_FILE, probes};

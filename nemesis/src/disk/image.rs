@@ -18,7 +18,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use history::text::count;
+use internal::text::count;
 
 use crate::rng::SeededRng;
 

@@ -51,21 +51,26 @@ pub use usage::{FileUse, Usage};
 #[error("{0}")]
 pub struct DiskError(String);
 
-history::named_enum! {
-    /// What a disk saves without an fsync.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-    pub enum Promises {
-        /// Like ext4 in ordered mode: names and explicitly set sizes are saved at once; a file is written before it
-        /// replaces another.
-        #[default]
-        Ordered = "ordered",
-        /// Nothing: a created, moved or removed name needs an fsync of its directory, or of the file itself, and so does a
-        /// truncation.
-        Strict = "strict",
-    }
+/// What a disk saves without an fsync.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, strum::Display, strum::VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Promises {
+    /// Like ext4 in ordered mode: names and explicitly set sizes are saved at once; a file is written before it
+    /// replaces another.
+    #[default]
+    Ordered,
+    /// Nothing: a created, moved or removed name needs an fsync of its directory, or of the file itself, and so does a
+    /// truncation.
+    Strict,
 }
 
-history::parsed_by_name!(Promises);
+impl std::str::FromStr for Promises {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        internal::text::parse_variant(name)
+    }
+}
 
 #[derive(Debug, Default)]
 pub struct Disk {

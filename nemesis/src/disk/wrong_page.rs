@@ -20,7 +20,7 @@
 use std::sync::Arc;
 
 use history::NodeId;
-use history::text::count;
+use internal::text::count;
 use regex_lite::Regex;
 
 use crate::disk::damage::DAMAGE;

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::text::last_lines;
+use internal::text::last_lines;
 
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, words};

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::cluster::CustomFault;
-use history::text::last_lines;
+use internal::cluster::CustomFault;
+use internal::text::last_lines;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::time::{Instant, sleep, timeout};
 

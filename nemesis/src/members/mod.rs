@@ -18,7 +18,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use history::NodeId;
-use history::cluster::Reply;
+use internal::cluster::Reply;
 
 use crate::cluster::operate;
 use crate::disk::blocking;

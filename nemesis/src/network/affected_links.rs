@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::NodeId;
-use history::sorting::distinct;
+use internal::lists::distinct;
 
 use crate::fault::{FaultError, LINKS_PREFIX, Request, Skip};
 use crate::links::{FaultId, LinkStats, Rule};

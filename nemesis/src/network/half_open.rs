@@ -9,7 +9,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::text::count;
+use internal::text::count;
 
 use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};

@@ -13,7 +13,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::text::count;
+use internal::text::count;
 
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};

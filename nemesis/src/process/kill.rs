@@ -14,7 +14,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::text::count;
+use internal::text::count;
 
 use crate::disk::Loss;
 use crate::fault::{

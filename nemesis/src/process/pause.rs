@@ -6,7 +6,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::text::count;
+use internal::text::count;
 
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, any_left, list, unless_ended};

@@ -166,7 +166,7 @@ pub(crate) async fn resume(
     }
     let count = || TaskCount::of(&processes.tree(node));
     if until(HEAL_LIMIT, || count().none_stopped()).await {
-        return Ok(format!("{node} continues ({})", history::text::count(count().running, "task")));
+        return Ok(format!("{node} continues ({})", internal::text::count(count().running, "task")));
     }
     let reason = format!("{node} was sent SIGCONT, but {} of its tasks are still stopped", count().stopped);
     Err(FaultError::NotVerified(reason))

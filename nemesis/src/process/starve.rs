@@ -63,7 +63,7 @@ impl Fault for Starve {
         let mut evidence = Vec::new();
         for node in &self.victims.nodes {
             if let Some(count) = all_stopped(cluster.processes(), node).await? {
-                evidence.push(format!("{node} ({})", history::text::count(count.stopped, "task")));
+                evidence.push(format!("{node} ({})", internal::text::count(count.stopped, "task")));
             }
         }
         any_left(&evidence, &self.victims.nodes)?;

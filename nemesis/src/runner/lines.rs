@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use history::NodeId;
-use history::text::shortened;
+use internal::text::shortened;
 use regex_lite::Regex;
 use tokio::time::Instant;
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use strum::VariantArray;
+
 use super::*;
 
 const THREE: [Kind; 3] = [Kind::Kill, Kind::Pause, Kind::Partition];
@@ -312,7 +314,7 @@ fn long_schedules_of_a_seed_never_change() {
     let nemeses: Vec<Nemesis> = kinds.split(' ').map(|kind| kind.parse().unwrap()).collect();
     let mut text = String::new();
     for (nodes, has_leader) in [(1, true), (2, true), (3, true), (5, true), (5, false)] {
-        for quorum in Quorum::ALL {
+        for &quorum in Quorum::VARIANTS {
             let setting =
                 Setting { timing: with_quorum(quorum), has_leader, ..setting(1, LOAD * 9, FAST, nodes) };
             let faults = super::plan(&nemeses, &setting);

@@ -37,18 +37,17 @@ pub struct Quiet {
     pub period: Duration,
 }
 
-history::named_enum! {
-    /// Whether faults may leave less than a majority of the nodes running and connected.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-    pub enum Quorum {
-        /// Never: a fault that would break the quorum, alone or together with active ones, is skipped.
-        Never = "never",
-        /// By chance.
-        #[default]
-        AtMost = "at-most",
-        /// Whenever the kind of fault can.
-        Break = "break",
-    }
+/// Whether faults may leave less than a majority of the nodes running and connected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, strum::Display, strum::VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Quorum {
+    /// Never: a fault that would break the quorum, alone or together with active ones, is skipped.
+    Never,
+    /// By chance.
+    #[default]
+    AtMost,
+    /// Whenever the kind of fault can.
+    Break,
 }
 
 /// A duration with its unit: `300ms`, `1.5s`, `2m`.
@@ -105,7 +104,13 @@ impl FromStr for Quiet {
     }
 }
 
-history::parsed_by_name!(Quorum);
+impl FromStr for Quorum {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        internal::text::parse_variant(name)
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -12,6 +12,8 @@
 //! `trap` holds it, and `operations` knows what the clients do meanwhile.
 //! The runner lets a fault wait (`runner/catch.rs`).
 
+use strum::VariantArray;
+
 mod detector;
 mod hold;
 mod operations;
@@ -26,22 +28,37 @@ pub(crate) use hold::HOLD;
 pub use operations::{OpenOperation, OpenOperations};
 pub(crate) use trap::{Caught, Place, Powerless, Trap};
 
-history::named_enum! {
-    /// What a fault can wait for. [`Event::summary`] says when each one happens.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Event {
-        Acked = "acked",
-        Sync = "sync",
-        Names = "names",
-        Hub = "hub",
-        Answer = "answer",
-        Bulk = "bulk",
-        Back = "back",
-        Asked = "asked",
-    }
+/// What a fault can wait for. [`Event::summary`] says when each one happens.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    strum::Display,
+    strum::IntoStaticStr,
+    VariantArray,
+)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Event {
+    Acked,
+    Sync,
+    Names,
+    Hub,
+    Answer,
+    Bulk,
+    Back,
+    Asked,
 }
 
 impl Event {
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// When it happens, as the end of a sentence.
     pub fn summary(self) -> &'static str {
         match self {
@@ -96,10 +113,10 @@ impl FromStr for Trigger {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, number) = text.split_once(':').unwrap_or((text, "1"));
-        let event = Event::ALL.into_iter().find(|event| event.name() == name);
+        let event = Event::VARIANTS.iter().copied().find(|event| event.name() == name);
         let number = number.parse().ok().filter(|number| *number > 0);
         let (Some(event), Some(number)) = (event, number) else {
-            let names = Event::ALL.map(Event::name).join(", ");
+            let names = Event::VARIANTS.iter().copied().map(Event::name).collect::<Vec<_>>().join(", ");
             return Err(format!(
                 "{text:?} is no event; possible are {names}, each with a number such as `acked:3` for the third"
             ));
@@ -114,7 +131,7 @@ mod tests {
 
     #[test]
     fn trigger_is_read_as_it_is_written() {
-        for event in Event::ALL {
+        for &event in Event::VARIANTS {
             for number in [1, 3] {
                 let trigger = Trigger { event, number };
                 assert_eq!(trigger.to_string().parse(), Ok(trigger));

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use history::text::count;
 use history::{NodeId, Process};
+use internal::text::count;
 use parking_lot::Mutex;
 
 /// The operations that clients are performing. Clones share them. While no trigger waits, nothing is stored.

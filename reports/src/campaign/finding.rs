@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
-use history::sorting::sort_by_key;
 
 use super::past::{Failure, UNEXPECTED_PASS};
 use super::summary::by_cell;
@@ -55,17 +54,17 @@ pub(crate) struct Words<'a> {
 pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
     let (plan, cells) = (&summary.plan, by_cell(&summary.runs));
     let mut found = Vec::from_iter(cells.values().flat_map(|rows| of_cell(summary, rows)));
-    sort_by_key(&mut found, |finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
+    found.sort_by_key(|finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
 
     // Reports show only the first findings, and one bug can fail a hundred cells.
     let mut seen = BTreeSet::new();
     let (mut found, repeats): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|finding| seen.insert((finding.topic, finding.words.kind)));
     found.extend(repeats);
-    sort_by_key(&mut found, |finding| finding.topic);
+    found.sort_by_key(|finding| finding.topic);
 
     let mut gone = plan.past.gone(plan.commit(), &summary.runs);
-    sort_by_key(&mut gone, |(_, gone, _)| *gone);
+    gone.sort_by_key(|(_, gone, _)| *gone);
     for (failure, gone, sentence) in gone {
         let all = &cells[failure.cell.as_str()];
         let cell = &all[0].planned.cell;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use history::sorting::distinct;
+use internal::lists::distinct;
 use jiff::ToSpan;
 
 use super::finding::{Finding, Topic};

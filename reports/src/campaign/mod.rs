@@ -24,6 +24,7 @@ pub use plan::{
 pub use summary::{Row, Status, Summary};
 
 use history::MissingFault;
+use strum::VariantArray;
 
 use self::finding::{Topic, findings};
 use crate::text::{joined, plural, prefixed};
@@ -53,8 +54,8 @@ pub fn render(summary: &Summary, place: &str) -> Result<Files, ReportError> {
 
 /// The result in one line: `18 runs: 3 cells fail, 1 of them new since 2026-12-21. 6 failed, 12 passed`.
 pub fn headline(summary: &Summary) -> String {
-    let counts = Status::ALL.map(|status| (summary.count(status), status.name()));
-    let counts = counts.iter().filter(|(count, _)| *count > 0);
+    let counts = Status::VARIANTS.iter().copied().map(|status| (summary.count(status), status.name()));
+    let counts = counts.filter(|(count, _)| *count > 0);
     let counts: Vec<String> = counts.map(|(count, name)| format!("{count} {name}")).collect();
     let all = plural(summary.runs.len(), "run");
     all + &prefixed(": ", &joined(&[&news(summary), &counts.join(", ")], ". "))

@@ -104,16 +104,22 @@ pub struct CampaignLink {
     pub known: Vec<String>,
 }
 
-history::named_enum! {
-    /// What became of a failure that no run of a campaign had.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-    pub enum Gone {
-        /// Another build passed so often that chance does not explain it.
-        Fixed = "fixed",
-        /// The same build passed with the same options.
-        Flaky = "flaky",
-        /// Neither is known.
-        NotSeen = "not seen this time",
+/// What became of a failure that no run of a campaign had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Gone {
+    /// Another build passed so often that chance does not explain it.
+    Fixed,
+    /// The same build passed with the same options.
+    Flaky,
+    /// Neither is known.
+    #[strum(to_string = "not seen this time")]
+    NotSeen,
+}
+
+impl Gone {
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use checker::RunOutcome;
 use history::MissingFault;
-use history::sorting::sort_by_key;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -294,7 +293,7 @@ impl RunResult {
 
     /// Makes the result describe a kind that is not known, if it has one. Earlier versions did not.
     pub(super) fn put_unknown_first(&mut self, is_known: &dyn Fn(&str) -> bool) {
-        sort_by_key(&mut self.anomalies, |anomaly| is_known(&anomaly.kind));
+        self.anomalies.sort_by_key(|anomaly| is_known(&anomaly.kind));
 
         let unknown = self.ordered_kinds().into_iter().find(|kind| !is_known(kind)).map(str::to_owned);
         if let Some(kind) = unknown

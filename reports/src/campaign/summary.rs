@@ -12,27 +12,45 @@ use super::plan::{Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
 /// How many campaigns the trend has.
 const NIGHTS: usize = 30;
 
-history::named_enum! {
-    /// What became of a planned run, the worst first.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-    #[serde(rename_all = "kebab-case")]
-    pub enum Status {
-        /// A violation that is not known, or an expected one that did not appear.
-        Failed = "failed",
-        /// The test itself failed.
-        Infrastructure = "infrastructure",
-        /// There is no result.
-        NotRun = "not run",
-        /// The run decided nothing.
-        Unknown = "unknown",
-        /// Only known failures.
-        Known = "known to fail",
-        /// The expected outcome.
-        Passed = "passed",
-    }
+/// What became of a planned run, the worst first.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+    strum::VariantArray,
+)]
+#[strum(serialize_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
+pub enum Status {
+    /// A violation that is not known, or an expected one that did not appear.
+    Failed,
+    /// The test itself failed.
+    Infrastructure,
+    /// There is no result.
+    #[strum(to_string = "not run")]
+    NotRun,
+    /// The run decided nothing.
+    Unknown,
+    /// Only known failures.
+    #[strum(to_string = "known to fail")]
+    Known,
+    /// The expected outcome.
+    Passed,
 }
 
 impl Status {
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
     /// What a result means. The plan names the known failures.
     pub fn of(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult>) -> Self {
         match result.map(|result| (Self::of_code(result.code), result)) {

@@ -1,7 +1,7 @@
 //! What became of a value that a read missed: whether it was read again, and through which nodes.
 
-use history::sorting::distinct;
 use history::{Operation, Operations, Outcome, ValueId, Values};
+use internal::lists::distinct;
 
 use super::terms::{Written, find_word, written};
 use super::{Evidence, end, name};

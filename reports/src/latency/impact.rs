@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use checker::events::merge_ranges;
 use history::Nanos;
+use internal::lists::merge_ranges;
 use serde::Serialize;
 
 use super::outages::MIN_OUTAGE;

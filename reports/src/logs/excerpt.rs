@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use history::Nanos;
-use history::sorting::sort_by_key;
 
 use super::reader::{Context, Line, Reader};
 use super::{Log, distance};
@@ -103,6 +102,6 @@ fn best(lines: impl Iterator<Item = Line>, interests: &[Interest]) -> (Vec<Line>
     // Of the references to a line, only the last one yields it.
     let mut lines =
         Vec::from_iter(kept.into_iter().flat_map(BTreeMap::into_values).filter_map(Rc::into_inner));
-    sort_by_key(&mut lines, |line| line.number);
+    lines.sort_by_key(|line| line.number);
     (lines, has_dropped)
 }

@@ -99,7 +99,7 @@ impl Recording {
     fn anomalies_by_operation(&self) -> BTreeMap<usize, Vec<&Anomaly>> {
         let mut all: BTreeMap<usize, Vec<&Anomaly>> = BTreeMap::new();
         for anomaly in self.anomalies() {
-            for at in history::sorting::distinct(self.proof(anomaly)) {
+            for at in internal::lists::distinct(self.proof(anomaly)) {
                 all.entry(at).or_default().push(anomaly);
             }
         }

@@ -1,7 +1,7 @@
 //! Which part of a run is shown: times, nodes and keys.
 
-use history::sorting::{distinct, merge_ranges};
 use history::{NameId, Nanos, NodeId, Operations, ValueId};
+use internal::lists::{distinct, merge_ranges};
 use serde_json::Value;
 
 use super::{RESOLUTION, Recording};

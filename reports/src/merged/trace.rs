@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use checker::Anomaly;
-use history::sorting::{distinct, sort_by_key};
 use history::{Nanos, Outcome, RunEvent};
+use internal::lists::distinct;
 use serde_json::json;
 
 use super::node_log::{self, NodeLog};
@@ -99,7 +99,7 @@ fn processes(run: &Recording, tracks: &mut Tracks<'_>) -> io::Result<()> {
 
 fn faults_and_events(run: &Recording, tracks: &mut Tracks<'_>) -> io::Result<()> {
     let mut faults = Vec::from_iter(&run.faults);
-    sort_by_key(&mut faults, |fault| (fault.kind.clone(), fault.window));
+    faults.sort_by_key(|fault| (fault.kind.clone(), fault.window));
 
     let mut fault_tracks = BTreeMap::new();
     for fault in faults {

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 
 use askama::Template;
 use checker::run_health::NOT_STARTED;
-use history::sorting::sort_by;
 
 use super::context::{self, Fact, about};
 use super::{Page, SENTENCE_CHARACTERS};
@@ -227,7 +226,7 @@ fn detection(summary: &Summary) -> Vec<(&str, [String; 4])> {
     }
 
     let rows = kinds.into_iter().filter_map(|(kind, mut times)| {
-        sort_by(&mut times, &f64::total_cmp);
+        times.sort_by(f64::total_cmp);
         let last = times.len().checked_sub(1)?;
         let median = f64::midpoint(times[last / 2], times[times.len() / 2]);
         Some((kind, [grouped(times.len() as u64), seconds(times[0]), seconds(median), seconds(times[last])]))
@@ -241,7 +240,7 @@ type Extremes<'a> = (&'static str, &'static str, Vec<(&'a Row, String)>);
 /// The slowest runs, and the passed ones with the fewest operations.
 fn extremes<'a>(summary: &'a Summary) -> [Extremes<'a>; 2] {
     let least = |mut runs: Vec<(&'a Row, f64)>, shown: fn(f64) -> String| {
-        sort_by(&mut runs, &|(_, one), (_, other)| one.total_cmp(other));
+        runs.sort_by(|(_, one), (_, other)| one.total_cmp(other));
         runs.into_iter().take(MAX_EXTREMES).map(|(row, figure)| (row, shown(figure))).collect()
     };
     let times = summary.results().map(|(row, result)| (row, -result.seconds)).collect();
@@ -265,7 +264,7 @@ fn environment(summary: &Summary) -> Vec<Fact> {
         let digest = result.build_digest.as_ref().unwrap_or(&result.target_digest);
         builds.push((&row.planned.cell.target, &result.target_version, digest));
     }
-    sort_by(&mut builds, &Ord::cmp);
+    builds.sort();
     for runs in builds.chunk_by(PartialEq::eq).take(MAX_ENTRIES) {
         let (target, version, digest) = runs[0];
         let build = format!("SHA-256 {digest:.DIGITS$}, {}", plural(runs.len(), "run"));

@@ -2,7 +2,6 @@
 //!
 //! The contradicted write comes first. Operations that are close in time share a moment.
 
-use history::sorting::sort_by_key;
 use history::{Nanos, Operation, Outcome};
 
 use super::near::{self, Focus};
@@ -61,7 +60,7 @@ fn groups<'a>(evidence: &Evidence<'a>) -> Vec<Vec<&'a Operation>> {
     let is_main = |other: &Operation| evidence.main_operations().any(|main| main.index == other.index);
     let mut others: Vec<&Operation> =
         evidence.operations.iter().filter(|other| !other.is_assumed() && !is_main(other)).collect();
-    sort_by_key(&mut others, |other| std::cmp::Reverse(other.call));
+    others.sort_by_key(|other| std::cmp::Reverse(other.call));
 
     let mut groups: Vec<Vec<&Operation>> = Vec::new();
     for operation in evidence.main_operations().chain(others) {

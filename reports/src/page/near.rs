@@ -3,7 +3,6 @@
 //! Those of all nodes count, because a request through one node depends on others, such as the leader or a
 //! database. They are not called causes, because a run does not show which of them was one.
 
-use history::sorting::sort_by_key;
 use history::{Nanos, Operation, RunEvent};
 
 use crate::evidence::{RADIUS, end};
@@ -92,9 +91,9 @@ pub(super) fn events(run: &Run, focus: &Focus) -> Vec<Event> {
     }
 
     near.retain(|event| event.time <= focus.deadline && focus.gap(event) <= RADIUS);
-    sort_by_key(&mut near, |event| focus.gap(event));
+    near.sort_by_key(|event| focus.gap(event));
     near.truncate(MAX_EVENTS);
-    sort_by_key(&mut near, |event| event.time);
+    near.sort_by_key(|event| event.time);
     near
 }
 

@@ -6,7 +6,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use checker::{CheckOutcome, Counts, FaultTally, Verdict};
-use history::sorting::sort_by_key;
 use history::{FaultPhase, Nanos, RunEvent};
 
 use crate::events::{describe, incident};
@@ -75,9 +74,7 @@ pub(super) fn has_limits(verdict: &Verdict) -> bool {
 pub(super) fn worst<'a>(run: &'a Run, metrics: &'a Metrics) -> Rows<(&'a Fault, &'a FaultRow)> {
     let all = run.faults.iter().zip(&metrics.faults);
     let mut rows: Vec<_> = all.filter(|(_, row)| row.is_in_load).collect();
-    sort_by_key(&mut rows, |(_, row)| {
-        Reverse(row.time_to_recover_ms.map_or(u64::MAX, |ms| (ms * 1e3) as u64))
-    });
+    rows.sort_by_key(|(_, row)| Reverse(row.time_to_recover_ms.map_or(u64::MAX, |ms| (ms * 1e3) as u64)));
     let hidden = rows.drain(WORST.min(rows.len())..).count();
     (rows, hidden)
 }

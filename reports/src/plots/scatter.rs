@@ -3,7 +3,6 @@
 use std::cmp::{Reverse, min_by_key};
 use std::collections::BTreeMap;
 
-use history::sorting::sort_by_key;
 use history::{NameId, Nanos, Outcome};
 use plotters::prelude::*;
 
@@ -148,7 +147,7 @@ fn thinned(mut points: Vec<Point>, end: Nanos, most: usize) -> Vec<Point> {
         }
     }
 
-    sort_by_key(&mut points, |point| (point.outcome, !point.is_completed, point.time, point.latency));
+    points.sort_by_key(|point| (point.outcome, !point.is_completed, point.time, point.latency));
     points
 }
 

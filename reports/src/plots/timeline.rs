@@ -4,7 +4,6 @@
 //! section. Another row shows when the lost writes had been acknowledged.
 
 use checker::{Affected, Anomaly};
-use history::sorting::sort_by_key;
 use history::{Nanos, NodeId, RunEvent};
 
 use crate::events::{incident, leaders};
@@ -254,9 +253,8 @@ fn phases(svg: &mut Svg, frame: &Frame, run: &Run, height: f64) {
         _ => None,
     };
     let mut phases: Vec<(f64, String)> = run.events.iter().filter_map(phase).take(MAX_MARKS).collect();
-    sort_by_key(&mut phases, |(_, name)| {
-        ["load", "heal", "final-reads"].iter().position(|n| n == name).unwrap_or(9)
-    });
+    phases
+        .sort_by_key(|(_, name)| ["load", "heal", "final-reads"].iter().position(|n| n == name).unwrap_or(9));
     let mut taken: Vec<(f64, f64)> = Vec::new();
     for (x, name) in phases {
         svg.line(x, TOP - 6.0, x, height - BOTTOM, "phase");

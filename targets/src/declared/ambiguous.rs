@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use history::text::{count, quoted};
+use internal::text::{count, quoted};
 use parking_lot::Mutex;
 
 /// The ambiguous responses of all clients of a table, by function. Clones share them.

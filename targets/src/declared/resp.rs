@@ -4,7 +4,7 @@
 
 use std::io;
 
-use history::text::shortened;
+use internal::text::shortened;
 use serde_json::Value;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 

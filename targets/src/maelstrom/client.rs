@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use history::NodeId;
 use history::canonical::with_long_integers_as_text;
-use history::text::shortened;
+use internal::text::shortened;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};

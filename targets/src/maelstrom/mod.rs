@@ -175,7 +175,7 @@ impl Server for Maelstrom {
         let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         };
-        NodeCommand { env: crate::map_of(std::env::vars_os().filter_map(text)), ..NodeCommand::default() }
+        NodeCommand { env: std::env::vars_os().filter_map(text).collect(), ..NodeCommand::default() }
     }
 
     fn forbidden_log(&self) -> Vec<&str> {

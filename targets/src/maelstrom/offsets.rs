@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use history::text::count;
 use history::{Caveat, NodeId};
+use internal::text::count;
 
 use crate::ClientFinding;
 

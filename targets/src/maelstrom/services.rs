@@ -55,9 +55,7 @@ pub fn services(seed: u64) -> BTreeMap<String, Service> {
         ("lww-kv", Box::new(move |_, request| eventual.answer(request))),
         ("lin-tso", Box::new(timestamps)),
     ];
-    crate::map_of(
-        all.into_iter().map(|(name, service)| (name.to_owned(), limited(service, STORE_LIMIT_BYTES))),
-    )
+    all.into_iter().map(|(name, service)| (name.to_owned(), limited(service, STORE_LIMIT_BYTES))).collect()
 }
 
 /// A service that refuses writes beyond a size. Each key counts with the largest value that was sent for it.

@@ -49,9 +49,7 @@ impl Topology {
             }
             others.into_iter().map(|other| &nodes[other])
         };
-        crate::map_of(
-            nodes.iter().enumerate().map(|(at, node)| (node.clone(), beside(at).cloned().collect())),
-        )
+        nodes.iter().enumerate().map(|(at, node)| (node.clone(), beside(at).cloned().collect())).collect()
     }
 }
 

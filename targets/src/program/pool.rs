@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use history::NodeId;
-use history::text::quoted;
+use internal::text::quoted;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use workloads::client::Pending;

@@ -137,7 +137,7 @@ impl System {
     pub(super) fn basic(&self) -> Values {
         let secrets = self.secrets.0.iter().map(|(name, value)| (name.clone(), value.clone()));
         let own = self.values().into_iter().map(|(name, value)| (format!("value.{name}"), value));
-        Values { texts: crate::map_of(secrets.chain(own)), ..Values::default() }
+        Values { texts: secrets.chain(own).collect(), ..Values::default() }
             .with("here", self.here.display())
             .with("port", self.description.port())
             .with("packages", packages().display())

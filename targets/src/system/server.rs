@@ -35,7 +35,7 @@ impl Server for System {
         let env =
             self.description.env.iter().map(|(name, value)| (name.clone(), values.fill(value.get_ref())));
         let files = self.files.iter().map(|(path, template)| (path.clone(), values.fill(template)));
-        NodeCommand { args: args.collect(), env: crate::map_of(env), files: crate::map_of(files) }
+        NodeCommand { args: args.collect(), env: env.collect(), files: files.collect() }
     }
 
     fn initialization(&self, launch: &Launch) -> Option<Vec<String>> {

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::cluster::Reply;
-use history::cluster::RequestError::Unanswered;
+use internal::cluster::Reply;
+use internal::cluster::RequestError::Unanswered;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::time::timeout;

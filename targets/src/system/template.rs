@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use history::NodeId;
-use history::sorting::distinct;
+use internal::lists::distinct;
 use serde::Deserialize;
 use toml::Spanned;
 

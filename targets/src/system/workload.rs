@@ -1,6 +1,6 @@
 //! The workloads that a description defines: `docs/own-workloads.md`.
 
-use history::sorting::distinct;
+use internal::lists::distinct;
 use toml::Spanned;
 use workloads::Feature;
 use workloads::own::{Definition, JudgedBy};

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use history::NodeId;
-use history::cluster::{CustomFault, Reply};
+use internal::cluster::{CustomFault, Reply};
 
 use super::Routes;
 

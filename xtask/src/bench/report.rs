@@ -8,7 +8,7 @@ use std::path::Path;
 use std::{env, fs};
 
 use anyhow::Context;
-use history::text::grouped;
+use internal::text::grouped;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

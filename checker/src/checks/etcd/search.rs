@@ -10,7 +10,6 @@ use super::request::{Action, Lease, Revision};
 use super::store::{Executed, Mismatch, Problem, Store};
 use super::timeline::{Priority, Timeline};
 use crate::meter::{Limit, Meter, Poller};
-use crate::sorting::sort_by_key;
 
 /// With more keys than this on leases without recorded ids, not all combinations of expired keys are tried.
 const COMBINED_KEYS: usize = 8;
@@ -206,7 +205,7 @@ impl<'t, 'a> Search<'t, 'a> {
         }
         let mut rated: Vec<(Priority, Maker<'a>)> =
             makers.into_iter().filter_map(|maker| Some((self.rate(&maker, gap)?, maker))).collect();
-        sort_by_key(&mut rated, |(urgency, _)| std::cmp::Reverse(*urgency));
+        rated.sort_by_key(|(urgency, _)| std::cmp::Reverse(*urgency));
         rated.into_iter().map(|(_, maker)| maker).collect()
     }
 

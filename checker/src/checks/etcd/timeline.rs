@@ -10,7 +10,6 @@ use rustc_hash::FxHashMap;
 
 use super::request::{Action, Answer, Found, Lease, Reply, Request, Revision, Scope, Step};
 use super::store::{Mismatch, Problem, Slot};
-use crate::sorting::sort_by_key;
 
 /// Ranges over more keys than this do not note which keys they lacked. That affects only the order of a search.
 const NOTED_KEYS: usize = 64;
@@ -67,7 +66,7 @@ impl<'a> Timeline<'a> {
         timeline.note_times(&requests, operations);
         requests.iter().enumerate().for_each(|(index, request)| timeline.note_changes(index, request));
         requests.iter().for_each(|request| timeline.note_reads(request));
-        timeline.keys.values_mut().for_each(|facts| sort_by_key(&mut facts.known, |change| *change));
+        timeline.keys.values_mut().for_each(|facts| facts.known.sort());
         for (key, facts) in &timeline.keys {
             for revision in facts.seen.keys() {
                 if timeline.at(*revision).first().is_none_or(|event| event.is_other) {
@@ -135,7 +134,7 @@ impl<'a> Timeline<'a> {
         {
             self.expiries.push((Nanos(0), Lease::Unnamed));
         }
-        sort_by_key(&mut self.expiries, |(earliest, _)| *earliest);
+        self.expiries.sort_by_key(|(earliest, _)| *earliest);
         self.events.sort_unstable();
         self.deadlines.sort_unstable();
         for at in (1..self.deadlines.len()).rev() {

@@ -33,7 +33,6 @@ use crate::cycles::{
     Timeline, bits, by_invocation, short_cycle,
 };
 use crate::meter::{Limit, Poller};
-use crate::sorting::sort_by_key;
 use crate::text::Text;
 
 /// Anomalies of offsets that make them useless for ordering.
@@ -169,7 +168,7 @@ impl Explain for Explainer<'_> {
             _ => None,
         });
         let mut micro_ops: Vec<(usize, MicroOp)> = polled.chain(sent).collect();
-        sort_by_key(&mut micro_ops, |(steps, _)| *steps);
+        micro_ops.sort_by_key(|(steps, _)| *steps);
         micro_ops.into_iter().map(|(_, micro_op)| micro_op).collect()
     }
 

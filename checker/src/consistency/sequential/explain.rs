@@ -1,10 +1,11 @@
 //! Explains a violation: by a cycle of operations, or by the longest possible order.
 
+use internal::lists::distinct;
+
 use super::saturation::{Edge, Node, Reason, Saturation};
 use super::{Item, Prefix, Problem};
 use crate::Anomaly;
 use crate::meter::Meter;
-use crate::sorting::distinct;
 use crate::text::{count, joined, number, who};
 
 pub(super) const KIND: &str = "nonsequential";

@@ -10,7 +10,6 @@ use rustc_hash::FxHashMap;
 use super::saturation::{Known, Reason};
 use super::{Place, Problem};
 use crate::linearizable::object::function;
-use crate::sorting::sort_by_key;
 
 /// The operations on one key.
 #[derive(Default)]
@@ -58,7 +57,7 @@ impl Key {
     /// Adds the relations, or returns some that contradict each other; `None` for a read that needs an explanation of
     /// its own: of an element that was never added, or is there twice.
     fn relate(mut self, operations: &Operations, relations: &mut Vec<Known>) -> Option<Option<[Known; 4]>> {
-        sort_by_key(&mut self.reads, |read| *read);
+        self.reads.sort();
         let mut last = Group::default();
         for (_, read, output) in &self.reads {
             let mut elements = operations.values().list(*output)?.to_vec();

@@ -19,7 +19,6 @@ use super::{Item, Place, Prefix, Problem};
 use crate::linearizable::numbers::{Kind, State, Transitions};
 use crate::meter::{Limit, Meter};
 use crate::model::Effect;
-use crate::sorting::sort_by_key;
 
 /// The number of orders that are kept, at first and at most.
 const WIDTH: usize = 8;
@@ -41,7 +40,7 @@ fn in_real_time(problem: &Problem<'_>) -> Vec<Known> {
     let changes: Vec<(Nanos, Nanos, Place)> =
         changes.map(|(place, item)| (item.call.start, item.call.end_or_never(), place)).collect();
     let mut ended = changes.clone();
-    sort_by_key(&mut ended, |(_, end, place)| (*end, *place));
+    ended.sort_by_key(|(_, end, place)| (*end, *place));
     // From here on, each has the latest start of the changes that had ended by then.
     (1..ended.len()).for_each(|at| ended[at].0 = ended[at].0.max(ended[at - 1].0));
     let mut pairs = Vec::new();
@@ -126,7 +125,7 @@ impl<'a> Search<'a> {
         }
         meter.count_steps(prefixes.len() as u64);
         next.extend(prefixes.into_iter().filter(|prefix| prefix.certain == self.certain));
-        sort_by_key(&mut next, |prefix| Reverse(prefix.certain));
+        next.sort_by_key(|prefix| Reverse(prefix.certain));
         next.truncate(width);
         Ok(next)
     }

@@ -16,7 +16,6 @@ use super::trace::{Access, NONE, Trace, Write, WriteId};
 use crate::cycles::{self, shortest_path};
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
-use crate::sorting::{sort_by_key, sort_by_number};
 
 /// The number of a node: first the writes, then the links of pasts, then moments.
 type Node = u32;
@@ -115,7 +114,7 @@ impl Order {
         }
         for (key, writes) in of_keys.iter_mut().enumerate() {
             if trace.is_versioned {
-                sort_by_number(writes, |write| trace.writes[write as usize].name);
+                writes.sort_by_cached_key(|&write| trace.writes[write as usize].name);
                 writes.windows(2).for_each(|pair| self.add(pair[0], pair[1]));
             } else {
                 let initial = trace.keys[key].1;
@@ -130,7 +129,7 @@ impl Order {
 
     fn add_sessions(&mut self, trace: &Trace, writes: &mut [WriteId]) {
         let of = |write: WriteId| &trace.writes[write as usize];
-        sort_by_number(writes, |write| u64::from(of(write).session) << 32 | u64::from(of(write).index));
+        writes.sort_by_cached_key(|&write| u64::from(of(write).session) << 32 | u64::from(of(write).index));
         let pairs = writes.windows(2).filter(|pair| of(pair[0]).session == of(pair[1]).session);
         pairs.for_each(|pair| self.add(pair[0], pair[1]));
     }
@@ -178,7 +177,7 @@ impl Order {
         };
         let mut cycles: Vec<Cycle> = self.cyclic.iter().map(cycle).collect();
         cycles.retain(|cycle| cycle.writes.len() > 1);
-        sort_by_key(&mut cycles, |cycle| cycle.writes[0]);
+        cycles.sort_by_key(|cycle| cycle.writes[0]);
         cycles
     }
 

@@ -8,6 +8,7 @@
 use std::ops::Range;
 
 use history::ValueId;
+use internal::lists::best_places;
 
 use super::log::Log;
 use super::order::{Facts, Stop};
@@ -24,7 +25,6 @@ use crate::cycles::{
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
-use crate::sorting::best_places;
 
 const ACCESSES_PER_CHECK: usize = 1 << 16;
 

@@ -4,39 +4,60 @@
 //! Consistency* (1999), and Cerone, Bernardi and Gotsman, *A Framework for Transactional Consistency Models
 //! with Atomic Visibility* (2015).
 
+use strum::VariantArray;
+
 use crate::cycles::Order;
 
-history::named_enum! {
-    /// A consistency model of transactions. None is stronger than one that follows it.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-    pub enum Isolation {
-        /// PL-1: no dirty writes.
-        ReadUncommitted = "read-uncommitted",
-        /// PL-2: only committed writes are read.
-        ReadCommitted = "read-committed",
-        /// A transaction is visible as a whole, or not at all.
-        ReadAtomic = "read-atomic",
-        /// A transaction sees everything that the transactions visible to it saw, and everything that its session
-        /// did before.
-        Causal = "causal",
-        /// PL-2.99: values that a transaction has read do not change.
-        RepeatableRead = "repeatable-read",
-        /// A transaction reads from one snapshot, and no update is lost.
-        SnapshotIsolation = "snapshot-isolation",
-        /// Snapshot isolation; a snapshot includes earlier transactions of its session.
-        StrongSessionSnapshotIsolation = "strong-session-snapshot-isolation",
-        /// Snapshot isolation; a snapshot includes everything that was acknowledged before.
-        StrongSnapshotIsolation = "strong-snapshot-isolation",
-        /// PL-3: there is one order of all transactions.
-        Serializable = "serializable",
-        /// Serializable, in an order that keeps the order of every session.
-        StrongSessionSerializable = "strong-session-serializable",
-        /// Serializable, in an order that keeps real time.
-        StrictSerializable = "strict-serializable",
-    }
+/// A consistency model of transactions. None is stronger than one that follows it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display, VariantArray)]
+#[display("{}", self.name())]
+pub enum Isolation {
+    /// PL-1: no dirty writes.
+    ReadUncommitted,
+    /// PL-2: only committed writes are read.
+    ReadCommitted,
+    /// A transaction is visible as a whole, or not at all.
+    ReadAtomic,
+    /// A transaction sees everything that the transactions visible to it saw, and everything that its session
+    /// did before.
+    Causal,
+    /// PL-2.99: values that a transaction has read do not change.
+    RepeatableRead,
+    /// A transaction reads from one snapshot, and no update is lost.
+    SnapshotIsolation,
+    /// Snapshot isolation; a snapshot includes earlier transactions of its session.
+    StrongSessionSnapshotIsolation,
+    /// Snapshot isolation; a snapshot includes everything that was acknowledged before.
+    StrongSnapshotIsolation,
+    /// PL-3: there is one order of all transactions.
+    Serializable,
+    /// Serializable, in an order that keeps the order of every session.
+    StrongSessionSerializable,
+    /// Serializable, in an order that keeps real time.
+    StrictSerializable,
 }
 
 impl Isolation {
+    /// All of them, in the order of their definition.
+    pub const ALL: [Self; Self::VARIANTS.len()] = *Self::VARIANTS.as_array().expect("invariant: same length");
+
+    /// The name on the command line, in files and in messages.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::ReadUncommitted => "read-uncommitted",
+            Self::ReadCommitted => "read-committed",
+            Self::ReadAtomic => "read-atomic",
+            Self::Causal => "causal",
+            Self::RepeatableRead => "repeatable-read",
+            Self::SnapshotIsolation => "snapshot-isolation",
+            Self::StrongSessionSnapshotIsolation => "strong-session-snapshot-isolation",
+            Self::StrongSnapshotIsolation => "strong-snapshot-isolation",
+            Self::Serializable => "serializable",
+            Self::StrongSessionSerializable => "strong-session-serializable",
+            Self::StrictSerializable => "strict-serializable",
+        }
+    }
+
     /// What the model guarantees, in one line.
     pub const fn promise(self) -> &'static str {
         match self {

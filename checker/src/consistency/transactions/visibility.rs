@@ -18,7 +18,6 @@ use super::phenomenon::{KeyAnomalies, Phenomenon};
 use crate::cycles::{CyclicGraph, Dependency, MicroOp, View, bits};
 use crate::grouping::Keyed;
 use crate::meter::{Limit, Meter, Poller};
-use crate::sorting::sort_by_key;
 
 /// A write that a read may miss: key, process, transaction, value.
 type Write = (ValueId, u32, u32, ValueId);
@@ -130,7 +129,7 @@ impl<'a> Examination<'a, '_> {
                 writes.extend(self.log.writes(writer).map(|write| (write.key, process, writer, write.value)));
             }
         }
-        sort_by_key(&mut writes, |write| *write);
+        writes.sort();
         (processes.numbers, writes)
     }
 

@@ -24,7 +24,6 @@ use std::collections::BTreeMap;
 
 use super::{Decision, STEP, Span, Spans, filled, illegal, sorted};
 use crate::meter::{Limit, Poller};
-use crate::sorting::{sort_by_key, sort_by_number};
 use peel::{Peeling, Stays, shrink, stuck};
 
 mod peel;
@@ -95,7 +94,7 @@ fn tighten(
         let chain = peeling.chain(segment);
         let span = |stay: &usize| spans.all[stays.span(*stay)];
         let mut others = shrink(chain.iter().map(span).collect(), poller);
-        sort_by_key(&mut others, |other| (other.is_unremoved(), other.rank));
+        others.sort_by_key(|other| (other.is_unremoved(), other.rank));
         let Some(chosen) = others.pop_if(|last| last.is_unremoved()) else {
             return Ok(Some(Progress::Impossible));
         };
@@ -155,7 +154,7 @@ enum Reason {
 fn necessary_deadlines(spans: &Spans<'_>, poller: &mut Poller<'_>) -> Result<Vec<Deadline>, Limit> {
     let span = |at: &u32| &spans.all[*at as usize];
     let mut unremoved = spans.unremoved.clone();
-    sort_by_number(&mut unremoved, |at| span(&at).insert_start);
+    unremoved.sort_by_cached_key(|at| span(at).insert_start);
     poller.check()?;
     let removed = sorted(&spans.all, |span| !span.is_unremoved(), |span| span.insert_end);
     let mut removed = removed.iter().peekable();

@@ -1,10 +1,10 @@
 //! What lists and sets have in common: proofs that concern only some of their elements, and texts.
 
 use history::{Operations, ValueId, Values};
+use internal::lists::distinct;
 
 use super::super::object::{CallOf, Contrast, Object, Shortcut, ShortcutOf};
 use crate::Observation;
-use crate::sorting::distinct;
 use crate::text::{count, joined, show_value};
 
 /// The maximum number of elements that are shown.

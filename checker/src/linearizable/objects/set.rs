@@ -5,6 +5,7 @@
 //! by inclusion.
 
 use history::{NameId, Operations, Outcome, ValueId};
+use internal::lists::only_in;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
@@ -14,7 +15,6 @@ use super::elements::{Elements, describe, show_list, show_read};
 use super::{Parsed, Row, any_of, specified_by};
 use crate::meter::Poller;
 use crate::model::{Set, SetOp, SetRet};
-use crate::sorting::only_in;
 use crate::text::show_value;
 
 type SetCall = Call<SetOp, SetRet>;

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use history::{Nanos, Operations, ValueId};
+use internal::lists::distinct;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
@@ -14,7 +15,6 @@ use super::{Parsed, Row, any_of, specified_by, unsigned};
 use crate::meter::Poller;
 use crate::model::versioned::Version;
 use crate::model::{VersionedOp, VersionedRegister, VersionedRet};
-use crate::sorting::{distinct, sort_by_key};
 use crate::text::show_value;
 
 type VersionedCall = Call<VersionedOp, VersionedRet>;
@@ -259,7 +259,7 @@ fn with_guesses(calls: &[VersionedCall]) -> Option<Vec<VersionedCall>> {
     let mut guessed = calls.to_vec();
     let is_free = |call: &VersionedCall| written(call).is_some() && call.ret.is_none();
     let mut free: Vec<usize> = (0..calls.len()).filter(|at| is_free(&calls[*at])).collect();
-    sort_by_key(&mut free, |at| calls[*at].start);
+    free.sort_by_key(|at| calls[*at].start);
     for orphan in orphans {
         let before = *known.range(..orphan).next_back()?;
         let fits = |at: &usize| match calls[*at].op {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use checker::{RunOutcome, Verdict};
-use history::text::count;
+use internal::text::count;
 
 use super::{Args, same};
 use crate::exit::{self, usage};

@@ -15,7 +15,7 @@ use anyhow::{Context, bail};
 use checker::raft_trace::{self, situations};
 use checker::{CheckOutcome, RunOutcome, Verdict};
 use history::RunPaths;
-use history::text::count;
+use internal::text::count;
 use parking_lot::Mutex;
 use reports::campaign::RunResult;
 use serde::{Deserialize, Serialize};
@@ -204,7 +204,7 @@ impl Planned {
             reason: verdict.reason,
             checks,
             seconds: result.detected_s,
-            situations: targets::map_of(counted.into_iter().map(|(name, count)| (name.to_owned(), count))),
+            situations: counted.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
         })
     }
 }

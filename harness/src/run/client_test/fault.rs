@@ -38,20 +38,26 @@ const LIMIT: Duration = Duration::from_secs(1);
 /// The pause between two readings of the counters.
 const PERIOD: Duration = Duration::from_millis(2);
 
-history::named_enum! {
-    /// What happens while the client writes. The names have up to 12 characters.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    pub(super) enum Fault {
-        /// The write takes effect, and the client never gets a reply.
-        LostReply = "Lost reply",
-        /// The same, and then the connection is reset.
-        Reset = "Reset",
-        /// The connection is reset before the request arrives.
-        LostRequest = "Lost request",
-        /// No connection can be made.
-        Refused = "Refused",
-        /// Nothing arrives, and the connection stays open.
-        Hanging = "Hanging",
+/// What happens while the client writes. The names have up to 12 characters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::IntoStaticStr, strum::VariantArray)]
+pub(super) enum Fault {
+    /// The write takes effect, and the client never gets a reply.
+    #[strum(to_string = "Lost reply")]
+    LostReply,
+    /// The same, and then the connection is reset.
+    Reset,
+    /// The connection is reset before the request arrives.
+    #[strum(to_string = "Lost request")]
+    LostRequest,
+    /// No connection can be made.
+    Refused,
+    /// Nothing arrives, and the connection stays open.
+    Hanging,
+}
+
+impl Fault {
+    pub(super) fn name(self) -> &'static str {
+        self.into()
     }
 }
 

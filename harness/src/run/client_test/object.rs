@@ -1,23 +1,27 @@
 //! The object whose state shows what an operation of the client did.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 use workloads::message_queue::Delivery;
 use workloads::{Completion, Feature, Request, Step};
 
 use crate::run::cluster::node_client::Exchange;
 
-history::named_enum! {
-    /// A register, or the first of the others that the client offers. The names have up to 6 characters.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-    pub(crate) enum Object {
-        Register = "key",
-        /// A register that is read and written by transactions.
-        Transactions = "txn",
-        Log = "log",
-        Queue = "queue",
-        MessageQueue = "queue",
-        Set = "set",
-    }
+/// A register, or the first of the others that the client offers. The names have up to 6 characters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Object {
+    #[strum(to_string = "key")]
+    Register,
+    /// A register that is read and written by transactions.
+    #[strum(to_string = "txn")]
+    Transactions,
+    Log,
+    Queue,
+    #[strum(to_string = "queue")]
+    MessageQueue,
+    Set,
 }
 
 impl Object {
@@ -62,7 +66,7 @@ impl Object {
         match self {
             Self::Register => Request::Read { key },
             Self::Transactions => Request::transaction(vec![Step::Read { key }]),
-            Self::Log => Request::Poll { positions: targets::map_of([(key, 0)]) },
+            Self::Log => Request::Poll { positions: BTreeMap::from([(key, 0)]) },
             Self::Queue => Request::Dequeue { key },
             Self::MessageQueue => Request::Deliver(Delivery { key, acknowledges: true }),
             Self::Set => Request::ReadAll,
@@ -80,7 +84,7 @@ impl Object {
             Self::Log => {
                 let messages =
                     elements().filter_map(|message| Some((message[1].as_u64()?, message[2].as_i64()?)));
-                targets::map_of(messages).into_values().collect()
+                BTreeMap::from_iter(messages).into_values().collect()
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use history::text::shortened;
+use internal::text::shortened;
 use workloads::{Completion, Transcript};
 
 use crate::print;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
-use history::cluster::Reply;
+use internal::cluster::Reply;
 use nemesis::{Cluster, CustomFault, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
 use targets::{Launch, Membership, Peer};
 use workloads::Request;

@@ -129,7 +129,7 @@ impl RunCluster {
         });
         clients.prepare(node, 1).await.map_err(anyhow::Error::msg)?;
 
-        let endpoints = targets::map_of([(node.clone(), endpoints[node])]);
+        let endpoints = BTreeMap::from([(node.clone(), endpoints[node])]);
         let options = ClientOptions { endpoints, follow_hints: false, ..self.own_options(node) };
         Ok(NodeClient { target: target.clone(), options, clients, client: None })
     }

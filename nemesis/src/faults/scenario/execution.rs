@@ -242,7 +242,7 @@ impl Execution<'_> {
                 processes.pause(node).await?;
                 let count = all_stopped(processes, node).await?;
                 let count = count.ok_or_else(|| NotApplicable(format!("{node} ended by itself")))?;
-                Ok(format!("{node} ({}) is paused", history::text::count(count.stopped, "task")))
+                Ok(format!("{node} ({}) is paused", internal::text::count(count.stopped, "task")))
             }
             ProcessChange::Resume => match self.state.node(node).paused.take() {
                 Some(identity) => resume(processes, node, identity).await,

@@ -3,7 +3,7 @@
 use checker::RunOutcome;
 use checker::raft_trace::SITUATIONS;
 use clap::ValueEnum;
-use history::sorting::distinct;
+use internal::lists::distinct;
 use sha2::{Digest, Sha256};
 
 use super::{DIRECTED, Effort, Score, Scored};

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Once};
 
 use history::Caveat;
-use history::text::quoted;
+use internal::text::quoted;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::EventSink;

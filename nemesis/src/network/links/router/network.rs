@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use history::text::quoted;
 use history::{Caveat, Nanos, NodeId, RunEvent};
+use internal::text::quoted;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -473,20 +473,25 @@ pub struct Latency {
     pub distribution: Distribution,
 }
 
-history::named_enum! {
-    /// A distribution of latencies. A message with a shorter latency can overtake another.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-    pub enum Distribution {
-        /// All are equal.
-        #[default]
-        Constant = "constant",
-        /// Uniform from zero to twice the mean.
-        Uniform = "uniform",
-        Exponential = "exponential",
-    }
+/// A distribution of latencies. A message with a shorter latency can overtake another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, strum::Display, strum::VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Distribution {
+    /// All are equal.
+    #[default]
+    Constant,
+    /// Uniform from zero to twice the mean.
+    Uniform,
+    Exponential,
 }
 
-history::parsed_by_name!(Distribution);
+impl std::str::FromStr for Distribution {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        internal::text::parse_variant(name)
+    }
+}
 
 impl Latency {
     fn draw(self, rng: &mut SeededRng) -> Duration {

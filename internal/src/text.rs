@@ -1,4 +1,4 @@
-//! Numbers and texts of other programs, as messages show them. For the crates of shakedown; not part of the public API.
+//! Numbers and texts of other programs, as messages show them.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -34,6 +34,17 @@ pub fn grouped(number: u64) -> String {
 pub fn capitalized(text: &str) -> String {
     let mut characters = text.chars();
     characters.next().map_or_else(String::new, |first| first.to_uppercase().chain(characters).collect())
+}
+
+/// The variant of an enum that is displayed as `name`. The error lists the names.
+pub fn parse_variant<T: strum::VariantArray + ToString + Copy>(name: &str) -> Result<T, String> {
+    if let Some(variant) = T::VARIANTS.iter().find(|variant| variant.to_string() == name) {
+        return Ok(*variant);
+    }
+
+    let mut names: Vec<String> = T::VARIANTS.iter().map(T::to_string).collect();
+    let last = names.pop().unwrap_or_default();
+    Err(format!("`{name}` is not `{}` or `{last}`", names.join("`, `")))
 }
 
 /// At most `limit` characters of a text, and `…` if it has more.
@@ -86,6 +97,20 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[test]
+    fn unknown_name_is_rejected_with_all_names() {
+        #[derive(Debug, Clone, Copy, PartialEq, strum::Display, strum::VariantArray)]
+        #[strum(serialize_all = "kebab-case")]
+        enum Quorum {
+            Never,
+            AtMost,
+            Break,
+        }
+
+        assert_eq!(parse_variant("at-most"), Ok(Quorum::AtMost));
+        assert_eq!(parse_variant::<Quorum>("at").unwrap_err(), "`at` is not `never`, `at-most` or `break`");
+    }
 
     #[test]
     fn large_numbers_have_separators() {

@@ -1,4 +1,4 @@
-//! What targets tell the nemesis about a cluster. For the crates of shakedown; not part of the public API.
+//! What targets tell the nemesis about a cluster.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,0 +1,8 @@
+//! Code that several crates of shakedown need and that belongs to none of them.
+//!
+//! This crate has no stable API, and the public APIs of `history` and `checker` contain none of its types.
+//! Code that only one crate needs stays in that crate.
+
+pub mod cluster;
+pub mod lists;
+pub mod text;
