@@ -32,7 +32,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     Acceptance::build(root)?.carry_out(Acceptance::everything)?;
     // `kill -9` of orchestrator and guardian at 50 moments each.
     let test = ["test", "--release", "--package", "shakedown", "--test", "orphans"];
-    crate::execute(crate::cargo_command().args(test).env("SHAKEDOWN_KILLS", "50"))
+    crate::process::execute(crate::cargo::command().args(test).env("SHAKEDOWN_KILLS", "50"))
 }
 
 /// A run, or some that follow each other.
@@ -52,9 +52,9 @@ impl Acceptance {
     /// Builds the binaries, and empties the folder of the runs.
     pub(crate) fn build(root: &Path) -> anyhow::Result<Self> {
         let work = root.join("target/acceptance");
-        crate::empty_folder(&work)?;
-        let mutants = crate::build_with_mutants(&work)?;
-        let shakedown = crate::build(&work)?;
+        crate::files::empty_folder(&work)?;
+        let mutants = crate::cargo::build_with_mutants(&work)?;
+        let shakedown = crate::cargo::build(&work)?;
         let has_room = |memory: rustix::fs::StatVfs| memory.f_bavail * memory.f_frsize > STORES_BYTES;
         let in_memory = rustix::fs::statvfs(MEMORY).is_ok_and(has_room);
         let stores = tempfile::tempdir_in(if in_memory { Path::new(MEMORY) } else { &work })?;
@@ -66,7 +66,7 @@ impl Acceptance {
         mut self,
         jobs: impl FnOnce(&Self) -> anyhow::Result<Vec<Job<'_>>>,
     ) -> anyhow::Result<()> {
-        let result = jobs(&self).and_then(|jobs| crate::in_parallel(jobs.into_iter(), |job| job()));
+        let result = jobs(&self).and_then(|jobs| crate::steps::in_parallel(jobs.into_iter(), |job| job()));
         self.stores.disable_cleanup(result.is_err());
         result
     }
@@ -96,9 +96,9 @@ impl Acceptance {
     /// The jobs that continuous integration has time for: what changes often break.
     pub(crate) fn sample(&self) -> anyhow::Result<Vec<Job<'_>>> {
         Ok(vec![
-            Box::new(|| detection::sample(crate::root(), &self.mutants, &self.store())),
+            Box::new(|| detection::sample(crate::files::root(), &self.mutants, &self.store())),
             Box::new(|| self.main_runs()),
-            Box::new(|| systems::sample(crate::root(), &self.shakedown, &self.store())),
+            Box::new(|| systems::sample(crate::files::root(), &self.shakedown, &self.store())),
             self.campaign("workloads"),
             Box::new(|| self.selftest("--only B6 --seconds 20")),
         ])
@@ -130,7 +130,7 @@ impl Acceptance {
         let mut command = Command::new(&self.shakedown);
         let output = bounded::output(command.args(line.split(' ')).arg("--out").arg(&store), LIMIT)?;
         let (dir, printed) = (store.join("latest"), output.stdout + &output.stderr);
-        let verdict: Value = crate::read_json(&dir.join("verdict.json")).context(printed.clone())?;
+        let verdict: Value = crate::files::read_json(&dir.join("verdict.json")).context(printed.clone())?;
         let is_tolerated = verdict["outcome"] == "violation" && cut_its_log(&dir)?;
         ensure!(output.status.success() || is_tolerated, "{line}: {printed}");
         let faults = &verdict["faults"];
@@ -193,7 +193,8 @@ impl Acceptance {
 
 /// Whether a node of etcd said that it repaired its log.
 fn cut_its_log(dir: &Path) -> anyhow::Result<bool> {
-    let log = |node: &PathBuf| crate::read(&node.join("stderr.log"));
-    let logs: String = crate::entries(&dir.join("nodes"))?.iter().map(log).collect::<Result<_, _>>()?;
+    let log = |node: &PathBuf| crate::files::read(&node.join("stderr.log"));
+    let logs: String =
+        crate::files::entries(&dir.join("nodes"))?.iter().map(log).collect::<Result<_, _>>()?;
     Ok(logs.contains("repaired WAL"))
 }

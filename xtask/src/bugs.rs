@@ -55,9 +55,9 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     bugs.retain(|name, _| names.is_empty() || names.contains(name));
     let (seed, store) = (*seed, root.join(format!("target/bugs/{seed}")));
     fs::create_dir_all(&store)?;
-    let shakedown = binary.clone().map_or_else(|| crate::build(&store), Ok)?;
+    let shakedown = binary.clone().map_or_else(|| crate::cargo::build(&store), Ok)?;
     let (all, are_right) = (bugs.len(), Mutex::new(BTreeMap::new()));
-    crate::in_parallel(bugs.into_iter(), |(name, bug)| {
+    crate::steps::in_parallel(bugs.into_iter(), |(name, bug)| {
         let reproduce = |options: &[&str], last: &str| {
             let mut command = Command::new(&shakedown);
             command.args(["reproduce", "--yes"]).args(options).arg(&name).arg("--out").arg(store.join(&name));

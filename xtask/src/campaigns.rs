@@ -78,7 +78,7 @@ pub(crate) fn rows_of_text(
     work: &Path,
 ) -> anyhow::Result<Vec<Row>> {
     let (file, folder) = (work.join("campaign.toml"), work.join("campaign"));
-    crate::empty_folder(&folder)?;
+    crate::files::empty_folder(&folder)?;
     fs::write(&file, text)?;
     rows(shakedown, &file, more, &folder)
 }
@@ -87,13 +87,13 @@ pub(crate) fn rows_of_text(
 fn rows(shakedown: &Path, file: &Path, more: &[&str], folder: &Path) -> anyhow::Result<Vec<Row>> {
     let mut command = Command::new(shakedown);
     command.args(["campaign", "--config"]).arg(file).args(more).arg("--out").arg(folder);
-    let status = command.current_dir(crate::root()).status().context("cannot start shakedown")?;
+    let status = command.current_dir(crate::files::root()).status().context("cannot start shakedown")?;
     summary(folder).with_context(|| format!("the campaign ended with {status}"))
 }
 
 /// The planned runs of the campaign in a folder.
 pub(crate) fn summary(folder: &Path) -> anyhow::Result<Vec<Row>> {
-    Ok(crate::read_json::<Summary>(&folder.join("summary.json"))?.runs)
+    Ok(crate::files::read_json::<Summary>(&folder.join("summary.json"))?.runs)
 }
 
 #[cfg(test)]

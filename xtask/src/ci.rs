@@ -7,13 +7,14 @@ use std::thread;
 
 use crate::acceptance::Acceptance;
 use crate::bench::{checker, node};
-use crate::{cargo, examples, step, systems, tidy};
+use crate::steps::step;
+use crate::{cargo, examples, systems, tidy};
 
 /// As in `nice(1)`: far below that of servers.
 const LOW_PRIORITY: i32 = 12;
 
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
-    step("format", || cargo("fmt --all --check"))?;
+    step("format", || cargo::run("fmt --all --check"))?;
     step("tidy", || tidy::check(root).and_then(|()| systems::check_page(root)))?;
     let acceptance = step("programs of the acceptance runs", || Acceptance::build(root))?;
 
@@ -38,7 +39,7 @@ fn lints(root: &Path) -> anyhow::Result<()> {
     }
     step("load generator of the benchmarks", node::lint_generator)?;
 
-    step("clippy", || cargo("clippy --workspace --all-targets --features mutants -- -D warnings"))?;
-    step("clippy without mutants", || cargo("clippy --workspace --all-targets -- -D warnings"))?;
-    step("documentation", || cargo("doc --workspace --no-deps --document-private-items"))
+    step("clippy", || cargo::run("clippy --workspace --all-targets --features mutants -- -D warnings"))?;
+    step("clippy without mutants", || cargo::run("clippy --workspace --all-targets -- -D warnings"))?;
+    step("documentation", || cargo::run("doc --workspace --no-deps --document-private-items"))
 }

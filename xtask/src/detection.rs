@@ -31,8 +31,8 @@ struct Scored {
 /// A campaign of default runs detects the mutants of the day. A run may miss one by chance, but not several in a row.
 pub(crate) fn sample(root: &Path, with_mutants: &Path, work: &Path) -> anyhow::Result<()> {
     let file = root.join("bench/detection.json");
-    let day = crate::day();
-    let mut missed = of_day(crate::read_json(&file)?, day);
+    let day = crate::time::day();
+    let mut missed = of_day(crate::files::read_json(&file)?, day);
     ensure!(!missed.is_empty(), "{}: no mutant was detected with {SEEDS} seeds", file.display());
     let block =
         |id: &String| format!("[[cells]]\nlabel = '{id}'\nexpect = 'violation'\noptions.mutant = '{id}'\n");

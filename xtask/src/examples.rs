@@ -5,7 +5,9 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
-use crate::{bounded, entries, execute};
+use crate::bounded;
+use crate::files::entries;
+use crate::process::execute;
 
 const PYTHON: [&str; 3] = ["examples", "tests/clients", "tests/zoo"];
 /// One folder per system. Their files have the same names, so each is checked alone.

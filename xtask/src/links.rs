@@ -16,7 +16,7 @@ pub(crate) fn broken(root: &Path, pages: &[PathBuf]) -> anyhow::Result<Vec<Strin
     for page in pages.iter().filter(|page| !page.is_symlink()) {
         let shown = page.strip_prefix(root).unwrap_or(page).display();
 
-        for (line, link) in local_links(&crate::read(page)?) {
+        for (line, link) in local_links(&crate::files::read(page)?) {
             if let Some(problem) = problem(root, page, &link)? {
                 complaints.push(format!("{shown}:{line}: broken link `{link}`: {problem}"));
             }
@@ -45,7 +45,7 @@ fn problem(root: &Path, page: &Path, link: &str) -> anyhow::Result<Option<&'stat
         return Ok(None);
     }
 
-    let is_defined = anchors(&crate::read(&file)?).contains(&*anchor);
+    let is_defined = anchors(&crate::files::read(&file)?).contains(&*anchor);
     Ok((!is_defined).then_some("no such heading or anchor"))
 }
 

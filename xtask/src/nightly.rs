@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use crate::minutes;
-use crate::{acceptance, bench, bugs, campaigns, cargo, slurm, step, systems, unprivileged};
+use crate::steps::step;
+use crate::time::minutes;
+use crate::{acceptance, bench, bugs, campaigns, cargo, slurm, systems, unprivileged};
 
 /// How many random histories each comparison has.
 const HISTORIES: &str = "1000000";
@@ -32,21 +33,21 @@ pub(crate) struct Options {
 
 /// Runs everything, and fails at the first step that fails.
 pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
-    let (budget, seed) = (options.budget, options.seed.unwrap_or_else(crate::day));
+    let (budget, seed) = (options.budget, options.seed.unwrap_or_else(crate::time::day));
     println!("== budget {} min, --seed {seed}", budget.as_secs() / 60);
-    step("tests of a build without mutants", || cargo("test --workspace --release"))?;
+    step("tests of a build without mutants", || cargo::run("test --workspace --release"))?;
     step("tests without privileges", unprivileged::run)?;
     step("load generator of the benchmarks", bench::node::test_generator)?;
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("larger scopes of the model checker", || {
-        cargo("test --workspace --release --test model -- --ignored")
+        cargo::run("test --workspace --release --test model -- --ignored")
     })?;
     step("acceptance", || acceptance::run(root))?;
     step("systems", || {
         systems::run(root, &systems::Options { names: Vec::new(), seeds: 1, jobs: 1, binary: None })
     })?;
     let work = root.join("target/nightly");
-    let shakedown = crate::build(&work)?;
+    let shakedown = crate::cargo::build(&work)?;
     step("default runs of safe servers", || test_safe_servers(root, &work))?;
     step("known bugs", || {
         bugs::run(root, &bugs::Options { names: Vec::new(), seed, binary: Some(shakedown.clone()) })
@@ -66,7 +67,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
 /// Adds default runs of servers without a bug to the detection rate, until there are three for each seed. None may
 /// end with a violation.
 fn test_safe_servers(root: &Path, work: &Path) -> anyhow::Result<()> {
-    let mutants = crate::build_with_mutants(work)?;
+    let mutants = crate::cargo::build_with_mutants(work)?;
     let mut command = Command::new(mutants);
     command.args(["selftest", "--effort", "default", "--only", "A8,B21", "--seeds", SAFE_SEEDS]);
     command.arg("--score").arg(root.join("bench/detection.json"));
@@ -76,7 +77,7 @@ fn test_safe_servers(root: &Path, work: &Path) -> anyhow::Result<()> {
 }
 
 fn compare_checkers(root: &Path, seed: u64) -> anyhow::Result<()> {
-    for test in crate::programs("checker", "test --package checker --lib --no-run")? {
+    for test in crate::cargo::programs("checker", "test --package checker --lib --no-run")? {
         let mut command = Command::new(test);
         command.args(COMPARISONS).current_dir(root.join("checker"));
         command.env("SHAKEDOWN_CASES", HISTORIES).env("PROPTEST_RNG_SEED", seed.to_string());

@@ -21,9 +21,9 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let work = root.join("target/package");
     let name = format!("shakedown-{}-x86_64-linux", env!("CARGO_PKG_VERSION"));
     let folder = work.join(&name);
-    crate::empty_folder(&folder)?;
+    crate::files::empty_folder(&folder)?;
     fs::create_dir_all(folder.join("completions"))?;
-    let program = crate::build(&folder)?;
+    let program = crate::cargo::build(&folder)?;
     for shell in ["bash", "zsh", "fish"] {
         // The script calls the program by the name by which this one was called.
         let script = printed(Command::new(&program).arg0("shakedown").args(["completions", shell]))?;
@@ -63,7 +63,7 @@ fn oldest_glibc(program: &[u8]) -> Option<u32> {
 /// The licences of all crates that are part of the program, with their texts. Equal texts are printed once.
 fn licences() -> anyhow::Result<String> {
     let tree = ["tree", "--package", "shakedown", "--edges", "normal", "--prefix", "none", "--format", "{p}"];
-    let tree = printed(crate::cargo_command().args(tree))?;
+    let tree = printed(crate::cargo::command().args(tree))?;
     // `serde v1.0.0`, and the path of crates that are no dependencies of others but parts of this workspace.
     let linked: BTreeSet<String> = tree
         .lines()
@@ -71,7 +71,7 @@ fn licences() -> anyhow::Result<String> {
         .filter_map(|line| line.split_once(" v"))
         .map(|(name, version)| format!("{name} {}", version.split(' ').next().unwrap_or(version)))
         .collect();
-    let metadata = printed(crate::cargo_command().args(["metadata", "--format-version", "1", "--locked"]))?;
+    let metadata = printed(crate::cargo::command().args(["metadata", "--format-version", "1", "--locked"]))?;
     let metadata: Value = serde_json::from_str(&metadata)?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let (mut list, mut texts) = (String::new(), BTreeSet::new());
@@ -89,12 +89,12 @@ fn licences() -> anyhow::Result<String> {
 
 /// The files that state the licence of the crate with this manifest.
 fn licence_texts(manifest: &Path) -> anyhow::Result<Vec<String>> {
-    let files = crate::entries(manifest.parent().context("a manifest without a folder")?)?;
+    let files = crate::files::entries(manifest.parent().context("a manifest without a folder")?)?;
     let is_licence = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_uppercase();
         path.is_file() && LICENCES.iter().any(|licence| name.starts_with(licence))
     };
-    files.iter().filter(|path| is_licence(path)).map(|path| crate::read(path)).collect()
+    files.iter().filter(|path| is_licence(path)).map(|path| crate::files::read(path)).collect()
 }
 
 #[cfg(test)]

@@ -19,7 +19,8 @@ use rustix::process::{Pid, Signal, getuid, kill_process};
 use serde_json::Value;
 
 use crate::bounded::printed;
-use crate::{campaigns, spawn};
+use crate::campaigns;
+use crate::process::spawn;
 
 /// Three runs for each of three shards, so that each can fail after its first one.
 const RUNS: u64 = 9;
@@ -45,7 +46,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     fs::create_dir_all(&work)?;
     let shakedown = match &options.binary {
         Some(binary) => binary.canonicalize().with_context(|| format!("no {}", binary.display()))?,
-        None => crate::build(&work)?,
+        None => crate::cargo::build(&work)?,
     };
     let slurm = Slurm::start(&work)?;
     let folder = slurm.folder.join("campaign");
@@ -167,7 +168,7 @@ impl Slurm {
         let mut slurm = Self { root: unpack(&work)?, folder: work.join("cluster"), daemons: Vec::new() };
         // An interrupt may have left tasks behind.
         slurm.end()?;
-        crate::empty_folder(&slurm.folder)?;
+        crate::files::empty_folder(&slurm.folder)?;
         fs::create_dir_all(slurm.folder.join("state"))?;
         slurm.configure()?;
         slurm.start_daemons()?;
@@ -339,10 +340,10 @@ fn unpack(work: &Path) -> anyhow::Result<PathBuf> {
     if root.exists() {
         return Ok(root);
     }
-    crate::empty_folder(&new)?;
-    crate::empty_folder(&archives)?;
+    crate::files::empty_folder(&new)?;
+    crate::files::empty_folder(&archives)?;
     download(&archives).context("cannot get the packages of Slurm; `apt-get update` may help")?;
-    for archive in crate::entries(&archives)? {
+    for archive in crate::files::entries(&archives)? {
         printed(Command::new("dpkg").arg("--extract").arg(archive).arg(&new))?;
     }
     fs::rename(&new, &root)?;

@@ -82,7 +82,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let (work, all) = (root.join("target/systems"), systems(root)?);
     let mut rows = Vec::new();
     if *seeds > 0 {
-        let shakedown = binary.clone().map_or_else(|| crate::build(&work), Ok)?;
+        let shakedown = binary.clone().map_or_else(|| crate::cargo::build(&work), Ok)?;
         let cells = installed(&shakedown, &all, names)?;
         rows = carry_out(&shakedown, &cells, *seeds, &["--jobs", &jobs.to_string()], &work)?;
         record(root, &cells, &rows)?;
@@ -108,7 +108,7 @@ pub(crate) fn check_page(root: &Path) -> anyhow::Result<()> {
 /// All descriptions, in the order of names.
 fn systems(root: &Path) -> anyhow::Result<Vec<System>> {
     let mut systems = Vec::new();
-    for folder in crate::entries(&root.join(FOLDER))? {
+    for folder in crate::files::entries(&root.join(FOLDER))? {
         let name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
         for (file, name) in
             [(format!("{name}.toml"), name.clone()), (TWIN.to_owned(), format!("{name} (twin)"))]
@@ -220,7 +220,7 @@ fn record(root: &Path, cells: &[Cell<'_>], rows: &[Row]) -> anyhow::Result<()> {
 
 fn results(root: &Path) -> anyhow::Result<All> {
     let file = root.join(RESULTS);
-    if file.exists() { crate::read_json(&file) } else { Ok(All::new()) }
+    if file.exists() { crate::files::read_json(&file) } else { Ok(All::new()) }
 }
 
 const HEAD: &str = "\

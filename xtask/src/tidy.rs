@@ -43,7 +43,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         collect(&root.join(name), "rs", &mut files)?;
     }
     for file in &files {
-        let text = crate::read(file)?;
+        let text = crate::files::read(file)?;
         let shown = file.strip_prefix(root).unwrap_or(file);
         complaints.extend(source(shown, &text));
     }
@@ -61,7 +61,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
 
 /// The workspace crates and the forbidden crates in a manifest's `[dependencies]`.
 fn layer(root: &Path, name: &str, allowed: &[&str]) -> anyhow::Result<Vec<String>> {
-    let used = dependencies(&crate::read(&root.join(name).join("Cargo.toml"))?)?;
+    let used = dependencies(&crate::files::read(&root.join(name).join("Cargo.toml"))?)?;
     let pure = PURE.iter().find(|(crate_name, _)| *crate_name == name).map_or(&[][..], |(_, banned)| banned);
     let mut complaints = Vec::new();
     for used in &used {
@@ -83,7 +83,7 @@ fn dependencies(manifest: &str) -> anyhow::Result<Vec<String>> {
 
 /// The Markdown pages. The folders are listed because a checkout also holds builds, runs and campaigns.
 fn pages(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let mut pages = crate::entries(root)?;
+    let mut pages = crate::files::entries(root)?;
     pages.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
 
     for name in LAYERS.iter().map(|(name, _)| *name).chain(["bench", "deploy", "docs", "examples"]) {
@@ -94,7 +94,7 @@ fn pages(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
 }
 
 fn collect(dir: &Path, wanted: &str, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
-    for path in crate::entries(dir)? {
+    for path in crate::files::entries(dir)? {
         if path.is_dir() {
             collect(&path, wanted, files)?;
         } else if path.extension().is_some_and(|extension| extension == wanted) {
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn house_rules_hold() {
-        check(crate::root()).unwrap();
+        check(crate::files::root()).unwrap();
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub(crate) fn run() -> anyhow::Result<()> {
     let directory = tempfile::TempDir::with_prefix("shakedown-unprivileged-")?;
     std::os::unix::fs::chown(&directory, Some(ACCOUNT), Some(ACCOUNT))?;
     // Alone the nemesis has dependencies with fewer features, which would be built for it.
-    let tests = crate::programs("nemesis", "test --package nemesis --package shakedown --no-run")?;
+    let tests = crate::cargo::programs("nemesis", "test --package nemesis --package shakedown --no-run")?;
     tests.iter().try_for_each(|test| run_test(test, directory.path()))?;
     directory.close().context("cannot remove what the tests left")
 }

@@ -30,7 +30,9 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
         let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         command.args(["run", "--release", "--quiet", "--package", "xtask", "--manifest-path"]);
         // Not from the root: paths on the command line are relative to the current directory.
-        return crate::execute(command.arg(root.join("Cargo.toml")).arg("--").args(env::args_os().skip(1)));
+        return crate::process::execute(
+            command.arg(root.join("Cargo.toml")).arg("--").args(env::args_os().skip(1)),
+        );
     }
     match benchmark {
         Benchmark::Checker(arguments) => checker::run(root, arguments),

@@ -77,7 +77,7 @@ impl Report {
     /// A report of the command that this process was called with.
     pub(crate) fn new(name: &str, title: &str, method: &str) -> Self {
         let words: Vec<String> = env::args().skip(1).collect();
-        let machine = system::machine(crate::root());
+        let machine = system::machine(crate::files::root());
         println!("{machine}\n{method}");
         let command = format!("cargo xtask {}", words.join(" ").replace(node::SESSION, "bench node"));
         let [name, title, method] = [name, title, method].map(str::to_owned);
@@ -255,7 +255,7 @@ mod tests {
     /// With `UPDATE_EXPECT=1` it writes the pages again.
     #[test]
     fn pages_show_the_figures_of_their_json_files() {
-        let root = crate::root();
+        let root = crate::files::root();
         for name in ["checker", "clients", "nemesis", "node", "node-memory", "recorder", "transactions"] {
             let file = |extension| {
                 expect_test::expect_file![root.join("bench").join(name).with_extension(extension)]

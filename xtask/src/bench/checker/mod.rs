@@ -75,7 +75,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let subjects = histories::selected(arguments, &work)?;
     let generator: Vec<String> = match &arguments.generator {
         Some(command) => command.split_whitespace().map(str::to_owned).collect(),
-        None => vec![crate::build(&work)?.display().to_string(), "generate".to_owned()],
+        None => vec![crate::cargo::build(&work)?.display().to_string(), "generate".to_owned()],
     };
     let mut programs = vec![(env::current_exe()?, vec![CHILD])];
     let peer = match go_version() {
@@ -314,13 +314,13 @@ pub(crate) fn go_version() -> Option<String> {
 /// not there yet.
 fn build_porcupine(root: &Path, work: &Path) -> anyhow::Result<(PathBuf, String)> {
     let program = work.join("porcupine");
-    crate::execute(go(root, "build").arg("-o").arg(&program).arg("."))?;
+    crate::process::execute(go(root, "build").arg("-o").arg(&program).arg("."))?;
     let version = version(go(root, "list").args(["-m", "github.com/anishathalye/porcupine"]));
     Ok((program, version.context("bench/porcupine/go.mod does not name a version")?))
 }
 
 pub(crate) fn test_go(root: &Path) -> anyhow::Result<()> {
-    ["vet", "test"].iter().try_for_each(|verb| crate::execute(go(root, verb).arg("./...")))
+    ["vet", "test"].iter().try_for_each(|verb| crate::process::execute(go(root, verb).arg("./...")))
 }
 
 fn go(root: &Path, verb: &str) -> Command {

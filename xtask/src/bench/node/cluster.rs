@@ -139,7 +139,7 @@ impl Cluster {
             "leader": leader,
             "space": { "keys": KEYS, "value_bytes": VALUE_BYTES },
         });
-        let mut command = Command::new(crate::root().join(GENERATOR));
+        let mut command = Command::new(crate::files::root().join(GENERATOR));
         command.arg(job.to_string());
         command
     }
@@ -147,7 +147,7 @@ impl Cluster {
     fn spawn(&self, node: u8) -> anyhow::Result<Process> {
         let mut command = Command::new(env::current_exe()?);
         command.arg(SERVER).arg(&self.program.path).args(self.arguments(node));
-        crate::spawn(&mut command, &self.log_of(node)).map(Process)
+        crate::process::spawn(&mut command, &self.log_of(node)).map(Process)
     }
 
     fn arguments(&self, node: u8) -> Vec<String> {
@@ -232,18 +232,18 @@ impl Drop for Process {
 }
 
 pub(crate) fn lint_generator() -> anyhow::Result<()> {
-    cargo(&format!("fmt --check {MANIFEST}"))?;
-    cargo(&format!("clippy {MANIFEST} {TARGET} --all-targets -- -D warnings"))
+    cargo::run(&format!("fmt --check {MANIFEST}"))?;
+    cargo::run(&format!("clippy {MANIFEST} {TARGET} --all-targets -- -D warnings"))
 }
 
 /// Tests the load generator, which takes longer to compile than to lint.
 pub(crate) fn test_generator() -> anyhow::Result<()> {
-    cargo(&format!("test {MANIFEST} {TARGET} --quiet"))
+    cargo::run(&format!("test {MANIFEST} {TARGET} --quiet"))
 }
 
 /// Builds the load generator, which every [`Cluster`] needs.
 pub(crate) fn build_generator() -> anyhow::Result<()> {
-    cargo(&format!("build {MANIFEST} {TARGET} --release --quiet --locked"))
+    cargo::run(&format!("build {MANIFEST} {TARGET} --release --quiet --locked"))
 }
 
 /// Asks a node who it is, who leads, and what it has applied. It is an error when it leaves out something, as etcd does when there is

@@ -24,7 +24,7 @@ use super::report::Report;
 use super::work_folder;
 use crate::bench::report::Bound::{AtLeast, AtMost};
 use crate::bench::system::{growth, memory};
-use crate::minutes;
+use crate::time::minutes;
 use cluster::{ETCD, KEYS, VALUE_BYTES};
 
 pub(super) use cluster::{Cluster, Program, SHAKEDOWN, build_generator};
@@ -62,7 +62,7 @@ pub(crate) struct Arguments {
 /// that the load of whoever called would otherwise count as ours.
 pub(crate) fn run() -> anyhow::Result<()> {
     // The same arguments, after `bench node`.
-    crate::execute(Command::new(env::current_exe()?).arg(SESSION).args(env::args_os().skip(3)))
+    crate::process::execute(Command::new(env::current_exe()?).arg(SESSION).args(env::args_os().skip(3)))
 }
 
 /// Becomes the leader of a session, then measures. It ends with the process that called it.
@@ -79,7 +79,7 @@ pub(crate) fn session(root: &Path, arguments: &Arguments) -> anyhow::Result<()> 
     // Durability costs nothing in memory, so figures from there would be about nothing.
     let is_in_memory = rustix::fs::statfs(&work)?.f_type == TMPFS_MAGIC;
     ensure!(!is_in_memory, "{} is in memory: the nodes have to be on a disk", work.display());
-    let ours = Program { system: &SHAKEDOWN, path: crate::build(&bench)? };
+    let ours = Program { system: &SHAKEDOWN, path: crate::cargo::build(&bench)? };
     build_generator()?;
     let (rounds, measure_ms) = if arguments.quick { (1, 500) } else { (3, 3000) };
     let rounds = arguments.rounds.map_or(rounds, NonZeroUsize::get);
