@@ -189,7 +189,7 @@ impl Span {
 /// The indices of some spans, by one of their times.
 fn sorted(spans: &[Span], keep: impl Fn(&Span) -> bool, time: impl Fn(&Span) -> u64) -> Vec<u32> {
     let mut indices: Vec<u32> = (0..).zip(spans).filter(|(_, span)| keep(span)).map(|(at, _)| at).collect();
-    indices.sort_by_cached_key(|&at| time(&spans[at as usize]));
+    indices.sort_by_key(|&at| time(&spans[at as usize]));
     indices
 }
 

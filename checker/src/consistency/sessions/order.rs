@@ -114,7 +114,7 @@ impl Order {
         }
         for (key, writes) in of_keys.iter_mut().enumerate() {
             if trace.is_versioned {
-                writes.sort_by_cached_key(|&write| trace.writes[write as usize].name);
+                writes.sort_by_key(|&write| trace.writes[write as usize].name);
                 writes.windows(2).for_each(|pair| self.add(pair[0], pair[1]));
             } else {
                 let initial = trace.keys[key].1;

@@ -154,7 +154,7 @@ enum Reason {
 fn necessary_deadlines(spans: &Spans<'_>, poller: &mut Poller<'_>) -> Result<Vec<Deadline>, Limit> {
     let span = |at: &u32| &spans.all[*at as usize];
     let mut unremoved = spans.unremoved.clone();
-    unremoved.sort_by_cached_key(|at| span(at).insert_start);
+    unremoved.sort_by_key(|at| span(at).insert_start);
     poller.check()?;
     let removed = sorted(&spans.all, |span| !span.is_unremoved(), |span| span.insert_end);
     let mut removed = removed.iter().peekable();
