@@ -121,7 +121,7 @@ fn unknown(name: &str) -> anyhow::Error {
 /// The path of a target, or why it cannot run and what to do.
 fn look_for(target: &dyn Target, can_hide_root: bool) -> Result<String, Diagnosis> {
     if let Some(missing) = target.missing() {
-        let remedy = format!("{}\nor shakedown install {}", missing.lines, typed(target));
+        let remedy = format!("{}\nor shakedown install {}", missing.script(), typed(target));
         return Err(Diagnosis { problem: missing.what, remedy });
     }
     let place = target.provider().executable().diagnose(target.name())?;

@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Context, bail, ensure};
 use targets::Target;
 use targets::search::find_in_path;
-use targets::system::{ADVICE, Missing, uses_installer};
+use targets::system::{InstallStep, Missing};
 
 use crate::exit::{self, usage};
 use crate::plan::Named;
@@ -42,21 +42,27 @@ enum LineAction {
     ByHand,
 }
 
-fn ways(lines: &str, is_root: bool, has: impl Fn(&str) -> bool) -> Vec<(LineAction, &str)> {
+fn ways(steps: &[InstallStep], is_root: bool, has: impl Fn(&str) -> bool) -> Vec<(LineAction, &str)> {
     let mut ways: Vec<(LineAction, &str)> = Vec::new();
-    for line in lines.lines() {
+    for step in steps {
+        let line = match step {
+            InstallStep::Command(line) => line,
+            InstallStep::Advice(advice) => {
+                ways.push((LineAction::ByHand, advice));
+                continue;
+            }
+        };
+
         let program = line.split_whitespace().next().unwrap_or_default();
         let follows_user = matches!(ways.last(), Some((LineAction::AsRoot | LineAction::ByHand, _)));
-        let way = if line.starts_with(ADVICE) {
-            LineAction::ByHand
-        } else if !is_root && OF_ROOT.contains(&program) {
+        let way = if !is_root && OF_ROOT.contains(&program) {
             LineAction::AsRoot
-        } else if follows_user && (!has(program) || uses_installer(line)) {
+        } else if follows_user && (!has(program) || step.uses_installer()) {
             LineAction::Later
         } else {
             LineAction::Run
         };
-        ways.push((way, line.trim_start_matches(ADVICE)));
+        ways.push((way, line));
     }
     ways
 }
@@ -77,10 +83,10 @@ pub(super) fn install(
     missing: &dyn Fn() -> Option<Missing>,
     is_wanted: bool,
 ) -> anyhow::Result<bool> {
-    let Some(Missing { what, lines }) = missing() else { return Ok(true) };
+    let Some(Missing { what, steps }) = missing() else { return Ok(true) };
     print::line("install:", &what);
     let is_root = rustix::process::geteuid().is_root();
-    let ways = ways(&lines, is_root, |program| find_in_path(program).is_some());
+    let ways = ways(&steps, is_root, |program| find_in_path(program).is_some());
     // Each line is whole, so that it can be copied.
     ways.iter().for_each(|(way, line)| println!("{way:>12} {line}"));
     let commands: Vec<&str> =
@@ -118,9 +124,12 @@ mod tests {
 
     #[test]
     fn only_root_runs_lines_that_need_its_rights() {
-        let lines = "apt-get install -y maven\nmvn -q -f pom.xml\ncd /\n# get it from its maker, …";
+        let commands = ["apt-get install -y maven", "mvn -q -f pom.xml", "cd /"];
+        let mut steps = commands.map(|line| InstallStep::Command(line.to_owned())).to_vec();
+        steps.push(InstallStep::Advice("apt-get has no package of it".to_owned()));
+
         let found =
-            |is_root| Vec::from_iter(ways(lines, is_root, |_| false).iter().map(|(way, _)| way.to_string()));
+            |is_root| Vec::from_iter(ways(&steps, is_root, |_| false).iter().map(|(way, _)| way.to_string()));
         assert_eq!(found(true), ["to run:", "to run:", "to run:", "to do:"]);
         assert_eq!(found(false), ["as root:", "then:", "to run:", "to do:"]);
     }

@@ -6,7 +6,7 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use targets::system::{Missing, install_lines, over, packages};
+use targets::system::{Missing, install_steps, over, packages};
 
 use super::install::{install, missing};
 use super::run;
@@ -116,7 +116,7 @@ impl Server {
         let line = self.line(release, &folder);
         let missing = || {
             let what = format!("not found: {}", path.display());
-            (!path.exists()).then(|| Missing { what, lines: install_lines(&line).join("\n") })
+            (!path.exists()).then(|| Missing { what, steps: install_steps(&line) })
         };
         Ok(install(&name, &missing, is_wanted)?.then_some(path))
     }

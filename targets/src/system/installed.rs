@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use super::System;
 use super::file::{Description, TextError, Words};
-use super::installers::{ADVICE, install_lines};
+use super::installers::{InstallStep, install_steps};
 use super::template::{self, Values};
 use crate::Configuration;
 use crate::program::Offer;
@@ -17,12 +17,19 @@ const SYSTEM_FOLDERS: [&str; 2] = ["/usr/local/sbin", "/usr/sbin"];
 
 /// What a system needs and this machine does not have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{what}\nTo install:\n{lines}")]
+#[error("{what}\nTo install:\n{}", self.script())]
 pub struct Missing {
     /// What is missing.
     pub what: String,
-    /// What to type to install it, one command or piece of [advice](ADVICE) a line.
-    pub lines: String,
+    /// How to install it.
+    pub steps: Vec<InstallStep>,
+}
+
+impl Missing {
+    /// The steps as lines that can be pasted into a shell.
+    pub fn script(&self) -> String {
+        self.steps.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+    }
 }
 
 /// The folder for what is installed for shakedown alone.
@@ -69,24 +76,32 @@ fn normal(name: &str) -> String {
 impl System {
     /// What has to be installed first.
     pub(super) fn missing_packages(&self) -> Option<Missing> {
-        let (mut what, mut lines) = (Vec::new(), Vec::new());
+        let mut what = Vec::new();
+        let mut steps = Vec::new();
+
         if self.lacks_server() {
             what.push(self.server().unwrap_or_default());
-            let install = self.description.install.as_ref().map(|text| self.shown().fill(text.get_ref()));
-            let by_hand = || format!("{ADVICE}get it from its maker, and name it with --binary PATH");
-            lines.extend(install_lines(&install.unwrap_or_else(by_hand)));
+            if let Some(install) = &self.description.install {
+                steps.extend(install_steps(&self.shown().fill(install.get_ref())));
+            } else {
+                let advice = "get it from its maker, and name it with --binary PATH";
+                steps.push(InstallStep::Advice(advice.to_owned()));
+            }
         }
+
         if self.lacks_packages() {
             let python = names(&self.description);
             let environment = environment(&python);
             let shown = environment.display();
             what.push(format!("the Python packages {}", python.join(", ")));
             if !creates_environments() {
-                lines.push("apt-get install -y python3-venv".to_owned());
+                steps.push(InstallStep::package("python3-venv"));
             }
-            lines.push(format!("python3 -m venv {shown} && {shown}/bin/pip install {}", python.join(" ")));
+            let line = format!("python3 -m venv {shown} && {shown}/bin/pip install {}", python.join(" "));
+            steps.push(InstallStep::Command(line));
         }
-        let missing = Missing { what: format!("not found: {}", what.join(", ")), lines: lines.join("\n") };
+
+        let missing = Missing { what: format!("not found: {}", what.join(", ")), steps };
         (!what.is_empty()).then_some(missing)
     }
 

@@ -1,57 +1,106 @@
 //! What the lines that install a server need themselves: a compiler or a package manager.
 
+use std::fmt;
 use std::process::Command;
 
 use crate::search::find_in_path;
 
-/// A line that begins with this is advice for the user. To a shell it is a comment.
-pub const ADVICE: &str = "# ";
-
 const APT_INSTALL: &str = "apt-get install -y ";
 
-/// Programs that install servers, and the lines that provide them.
-const INSTALLERS: [(&str, &str); 5] = [
-    ("mvn", "apt-get install -y maven"),
-    ("npm", "apt-get install -y npm"),
-    ("make", "apt-get install -y make"),
-    ("go", "apt-get install -y golang"),
-    ("micromamba", "# put micromamba in PATH: https://github.com/mamba-org/micromamba-releases"),
+/// Begins a comment in a shell script.
+const COMMENT: &str = "# ";
+
+/// Programs that install servers, and where they come from.
+const INSTALLERS: [(&str, Source); 5] = [
+    ("mvn", Source::Package("maven")),
+    ("npm", Source::Package("npm")),
+    ("make", Source::Package("make")),
+    ("go", Source::Package("golang")),
+    ("micromamba", Source::Download("https://github.com/mamba-org/micromamba-releases")),
 ];
 
 /// From 1.21 on, Go downloads the newer toolchain that a module asks for. Debian 12 has 1.19.
 const LEAST_GO_MINOR: u32 = 21;
 
-/// The lines that carry out `install` on this machine.
-pub fn install_lines(install: &str) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (program, line) in INSTALLERS.into_iter().filter(|(program, _)| uses(install, program)) {
+enum Source {
+    /// The name of a Debian package.
+    Package(&'static str),
+    /// The URL of a download page.
+    Download(&'static str),
+}
+
+/// One step of an installation. It is displayed as a line of a shell script.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum InstallStep {
+    /// A line for a shell.
+    Command(String),
+    /// Something that the user has to do by hand.
+    Advice(String),
+}
+
+impl InstallStep {
+    /// Installs a Debian package.
+    pub(crate) fn package(name: &str) -> Self {
+        Self::Command(format!("{APT_INSTALL}{name}"))
+    }
+
+    /// Reads a line of the `install` script of a description, whose comments are advice.
+    fn of_line(line: &str) -> Self {
+        match line.strip_prefix(COMMENT) {
+            Some(advice) => Self::Advice(advice.to_owned()),
+            None => Self::Command(line.to_owned()),
+        }
+    }
+
+    /// Whether it calls a compiler or package manager that [`install_steps`] provides.
+    pub fn uses_installer(&self) -> bool {
+        INSTALLERS.iter().any(|(program, _)| self.uses(program))
+    }
+
+    fn uses(&self, program: &str) -> bool {
+        matches!(self, Self::Command(line) if line.split_whitespace().any(|word| word == program))
+    }
+}
+
+impl fmt::Display for InstallStep {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Command(line) => formatter.write_str(line),
+            Self::Advice(advice) => write!(formatter, "{COMMENT}{advice}"),
+        }
+    }
+}
+
+/// The steps that carry out the script `install` on this machine.
+pub fn install_steps(install: &str) -> Vec<InstallStep> {
+    let mut script: Vec<InstallStep> = install.lines().map(InstallStep::of_line).collect();
+
+    let mut steps = Vec::new();
+    for (program, source) in INSTALLERS {
+        if !script.iter().any(|step| step.uses(program)) {
+            continue;
+        }
         let fetches_module =
             program == "go" && (install.contains("go install") || install.contains("go get"));
         let is_missing = find_in_path(program).is_none();
 
         if fetches_module && (is_missing || go_minor().is_some_and(|minor| minor < LEAST_GO_MINOR)) {
-            lines.push(format!(
-                "{ADVICE}put Go 1.{LEAST_GO_MINOR} or later in PATH: https://go.dev/doc/install"
-            ));
+            let advice = format!("put Go 1.{LEAST_GO_MINOR} or later in PATH: https://go.dev/doc/install");
+            steps.push(InstallStep::Advice(advice));
         } else if is_missing {
-            lines.push(line.to_owned());
+            steps.push(match source {
+                Source::Package(name) => InstallStep::package(name),
+                Source::Download(url) => InstallStep::Advice(format!("put {program} in PATH: {url}")),
+            });
         }
     }
 
     // When root has installed the libraries, a user can go on with the build.
-    let is_done = |line: &&str| uses_installer(install) && are_installed(line);
-    lines.extend(install.lines().filter(|line| !is_done(line)).map(str::to_owned));
-    lines
-}
-
-/// Whether a line calls a compiler or package manager that [`install_lines`] provides.
-pub fn uses_installer(line: &str) -> bool {
-    INSTALLERS.iter().any(|(program, _)| uses(line, program))
-}
-
-fn uses(lines: &str, program: &str) -> bool {
-    let commands = lines.lines().filter(|line| !line.starts_with(ADVICE));
-    commands.flat_map(str::split_whitespace).any(|word| word == program)
+    if script.iter().any(InstallStep::uses_installer) {
+        script.retain(|step| !matches!(step, InstallStep::Command(line) if are_installed(line)));
+    }
+    steps.extend(script);
+    steps
 }
 
 /// 19 for `go version go1.19.8 linux/amd64`.

@@ -23,7 +23,7 @@ mod workload;
 
 pub use self::check::check_name;
 pub use self::installed::{Missing, packages};
-pub use self::installers::{ADVICE, install_lines, uses_installer};
+pub use self::installers::{InstallStep, install_steps};
 pub use self::setting::over;
 
 use std::fs;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::search::{find_installed, located};
-use crate::system::{ADVICE, Missing};
+use crate::system::{InstallStep, Missing};
 
 /// Where a target's executable comes from when the user does not specify one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,16 +85,15 @@ impl Executable {
 
     /// How to install it, if it is missing.
     pub fn missing(&self) -> Option<Missing> {
-        let (name, lines) = match self {
+        let (name, step) = match self {
             Self::This | Self::Given(_) | Self::Running(_) => return None,
             Self::Named { program, place } => {
-                (program.display().to_string(), format!("{ADVICE}install it, or correct {place}"))
+                let advice = format!("install it, or correct {place}");
+                (program.display().to_string(), InstallStep::Advice(advice))
             }
-            Self::InPath { name, package, .. } => {
-                ((*name).to_owned(), format!("apt-get install -y {package}"))
-            }
+            Self::InPath { name, package, .. } => ((*name).to_owned(), InstallStep::package(package)),
         };
-        self.locate().is_err().then(|| Missing { what: format!("not found: {name}"), lines })
+        self.locate().is_err().then(|| Missing { what: format!("not found: {name}"), steps: vec![step] })
     }
 
     /// Where it is, in a few words for `doctor`.
