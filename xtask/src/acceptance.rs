@@ -139,8 +139,8 @@ impl Acceptance {
     }
 
     fn has_disks(&self) -> anyhow::Result<bool> {
-        let output = Command::new(&self.shakedown).arg("doctor").output()?;
-        let found = String::from_utf8_lossy(&output.stdout).contains("yes  disks (FUSE)");
+        let output = Command::new(&self.shakedown).args(["doctor", "power"]).output()?;
+        let found = output.status.success();
         ensure!(found || std::env::var_os("SHAKEDOWN_REQUIRE_TARGETS").is_none(), "no disks (FUSE)");
         if !found {
             println!("   SKIPPED: faults of disks, see `shakedown doctor`");

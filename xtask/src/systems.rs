@@ -48,6 +48,10 @@ struct System {
     #[serde(skip)]
     name: String,
     #[serde(skip)]
+    folder: String,
+    #[serde(skip)]
+    is_twin: bool,
+    #[serde(skip)]
     file: PathBuf,
     #[serde(default)]
     description: String,
@@ -110,14 +114,12 @@ fn systems(root: &Path) -> anyhow::Result<Vec<System>> {
     let mut systems = Vec::new();
     for folder in crate::files::entries(&root.join(FOLDER))? {
         let name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        for (file, name) in
-            [(format!("{name}.toml"), name.clone()), (TWIN.to_owned(), format!("{name} (twin)"))]
-        {
+        for (file, is_twin) in [(format!("{name}.toml"), false), (TWIN.to_owned(), true)] {
             let file = folder.join(file);
             if file.is_file() {
                 let text = fs::read_to_string(&file)?;
                 let description = toml::from_str(&text).with_context(|| file.display().to_string())?;
-                systems.push(System { name, file, ..description });
+                systems.push(System { file, ..description }.in_folder(&name, is_twin));
             }
         }
     }
@@ -126,6 +128,11 @@ fn systems(root: &Path) -> anyhow::Result<Vec<System>> {
 }
 
 impl System {
+    fn in_folder(self, folder: &str, is_twin: bool) -> Self {
+        let name = if is_twin { format!("{folder} (twin)") } else { folder.to_owned() };
+        Self { name, folder: folder.to_owned(), is_twin, ..self }
+    }
+
     fn settings(&self) -> impl Iterator<Item = &str> {
         [DEFAULT].into_iter().chain(self.settings.keys().map(String::as_str))
     }
@@ -142,7 +149,8 @@ type Cell<'a> = (&'a System, &'a str);
 
 /// The name of its runs in a campaign.
 fn label((system, setting): Cell<'_>) -> String {
-    format!("{}.{setting}", system.name.replace(" (twin)", "-twin"))
+    let twin = if system.is_twin { "-twin" } else { "" };
+    format!("{}{twin}.{setting}", system.folder)
 }
 
 /// Installs the named systems. Without names, those are left out that cannot be installed.
@@ -275,7 +283,7 @@ fn render(systems: &[System], all: &All) -> String {
         let results = |setting: &str| all.get(name).and_then(|settings| settings.get(setting));
         let runs = |setting: &str| runs_as_expected(system.expected(setting), results(setting));
 
-        let link = format!("[{name}](../{FOLDER}/{}/README.md)", name.trim_end_matches(" (twin)"));
+        let link = format!("[{name}](../{FOLDER}/{}/README.md)", system.folder);
         let version = results(DEFAULT).map_or("**never run**", |results| version_number(&results.version));
         system_rows += &table_row(&[&link, &system.description, version, &runs(DEFAULT)]);
 
@@ -320,12 +328,12 @@ mod tests {
     #[test]
     fn page_admits_unexpected_outcomes_and_systems_that_never_ran() {
         let file = "description = 'a | b'\n[settings.fast]\nabout = 'no fsync'\nexpect = 'violation:lost'";
-        let system = |name: &str| System { name: name.to_owned(), ..toml::from_str(file).unwrap() };
+        let system = |is_twin| toml::from_str::<System>(file).unwrap().in_folder("kv", is_twin);
         let outcomes = json!({"1": "valid", "2": "violation", "3": "violation"});
         let results = json!({"version": "kv_2.13-4.4.0.jar", "date": "", "reason": "", "outcomes": outcomes});
         let all = json!({"kv (twin)": {"default": results, "fast": results}});
 
-        let page = render(&[system("kv"), system("kv (twin)")], &serde_json::from_value(all).unwrap());
+        let page = render(&[system(false), system(true)], &serde_json::from_value(all).unwrap());
 
         let rows: Vec<&str> = page.lines().filter(|line| line.contains("kv")).collect();
         let expected = [
