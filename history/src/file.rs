@@ -10,10 +10,11 @@ use crate::batch::{Batch, Batches, in_order};
 pub use crate::input::open_input;
 use crate::input::{cause, open_growing};
 use crate::interned::InternedEvent;
+use crate::legacy::fault_scopes::add_fault_scopes;
 use crate::lines::Lines;
 use crate::operation::Pairing;
 use crate::stop::{Stop, until_truncation};
-use crate::{Event, Header, History, RunEvent, event::FORMAT_VERSION};
+use crate::{Event, Header, History, RunEntry, RunEvent, event::FORMAT_VERSION};
 
 /// The maximum length of a line, in bytes. It is enough for the final read of a set with a million elements.
 pub const LINE_LIMIT_BYTES: u64 = 64 << 20;
@@ -228,7 +229,26 @@ pub fn read_history(path: &Path) -> Result<(History, Option<Truncation>), ReadEr
 /// # Errors
 /// When the file cannot be read or a complete line is not a run event.
 pub fn read_run_events(path: &Path) -> Result<(Vec<RunEvent>, Option<Truncation>), ReadError> {
-    let (mut lines, mut events, mut truncation) = (Lines::new(open_input(path)?), Vec::new(), None);
+    read_event_lines(path)
+}
+
+/// Reads `nemesis.jsonl` with the scopes of its faults, also for runs of earlier versions.
+///
+/// # Errors
+/// When the file cannot be read or a complete line is not a run event.
+pub fn read_run_entries(path: &Path) -> Result<(Vec<RunEntry>, Option<Truncation>), ReadError> {
+    let (mut entries, truncation) = read_event_lines(path)?;
+    add_fault_scopes(&mut entries);
+    Ok((entries, truncation))
+}
+
+fn read_event_lines<T: serde::de::DeserializeOwned>(
+    path: &Path,
+) -> Result<(Vec<T>, Option<Truncation>), ReadError> {
+    let mut lines = Lines::new(open_input(path)?);
+    let mut events = Vec::new();
+    let mut truncation = None;
+
     let in_file = |stop: Stop| stop.in_file(path);
     while let Some((line, text)) = until_truncation(lines.next(is_json), &mut truncation).map_err(in_file)? {
         events.push(parse_line(path, line, text)?);
@@ -306,6 +326,14 @@ impl<W: Write> RunEventWriter<W> {
     /// When it cannot be written.
     pub fn append(&mut self, event: &RunEvent) -> io::Result<()> {
         write_line(&mut self.output, event)
+    }
+
+    /// Appends an event with its scope.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn append_entry(&mut self, entry: &RunEntry) -> io::Result<()> {
+        write_line(&mut self.output, entry)
     }
 }
 

@@ -19,6 +19,7 @@ pub mod canonical;
 pub mod caveat;
 pub mod columns;
 pub mod event;
+mod fault_scope;
 pub mod file;
 pub mod framing;
 pub mod import;
@@ -48,11 +49,12 @@ pub mod values;
 pub use caveat::{Caveat, MissingFault};
 pub use columns::Operations;
 pub use event::{Event, EventKind, Header, NodeId, Process};
+pub use fault_scope::{FaultScope, RunEntry};
 #[allow(deprecated, reason = "the alias stays available under its former path")]
 pub use file::Torn;
 pub use file::{
     HistoryReader, HistoryWriter, ReadError, RunEventWriter, Truncation, open_input, read_history,
-    read_run_events,
+    read_run_entries, read_run_events,
 };
 pub use framing::Framing;
 pub use import::{

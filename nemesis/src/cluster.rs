@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use history::{Caveat, Clock, Nanos, NodeId, RunEvent};
+use history::{Caveat, Clock, Nanos, NodeId, RunEntry, RunEvent};
 use internal::cluster::Reply;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -168,12 +168,12 @@ pub trait Cluster: Send + Sync + 'static {
 #[derive(Debug, Clone)]
 pub struct EventSink {
     pub(crate) clock: Clock,
-    events: mpsc::Sender<RunEvent>,
+    events: mpsc::Sender<RunEntry>,
     caveats: Arc<Mutex<Vec<Caveat>>>,
 }
 
 impl EventSink {
-    pub fn new(clock: Clock, events: mpsc::Sender<RunEvent>) -> Self {
+    pub fn new(clock: Clock, events: mpsc::Sender<RunEntry>) -> Self {
         Self { clock, events, caveats: Arc::default() }
     }
 
@@ -195,6 +195,10 @@ impl EventSink {
 
     /// Sends an event, and waits while the channel is full. A closed channel is no error.
     pub fn record(&self, event: RunEvent) -> Answer<'_, ()> {
-        Box::pin(async { _ = self.events.send(event).await })
+        self.record_entry(event.into())
+    }
+
+    pub(crate) fn record_entry(&self, entry: RunEntry) -> Answer<'_, ()> {
+        Box::pin(async { _ = self.events.send(entry).await })
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use history::NodeId;
+use history::{FaultScope, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -133,15 +133,8 @@ impl Request<'_> {
         Skip(format!("unknown selector {:?}", self.selector))
     }
 
-    /// Describes the choice of the selector in the form of a selector that leaves nothing open.
-    /// [`crate::schedule::resolved`] reads it back.
-    fn describe(&self, prefix: &str, chosen: impl IntoIterator<Item = impl fmt::Display>) -> String {
-        let with_variant = |choice: &str| format!("{} {choice}", self.variant).trim_start().to_owned();
-        let selector = with_variant(self.selector);
-        if self.selector.starts_with(prefix) {
-            return selector;
-        }
-        format!("{selector}: {}", with_variant(&format!("{prefix}{}", words(chosen))))
+    fn named_variant(&self) -> Option<String> {
+        (!self.variant.is_empty()).then(|| self.variant.to_owned())
     }
 }
 
@@ -154,6 +147,9 @@ pub(crate) const LINKS_PREFIX: &str = "links ";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Scope {
     pub(crate) nodes: Vec<NodeId>,
+    /// What the selector has chosen.
+    pub(crate) choice: FaultScope,
+    /// The same for people.
     pub(crate) detail: String,
     /// Whether a majority stays up and connected.
     pub(crate) leaves_quorum: bool,
@@ -168,7 +164,8 @@ impl Scope {
         gone: &[NodeId],
     ) -> Self {
         let leaves_quorum = request.leaves_quorum(cluster, gone, &[]);
-        Self { nodes: nodes.to_vec(), detail: request.describe(NODES_PREFIX, nodes), leaves_quorum }
+        let choice = FaultScope::Nodes { variant: request.named_variant(), nodes: nodes.to_vec() };
+        Self::new(request, nodes.to_vec(), choice, leaves_quorum)
     }
 
     /// The scope of a fault of `links`, while which the links in `cut` separate their nodes.
@@ -179,7 +176,21 @@ impl Scope {
         cut: &[Link],
     ) -> Self {
         let leaves_quorum = request.leaves_quorum(cluster, &[], cut);
-        Self { nodes: nodes_of(links), detail: request.describe(LINKS_PREFIX, links), leaves_quorum }
+        let ends = links.iter().map(|link| (link.source.to_string(), link.destination.to_string()));
+        let choice = FaultScope::Links { variant: request.named_variant(), links: ends.collect() };
+        Self::new(request, nodes_of(links), choice, leaves_quorum)
+    }
+
+    fn new(request: &Request<'_>, nodes: Vec<NodeId>, choice: FaultScope, leaves_quorum: bool) -> Self {
+        let selector = format!("{} {}", request.variant, request.selector).trim_start().to_owned();
+
+        // A selector that names its nodes or links is kept, so a resolved schedule resolves to itself.
+        if let Some(choice) = FaultScope::of_selector(&selector) {
+            return Self { nodes, choice, detail: selector, leaves_quorum };
+        }
+
+        let detail = format!("{selector}: {}", choice.selector().unwrap_or_default());
+        Self { nodes, choice, detail, leaves_quorum }
     }
 
     /// Adds to the description what happens to the nodes or links.
@@ -215,6 +226,11 @@ pub(crate) trait Fault: Send {
         Ok(())
     }
 
+    /// The step of its script that it performed last.
+    fn last_step(&self) -> Option<FaultScope> {
+        None
+    }
+
     /// The steps that it did not perform, and why.
     fn unfinished(&self) -> Option<String> {
         None
@@ -228,16 +244,23 @@ pub(crate) trait Fault: Send {
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError>;
 }
 
+/// Something that an active fault has done.
+pub(crate) struct Action {
+    /// The step, if the fault has a script.
+    pub(crate) step: Option<FaultScope>,
+    pub(crate) detail: String,
+}
+
 /// Tells a fault whether its time is over, and records what it does meanwhile.
 pub(crate) struct Activity {
     over: watch::Sender<bool>,
     end: Mutex<Instant>,
-    steps: mpsc::Sender<String>,
+    steps: mpsc::Sender<Action>,
 }
 
 impl Activity {
     /// An activity that ends at a time or when `over` is set, with a channel for the steps that the fault performs.
-    pub(crate) fn new(end: Instant, over: &watch::Sender<bool>, steps: mpsc::Sender<String>) -> Self {
+    pub(crate) fn new(end: Instant, over: &watch::Sender<bool>, steps: mpsc::Sender<Action>) -> Self {
         Self { over: over.clone(), end: Mutex::new(end), steps }
     }
 
@@ -250,9 +273,9 @@ impl Activity {
         *self.end.lock() += by;
     }
 
-    pub(crate) async fn record(&self, step: String) {
+    pub(crate) async fn record(&self, step: Option<FaultScope>, detail: String) {
         // Only an activity that records nothing has no receiver.
-        let _ = self.steps.send(step).await;
+        let _ = self.steps.send(Action { step, detail }).await;
     }
 
     /// Waits; returns `false` when the time of the fault is over before.

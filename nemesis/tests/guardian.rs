@@ -185,7 +185,7 @@ async fn orchestrator_process() {
     let mut events = std::mem::replace(&mut host.events, mpsc::channel(1).1);
     // This fails when the guardian is killed, which may happen in any step.
     let work = tokio::spawn(async move { start_and_stop_for_ever(&host).await });
-    while !matches!(events.recv().await, Some(RunEvent::Infrastructure { .. })) {}
+    while !matches!(events.recv().await.map(|entry| entry.event), Some(RunEvent::Infrastructure { .. })) {}
     fs::write(std::env::var(REPORT).unwrap(), "the guardian died").unwrap();
     let _ = work.await;
     std::future::pending().await

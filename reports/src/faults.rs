@@ -2,7 +2,7 @@
 //!
 //! A partition is described by its groups, `n1 n3 | n2 n4 n5`, or by the nodes that cannot receive from others.
 
-use history::{FaultPhase, Nanos, NodeId, RunEvent};
+use history::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent};
 use internal::lists::distinct;
 use serde::Serialize;
 
@@ -42,6 +42,10 @@ pub(crate) struct Fault {
     pub(crate) style: usize,
     /// The times at which it entered a phase, with descriptions, in the order of the file.
     steps: Vec<(Nanos, FaultPhase, String)>,
+    /// What it chose when it was injected or skipped.
+    scope: Option<FaultScope>,
+    /// The steps of its script without the sleeps, or what else it did while it was active.
+    actions: Vec<(Nanos, String)>,
 }
 
 impl Fault {
@@ -62,17 +66,44 @@ impl Fault {
         joined(&seen, "; ")
     }
 
+    /// The same, with the groups of a partition wherever they list its blocked links.
+    pub(crate) fn details_with_groups(&self, phase: FaultPhase) -> String {
+        let details = self.details(phase);
+        let scope = self.scope.as_ref();
+        match scope.and_then(FaultScope::selector).zip(partition_shape(&self.kind, scope)) {
+            Some((links, shape)) => details.replace(&links, &shape),
+            None => details,
+        }
+    }
+
     /// The steps of a scenario in words, with the names of nodes in place of those of the script: `isolate n1`.
     pub(crate) fn script(&self) -> Vec<(Nanos, String)> {
-        let began = self.details(FaultPhase::Injected);
-        let names: Vec<(&str, &str)> = began.split(", ").filter_map(|name| name.split_once(" is ")).collect();
-        let node = |word| names.iter().find(|(name, _)| *name == word).map_or(word, |(_, nodes)| *nodes);
-        let steps = self.steps.iter().filter_map(|(time, phase, detail)| {
-            let is_first = *phase == FaultPhase::Verified && !names.is_empty();
-            let step = detail.split(':').next()?.split(' ').map(node).collect::<Vec<_>>().join(" ");
-            ((is_first || *phase == FaultPhase::Acted) && !step.starts_with("sleep")).then_some((*time, step))
-        });
-        steps.collect()
+        let Some(FaultScope::Scenario { names }) = &self.scope else { return self.actions.clone() };
+
+        let with_nodes = |step: &str| {
+            let words = step.split(' ').flat_map(|word| match names.get(word) {
+                Some(nodes) => nodes.iter().map(|node| node.0.as_str()).collect(),
+                None => vec![word],
+            });
+            words.collect::<Vec<_>>().join(" ")
+        };
+        self.actions.iter().map(|(time, step)| (*time, with_nodes(step))).collect()
+    }
+
+    fn add_step(&mut self, time: Nanos, phase: FaultPhase, detail: &str, scope: Option<&FaultScope>) {
+        self.steps.push((time, phase, detail.to_owned()));
+
+        match (phase, scope) {
+            (FaultPhase::Injected | FaultPhase::Skipped, _) if self.scope.is_none() => {
+                self.scope = scope.cloned()
+            }
+            (_, Some(FaultScope::Step { step })) => self.actions.push((time, step.clone())),
+            (FaultPhase::Acted, None) => {
+                let headline = detail.split_once(':').map_or(detail, |(headline, _)| headline);
+                self.actions.push((time, headline.to_owned()));
+            }
+            _ => {}
+        }
     }
 
     pub(crate) fn reached(&self, phase: FaultPhase) -> bool {
@@ -88,8 +119,7 @@ impl Fault {
 
         // The nodes of a network fault are both ends of its links, so they do not tell which side was cut
         // off.
-        let (_, detail) = self.steps(FaultPhase::Injected).next()?;
-        let hits_leader = if let Some(mut cut) = links(detail).and_then(parse_links) {
+        let hits_leader = if let Some(mut cut) = self.scope.as_ref().and_then(links) {
             cut.retain(|(from, to)| *from != CLIENTS && *to != CLIENTS);
             if cut.is_empty() {
                 return None;
@@ -125,8 +155,8 @@ impl Fault {
     /// name, because its steps concern different nodes.
     pub(crate) fn label(&self) -> String {
         let name = fault_name(&self.kind);
-        let began = self.steps(FaultPhase::Injected).next();
-        match began.and_then(|(_, detail)| partition_shape(&self.kind, detail)) {
+        let injected = self.scope.as_ref().filter(|_| self.reached(FaultPhase::Injected));
+        match partition_shape(&self.kind, injected) {
             Some(shape) => format!("{name} {shape}"),
             None if self.nodes.is_empty() || name != self.kind => name.to_owned(),
             None => format!("{name} {}", self.node_list()),
@@ -143,9 +173,9 @@ pub(crate) fn fault_name(kind: &str) -> &str {
 }
 
 /// Groups events by fault, in the order of the schedule. `end` is that of the time axis.
-pub(crate) fn collect(events: &[RunEvent], end: Nanos) -> Vec<Fault> {
+pub(crate) fn collect(entries: &[RunEntry], end: Nanos) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
-    for event in events {
+    for RunEntry { event, scope, .. } in entries {
         let RunEvent::Fault { time, fault: id, kind, phase, nodes, leaves_quorum, detail } = event else {
             continue;
         };
@@ -160,7 +190,7 @@ pub(crate) fn collect(events: &[RunEvent], end: Nanos) -> Vec<Fault> {
             }
         }
         fault.leaves_quorum = fault.leaves_quorum.or(*leaves_quorum);
-        fault.steps.push((*time, *phase, detail.clone()));
+        fault.add_step(*time, *phase, detail, scope.as_ref());
     }
     let kinds = kinds(&faults);
     for fault in &mut faults {
@@ -201,35 +231,27 @@ pub(crate) fn example(time: Nanos, phase: FaultPhase, detail: &str) -> RunEvent 
     RunEvent::Fault { time, fault: 0, kind, phase, nodes, leaves_quorum: Some(true), detail: detail.into() }
 }
 
-/// Precedes the list of blocked links in the details of a fault.
-const LINKS: &str = "links ";
+/// The faults of events that have no scopes.
+#[cfg(test)]
+pub(crate) fn without_scopes(events: &[RunEvent], end: Nanos) -> Vec<Fault> {
+    collect(&events.iter().cloned().map(RunEntry::from).collect::<Vec<_>>(), end)
+}
+
 /// The name of the clients as an end of a link.
 const CLIENTS: &str = "clients";
 
 /// The blocked links: sender and receiver.
 type Cut<'a> = [(&'a str, &'a str)];
 
-/// The details of a fault, with the groups of a partition in place of its blocked links.
-pub fn fault_words(kind: &str, detail: &str) -> String {
-    let Some((links, shape)) = links(detail).zip(partition_shape(kind, detail)) else {
-        return detail.to_owned();
-    };
-    detail.replace(&format!("{LINKS}{links}"), &shape)
+/// The groups of a partition; `None` for other faults.
+pub fn partition_shape(kind: &str, scope: Option<&FaultScope>) -> Option<String> {
+    let cut = links(scope?)?;
+    matches!(kind, "partition" | "black-hole").then(|| shape(&cut))
 }
 
-/// The groups of a partition, from the details of the fault; `None` for other faults.
-pub fn partition_shape(kind: &str, detail: &str) -> Option<String> {
-    let links = links(detail).filter(|_| matches!(kind, "partition" | "black-hole"))?;
-    parse_links(links).map(|cut| shape(&cut))
-}
-
-fn parse_links(links: &str) -> Option<Vec<(&str, &str)>> {
-    links.split(' ').map(|link| link.split_once('→')).collect()
-}
-
-/// The list of blocked links: `n1→n2 n2→n1`.
-fn links(detail: &str) -> Option<&str> {
-    detail.split_once(LINKS)?.1.split(';').next()
+fn links(scope: &FaultScope) -> Option<Vec<(&str, &str)>> {
+    let FaultScope::Links { links, .. } = scope else { return None };
+    Some(links.iter().map(|(from, to)| (from.as_str(), to.as_str())).collect())
 }
 
 fn shape(cut: &Cut<'_>) -> String {
@@ -269,7 +291,7 @@ mod tests {
     /// A fault whose steps begin at the time 5, in a run that ends at 9.
     fn fault(steps: &[(FaultPhase, &str)]) -> Fault {
         let events = (5..).zip(steps).map(|(time, (phase, detail))| example(Nanos(time), *phase, detail));
-        collect(&events.collect::<Vec<_>>(), Nanos(9)).remove(0)
+        without_scopes(&events.collect::<Vec<_>>(), Nanos(9)).remove(0)
     }
 
     #[test]
@@ -282,17 +304,18 @@ mod tests {
     #[test]
     fn network_fault_hits_the_leader_if_it_takes_away_its_majority() {
         let leader = NodeId::numbered(1);
-        for (detail, role) in [
+        for (selector, role) in [
             ("links n1→n2 n1→n3 n2→n1 n3→n1", Some(Role::Leader)),
-            ("links n2→n1 n3→n1; holds bytes", Some(Role::Leader)),
+            ("links n2→n1 n3→n1", Some(Role::Leader)),
             ("links n1→n2 n2→n1 n2→n3 n3→n2", Some(Role::Followers)),
             ("links n1→n2 n2→n3 n3→n1", Some(Role::Majority)),
             ("links n1→clients n2→clients n3→clients", None),
             ("nodes n1 n2 n3", Some(Role::Majority)),
         ] {
             let nodes = (1..=3).map(NodeId::numbered).collect();
-            let fault = Fault { nodes, ..fault(&[(FaultPhase::Injected, detail)]) };
-            assert_eq!(fault.role(Some(&leader), 3), role, "{detail}");
+            let scope = FaultScope::of_selector(selector);
+            let fault = Fault { nodes, scope, ..fault(&[(FaultPhase::Injected, "any wording")]) };
+            assert_eq!(fault.role(Some(&leader), 3), role, "{selector}");
         }
         assert_eq!(fault(&[(FaultPhase::Injected, "nodes n2")]).role(None, 3), None);
     }
@@ -311,12 +334,19 @@ mod tests {
 
     #[test]
     fn steps_of_a_scenario_name_the_nodes() {
-        let fault = fault(&[
-            (FaultPhase::Injected, "L is n1, R is n2 n3"),
-            (FaultPhase::Verified, "isolate L: 4 probes were stopped"),
-            (FaultPhase::Acted, "sleep 5s: 5s"),
-            (FaultPhase::Acted, "kill R: n2 (pid 7) ended"),
-        ]);
+        let [n1, n2, n3] = [1, 2, 3].map(NodeId::numbered);
+        let names = [("L".to_owned(), vec![n1]), ("R".to_owned(), vec![n2, n3])].into();
+
+        let mut fault = Fault::default();
+        for (phase, scope) in [
+            (FaultPhase::Injected, FaultScope::Scenario { names }),
+            (FaultPhase::Verified, FaultScope::Step { step: "isolate L".to_owned() }),
+            (FaultPhase::Acted, FaultScope::Sleep),
+            (FaultPhase::Acted, FaultScope::Step { step: "kill R".to_owned() }),
+        ] {
+            fault.add_step(Nanos(5), phase, "any wording", Some(&scope));
+        }
+
         let steps: Vec<String> = fault.script().into_iter().map(|(_, step)| step).collect();
         assert_eq!(steps, ["isolate n1", "kill n2 n3"]);
     }
@@ -330,37 +360,28 @@ mod tests {
 
     #[test]
     fn partition_is_described_by_groups_or_by_blocked_senders() {
-        for (detail, description) in [
-            ("halves: links n1→n2 n2→n1; holds bytes", "halves: n1 | n2; holds bytes"),
+        let shown = |kind: &str, selector: &str| {
+            let fault = fault(&[(FaultPhase::Injected, &format!("cuts {selector} now"))]);
+            let fault = Fault { kind: kind.to_owned(), scope: FaultScope::of_selector(selector), ..fault };
+            fault.details_with_groups(FaultPhase::Injected)
+        };
+
+        for (selector, shape) in [
+            ("links n1→n2 n2→n1", "n1 | n2"),
+            ("links n1→n2 n1→n4 n2→n1 n2→n3 n3→n2 n3→n4 n4→n1 n4→n3", "n1 n3 | n2 n4"),
+            ("links n1→n2 n1→n3 n2→n1 n3→n1", "n1 | n2 n3"),
+            ("links n2→n1 n3→n1", "n1 cannot receive from n2 n3"),
+            ("links n1→n2 n1→n3", "n2 n3 cannot receive from n1"),
             (
-                "links n1→n2 n1→n4 n2→n1 n2→n3 n3→n2 n3→n4 n4→n1 n4→n3; drops packets",
-                "n1 n3 | n2 n4; drops packets",
+                "links n1→n3 n2→n1 n3→n2",
+                "n3 cannot receive from n1, n1 cannot receive from n2, n2 cannot receive from n3",
             ),
-            ("isolate-one: links n1→n2 n1→n3 n2→n1 n3→n1", "isolate-one: n1 | n2 n3"),
-            (
-                "deaf-one: links n2→n1 n3→n1; holds bytes",
-                "deaf-one: n1 cannot receive from n2 n3; holds bytes",
-            ),
-            (
-                "mute-one: links n1→n2 n1→n3; holds bytes",
-                "mute-one: n2 n3 cannot receive from n1; holds bytes",
-            ),
-            (
-                "majorities-ring: links n1→n3 n2→n1 n3→n2; x",
-                "majorities-ring: n3 cannot receive from n1, n1 cannot receive from n2, n2 cannot receive from n3; x",
-            ),
-            (
-                "strand-leader: links n1→n2 n2→n1 n1→clients; resets connections",
-                "strand-leader: n1 | n2, clients cannot receive from n1; resets connections",
-            ),
-            (
-                "clients-one: links clients→n1 n1→clients; x",
-                "clients-one: n1 cannot receive from clients, clients cannot receive from n1; x",
-            ),
+            ("links n1→n2 n2→n1 n1→clients", "n1 | n2, clients cannot receive from n1"),
+            ("links clients→n1 n1→clients", "n1 cannot receive from clients, clients cannot receive from n1"),
             ("an unknown format", "an unknown format"),
         ] {
-            assert_eq!(fault_words("partition", detail), description);
+            assert_eq!(shown("partition", selector), format!("cuts {shape} now"));
         }
-        assert_eq!(fault_words("latency", "all: links n1→n2 n2→n1"), "all: links n1→n2 n2→n1");
+        assert_eq!(shown("latency", "links n1→n2 n2→n1"), "cuts links n1→n2 n2→n1 now");
     }
 }

@@ -53,7 +53,7 @@ use crate::metrics::Metrics;
 use crate::plots::Drawing;
 
 pub use evidence::traced::raft_traces;
-pub use faults::{fault_words, partition_shape};
+pub use faults::partition_shape;
 pub use load::StoredVerdict;
 pub use order::{KnownKinds, first_of_each_kind};
 pub use page::HistoryInfo;

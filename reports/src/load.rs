@@ -11,8 +11,8 @@ use checker::events::phase;
 use checker::{Anomaly, Verdict};
 use history::Operations;
 use history::{
-    History, Message, MissingFault, Nanos, Operation, ReadError, RunEvent, RunInfo, RunPaths, Truncation,
-    read_history, read_run_events,
+    History, Message, MissingFault, Nanos, Operation, ReadError, RunEntry, RunEvent, RunInfo, RunPaths,
+    Truncation, read_history, read_run_entries,
 };
 use internal::lists::{distinct, merge_ranges};
 use serde::de::DeserializeOwned;
@@ -109,16 +109,17 @@ impl Run {
             let count = plural(history.operations.len(), "operation");
             damaged(&path, damage) + &format!(" The report uses the {count} before that line.")
         }));
-        let (events, damage) =
-            or_empty(read_run_events(&dir.nemesis()), "The run events", dir, &mut problems);
+        let (entries, damage) =
+            or_empty(read_run_entries(&dir.nemesis()), "The run events", dir, &mut problems);
         problems.extend(damage.map(|damage| damaged(&dir.nemesis(), damage)));
+        let events = RunEntry::events(&entries);
         let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
         let wall_origin_ms = wall_origin_ms.unwrap_or(info.started_wall_ms);
         let traced = Traced::read(dir, &info.nodes, &verdict.checks, &mut problems);
         let logs = logs::read_all(dir, &sources, &mut problems);
         let end = axis_end(&history, &events);
         let load = load_window(&history, &events, end);
-        let mut faults = faults::collect(&events, end);
+        let mut faults = faults::collect(&entries, end);
         faults::assign_roles(&mut faults, &events, info.nodes.len());
         Ok(Self {
             info,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use checker::{Expect, Verdict};
-use history::{RunInfo, RunPaths, ScheduledFault, read_run_events};
+use history::{RunEntry, RunInfo, RunPaths, ScheduledFault, read_run_entries};
 
 use crate::exit::{most_severe, usage};
 use crate::plan::arguments::duration;
@@ -103,10 +103,11 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 
 /// The faults of a run with the nodes and links that were chosen when they started.
 fn resolved(paths: &RunPaths, info: &RunInfo) -> anyhow::Result<Vec<ScheduledFault>> {
-    let (events, _) = read_run_events(&paths.nemesis()).map_err(usage)?;
+    let (entries, _) = read_run_entries(&paths.nemesis()).map_err(usage)?;
+    let events = RunEntry::events(&entries);
     let planned = of_the_load(info);
     let load = checker::events::phase(&events, "load");
-    let faults = load.map_or_else(Vec::new, |load| nemesis::schedule::resolved(&planned, &events, load));
+    let faults = load.map_or_else(Vec::new, |load| nemesis::schedule::resolved(&planned, &entries, load));
     if faults.is_empty() && !planned.is_empty() {
         let file = paths.nemesis();
         return Err(usage(format!("{}: no fault was injected; leave --resolved out", file.display())));

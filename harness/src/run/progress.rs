@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use history::{FaultPhase, NodeId, RunEvent};
+use history::{FaultPhase, FaultScope, NodeId, RunEntry, RunEvent};
 use indicatif::{ProgressBar, ProgressStyle};
 use internal::text::count;
 use parking_lot::Mutex;
@@ -73,11 +73,11 @@ impl Progress {
     }
 
     /// Updates the active faults.
-    pub(crate) fn observe(&self, event: &RunEvent) {
-        let RunEvent::Fault { fault, kind, phase, nodes, detail, .. } = event else { return };
+    pub(crate) fn observe(&self, RunEntry { event, scope, .. }: &RunEntry) {
+        let RunEvent::Fault { fault, kind, phase, nodes, .. } = event else { return };
         let mut faults = self.faults.lock();
         match phase {
-            FaultPhase::Injected => _ = faults.insert(*fault, fault_label(kind, nodes, detail)),
+            FaultPhase::Injected => _ = faults.insert(*fault, fault_label(kind, nodes, scope.as_ref())),
             FaultPhase::Skipped | FaultPhase::Healed | FaultPhase::Failed => _ = faults.remove(fault),
             _ => {}
         }
@@ -112,9 +112,9 @@ impl Progress {
 }
 
 /// `kill n2`, `partition n1 n3 | n2 n4 n5`.
-fn fault_label(kind: &str, nodes: &[NodeId], detail: &str) -> String {
+fn fault_label(kind: &str, nodes: &[NodeId], scope: Option<&FaultScope>) -> String {
     let nodes = || nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(" ");
-    format!("{kind} {}", reports::partition_shape(kind, detail).unwrap_or_else(nodes))
+    format!("{kind} {}", reports::partition_shape(kind, scope).unwrap_or_else(nodes))
 }
 
 fn counted(counts: &LiveCounts) -> String {

@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use history::{Clock, Event, EventKind, Header, HistoryWriter, RunEvent, RunEventWriter, RunPaths};
+use history::{Clock, Event, EventKind, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths};
 use nemesis::runner::Served;
 use tokio::sync::mpsc;
 
@@ -26,7 +26,7 @@ const BATCH_PAUSE: Duration = Duration::from_millis(1);
 
 enum Record {
     Client(Event),
-    Run(RunEvent),
+    Run(Box<RunEntry>),
 }
 
 /// The number of operations so far, for the progress.
@@ -77,12 +77,12 @@ impl Recorder {
         let _ended = self.queue.send(Record::Client(event)).await;
     }
 
-    pub(crate) async fn run_event(&self, event: RunEvent) {
-        let _ended = self.queue.send(Record::Run(event)).await;
+    pub(crate) async fn run_event(&self, event: impl Into<RunEntry>) {
+        let _ended = self.queue.send(Record::Run(Box::new(event.into()))).await;
     }
 
     pub(crate) fn run_event_blocking(&self, event: RunEvent) {
-        let _ended = self.queue.blocking_send(Record::Run(event));
+        let _ended = self.queue.blocking_send(Record::Run(Box::new(event.into())));
     }
 
     /// Records the start of a phase.
@@ -135,11 +135,11 @@ impl Files {
                 self.count(&event);
                 self.history.append(&mut event)
             }
-            Record::Run(event) => {
-                if matches!(event, RunEvent::Fault { phase: history::FaultPhase::Injected, .. }) {
+            Record::Run(entry) => {
+                if matches!(entry.event, RunEvent::Fault { phase: history::FaultPhase::Injected, .. }) {
                     self.counts.faults.fetch_add(1, Ordering::Relaxed);
                 }
-                self.run_events.append(&event)
+                self.run_events.append_entry(&entry)
             }
         }
     }

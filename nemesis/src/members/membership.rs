@@ -84,7 +84,7 @@ impl Fault for ChangeMembers {
 
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
         if self.replaces {
-            activity.record(self.heal(cluster).await?).await;
+            activity.record(None, self.heal(cluster).await?).await;
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use super::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
 use crate::fault::{LINKS_PREFIX, NODES_PREFIX, POLL_INTERVAL, Scope, Skip, list, words};
 use crate::network::grudges;
 use crate::rng::SeededRng;
-use crate::schedule::{DESTINATION, SOURCE, chosen};
+use crate::schedule::{DESTINATION, SOURCE};
 use crate::trigger::{Caught, Place, Powerless, Trap};
 use crate::{Endpoint, Event, Kind, Trigger};
 
@@ -78,10 +78,14 @@ impl Record<'_> {
             _ = self.runner.stopped_before(latest.min(next)) => {}
         }
         let place = trap.lower().ok_or_else(|| Skip("the event did not come in time".to_owned()))?;
-        let selector = aimed.map_or_else(|| self.selector_at(&place), |scope| chosen(&scope.detail).into());
+
+        let selector = match aimed {
+            Some(scope) => scope.choice.selector().unwrap_or_else(|| scheduled.selector.clone()),
+            None => self.selector_at(&place),
+        };
         let ready = self.choose(&selector).await.and_then(|ready| self.allowed(ready));
         let mut ready = ready.inspect_err(|_| _ = trap.release(false))?;
-        if !ready.scope.detail.starts_with(&scheduled.selector) {
+        if selector != scheduled.selector {
             ready.scope.detail = format!("{}: {}", scheduled.selector, ready.scope.detail);
         }
         Ok(ready)

@@ -17,12 +17,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use history::{FaultPhase, Nanos, NodeId, RunEvent, ScheduledFault};
+use history::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent, ScheduledFault};
 use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::fault::{Activity, Fault, FaultError, Request, Scope, Skip};
+use crate::fault::{Action, Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::links::FaultId;
 use crate::links::audit::audit_until;
 use crate::process::grace;
@@ -136,7 +136,9 @@ impl Runner {
     async fn live(self: Arc<Self>, index: u32, scheduled: ScheduledFault) {
         match scheduled.kind.parse() {
             Ok(nemesis) => {
-                Record { runner: &self, cluster: &*self.cluster, index, nemesis, scheduled }.live().await
+                let cluster = &*self.cluster;
+                let forbidden = parking_lot::Mutex::default();
+                Record { runner: &self, cluster, index, nemesis, scheduled, forbidden }.live().await;
             }
             Err(error) => {
                 let (time, detail) = (self.sink.now(), format!("fault {index}: {error}"));
@@ -186,6 +188,8 @@ struct Record<'a> {
     index: u32,
     nemesis: Nemesis,
     scheduled: ScheduledFault,
+    /// The last choice that the quorum option forbade. It is recorded if the fault is skipped.
+    forbidden: parking_lot::Mutex<Option<FaultScope>>,
 }
 
 /// A fault whose moment has come.
@@ -212,7 +216,10 @@ impl Record<'_> {
         };
         match ready {
             Ok(ready) => self.apply(ready).await,
-            Err(reason) => self.step(FaultPhase::Skipped, &[], reason).await,
+            Err(reason) => {
+                let choice = self.forbidden.lock().take();
+                self.record(FaultPhase::Skipped, &[], None, choice, reason).await;
+            }
         }
     }
 
@@ -246,6 +253,7 @@ impl Record<'_> {
     /// An error when the quorum option forbids the fault.
     fn allowed<'a>(&self, ready: Ready<'a>) -> Result<Ready<'a>, Skip> {
         if self.runner.rules.quorum == Quorum::Never && !ready.scope.leaves_quorum {
+            *self.forbidden.lock() = Some(ready.scope.choice);
             return Err(Skip(format!("no majority would be left beside {}", ready.scope.detail)));
         }
         Ok(ready)
@@ -258,15 +266,22 @@ impl Record<'_> {
     }
 
     async fn apply(&self, Ready { scope, mut fault, injection, trap, at_line, until }: Ready<'_>) {
-        let (cluster, nodes) = (self.cluster, &scope.nodes);
+        let cluster = self.cluster;
+        let nodes = &scope.nodes;
+        let choice = Some(scope.choice);
         let chosen = format!("{}, {}", self.nemesis, scope.detail);
+
         let mut leader = if self.has_own_effect() { None } else { cluster.leader().await };
         if self.runner.is_stopped() {
-            return self.step(FaultPhase::Skipped, &[], format!("{chosen}: {LOAD_IS_OVER}")).await;
+            let detail = format!("{chosen}: {LOAD_IS_OVER}");
+            return self.record(FaultPhase::Skipped, &[], None, choice, detail).await;
         }
+
         let early_heal = (!self.is_script()).then(|| self.runner.early_heal.subscribe());
         // Recorded before the fault is applied, so that the recorded time is never too short.
-        self.record(FaultPhase::Injected, nodes, Some(scope.leaves_quorum), scope.detail).await;
+        self.record(FaultPhase::Injected, nodes, Some(scope.leaves_quorum), choice.clone(), scope.detail)
+            .await;
+
         // The event goes on as soon as the fault is applied, because some verifications take longer than the system
         // would wait.
         let (applied, caught) = match trap {
@@ -281,7 +296,7 @@ impl Record<'_> {
 
         match verified {
             Ok(evidence) => {
-                self.step(FaultPhase::Verified, nodes, evidence + &at_line).await;
+                self.record(FaultPhase::Verified, nodes, None, fault.last_step(), evidence + &at_line).await;
                 self.keep_active(&mut *fault, nodes, &mut leader, until, early_heal.as_ref()).await;
             }
             Err(error) if error.is_lost_precondition() => {
@@ -350,9 +365,9 @@ impl Record<'_> {
             acted
         };
         let record = async {
-            while let Some(step) = steps.recv().await {
+            while let Some(Action { step, detail }) = steps.recv().await {
                 let leaves_quorum = self.is_script().then(|| is_undisturbed(self.cluster));
-                self.record(FaultPhase::Acted, nodes, leaves_quorum, step).await;
+                self.record(FaultPhase::Acted, nodes, leaves_quorum, step, detail).await;
             }
         };
         let ((), Err(error), ()) = tokio::join!(wait, act, record) else { return };
@@ -414,12 +429,27 @@ impl Record<'_> {
     }
 
     async fn step(&self, phase: FaultPhase, nodes: &[NodeId], detail: String) {
-        self.record(phase, nodes, None, detail).await;
+        self.record(phase, nodes, None, None, detail).await;
     }
 
-    async fn record(&self, phase: FaultPhase, nodes: &[NodeId], leaves_quorum: Option<bool>, detail: String) {
-        let (sink, fault, kind) = (&self.runner.sink, self.index, self.nemesis.to_string());
-        let (time, nodes) = (sink.now(), nodes.to_vec());
-        sink.record(RunEvent::Fault { time, fault, kind, phase, nodes, leaves_quorum, detail }).await;
+    async fn record(
+        &self,
+        phase: FaultPhase,
+        nodes: &[NodeId],
+        leaves_quorum: Option<bool>,
+        scope: Option<FaultScope>,
+        detail: String,
+    ) {
+        let sink = &self.runner.sink;
+        let event = RunEvent::Fault {
+            time: sink.now(),
+            fault: self.index,
+            kind: self.nemesis.to_string(),
+            phase,
+            nodes: nodes.to_vec(),
+            leaves_quorum,
+            detail,
+        };
+        sink.record_entry(RunEntry::new(event, scope)).await;
     }
 }

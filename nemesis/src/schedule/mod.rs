@@ -38,7 +38,6 @@ use crate::rng::SeededRng;
 use crate::selection::{majority, minority};
 use crate::{Event, Kind, Nemesis};
 
-pub(crate) use resolved::chosen;
 pub use resolved::resolved;
 pub(crate) use timing::length;
 pub use timing::{Interval, Quiet, Quorum, Timing};

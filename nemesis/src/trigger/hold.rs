@@ -3,6 +3,7 @@
 //! This is the control for triggers: what goes wrong here is caused by the wait, not by a fault.
 
 use async_trait::async_trait;
+use history::FaultScope;
 
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope};
@@ -29,7 +30,8 @@ struct Hold;
 impl Fault for Hold {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let leaves_quorum = selection::quorum_is_left_after(cluster, &[], &[]);
-        Ok((Scope { nodes: Vec::new(), detail: request.selector.to_owned(), leaves_quorum }, Box::new(Self)))
+        let detail = request.selector.to_owned();
+        Ok((Scope { nodes: Vec::new(), choice: FaultScope::Other, detail, leaves_quorum }, Box::new(Self)))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::{Clock, NodeId, RunEvent};
+use history::{Clock, NodeId, RunEntry, RunEvent};
 use nemesis::guardian::{GuardianError, SpawnCommand, serve};
 use nemesis::procfs::{Identity, TaskCount, identity};
 use nemesis::{Disk, EventSink, Processes, Promises, doctor};
@@ -99,7 +99,9 @@ pub(crate) fn serve_peers(talk: fn(TcpStream) -> io::Result<()>, hear: fn(TcpStr
 /// A guardian, a directory for logs, and the recorded events.
 pub(crate) struct TestHost {
     pub(crate) processes: Arc<Processes>,
-    pub(crate) events: mpsc::Receiver<RunEvent>,
+    pub(crate) events: mpsc::Receiver<RunEntry>,
+    /// The received events with their scopes.
+    pub(crate) entries: Vec<RunEntry>,
     /// The events that were received, and how many of them the test has read.
     received: Vec<RunEvent>,
     read: usize,
@@ -118,7 +120,7 @@ impl TestHost {
         let sink = EventSink::new(Clock::start(), sender);
         let processes = Processes::start(guardian, sink.clone()).unwrap();
         let directory = tempfile::tempdir().unwrap();
-        Self { processes, events, received: Vec::new(), read: 0, sink, directory }
+        Self { processes, events, entries: Vec::new(), received: Vec::new(), read: 0, sink, directory }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -218,7 +220,8 @@ impl TestHost {
     pub(crate) async fn next_event(&mut self, wanted: impl Fn(&RunEvent) -> bool) -> RunEvent {
         super::within(async {
             while !self.received[self.read..].iter().any(&wanted) {
-                self.received.push(self.events.recv().await.expect("the sink is open"));
+                let entry = self.events.recv().await.expect("the sink is open");
+                self.keep(entry);
             }
         })
         .await;
@@ -233,8 +236,15 @@ impl TestHost {
     }
 
     pub(crate) fn all_events(&mut self) -> &[RunEvent] {
-        self.received.extend(std::iter::from_fn(|| self.events.try_recv().ok()));
+        while let Ok(entry) = self.events.try_recv() {
+            self.keep(entry);
+        }
         &self.received
+    }
+
+    fn keep(&mut self, entry: RunEntry) {
+        self.received.push(entry.event.clone());
+        self.entries.push(entry);
     }
 }
 

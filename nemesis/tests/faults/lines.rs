@@ -37,7 +37,7 @@ async fn node_is_killed_at_the_matching_line_and_again_by_the_resolved_schedule(
     assert_eq!((count(&events, Kind::Kill, Healed), first_failure(&events)), (1, None));
     assert!(scene.processes.is_active(&n(2)));
     assert_ne!(scene.processes.identity(&n(2)), Some(before));
-    let again = resolved(&planned, &events, events[0].time());
+    let again = resolved(&planned, &scene.host.entries, events[0].time());
     assert_eq!((&again[0].kind, again[0].selector.as_str()), (&planned[0].kind, "nodes n2"));
 }
 

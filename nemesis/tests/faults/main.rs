@@ -157,8 +157,9 @@ async fn resolved_schedule_can_be_repeated() {
     for (kind, selector) in [(Kind::Kill, "one"), (Kind::Partition, "random-halves"), (Kind::Latency, "some")]
     {
         let planned = [at_once(kind, selector)];
+        scene.host.entries.clear();
         let events = scene.run_whole(&planned).await;
-        let again = schedule::resolved(&planned, &events, events[0].time());
+        let again = schedule::resolved(&planned, &scene.host.entries, events[0].time());
         let events_again = scene.run_whole(&again).await;
         assert_eq!(injected(&events), format!("{selector}: {}", injected(&events_again)));
     }

@@ -1,7 +1,7 @@
 //! The evidence in a few lines, for the summary of a run. It does not need the history in memory.
 
 use checker::Anomaly;
-use history::{EventReader, Format, RunEvent, RunPaths, read_run_events};
+use history::{EventReader, Format, RunEntry, RunEvent, RunPaths, read_run_entries};
 
 use super::{Evidence, facts};
 use crate::diagram::Background;
@@ -32,9 +32,10 @@ impl Records {
         anomalies: impl Iterator<Item = &'a Anomaly>,
         proof: &Proof,
     ) -> Self {
-        let (events, _) = read_run_events(&dir.nemesis()).unwrap_or_default();
+        let (entries, _) = read_run_entries(&dir.nemesis()).unwrap_or_default();
+        let events = RunEntry::events(&entries);
         let end = events.iter().map(RunEvent::time).max().unwrap_or_default();
-        let faults = faults::collect(&events, end);
+        let faults = faults::collect(&entries, end);
 
         let reader = EventReader::open(&dir.history(), Some(Format::Jsonl)).ok();
         let origin_ms = reader.and_then(|reader| Some(reader.header()?.wall_origin_ms));

@@ -46,7 +46,7 @@ fn kill_of_n2(from: u64, to: u64) -> Vec<RunEvent> {
 }
 
 fn facts_of(anomaly: &Anomaly, proof: &[Operation], events: &[RunEvent]) -> String {
-    let faults = faults::collect(events, Nanos::from_millis(60_000));
+    let faults = faults::without_scopes(events, Nanos::from_millis(60_000));
     facts::of(&Evidence::of(anomaly, proof), Background { faults: &faults, events }).join("\n")
 }
 

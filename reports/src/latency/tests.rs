@@ -159,7 +159,7 @@ fn kills(kills: &[(&str, u64, u64)]) -> Vec<faults::Fault> {
         }
     }
 
-    let mut faults = faults::collect(&events, LOAD.1);
+    let mut faults = faults::without_scopes(&events, LOAD.1);
     faults::assign_roles(&mut faults, &events, 3);
     faults
 }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use checker::{Anomaly, CheckResult};
-use history::{Nanos, Operations, RunEvent, RunInfo, RunPaths, read_history, read_run_events};
+use history::{Nanos, Operations, RunEntry, RunEvent, RunInfo, RunPaths, read_history, read_run_entries};
 use serde::Deserialize;
 
 use crate::ReportError;
@@ -60,9 +60,10 @@ impl Recording {
         let (history, damage) = or_empty(read_history(&dir.history()), "The history", dir, &mut problems);
         problems.extend(damage.map(|damage| damaged(&dir.history(), damage)));
 
-        let (events, damage) =
-            or_empty(read_run_events(&dir.nemesis()), "The run events", dir, &mut problems);
+        let (entries, damage) =
+            or_empty(read_run_entries(&dir.nemesis()), "The run events", dir, &mut problems);
         problems.extend(damage.map(|damage| damaged(&dir.nemesis(), damage)));
+        let events = RunEntry::events(&entries);
 
         let stored = dir.verdict().exists().then(|| read_json::<Stored>(&dir.verdict()));
         let stored = stored.and_then(|read| read.map_err(|error| problems.push(error.0)).ok());
@@ -77,7 +78,7 @@ impl Recording {
             info,
             sources,
             operations: history.operations,
-            faults: faults::collect(&events, end),
+            faults: faults::collect(&entries, end),
             events,
             anomalies: stored.map(|stored| stored.anomalies),
             traced,

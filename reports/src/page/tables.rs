@@ -9,7 +9,7 @@ use checker::{CheckOutcome, Counts, FaultTally, Verdict};
 use history::{FaultPhase, Nanos, RunEvent};
 
 use crate::events::{describe, incident};
-use crate::faults::{Fault, Role, fault_name, fault_words};
+use crate::faults::{Fault, Role, fault_name};
 use crate::latency::impact::KindRow;
 use crate::latency::millis;
 use crate::load::{Run, meets};
@@ -157,7 +157,7 @@ pub(super) fn cell(text: String) -> String {
 /// A description of the injected fault, or why it was skipped or failed.
 pub(super) fn details(fault: &Fault) -> String {
     let phases = [FaultPhase::Skipped, FaultPhase::Failed, FaultPhase::Injected];
-    let [skipped, failed, injected] = phases.map(|phase| fault_words(&fault.kind, &fault.details(phase)));
+    let [skipped, failed, injected] = phases.map(|phase| fault.details_with_groups(phase));
     let quorum = if fault.leaves_quorum == Some(false) { "leaves no quorum" } else { "" };
     cell(joined(&[&skipped, &failed, &injected, quorum], "; "))
 }

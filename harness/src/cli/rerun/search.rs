@@ -149,7 +149,9 @@ impl Search<'_> {
         for fault in &smallest.schedule {
             let at = fault.at.as_secs_f64();
             let duration = fault.duration.as_secs_f64();
-            let what = reports::fault_words(&fault.kind, &fault.selector);
+            let scope = history::FaultScope::of_selector(&fault.selector);
+            let shape = reports::partition_shape(&fault.kind, scope.as_ref());
+            let what = shape.as_ref().unwrap_or(&fault.selector);
             println!("{:>12} at {at:.3} s for {duration:.3} s: {} {what}", "", fault.kind);
         }
         let run = quoted_path(&outcome.paths.dir);

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use history::{Caveat, Clock, Header, RunEvent, RunPaths};
+use history::{Caveat, Clock, Header, RunEntry, RunEvent, RunPaths};
 use nemesis::EventSink;
 use tokio::sync::mpsc;
 
@@ -114,19 +114,19 @@ pub(in crate::run) fn header(record: &Record, clock: Clock) -> Header {
 
 /// Returns the events about forbidden lines.
 async fn forward(
-    mut events: mpsc::Receiver<RunEvent>,
+    mut events: mpsc::Receiver<RunEntry>,
     recorder: Recorder,
     progress: Progress,
     machine: Arc<Machine>,
 ) -> Vec<RunEvent> {
     let mut log_events = Vec::new();
-    while let Some(event) = events.recv().await {
-        progress.observe(&event);
-        machine.observe(&event);
-        if matches!(event, RunEvent::ForbiddenLog { .. }) {
-            log_events.push(event.clone());
+    while let Some(entry) = events.recv().await {
+        progress.observe(&entry);
+        machine.observe(&entry.event);
+        if matches!(entry.event, RunEvent::ForbiddenLog { .. }) {
+            log_events.push(entry.event.clone());
         }
-        recorder.run_event(event).await;
+        recorder.run_event(entry).await;
     }
     log_events
 }

@@ -30,7 +30,7 @@ type Observed = Result<String, FaultError>;
 /// The named nodes, and the active changes.
 #[derive(Default)]
 pub(super) struct State {
-    names: BTreeMap<String, Vec<NodeId>>,
+    pub(super) names: BTreeMap<String, Vec<NodeId>>,
     /// The leader of the last wait.
     leader: Option<NodeId>,
     /// The changed links that are not healed yet.

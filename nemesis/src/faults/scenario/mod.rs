@@ -14,7 +14,7 @@ mod script;
 use std::collections::HashMap;
 
 use async_trait::async_trait;
-use history::ScheduledFault;
+use history::{FaultScope, ScheduledFault};
 use tokio::time::Instant;
 
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip};
@@ -180,7 +180,9 @@ impl Fault for Scenario {
             let done = fault.step(cluster, &opening).await;
             done.map_err(|error| Skip(format!("`{}`: {error}", fault.next().text)))?;
         }
-        Ok((Scope { nodes, detail: fault.state.named_nodes(), leaves_quorum }, Box::new(fault)))
+
+        let choice = FaultScope::Scenario { names: fault.state.names.clone() };
+        Ok((Scope { nodes, choice, detail: fault.state.named_nodes(), leaves_quorum }, Box::new(fault)))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
@@ -197,7 +199,7 @@ impl Fault for Scenario {
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
         while self.done < self.script.steps.len() && self.halted.is_none() {
             match self.step(cluster, activity).await {
-                Ok(seen) => activity.record(seen).await,
+                Ok(seen) => activity.record(self.last_step(), seen).await,
                 Err(error) if error.is_lost_precondition() => self.halted = Some(error.to_string()),
                 Err(error) => return Err(error),
             }
@@ -208,6 +210,13 @@ impl Fault for Scenario {
     fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
         let steps = self.script.steps.len();
         (self.done == steps).then(|| format!("all {steps} steps were done"))
+    }
+
+    fn last_step(&self) -> Option<FaultScope> {
+        Some(match self.script.steps[..self.done].last()? {
+            Line { step: Step::Sleep(_), .. } => FaultScope::Sleep,
+            Line { text, .. } => FaultScope::Step { step: text.clone() },
+        })
     }
 
     fn unfinished(&self) -> Option<String> {
