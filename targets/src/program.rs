@@ -16,8 +16,8 @@ mod protocol;
 mod tests;
 
 pub use pool::ClientPrograms;
-pub(crate) use protocol::result as validated;
 pub use protocol::{Functions, Offer};
+pub(crate) use protocol::{InvalidResult, result as validated};
 
 use std::fs::OpenOptions;
 use std::io;

@@ -24,7 +24,7 @@ use workloads::{Call, Client, Completion, Request, Shape, Step, Transcript};
 use super::offsets::{COMMIT, CommittedOffsets, LIST, Offsets};
 use super::services::{ABSENT, MISMATCH, UNAVAILABLE};
 use crate::ClientOptions;
-use crate::program::validated;
+use crate::program::{InvalidResult, validated};
 
 /// The codes of errors after which a request certainly had no effect: no such node, not supported, unavailable, malformed, aborted,
 /// key missing, key exists, condition not met, conflict of transactions.
@@ -289,7 +289,11 @@ fn result(request: &Request, answer: &Value) -> Result<Value, String> {
         Request::Transaction { steps, .. } => done(steps, field("txn")?),
         _ => Value::Null,
     };
-    validated(request, Some(result)).map_err(|reason| reason.replace("`value`", "result"))
+    validated(request, Some(result)).map_err(|error| match error {
+        // In these messages the field is not always called `value`.
+        InvalidResult::Wrong { expected } => format!("its result must be {expected}"),
+        error => error.to_string(),
+    })
 }
 
 /// The value of a field, if it has the right shape.

@@ -176,8 +176,9 @@ impl Answer {
                 let value = self.value.map(|text| number(&text).unwrap_or(false.into()));
                 expect(value, is_register, "a text that was written, or null if the key is absent")
                     .map(Completion::Ok)
+                    .map_err(|error| error.to_string())
             }
-            Kind::Ok => result(request, self.value).map(Completion::Ok),
+            Kind::Ok => result(request, self.value).map(Completion::Ok).map_err(|error| error.to_string()),
             Kind::Fail => Ok(Completion::Fail(self.reason())),
             Kind::Info => Ok(unknown(request, self.reason())),
         }
@@ -198,8 +199,19 @@ pub(super) fn unknown(request: &Request, reason: String) -> Completion {
     if request.is_read() { Completion::Fail(reason) } else { Completion::Info(reason) }
 }
 
+/// Why the value of a response is not a result of its request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidResult {
+    #[error("its `value` must be {expected}")]
+    Wrong { expected: &'static str },
+    #[error("it has no `value`, which must be {expected}")]
+    Missing { expected: &'static str },
+    #[error("client programs do not offer this function")]
+    NotOffered,
+}
+
 /// The result of a request, as a history records it.
-pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, String> {
+pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, InvalidResult> {
     match request {
         Request::Write { .. }
         | Request::Delete { .. }
@@ -229,15 +241,19 @@ pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, S
             let is_done = |done: &Value| is_refused(done) || are_done(steps, done);
             expect(value, is_done, "the steps of the request, with the values that were read")
         }
-        _ => Err("client programs do not offer this function".to_owned()),
+        _ => Err(InvalidResult::NotOffered),
     }
 }
 
-fn expect(value: Option<Value>, is_valid: impl Fn(&Value) -> bool, expected: &str) -> Result<Value, String> {
+fn expect(
+    value: Option<Value>,
+    is_valid: impl Fn(&Value) -> bool,
+    expected: &'static str,
+) -> Result<Value, InvalidResult> {
     match value {
         Some(value) if is_valid(&value) => Ok(value),
-        Some(_) => Err(format!("its `value` must be {expected}")),
-        None => Err(format!("it has no `value`, which must be {expected}")),
+        Some(_) => Err(InvalidResult::Wrong { expected }),
+        None => Err(InvalidResult::Missing { expected }),
     }
 }
 
