@@ -12,9 +12,9 @@ use tokio::time::Instant;
 
 use crate::links::FaultId;
 use crate::network::affected_links::nodes_of;
+use crate::quorum;
 use crate::rng::SeededRng;
 use crate::schedule::Quorum;
-use crate::selection;
 use crate::{Cluster, Kind, Link, ProcessError, RequestError};
 
 /// The time limit for evidence that a fault is active.
@@ -114,7 +114,7 @@ impl Request<'_> {
     pub(crate) fn leaves_quorum(&self, cluster: &dyn Cluster, gone: &[NodeId], cut: &[Link]) -> bool {
         let starting =
             if self.quorum == Quorum::Never { cluster.processes().restarting() } else { Vec::new() };
-        selection::quorum_is_left_after(cluster, &[gone, &starting].concat(), cut)
+        quorum::quorum_is_left_after(cluster, &[gone, &starting].concat(), cut)
     }
 
     /// The generator for the strength of the fault, which is independent of the choice of nodes or links.

@@ -5,7 +5,7 @@
 //! | [`Cluster`] | what this crate needs to know of a running system: the harness implements it |
 //! | `process`, `network`, `disk`, `clock`, `members` | mechanisms, each with its faults beside it |
 //! | `fault`, `faults` | what all faults have in common, and their registry |
-//! | `selection`, `recovery` | chooses nodes, and heals everything at the end |
+//! | `selection`, `quorum`, `recovery` | chooses nodes, counts majorities, and heals everything at the end |
 //! | `trigger` | lets a fault wait for an event, which is held until the fault is active |
 //! | [`schedule`] | plans faults from a seed |
 //! | [`runner`] | carries out a schedule, and records every step |
@@ -30,6 +30,7 @@ mod members;
 mod nemesis;
 mod network;
 mod process;
+mod quorum;
 mod recovery;
 mod rng;
 pub mod runner;

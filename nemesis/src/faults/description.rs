@@ -1,7 +1,7 @@
 //! The description of a fault.
 
 use crate::fault::{Fault, Request, Resolved};
-use crate::selection::{majority, minority};
+use crate::quorum::{majority, minority};
 use crate::{Answer, Area, Cluster};
 
 /// Everything that is known of a fault before a run. Each fault defines one such constant in its own file.

@@ -19,7 +19,8 @@ use crate::Cluster;
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::{Change, Member};
-use crate::selection::{Victims, minority};
+use crate::quorum::minority;
+use crate::selection::Victims;
 
 pub(crate) const MEMBERSHIP: Description = Description {
     needs: &[Need::OFFERED],

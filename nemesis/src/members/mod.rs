@@ -26,7 +26,7 @@ use crate::fault::FaultError::{self, NotApplicable, NotVerified};
 use crate::fault::{Deadline, EVIDENCE_LIMIT, READY_LIMIT, list, retry};
 use crate::process::restart::bring_up;
 use crate::process::state::Place;
-use crate::selection;
+use crate::quorum;
 use crate::{Cluster, Operation, ProcessError, RequestError};
 use data_directory::Contents;
 
@@ -189,7 +189,7 @@ impl Member<'_> {
         let wanted = |asked: &NodeId| asked != self.node && at.is_none_or(|at| at == asked);
         let (away, members): (Vec<NodeId>, Vec<NodeId>) =
             processes.nodes().into_iter().filter(wanted).partition(|asked| processes.is_away(asked));
-        let members = members.into_iter().filter(|asked| selection::reaches_majority(self.cluster, asked));
+        let members = members.into_iter().filter(|asked| quorum::reaches_majority(self.cluster, asked));
         members.chain(away.into_iter().filter(|asked| processes.is_active(asked))).collect()
     }
 
@@ -213,7 +213,7 @@ impl Member<'_> {
                 Err(error) => reason = error.to_string(),
             }
         }
-        if agree.contains(&node) && agree.len() >= selection::majority(wanted.len()) {
+        if agree.contains(&node) && agree.len() >= quorum::majority(wanted.len()) {
             return Ok(format!("{node} is back; {} list {}", list(agree), list(&wanted)));
         }
         Err(not_caught_up(node, &reason))

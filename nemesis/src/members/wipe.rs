@@ -33,7 +33,8 @@ use crate::members::membership::{PATIENCE_UNITS, all_are_settled};
 use crate::process::kill::End;
 use crate::process::restart::bring_up;
 use crate::process::state::Place;
-use crate::selection::{Victims, minority};
+use crate::quorum::minority;
+use crate::selection::Victims;
 use crate::{Cluster, Link};
 
 pub(crate) const WIPE: Description = Description {

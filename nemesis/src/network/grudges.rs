@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use history::NodeId;
 
-use crate::selection::{majority, minority};
+use crate::quorum::{majority, minority};
 use crate::{Endpoint, Link};
 
 /// The links that a partition cuts.

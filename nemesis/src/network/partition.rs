@@ -21,8 +21,9 @@ use crate::links::Rule;
 use crate::network::affected_links::{AffectedLinks, by_name};
 use crate::network::grudges::{self, Grudges};
 use crate::network::link_probes;
+use crate::quorum::minority;
 use crate::rng::SeededRng;
-use crate::selection::{leader, minority};
+use crate::selection::leader;
 use crate::{Cluster, Kind, Link};
 
 pub(crate) const PARTITION: Description = Description {

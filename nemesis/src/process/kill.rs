@@ -25,8 +25,9 @@ use crate::guardian::ExitStatus;
 use crate::process::Running;
 use crate::process::procfs::Identity;
 use crate::process::restart::{bring_up_all, start};
+use crate::quorum::majority;
 use crate::rng::SeededRng;
-use crate::selection::{Victims, majority};
+use crate::selection::Victims;
 use crate::{Cluster, Kind, Link, ProcessError};
 
 pub(crate) const KILL: Description = Description {

@@ -8,7 +8,7 @@ use super::NodeState;
 use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, READY_LIMIT, list, unless_ended, until};
 use crate::guardian::GuardianError;
 use crate::process::procfs::{Identity, TaskCount};
-use crate::selection::reaches_majority;
+use crate::quorum::reaches_majority;
 use crate::{Cluster, ProcessError, Processes};
 
 /// Makes sure that nodes have processes that answer, and describes them. All are started before the first is waited

@@ -27,9 +27,9 @@ use crate::links::FaultId;
 use crate::links::audit::audit_until;
 use crate::process::grace;
 use crate::process::state::Removal;
+use crate::quorum::{is_idle, is_undisturbed, quorum_is_left_after};
 use crate::recovery::heal_everything;
 use crate::schedule::Quorum;
-use crate::selection::{is_idle, is_undisturbed, quorum_is_left_after};
 use crate::trigger::Trap;
 use crate::{Answer, Cluster, Event, EventSink, Kind, Nemesis};
 

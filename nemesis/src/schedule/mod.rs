@@ -34,8 +34,8 @@ use history::{Nanos, ScheduledFault};
 use crate::faults::description::Removes;
 use crate::faults::scenario::Scripts;
 use crate::network::partition::ALL_CLIENTS;
+use crate::quorum::{majority, minority};
 use crate::rng::SeededRng;
-use crate::selection::{majority, minority};
 use crate::{Event, Kind, Nemesis};
 
 pub use resolved::resolved;

@@ -8,7 +8,7 @@ use history::FaultScope;
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope};
 use crate::faults::description::{Description, Need, resolve};
-use crate::selection;
+use crate::quorum;
 
 pub(crate) const HOLD: Description = Description {
     needs: &[Need::EVENT],
@@ -29,7 +29,7 @@ struct Hold;
 #[async_trait]
 impl Fault for Hold {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
-        let leaves_quorum = selection::quorum_is_left_after(cluster, &[], &[]);
+        let leaves_quorum = quorum::quorum_is_left_after(cluster, &[], &[]);
         let detail = request.selector.to_owned();
         Ok((Scope { nodes: Vec::new(), choice: FaultScope::Other, detail, leaves_quorum }, Box::new(Self)))
     }

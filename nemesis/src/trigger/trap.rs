@@ -20,7 +20,7 @@ use super::tap::{Burst, Observation};
 use super::{Event, Trigger};
 use crate::disk::Failures;
 use crate::links::{FaultId, Rule};
-use crate::selection::majority;
+use crate::quorum::majority;
 use crate::{Cluster, Endpoint, Links, Processes};
 
 /// The rules of a trigger are separate from those of its fault, which may be about the same links.

@@ -22,7 +22,7 @@ use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::links::FaultId;
 use crate::network::affected_links::all_links;
 use crate::network::link_probes;
-use crate::selection::{minority, reaches_majority};
+use crate::quorum::{minority, reaches_majority};
 use crate::{Cluster, Endpoint, Kind, Link, Nemesis};
 use execution::{Execution, State};
 use script::{Line, Step};
