@@ -19,6 +19,8 @@
 mod following;
 mod mounts;
 mod networks;
+mod nodes;
+mod programs;
 mod server;
 mod session;
 mod supervisor;

@@ -15,7 +15,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, PidfdFlags, getpid, pidfd_open, set_child_subreaper};
 
-use super::server::kill_descendants;
+use super::nodes::kill_descendants;
 
 /// How long the program may run after its standard input was closed.
 const EXIT_LIMIT: Duration = Duration::from_millis(500);
