@@ -95,10 +95,19 @@ impl Fault for Kill {
         };
         let victims = Victims::choose(request, cluster, &|node| end.is_possible(cluster, node)).await?;
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
+
         let ended_before = ended_connections(cluster, &victims.nodes);
-        let (rng, again) = (request.rng(), (request.kind == Kind::CrashLoop).then_some(0));
-        let (killed, lost, at_event) = (Vec::new(), Loss::default(), request.at_event);
-        Ok((scope, Box::new(Self { end, victims, killed, ended_before, rng, again, lost, at_event })))
+        let fault = Self {
+            end,
+            victims,
+            killed: Vec::new(),
+            ended_before,
+            rng: request.rng(),
+            again: (request.kind == Kind::CrashLoop).then_some(0),
+            lost: Loss::default(),
+            at_event: request.at_event,
+        };
+        Ok((scope, Box::new(fault)))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
@@ -110,7 +119,8 @@ impl Fault for Kill {
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        let (mut ends, mut others) = (Vec::new(), Vec::new());
+        let mut ends = Vec::new();
+        let mut others = Vec::new();
         for (node, identity) in &self.killed {
             match self.end.seen(cluster, node, *identity).await {
                 Err(FaultError::NotApplicable(reason)) => others.push(reason),
@@ -120,13 +130,17 @@ impl Fault for Kill {
         if ends.is_empty() {
             return Err(FaultError::NotApplicable(list(others)));
         }
-        for node in self.victims.nodes.iter().filter(|_| self.end == End::Powerless) {
-            // What is promised at the event may be in any unsaved page.
-            let seed = Some(self.rng.seed()).filter(|_| !self.at_event);
-            let loss = cluster.processes().cut_power(node, seed).await?;
-            ends.push(format!("the disk of {node}: {loss}"));
-            self.lost += loss;
+
+        if self.end == End::Powerless {
+            for node in &self.victims.nodes {
+                // What is promised at the event may be in any unsaved page.
+                let seed = Some(self.rng.seed()).filter(|_| !self.at_event);
+                let loss = cluster.processes().cut_power(node, seed).await?;
+                ends.push(format!("the disk of {node}: {loss}"));
+                self.lost += loss;
+            }
         }
+
         self.victims.locks.clear();
         Ok(format!("ended: {}", list(ends)))
     }
@@ -164,7 +178,9 @@ impl Fault for Kill {
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         self.victims.locks.clear();
-        let (processes, mut damaged) = (cluster.processes(), self.victims.nodes.clone());
+
+        let processes = cluster.processes();
+        let mut damaged = self.victims.nodes.clone();
         let needed = majority(processes.members().len());
         if self.at_event && self.end == End::Powerless && needed < damaged.len() {
             // The majority that had saved least can lead without the other nodes, so nothing that was promised may be
@@ -219,7 +235,9 @@ impl End {
 
     /// Waits until the whole process tree has exited, and describes its end.
     async fn seen(self, cluster: &dyn Cluster, node: &NodeId, main: Identity) -> Result<String, FaultError> {
-        let (processes, pid, is_orderly) = (cluster.processes(), main.pid, self == Self::Orderly);
+        let processes = cluster.processes();
+        let pid = main.pid;
+        let is_orderly = self == Self::Orderly;
         match processes.ended(node, main).await {
             Ok(ExitStatus::KILLED) if !is_orderly => Ok(format!("{node} (pid {pid}) by signal 9")),
             Ok(status) if is_orderly && status.is_orderly() => {
