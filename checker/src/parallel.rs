@@ -19,10 +19,14 @@ pub(crate) fn in_parallel<W, T: Send>(
         let taken = std::iter::from_fn(|| list.get(next.fetch_add(1, Ordering::Relaxed)));
         taken.map(|at| (*at, work(*at, &mut tool))).collect::<Vec<_>>()
     };
+
     std::thread::scope(|scope| {
         // With fewer threads it only takes longer.
         let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, worker).ok();
-        let (others, mut done) = (Vec::from_iter((1..threads).filter_map(spawn)), worker());
+        let others: Vec<_> = (1..threads).filter_map(spawn).collect();
+
+        // This thread begins after the others were started, or it would take the whole list.
+        let mut done = worker();
         done.extend(others.into_iter().flat_map(|other| other.join().expect("invariant: no check panics")));
         done.sort_by_key(|(at, _)| *at);
         done
