@@ -4,6 +4,7 @@ use history::{FaultPhase, Nanos, NodeId, Operations, Outcome, RunEvent};
 use rustc_hash::FxHashSet;
 
 /// When a phase of the run began.
+#[deprecated(note = "use `history::RunPhase::began`")]
 pub fn phase(events: &[RunEvent], wanted: &str) -> Option<Nanos> {
     events.iter().find_map(|event| match event {
         RunEvent::Phase { time, name } if name == wanted => Some(*time),

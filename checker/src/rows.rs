@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use history::{FaultPhase, History, Nanos, NodeId, Operation, Outcome, Process, RunEvent};
+use history::{FaultPhase, History, Nanos, NodeId, Operation, Outcome, Process, RunEvent, RunPhase};
 use serde_json::Value;
 
 use crate::text::joined;
@@ -71,8 +71,8 @@ pub(crate) fn fault(
     RunEvent::Fault { time, fault, kind, phase, nodes, leaves_quorum, detail }
 }
 
-pub(crate) fn phase(millis: u64, name: &str) -> RunEvent {
-    RunEvent::Phase { time: Nanos::from_millis(millis), name: name.to_owned() }
+pub(crate) fn phase(millis: u64, phase: RunPhase) -> RunEvent {
+    phase.event(Nanos::from_millis(millis))
 }
 
 /// The exit of a node with `signal 9`.

@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use checker::events::phase;
 use checker::{Anomaly, Verdict};
 use history::Operations;
 use history::{
     History, Message, MissingFault, Nanos, Operation, ReadError, RunEntry, RunEvent, RunInfo, RunPaths,
-    Truncation, read_history, read_run_entries,
+    RunPhase, Truncation, read_history, read_run_entries,
 };
 use internal::lists::{distinct, merge_ranges};
 use serde::de::DeserializeOwned;
@@ -228,9 +227,12 @@ pub(crate) fn axis_end(history: &History, events: &[RunEvent]) -> Nanos {
 
 fn load_window(history: &History, events: &[RunEvent], end: Nanos) -> (Nanos, Nanos) {
     let load = || history.operations.iter().filter(|operation| !operation.is_final);
-    let from =
-        phase(events, "load").or_else(|| load().map(|operation| operation.call).min()).unwrap_or_default();
-    let next = ["heal", "final-reads", "end"].into_iter().find_map(|name| phase(events, name));
+    let from = RunPhase::Load
+        .began(events)
+        .or_else(|| load().map(|operation| operation.call).min())
+        .unwrap_or_default();
+    let later = [RunPhase::Heal, RunPhase::FinalReads, RunPhase::End];
+    let next = later.into_iter().find_map(|phase| phase.began(events));
     let to =
         next.or_else(|| load().map(|operation| operation.ret.unwrap_or(operation.call)).max()).unwrap_or(end);
     (from, to.max(from))

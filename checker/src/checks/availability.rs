@@ -19,14 +19,14 @@
 
 use std::time::Duration;
 
-use history::{FaultPhase, History, NameId, Nanos, Operation, Operations, Outcome, RunEvent};
+use history::{FaultPhase, History, NameId, Nanos, Operation, Operations, Outcome, RunEvent, RunPhase};
 use internal::lists::merge_ranges;
 use internal::text::DECLINED;
 use rustc_hash::FxHashSet;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
 use crate::coverage::{Window, windows};
-use crate::events::{FaultEvent, fault_events, phase, stalled, stalls};
+use crate::events::{FaultEvent, fault_events, stalled, stalls};
 use crate::linearizable::completion;
 use crate::text::{Precision, count, duration, grouped, joined, shorten};
 use crate::{Budget, CheckError, Finding};
@@ -63,7 +63,7 @@ pub fn successful_share(least: f64, history: &History, events: &[RunEvent], budg
     inspect("availability", history, budget, |inspection| {
         let (operations, text, stalls) = (&history.operations, inspection.text, stalls(events));
         inspection.room_for::<usize>(operations.len())?;
-        if phase(events, "heal").is_none() {
+        if RunPhase::Heal.began(events).is_none() {
             return Ok(Some("the load is not over".to_owned()));
         }
         let is_stalled = |begin, end| 2 * stalled(&stalls, begin, end).0 > (end - begin).0;
@@ -186,7 +186,8 @@ impl Service {
         asked.sort_unstable();
         served.sort_unstable();
         let end = served.last().map_or(Nanos(0), |(end, _)| *end);
-        let load = (phase(events, "load").unwrap_or_default(), phase(events, "heal").unwrap_or(end));
+        let load =
+            (RunPhase::Load.began(events).unwrap_or_default(), RunPhase::Heal.began(events).unwrap_or(end));
         Ok(Self { load, asked, served, stalls: stalls(events) })
     }
 

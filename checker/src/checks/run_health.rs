@@ -6,13 +6,13 @@
 mod exits;
 mod moments;
 
-use history::{FaultPhase, Nanos, NodeId, RunEvent};
+use history::{FaultPhase, Nanos, NodeId, RunEvent, RunPhase};
 use rustc_hash::FxHashMap;
 
 pub use self::exits::{NOT_STARTED, crash, failed_start, forbidden_log, unexplained_crashes};
 pub use self::moments::{Moment, moments};
 
-use crate::events::{FaultEvent, Replica, fault_events, phase, replicas, stalled, stalls};
+use crate::events::{FaultEvent, Replica, fault_events, replicas, stalled, stalls};
 use crate::grouping::Keyed;
 use crate::text::{Precision, duration, joined};
 use crate::{Anomaly, Finding};
@@ -102,7 +102,7 @@ fn exited(events: &[RunEvent], at: Nanos) -> String {
 fn reports_no_progress(events: &[RunEvent]) -> bool {
     let is_second = |event: &RunEvent| matches!(event, RunEvent::Started { node, .. } if node.0 == "n2");
     let is_replica = |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::Messages { .. });
-    events.iter().any(is_second) && phase(events, "end").is_some() && !events.iter().any(is_replica)
+    events.iter().any(is_second) && RunPhase::End.began(events).is_some() && !events.iter().any(is_replica)
 }
 
 /// Finds removed members that could not be added again although all members were up and connected, because a request
@@ -365,7 +365,7 @@ mod tests {
 
     #[test]
     fn nodes_without_an_index_are_noted() {
-        let end = RunEvent::Phase { time: at(92), name: "end".into() };
+        let end = RunPhase::End.event(at(92));
         let events = [started(0, 1), started(0, 2), RunEvent::Recovered { time: at(90), after: at(1) }, end];
         let note = |events: &[RunEvent]| recovery(events).result.note.unwrap();
         expect!["a read and then a write were answered 1000 ms after healing; the nodes report no index, so it is unknown whether all of them caught up"].assert_eq(&note(&events));

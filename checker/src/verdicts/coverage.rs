@@ -11,7 +11,7 @@ mod final_reads;
 mod tests;
 
 use history::{
-    Caveat, FaultPhase, History, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo,
+    Caveat, FaultPhase, History, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo, RunPhase,
 };
 use internal::lists::merge_ranges;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use self::final_reads::FinalReads;
 pub use self::final_reads::is_same_refusal;
-use crate::events::{self, FaultEvent, fault_events, faults, phase};
+use crate::events::{self, FaultEvent, fault_events, faults};
 use crate::grouping::Keyed;
 use crate::{Counts, Coverage, FaultTally};
 
@@ -229,7 +229,8 @@ fn skipped_late(events: &[RunEvent]) -> FxHashSet<u32> {
 
 /// The most frequent reason why faults of a kind were skipped during the load.
 fn usual_reason<'a>(kind: &str, events: &'a [RunEvent]) -> Option<&'a str> {
-    let (mut reasons, over) = (Keyed::<&str, usize>::new(), phase(events, "heal").unwrap_or(Nanos(u64::MAX)));
+    let mut reasons = Keyed::<&str, usize>::new();
+    let over = RunPhase::Heal.began(events).unwrap_or(Nanos(u64::MAX));
     let skipped =
         fault_events(events).filter(|event| event.phase == FaultPhase::Skipped && event.kind == kind);
     skipped.filter(|event| event.time < over).for_each(|event| *reasons.entry(event.detail) += 1);

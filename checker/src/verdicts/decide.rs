@@ -5,14 +5,14 @@
 
 use std::borrow::Cow;
 
-use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo};
+use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo, RunPhase};
 use internal::text::DISK_IS_FULL;
 
 use super::caveats::Caveats;
 use super::lost_append;
 use super::order::{self, TimeSpan};
 use crate::coverage::{Requirements, advice, measure_with_caveats, tallies};
-use crate::events::{faults, is_client_replacement, phase};
+use crate::events::{faults, is_client_replacement};
 use crate::text::{Precision, count, grouped, joined};
 use crate::verdict::LOSSES;
 use crate::{Anomaly, CheckError, CheckOutcome, Counts, Coverage, Finding, RunOutcome, Verdict, run_health};
@@ -269,10 +269,10 @@ fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<String> {
 /// When the user interrupted the run: `The run was interrupted 3.2 s into a load of 30 s`.
 fn interrupted(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
     events.iter().find(|event| matches!(event, RunEvent::Interrupted { .. }))?;
-    let Some(load) = phase(events, "load") else {
+    let Some(load) = RunPhase::Load.began(events) else {
         return Some("The run was interrupted before its load began".to_owned());
     };
-    let lasted = phase(events, "heal").unwrap_or(load).saturating_sub(load).as_secs_f64();
+    let lasted = RunPhase::Heal.began(events).unwrap_or(load).saturating_sub(load).as_secs_f64();
     let limit = Nanos::from_millis(info.time_limit_ms).as_secs_f64();
     Some(format!("The run was interrupted {lasted:.1} s into a load of {limit} s"))
 }
@@ -367,9 +367,9 @@ mod tests {
         let time = Nanos::from_millis(2);
         let infrastructure = |detail: &str| RunEvent::Infrastructure { time, detail: detail.to_owned() };
         let runs: [&[RunEvent]; 8] = [
-            &[phase(1000, "load"), phase(4200, "heal"), RunEvent::Interrupted { time }],
+            &[phase(1000, RunPhase::Load), phase(4200, RunPhase::Heal), RunEvent::Interrupted { time }],
             &[RunEvent::Interrupted { time }],
-            &[phase(1, "load"), infrastructure("less than 16 MiB are free on the disk of store")],
+            &[phase(1, RunPhase::Load), infrastructure("less than 16 MiB are free on the disk of store")],
             &[rows::exited(1, 2, false)],
             &[rows::exited(1, 2, false), RunEvent::FirstAcknowledged { time }],
             &[RunEvent::FirstAcknowledged { time }, rows::exited(3, 2, false)],

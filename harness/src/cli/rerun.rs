@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use checker::{Expect, Verdict};
-use history::{RunEntry, RunInfo, RunPaths, ScheduledFault, read_run_entries};
+use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_entries};
 
 use crate::exit::{most_severe, usage};
 use crate::plan::arguments::duration;
@@ -106,7 +106,7 @@ fn resolved(paths: &RunPaths, info: &RunInfo) -> anyhow::Result<Vec<ScheduledFau
     let (entries, _) = read_run_entries(&paths.nemesis()).map_err(usage)?;
     let events = RunEntry::events(&entries);
     let planned = of_the_load(info);
-    let load = checker::events::phase(&events, "load");
+    let load = RunPhase::Load.began(&events);
     let faults = load.map_or_else(Vec::new, |load| nemesis::schedule::resolved(&planned, &entries, load));
     if faults.is_empty() && !planned.is_empty() {
         let file = paths.nemesis();

@@ -2,9 +2,8 @@
 
 use std::collections::HashMap;
 
-use checker::events::phase;
 use checker::{Claim, RunOutcome, Verdict};
-use history::{Caveat, FaultPhase, Operations, Outcome, RunEvent};
+use history::{Caveat, FaultPhase, Operations, Outcome, RunEvent, RunPhase};
 use serde::{Deserialize, Serialize};
 use workloads::{Run, Workload, evidence};
 
@@ -81,14 +80,14 @@ pub(super) fn lacks_final_state(caveats: &[Caveat], events: &[RunEvent]) -> bool
     if caveats.contains(&Caveat::FinalReadsInconclusive) {
         return true;
     }
-    if phase(events, "final-reads").is_none() {
+    if RunPhase::FinalReads.began(events).is_none() {
         return events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. }));
     }
 
     // A run that was killed during them could not record its caveats.
     let comes_later =
         |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
-    phase(events, "end").is_none() && !events.iter().any(comes_later)
+    RunPhase::End.began(events).is_none() && !events.iter().any(comes_later)
 }
 
 /// Session guarantees compare only the operations of one process, and a process ends at an unknown outcome. If none was

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use history::{Caveat, RunEvent, RunPaths};
+use history::{Caveat, RunEvent, RunPaths, RunPhase};
 use nemesis::EventSink;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
@@ -133,7 +133,7 @@ impl Run<'_> {
         cluster.ready().await?;
         cluster.prepare_clients(self.plan.concurrency).await?;
         self.recorder.run_event(RunEvent::FirstAcknowledged { time: self.recorder.clock.now() }).await;
-        self.recorder.phase("ready").await;
+        self.recorder.phase(RunPhase::Ready).await;
 
         let load = Load::new(self.plan, cluster, self.recorder);
         let properties = load.workload.properties();
@@ -155,7 +155,7 @@ impl Run<'_> {
             fail_fast::start(plan, paths, stop, progress)?;
         }
 
-        recorder.phase("load").await;
+        recorder.phase(RunPhase::Load).await;
         let begin = Instant::now();
         let shown = tokio::spawn(self.progress.clone().watch(self.recorder.clone(), plan.load_time()));
 
@@ -187,7 +187,7 @@ impl Run<'_> {
     async fn heal(&self, ended: EndedLoad, reach: &Reach) -> anyhow::Result<u64> {
         let stop = &self.stop;
         let planned_part = ended.lasted.min(self.plan.load_time());
-        self.recorder.phase("heal").await;
+        self.recorder.phase(RunPhase::Heal).await;
 
         let stopped = self.stop_nemesis(ended.nemesis).await;
         if stopped.is_err() && stop.has(Reason::Reproduced) {

@@ -31,7 +31,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
-use history::{History, MissingFault, RunEvent, RunInfo, RunPaths};
+use history::{History, MissingFault, RunEvent, RunInfo, RunPaths, RunPhase};
 use internal::text::count;
 use targets::Situation;
 use tokio::sync::watch;
@@ -200,7 +200,8 @@ fn print_if_flaky(store: &Path, verdict: &Verdict) {
 /// The end of the operations that prove the first anomaly, in seconds since the start of the load.
 pub(crate) fn first_anomaly(history: &History, paths: &RunPaths, verdict: &Verdict) -> Option<f64> {
     let (events, _) = history::read_run_events(&paths.nemesis()).ok()?;
-    let (load, operations) = (checker::events::phase(&events, "load")?, &history.operations);
+    let load = RunPhase::Load.began(&events)?;
+    let operations = &history.operations;
     let end = |index: &u64| {
         let at = operations.position_of(*index)?;
         Some(operations.ret(at).unwrap_or(operations.call(at)))

@@ -12,7 +12,9 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use history::{Clock, Event, EventKind, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths};
+use history::{
+    Clock, Event, EventKind, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths, RunPhase,
+};
 use nemesis::runner::Served;
 use tokio::sync::mpsc;
 
@@ -86,8 +88,8 @@ impl Recorder {
     }
 
     /// Records the start of a phase.
-    pub(crate) async fn phase(&self, name: &str) {
-        self.run_event(RunEvent::Phase { time: self.clock.now(), name: name.to_owned() }).await;
+    pub(crate) async fn phase(&self, phase: RunPhase) {
+        self.run_event(phase.event(self.clock.now())).await;
     }
 
     /// Records a problem that makes the run `infrastructure`.

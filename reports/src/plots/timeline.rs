@@ -4,7 +4,7 @@
 //! section. Another row shows when the lost writes had been acknowledged.
 
 use checker::{Affected, Anomaly};
-use history::{Nanos, NodeId, RunEvent};
+use history::{Nanos, NodeId, RunEvent, RunPhase};
 
 use crate::events::{incident, leaders};
 use crate::faults::{self, Role, fault_name};
@@ -246,17 +246,19 @@ fn fits(label: &str, bar_width: f64) -> bool {
 /// Draws a vertical line at the start of each phase of the run. If there is not enough room for all names, the important phases
 /// have precedence.
 fn phases(svg: &mut Svg, frame: &Frame, run: &Run, height: f64) {
+    let important = [RunPhase::Load, RunPhase::Heal, RunPhase::FinalReads];
     let phase = |event: &RunEvent| match event {
         RunEvent::Phase { time, name } if time.as_secs_f64() >= frame.start_s => {
-            Some((frame.x(time.as_secs_f64()), shortened(name, 16)))
+            let rank = important.iter().take_while(|phase| !phase.begins_with(event)).count();
+            Some((rank, frame.x(time.as_secs_f64()), shortened(name, 16)))
         }
         _ => None,
     };
-    let mut phases: Vec<(f64, String)> = run.events.iter().filter_map(phase).take(MAX_MARKS).collect();
-    phases
-        .sort_by_key(|(_, name)| ["load", "heal", "final-reads"].iter().position(|n| n == name).unwrap_or(9));
+    let mut phases: Vec<_> = run.events.iter().filter_map(phase).take(MAX_MARKS).collect();
+    phases.sort_by_key(|(rank, ..)| *rank);
+
     let mut taken: Vec<(f64, f64)> = Vec::new();
-    for (x, name) in phases {
+    for (_, x, name) in phases {
         svg.line(x, TOP - 6.0, x, height - BOTTOM, "phase");
         let from = x.min(WIDTH - RIGHT - text_width(&name));
         let to = from + text_width(&name) + 6.0;

@@ -1,7 +1,7 @@
 //! Availability during and after faults, with times in milliseconds.
 
 use expect_test::expect;
-use history::{FaultPhase, Nanos, Outcome, RunEvent};
+use history::{FaultPhase, Nanos, Outcome, RunEvent, RunPhase};
 use serde_json::{Value, json};
 
 use super::*;
@@ -39,7 +39,7 @@ fn stall(from: u64, length: u64) -> RunEvent {
 /// A load of ten seconds with a fault from the first second to the fifth, and other events.
 fn events(leaves_quorum: bool, others: &[RunEvent]) -> Vec<RunEvent> {
     let faults = [(FaultPhase::Injected, 1000), (FaultPhase::Healed, 5000)];
-    let mut events = vec![rows::phase(0, "load"), rows::phase(LOAD_MS, "heal")];
+    let mut events = vec![rows::phase(0, RunPhase::Load), rows::phase(LOAD_MS, RunPhase::Heal)];
     events.extend(faults.map(|(phase, millis)| fault(0, phase, millis, leaves_quorum)));
     events.extend_from_slice(others);
     events.sort_by_key(RunEvent::time);
@@ -160,9 +160,9 @@ fn smaller_share_than_demanded_is_a_violation_that_names_a_failure() {
     for (least, outcome) in
         [(0.8, CheckOutcome::Valid), (0.81, CheckOutcome::Violation), (1.0, CheckOutcome::Violation)]
     {
-        assert_eq!(judged(least, &[rows::phase(LOAD_MS, "heal")]).result.outcome, outcome, "{least}");
+        assert_eq!(judged(least, &[rows::phase(LOAD_MS, RunPhase::Heal)]).result.outcome, outcome, "{least}");
     }
-    let anomaly = judged(1.0, &[rows::phase(LOAD_MS, "heal")]).anomalies.remove(0);
+    let anomaly = judged(1.0, &[rows::phase(LOAD_MS, RunPhase::Heal)]).anomalies.remove(0);
     let text = "`read` 2 of process 0 (via n1) failed at 3.0 s: timeout. 8 of 10 operations succeeded, but all must.";
     assert_eq!((&*anomaly.kind, &*anomaly.explanation), ("unavailable", text));
 }
@@ -171,7 +171,7 @@ fn smaller_share_than_demanded_is_a_violation_that_names_a_failure() {
 fn nothing_is_decided_during_the_load_and_stalls_do_not_count() {
     assert_eq!(judged(1.0, &[]).result.outcome, CheckOutcome::Unknown);
     let outcome =
-        |first| judged(1.0, &[first, stall(6200, 3000), rows::phase(LOAD_MS, "heal")]).result.outcome;
+        |first| judged(1.0, &[first, stall(6200, 3000), rows::phase(LOAD_MS, RunPhase::Heal)]).result.outcome;
     assert_eq!(outcome(stall(2000, 600)), CheckOutcome::Valid);
     assert_eq!(outcome(stall(2000, 400)), CheckOutcome::Violation);
 }

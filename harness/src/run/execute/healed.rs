@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::{Caveat, NodeId, RunEvent};
+use history::{Caveat, NodeId, RunEvent, RunPhase};
 use targets::Replica;
 use tokio::time::timeout;
 use workloads::Feature;
@@ -78,7 +78,7 @@ impl Run<'_> {
         let limit = self.recovery_limit();
         let stop = self.stop.clone();
 
-        self.recorder.phase("final-reads").await;
+        self.recorder.phase(RunPhase::FinalReads).await;
         let templates = Arc::new(load.workload.final_templates(used));
 
         // A process that has ended would let every attempt fail.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use history::{Caveat, Clock, Header, RunEntry, RunEvent, RunPaths};
+use history::{Caveat, Clock, Header, RunEntry, RunEvent, RunPaths, RunPhase};
 use nemesis::EventSink;
 use tokio::sync::mpsc;
 
@@ -41,7 +41,7 @@ pub(super) async fn record(
     let forward = tokio::spawn(forward(forwarded, recorder.clone(), progress.clone(), machine.clone()));
     let recording = Recording { recorder, sink: EventSink::new(clock, events), machine };
 
-    recording.recorder.phase("start").await;
+    recording.recorder.phase(RunPhase::Start).await;
     if let Err(error) = run(&recording).await {
         recording.recorder.infrastructure(with_causes(&error)).await;
     }
@@ -51,7 +51,7 @@ pub(super) async fn record(
     let caveats = sink.caveats();
     drop(sink);
     let log_events = forward.await.unwrap_or_default();
-    recorder.phase("end").await;
+    recorder.phase(RunPhase::End).await;
     drop(recorder);
     let recorded = ending.wait().await;
 
