@@ -18,6 +18,7 @@ mod batch;
 pub mod canonical;
 pub mod caveat;
 pub mod columns;
+mod declined;
 pub mod event;
 mod fault_scope;
 pub mod file;
@@ -48,6 +49,7 @@ pub mod values;
 
 pub use caveat::{Caveat, MissingFault};
 pub use columns::Operations;
+pub use declined::Declined;
 pub use event::{Event, EventKind, Header, NodeId, Process};
 pub use fault_scope::{FaultScope, RunEntry};
 #[allow(deprecated, reason = "the alias stays available under its former path")]

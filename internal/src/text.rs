@@ -4,9 +4,6 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-/// How the error of an operation begins that the workload gave up, although the system answered every request.
-pub const DECLINED: &str = "declined: ";
-
 /// A part of the error of a run whose test machine has no more room.
 pub const DISK_IS_FULL: &str = "MiB are free on the disk of";
 

@@ -10,8 +10,7 @@ pub(crate) mod outages;
 mod tests;
 pub(crate) mod waiting;
 
-use history::{Nanos, Operation, Outcome, Process};
-use internal::text::DECLINED;
+use history::{Declined, Nanos, Operation, Outcome, Process};
 use serde::{Deserialize, Serialize};
 
 use crate::load::meets;
@@ -36,7 +35,7 @@ pub(crate) struct Request {
 
 impl Request {
     pub(crate) fn new(operation: &Operation, is_write: bool, load_end: Nanos) -> Self {
-        let is_declined = operation.error.as_ref().is_some_and(|error| error.starts_with(DECLINED));
+        let is_declined = operation.error.as_deref().and_then(Declined::parse).is_some();
         Self {
             process: operation.process,
             call: operation.call,

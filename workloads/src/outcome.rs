@@ -10,23 +10,22 @@ use internal::text::count;
 
 use crate::Completion;
 
-/// The beginning of the reason when an answer cannot be parsed.
-pub const UNREADABLE: &str = "unreadable";
-/// What is unreadable about an answer whose end is unknown. A killed server causes it without any bug.
-pub const CUT_OFF: &str = "empty without Content-Length, perhaps cut off";
-const NOT_CONNECTED: &str = "not-connected: ";
-const NO_ANSWER: &str = "no-answer: ";
-/// The reason of [`Exchange::Compacted`], before the revision.
-const COMPACTED: &str = "compacted: the oldest revision is ";
+// These strings are part of the format of stored histories. Only `Exchange` writes and reads them.
+const NOT_CONNECTED: &str = "not-connected";
+const NO_ANSWER: &str = "no-answer";
+const UNREADABLE: &str = "unreadable";
+const CUT_OFF: &str = "empty without Content-Length, perhaps cut off";
+const COMPACTED: &str = "compacted";
+const OLDEST_REVISION: &str = "the oldest revision is ";
 
-/// How an exchange ended. Its text is the reason that a history records.
+/// How an exchange ended. Its text is the reason that a history records; [`Self::parse`] reads it.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Exchange {
     /// No connection was made.
-    #[display("{NOT_CONNECTED}{_0}")]
+    #[display("{NOT_CONNECTED}: {_0}")]
     NotConnected(String),
     /// The connection broke, or the request timed out, after something may have been sent.
-    #[display("{NO_ANSWER}{_0}")]
+    #[display("{NO_ANSWER}: {_0}")]
     NoAnswer(String),
     /// A response with this status, which is not a success, and the reason that the server gives.
     #[display("{_0}: {_1}")]
@@ -34,16 +33,33 @@ pub enum Exchange {
     /// A success with a body that cannot be parsed.
     #[display("{UNREADABLE}: {_0}")]
     Unreadable(String),
+    /// A success with an empty body whose end is unknown. A killed server causes it without any bug.
+    #[display("{UNREADABLE}: {CUT_OFF}")]
+    CutOff,
     /// A watch was refused or ended, because the node has only the changes from this revision on.
-    #[display("{COMPACTED}{_0}")]
+    #[display("{COMPACTED}: {OLDEST_REVISION}{_0}")]
     Compacted(i64),
+}
+
+impl Exchange {
+    /// Reads the reason of a completion; `None` if it is not that of an exchange.
+    pub fn parse(reason: &str) -> Option<Self> {
+        Some(match reason.split_once(": ")? {
+            (NOT_CONNECTED, detail) => Self::NotConnected(detail.to_owned()),
+            (NO_ANSWER, detail) => Self::NoAnswer(detail.to_owned()),
+            (UNREADABLE, CUT_OFF) => Self::CutOff,
+            (UNREADABLE, detail) => Self::Unreadable(detail.to_owned()),
+            (COMPACTED, detail) => Self::Compacted(detail.strip_prefix(OLDEST_REVISION)?.parse().ok()?),
+            (status, detail) => Self::Rejected(status.parse().ok()?, detail.to_owned()),
+        })
+    }
 }
 
 /// The completion of a request that did not succeed, or whose answer cannot be parsed.
 pub fn completion(is_read: bool, exchange: Exchange) -> Completion {
     let definite = match exchange {
         Exchange::NotConnected(_) | Exchange::Compacted(_) => true,
-        Exchange::NoAnswer(_) | Exchange::Unreadable(_) => false,
+        Exchange::NoAnswer(_) | Exchange::Unreadable(_) | Exchange::CutOff => false,
         Exchange::Rejected(status, _) => is_definite(status),
     };
     let why = exchange.to_string();
@@ -52,26 +68,26 @@ pub fn completion(is_read: bool, exchange: Exchange) -> Completion {
 
 /// Whether the reason of a completion is that of an exchange without a response.
 pub fn is_silence(why: &str) -> bool {
-    why.starts_with(NOT_CONNECTED) || why.starts_with(NO_ANSWER)
+    matches!(Exchange::parse(why), Some(Exchange::NotConnected(_) | Exchange::NoAnswer(_)))
 }
 
 /// A doubt about a run in which reads got complete answers without a value. No check sees them, and they may be corrupt data.
 pub fn unreadable_reads(operations: &Operations) -> Option<Finding> {
     let unsuccessful = (0..operations.len()).filter(|at| operations.outcome(*at) != Outcome::Ok);
     let reads = unsuccessful.map(|at| operations.get(at)).filter(|row| matches!(&*row.f, "read" | "dequeue"));
-    let answer = |row: Operation| Some(row.error?.strip_prefix(UNREADABLE)?.strip_prefix(": ")?.to_owned());
-    let mut answers = reads.filter_map(answer).filter(|answer| answer != CUT_OFF);
-    let (first, all) = (answers.next()?, 1 + answers.count());
+    let answer = |row: Operation| match Exchange::parse(&row.error?)? {
+        Exchange::Unreadable(answer) => Some(answer),
+        _ => None,
+    };
+
+    let mut answers = reads.filter_map(answer);
+    let first = answers.next()?;
+    let all = 1 + answers.count();
     let doubt = format!(
         "{} got an answer that is neither a value nor a known error, so data may be corrupt; the first was `{first}`",
         count(all, "read")
     );
     Some(Finding::new("answers", all as u64, Vec::new(), Some(doubt)))
-}
-
-/// The revision in the reason of a watch that failed with [`Exchange::Compacted`].
-pub(crate) fn oldest_revision(why: &str) -> Option<i64> {
-    why.strip_prefix(COMPACTED)?.parse().ok()
 }
 
 /// A client error means that the request had no effect, except for a timeout (408) and a cancelled request (499, which gRPC
@@ -94,7 +110,7 @@ mod tests {
             unreadable_reads(&[row].into_iter().collect()).and_then(|finding| finding.result.note)
         };
         assert!(doubt("read", Exchange::Unreadable("#x57".into())).unwrap().contains("#x57"));
-        assert_eq!(doubt("read", Exchange::Unreadable(CUT_OFF.into())), None);
+        assert_eq!(doubt("read", Exchange::CutOff), None);
         assert_eq!(doubt("read", Exchange::NoAnswer("timeout".into())), None);
         assert_eq!(doubt("watch", Exchange::Unreadable("{".into())), None);
     }
@@ -106,9 +122,25 @@ mod tests {
             (Exchange::NoAnswer("timeout".into()), "no-answer: timeout"),
             (Exchange::Rejected(503, "no leader".into()), "503: no leader"),
             (Exchange::Unreadable("{".into()), "unreadable: {"),
+            (Exchange::CutOff, "unreadable: empty without Content-Length, perhaps cut off"),
             (Exchange::Compacted(9), "compacted: the oldest revision is 9"),
         ] {
+            assert_eq!(Exchange::parse(reason).as_ref(), Some(&exchange));
             assert_eq!(completion(true, exchange), Completion::Fail(reason.into()));
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn detail_does_not_change_the_kind(detail in "(no-answer|compacted|: |.){0,6}", status: u16) {
+            for exchange in [
+                Exchange::NotConnected(detail.clone()),
+                Exchange::NoAnswer(detail.clone()),
+                Exchange::Unreadable(detail.clone()),
+                Exchange::Rejected(status, detail),
+            ] {
+                proptest::prop_assert_eq!(Exchange::parse(&exchange.to_string()), Some(exchange));
+            }
         }
     }
 
@@ -133,6 +165,7 @@ mod tests {
             (Exchange::Rejected(504, why()), Fail, Info),
             (Exchange::Rejected(302, why()), Fail, Info),
             (Exchange::Unreadable(why()), Fail, Info),
+            (Exchange::CutOff, Fail, Info),
         ];
 
         for (exchange, read, write) in table {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::log::{Action, Consumer};
 use crate::message_queue::Delivery;
-use crate::outcome::oldest_revision;
+use crate::outcome::Exchange;
 use crate::own::{LastResults, OwnTemplate};
 use crate::{Client, Completion, Feature, Request, Step, Update};
 
@@ -256,11 +256,14 @@ impl Observed {
     }
 
     fn failed(&mut self, request: &Request, why: &str) {
-        match (request, oldest_revision(why)) {
-            (Request::Watch { key, .. } | Request::TakeChanges { key, .. }, Some(oldest)) => {
+        match (request, Exchange::parse(why)) {
+            (
+                Request::Watch { key, .. } | Request::TakeChanges { key, .. },
+                Some(Exchange::Compacted(oldest)),
+            ) => {
                 self.revisions.insert(key, oldest - 1);
             }
-            (Request::TakeChanges { key, .. }, None) => self.revisions.remove(key),
+            (Request::TakeChanges { key, .. }, _) => self.revisions.remove(key),
             _ => {}
         }
     }

@@ -4,7 +4,7 @@
 //! atomic by the target's own guarded transactions: it depends only on the values that it read, and the guards expect these
 //! values when it writes. If a concurrent update came first, nothing is written, and the update starts over.
 
-use internal::text::DECLINED;
+use history::Declined;
 use serde_json::Value;
 
 use crate::client::ask;
@@ -87,7 +87,7 @@ impl Update {
             has_competitor |= before.replace(found.clone()).is_some_and(|before| before != found);
             let (steps, result) = match (self.decide)(self, &found) {
                 Decision::Observe(value) => return Ok(value),
-                Decision::Refuse(why) => return Err(Completion::Fail(format!("{DECLINED}{why}"))),
+                Decision::Refuse(why) => return Err(Completion::Fail(Declined(why).to_string())),
                 Decision::Change(steps, result) => (steps, Some(result)),
                 Decision::Take(steps) => (steps, None),
             };
@@ -98,7 +98,7 @@ impl Update {
             }
         }
         Err(Completion::Fail(match has_competitor {
-            true => format!("{DECLINED}concurrent updates came first {ATTEMPTS} times"),
+            true => Declined(&format!("concurrent updates came first {ATTEMPTS} times")).to_string(),
             false => format!("its guards failed {ATTEMPTS} times, although no read showed a change"),
         }))
     }
@@ -145,7 +145,7 @@ mod tests {
     fn update_that_never_succeeds_has_no_effect() {
         let mut store = Store::default();
         let result = contended(&mut store, ATTEMPTS);
-        assert!(matches!(result, Err(Completion::Fail(why)) if why.starts_with(DECLINED)));
+        assert!(matches!(result, Err(Completion::Fail(why)) if Declined::parse(&why).is_some()));
         assert_eq!(now(store.invoke(&Request::Read { key: "k".into() })), Completion::Ok(json!(10)));
     }
 
@@ -154,7 +154,7 @@ mod tests {
         let answer =
             |request: &Request| Completion::Ok(if request.is_read() { json!(1) } else { json!(false) });
         let result = now(update().perform(&mut Mock(answer)));
-        assert!(matches!(result, Err(Completion::Fail(why)) if !why.starts_with(DECLINED)));
+        assert!(matches!(result, Err(Completion::Fail(why)) if Declined::parse(&why).is_none()));
     }
 
     #[test]

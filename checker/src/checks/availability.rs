@@ -19,9 +19,10 @@
 
 use std::time::Duration;
 
-use history::{FaultPhase, History, NameId, Nanos, Operation, Operations, Outcome, RunEvent, RunPhase};
+use history::{
+    Declined, FaultPhase, History, NameId, Nanos, Operation, Operations, Outcome, RunEvent, RunPhase,
+};
 use internal::lists::merge_ranges;
-use internal::text::DECLINED;
 use rustc_hash::FxHashSet;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
@@ -128,7 +129,7 @@ fn requests(operations: &Operations) -> impl Iterator<Item = usize> {
     let of_client = ["assign", "crash"].map(|function| names.find("poll").and(names.find(function)));
     let is_declined = |at: usize| {
         operations.outcome(at) == Outcome::Fail
-            && operations.get(at).error.is_some_and(|error| error.starts_with(DECLINED))
+            && operations.get(at).error.is_some_and(|error| Declined::parse(&error).is_some())
     };
     (0..operations.len())
         .filter(move |at| !of_client.contains(&Some(operations.function(*at))) && !is_declined(*at))

@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use checker::coverage::is_same_refusal;
-use history::{Event, Nanos, NodeId, Process};
-use internal::text::DECLINED;
+use history::{Declined, Event, Nanos, NodeId, Process};
 use nemesis::OpenOperations;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
@@ -166,8 +165,8 @@ impl Load {
             if is_local {
                 continue;
             }
-            if completion.is_ok() || matches!(completion, Completion::Fail(why) if why.starts_with(DECLINED))
-            {
+            let is_declined = matches!(&completion, Completion::Fail(why) if Declined::parse(why).is_some());
+            if completion.is_ok() || is_declined {
                 if home.served(now) {
                     session.go_to(home.node().clone());
                 }

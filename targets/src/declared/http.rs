@@ -17,7 +17,7 @@ use reqwest::{Method, RequestBuilder};
 use serde::de::{Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use workloads::outcome::{CUT_OFF, Exchange, completion};
+use workloads::outcome::{Exchange, completion};
 use workloads::{Client, Completion, Request, Transcript};
 
 use super::{AmbiguousResponses, Call, Function, Returns, Table, Values, is_constant, names};
@@ -303,7 +303,7 @@ impl HttpCall {
                 return Ok(if self.mismatch.is_empty() { Value::Null } else { true.into() });
             }
             _ if answer.body.is_empty() && !has_known_end(answer) => {
-                return Err(Exchange::Unreadable(CUT_OFF.into()));
+                return Err(Exchange::CutOff);
             }
             Returns::Elements => place().elements(&answer.body),
             Returns::Anything => place().result(&answer.body),

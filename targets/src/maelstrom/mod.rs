@@ -21,7 +21,7 @@ use checker::Isolation;
 use history::NodeId;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use workloads::outcome::UNREADABLE;
+use workloads::outcome::Exchange;
 use workloads::{Client, Feature, Transcript};
 
 use self::client::{MaelstromClient, ReadError};
@@ -194,12 +194,11 @@ impl Clients for Maelstrom {
 
     /// Programs are only read before the load, and may have no data yet.
     fn classify(&self, error: &str, transcript: &Transcript) -> ProbeFailure {
-        let malformed = error.strip_prefix(UNREADABLE).and_then(|rest| rest.strip_prefix(": "));
-        match (ReadError::of(transcript), malformed) {
+        match (ReadError::of(transcript), Exchange::parse(error)) {
             (Some(ReadError::KeyDoesNotExist), _) => ProbeFailure::NoData,
-            (_, Some(reason)) => ProbeFailure::Malformed(reason.to_owned()),
-            (Some(ReadError::Unspecific), None) => ProbeFailure::MayNeedWrite,
-            (None, None) => ProbeFailure::NotServing,
+            (_, Some(Exchange::Unreadable(reason))) => ProbeFailure::Malformed(reason),
+            (Some(ReadError::Unspecific), _) => ProbeFailure::MayNeedWrite,
+            (None, _) => ProbeFailure::NotServing,
         }
     }
 }

@@ -185,7 +185,7 @@ fn only_requests_to_the_system_count() {
         rows.push(process, (function, Value::Null), (outcome, Value::Null), (time(end - 1), time(end)));
     }
     push(&mut rows, 1, Outcome::Fail, (0, 1000));
-    rows.last().error = Some(format!("{DECLINED}not held"));
+    rows.last().error = Some(Declined("not held").to_string());
     let (history, events, budget) = (rows.history(), events(true, &[]), Budget::default());
     assert_eq!(successful_share(1.0, &history, &events, &budget).result.outcome, CheckOutcome::Valid);
     let finding = availability(LIMITS, &history, &events, &budget).unwrap();
