@@ -8,7 +8,7 @@ use std::thread;
 
 use memchr::memchr;
 
-use crate::file::{LINE_LIMIT_BYTES, Truncation, is_json, json_reason};
+use crate::file::{JOINED, LINE_LIMIT_BYTES, Truncation, is_json, json_reason};
 use crate::interned::{Interned, InternedEvent};
 use crate::lines::{Lines, NOT_UTF8, too_long, whole_bytes};
 use crate::plain::Scanner;
@@ -116,9 +116,18 @@ fn other_event(line: &[u8], is_run: bool) -> Result<Option<Event>, String> {
     if text.trim().is_empty() {
         return Ok(None);
     }
-    let parsed = serde_json::from_str(text).map_err(|error| json_reason(text, &error))?;
+    let parsed = serde_json::from_str(text).map_err(|error| why_invalid(text, &error))?;
     let is_rounded = |event: &Event| !is_run && canonical::is_rounded(&event.value);
     canonical::exact(line, parsed, is_rounded, |text| serde_json::from_str(text)).map(Some)
+}
+
+/// Why a line is not an event. Only concatenated files have a second header.
+fn why_invalid(text: &str, error: &serde_json::Error) -> String {
+    let json = serde_json::from_str::<serde_json::Value>(text);
+    if json.is_ok_and(|json| json.get("shakedown_history").is_some()) {
+        return format!("another history starts here{JOINED}");
+    }
+    json_reason(text, error)
 }
 
 /// Parses the batches of a file, in several threads if it is long. `merge` gets them in the order of the file.

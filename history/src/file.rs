@@ -67,6 +67,10 @@ impl ReadError {
 pub(crate) const PYTHON: &str = "this is a Python dict, not JSON; write events with `json.dumps(event)`. To convert this file: \
     python3 -c 'import ast, json, sys; [print(json.dumps(ast.literal_eval(line))) for line in sys.stdin]' < OLD > NEW";
 
+/// The advice for concatenated logs in shakedown's format.
+pub(crate) const JOINED: &str =
+    ". If these are concatenated logs, check the original files with `check --merge A B`";
+
 /// The message for a text that is not the expected JSON.
 pub(crate) fn json_reason(text: &str, error: &serde_json::Error) -> String {
     let is_python = ["{'", ": None", ": True", ": False"].iter().any(|sign| text.contains(sign));

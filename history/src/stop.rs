@@ -12,11 +12,15 @@ use crate::{ReadError, Truncation};
 pub(crate) type Next<T> = Result<Option<(u64, T)>, Stop>;
 
 pub(crate) const INCOMPLETE_LINE: &str = "the last line is incomplete";
+const OLDEST_MISSING: &str =
+    "the newest lines are first, so the oldest operations are missing. If none is, add a line break";
 
 #[derive(Debug)]
 pub(crate) enum Stop {
     /// The input ends within an item on this line.
     Truncated(u64, &'static str),
+    /// The same in a file that is read from its end. Later operations may have observed the missing ones.
+    OldestMissing(u64, &'static str),
     Invalid(u64, String),
     Io(io::Error),
 }
@@ -46,6 +50,9 @@ impl Stop {
         let path = path.to_owned();
         match self {
             Self::Truncated(line, reason) => ReadError::Line { path, line, reason: reason.into() },
+            Self::OldestMissing(line, reason) => {
+                ReadError::Line { path, line, reason: format!("{reason}; {OLDEST_MISSING}") }
+            }
             Self::Invalid(line, reason) => ReadError::Line { path, line, reason },
             Self::Io(error) => ReadError::Io { path, error },
         }

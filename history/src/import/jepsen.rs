@@ -24,9 +24,6 @@ use workloads::Workloads;
 
 /// The maximum number of records that are examined to detect independent keys.
 const EXAMINED_RECORDS: usize = 256;
-/// Why a truncated file cannot be read from the end: later operations may have observed the missing ones.
-pub(super) const OLDEST_MISSING: &str =
-    "the newest lines are first, so the oldest operations are missing. If none is, add a line break";
 
 /// Functions whose result is never their argument. A completion that repeats the argument has no result.
 const ECHOING: [&str; 10] =
@@ -48,7 +45,10 @@ impl Stream {
     /// Reads all records, to return the last one first.
     pub(super) fn reversed(mut self) -> Result<Self, Stop> {
         let records = std::iter::from_fn(|| self.next().transpose());
-        let records = records.collect::<Result<_, _>>().map_err(|stop| stop.needing_all(OLDEST_MISSING))?;
+        let records = records.collect::<Result<_, _>>().map_err(|stop| match stop {
+            Stop::Truncated(line, reason) => Stop::OldestMissing(line, reason),
+            other => other,
+        })?;
         Ok(Self::Reversed(Box::new(self), records))
     }
 

@@ -5,6 +5,7 @@ mod reversal;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use self::reversal::OpenError;
 use super::detect::Start;
 use super::direction::Direction;
 use super::edn::Forms;
@@ -15,6 +16,7 @@ use super::lines::Times;
 use super::source::Source;
 use super::table::{Table, cas_results};
 use super::{CompleteOperations, Format, Origin, adopt_completions, etcd, sessions};
+use crate::file::JOINED;
 use crate::input::cause;
 use crate::interned::InternedEvent;
 use crate::lines::Lines;
@@ -194,7 +196,20 @@ impl EventReader {
         order: Option<Order>,
         choices: Choices,
     ) -> Result<Self, ReadError> {
-        let in_file = |stop: Stop| cause(stop.in_file(path));
+        Ok(Self::try_open(path, options, order, choices)?)
+    }
+
+    fn try_open(
+        path: &Path,
+        options: ReadOptions,
+        order: Option<Order>,
+        choices: Choices,
+    ) -> Result<Self, OpenError> {
+        let in_file = |stop: Stop| match stop {
+            Stop::OldestMissing(..) => OpenError::OldestMissing(cause(stop.in_file(path))),
+            _ => OpenError::Other(cause(stop.in_file(path))),
+        };
+
         let start = Start::open(path).map_err(cause)?;
         let format = options.format.map_or_else(|| start.format(), Ok).map_err(in_file)?;
         if matches!(format, Format::Jsonl | Format::JepsenLog | Format::Plume) {
@@ -239,8 +254,8 @@ impl EventReader {
         Self { keeps_echoes, ..self }
     }
 
-    fn reopen(&self, order: Order, choices: Choices) -> Result<Self, ReadError> {
-        let reader = Self::open_as(&self.files[0], self.options, Some(order), choices)?;
+    fn reopen(&self, order: Order, choices: Choices) -> Result<Self, OpenError> {
+        let reader = Self::try_open(&self.files[0], self.options, Some(order), choices)?;
         Ok(reader.keeping_echoes(self.keeps_echoes))
     }
 
@@ -261,7 +276,7 @@ impl EventReader {
     pub fn next_event(&mut self) -> Result<Option<Event>, ReadError> {
         let next = match &mut self.inner {
             Inner::Jsonl(reader) => {
-                reader.next_event().map_err(explain_line)?.map(|event| ((0, reader.line()), event))
+                reader.next_event().map_err(cause)?.map(|event| ((0, reader.line()), event))
             }
             Inner::Records(records, stream) => {
                 let next = records.next_event(stream).map_err(|stop| cause(stop.in_file(&self.files[0])))?;
@@ -338,7 +353,7 @@ impl EventReader {
                 event.at.time = self.times.next(event.at);
                 pairing.push_interned(&event).map(drop).map_err(explain)
             };
-            reader.pair(&mut pairing, add).map_err(explain_line)?;
+            reader.pair(&mut pairing, add).map_err(cause)?;
         } else {
             while let Some(event) = self.next_event()? {
                 pairing.push(event).map_err(|error| self.error(explain(error)))?;
@@ -549,17 +564,7 @@ pub fn read_history_with(
     Ok((history, reader.truncation().cloned()))
 }
 
-/// The advice for concatenated logs in shakedown's format.
-const JOINED: &str = ". If these are concatenated logs, check the original files with `check --merge A B`";
-
 fn explain(error: PairError) -> String {
     let advice = if matches!(error, PairError::IndexNotGrowing(..)) { JOINED } else { "" };
     format!("{error}{advice}")
-}
-
-/// Explains an invalid line of a damaged file, and a second header, which only concatenated files have.
-fn explain_line(error: ReadError) -> ReadError {
-    cause(error.reworded(|_, reason| {
-        reason.contains("`shakedown_history`").then(|| format!("another history starts here{JOINED}"))
-    }))
 }

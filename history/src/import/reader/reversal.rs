@@ -5,8 +5,27 @@ use std::path::Path;
 use super::{Choices, EventReader, ReadOptions, open_stream};
 use crate::import::detect::Start;
 use crate::import::direction::Direction;
-use crate::import::jepsen::OLDEST_MISSING;
 use crate::{History, Order, ReadError, Timeline};
+
+/// Why a file cannot be opened, with a case that the public [`ReadError`] does not distinguish.
+pub(super) enum OpenError {
+    /// The file is truncated, and was to be read from its end. Sorting it would not help.
+    OldestMissing(ReadError),
+    Other(ReadError),
+}
+
+impl From<ReadError> for OpenError {
+    fn from(error: ReadError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<OpenError> for ReadError {
+    fn from(error: OpenError) -> Self {
+        let (OpenError::OldestMissing(error) | OpenError::Other(error)) = error;
+        error
+    }
+}
 
 impl EventReader {
     /// Whether the times only fall. If reading `has_failed` before they could, the file is read again for its times alone: most
@@ -52,11 +71,13 @@ impl EventReader {
                 "completions precede their invocations"
             };
             let reason = format!("{sign}, as in an export with the newest lines first");
-            let is_truncated = error.ends_with(OLDEST_MISSING);
-            (!is_truncated).then(|| format!("{reason}, but read from the end {error}; sort the file by time"))
+            Some(format!("{reason}, but read from the end {error}; sort the file by time"))
         };
-        let reader = self.reopen(Order::Times, choices);
-        let mut reader = reader.map_err(|error| error.reworded(explain))?;
+
+        let mut reader = self.reopen(Order::Times, choices).map_err(|error| match error {
+            OpenError::OldestMissing(error) => error,
+            OpenError::Other(error) => error.reworded(explain),
+        })?;
         let history = reader.pair().map_err(|error| error.reworded(explain))?;
         Ok((reader, history))
     }
