@@ -54,6 +54,7 @@ use serde_json::Value;
 
 use crate::linearizable::calls::call_of;
 use crate::linearizable::check;
+use crate::linearizable::noun::Noun;
 use crate::linearizable::numbers::{Table, as_returned};
 use crate::linearizable::object::{CallOf, Case, Contrast, Object, Parsed, Removal, Row};
 use crate::meter::{Limit, Meter};
@@ -358,8 +359,8 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
         true
     }
 
-    fn noun(&self) -> &'static str {
-        self.model.noun()
+    fn noun(&self) -> Noun {
+        Noun::of_custom_model(self.model.noun())
     }
 
     fn show_states(&self, states: &[StateSet]) -> String {
@@ -392,9 +393,14 @@ impl<M: CustomModel> Object for CustomObject<'_, M> {
         if let ([states], Some(instead)) = (case.states, &mut contrast.instead)
             && let [state] = states[..]
             && let [(Some(result), _)] = self.answer(state, call.op)[..]
-            && !instead.ends_with(&format!(" {}", show(result)))
         {
-            *instead += &format!(" and had to return {}", show(result));
+            let state = self.model.show(self.known().states.get(state));
+            let result = show(result);
+
+            // The model's description of the state may name the result already.
+            if state != result && !state.ends_with(&format!(" {result}")) {
+                *instead += &format!(" and had to return {result}");
+            }
         }
     }
 }

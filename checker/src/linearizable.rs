@@ -51,6 +51,7 @@ mod findings;
 mod frontier;
 mod known_order;
 mod loss;
+pub(crate) mod noun;
 pub(crate) mod numbers;
 pub(crate) mod object;
 pub(crate) mod objects;

@@ -7,6 +7,7 @@ use rustc_hash::FxHashSet;
 use super::calls::by_start;
 use super::excerpt::Excerpt;
 use super::loss::is_lost;
+use super::noun::Noun;
 use super::numbers::{Numbered, NumberedCall};
 use super::object::{Contrast, function};
 use super::orders::{Orders, Prefix, Surroundings, orders, surroundings};
@@ -125,7 +126,7 @@ impl Explanation<'_> {
 
     fn subject(&self, key: Option<&str>) -> String {
         match (self.object.noun(), key) {
-            ("register", Some(key)) => format!("key {key}"),
+            (Noun::Register, Some(key)) => format!("key {key}"),
             (noun, Some(key)) => format!("{noun} {key}"),
             (noun, None) => format!("the {noun}"),
         }
@@ -158,7 +159,7 @@ impl Explanation<'_> {
         // A queue seems empty without its other elements, however early they were added. The sentence about a
         // set names only the elements of the proof.
         let seems_empty = self.seen.is_some()
-            && self.object.noun() != "set"
+            && self.object.noun() != Noun::Set
             && around.states == [self.object.initial()]
             && !self.core.calls.iter().any(overwrites);
 

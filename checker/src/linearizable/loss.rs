@@ -5,6 +5,7 @@
 
 use history::{Operations, Outcome};
 
+use super::noun::Noun;
 use super::numbers::{Numbered, NumberedCall};
 use super::partition::Partition;
 use super::shrink::Core;
@@ -41,7 +42,7 @@ pub(super) fn is_lost(
     let is_addition = |call: &NumberedCall| {
         matches!(operations.names().get(operations.function(call.position as usize)), Some("add" | "append"))
     };
-    if matches!(object.noun(), "set" | "list") && changes.iter().all(is_addition) {
+    if matches!(object.noun(), Noun::Set | Noun::List) && changes.iter().all(is_addition) {
         return acknowledged.any(|addition| {
             let element = operations.input(addition.position as usize);
             let lacks = |at| values.list(operations.output(at)).is_some_and(|all| !all.contains(&element));

@@ -12,6 +12,7 @@ use rustc_hash::FxBuildHasher;
 
 use super::antichain::{KEPT_CAPACITY, projected_bytes};
 use super::calls::{Call, call_of, calls_of};
+use super::noun::Noun;
 use super::object::{CallOf, Case, Contrast, Object, Removal, Shortcut, Step};
 use super::pieces;
 use super::shrink::Core;
@@ -122,7 +123,7 @@ pub(crate) trait Numbered {
 
     fn show_call(&self, call: &NumberedCall) -> String;
 
-    fn noun(&self) -> &'static str;
+    fn noun(&self) -> Noun;
 
     /// What contradicts the failing call of a core, which can have taken effect in these states.
     fn contrast(&self, core: &Core, states: &[State]) -> Contrast;
@@ -323,7 +324,7 @@ impl<O: Object> Numbered for Numbers<'_, O> {
         self.object.show_call(&self.typed(std::slice::from_ref(call))[0])
     }
 
-    fn noun(&self) -> &'static str {
+    fn noun(&self) -> Noun {
         self.object.noun()
     }
 

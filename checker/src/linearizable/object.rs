@@ -8,6 +8,7 @@ use std::hash::Hash;
 use history::{NameId, Operations, Outcome, ValueId, Values};
 
 use super::calls::{Call, completion};
+use super::noun::Noun;
 use crate::meter::Poller;
 use crate::model::Effect;
 use crate::text::shorten;
@@ -123,7 +124,7 @@ pub(crate) trait Object: Sync {
     fn rename_call(_op: &mut Self::Op, _ret: &mut Option<Self::Ret>, _new: &mut Rename<'_>) {}
 
     /// What readers call it, such as `counter`.
-    fn noun(&self) -> &'static str;
+    fn noun(&self) -> Noun;
 
     /// The states in words, after the noun: `held 3 or 5`.
     fn show_states(&self, states: &[Self::State]) -> String;

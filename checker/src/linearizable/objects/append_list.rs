@@ -7,6 +7,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::known_order::{self, LAST_GROUP, Link};
+use super::super::noun::Noun;
 use super::super::object::{CallOf, Case, Contrast, Object, Shortcut, ShortcutOf};
 use super::elements::{Elements, describe, show_list, show_read};
 use super::{Parsed, Row, any_of, specified_by};
@@ -89,8 +90,8 @@ impl Object for AppendListObject<'_> {
         Some(Self::about(calls, &elements, &[both[0], both[1], longest_at]))
     }
 
-    fn noun(&self) -> &'static str {
-        "list"
+    fn noun(&self) -> Noun {
+        Noun::List
     }
 
     fn show_states(&self, states: &[AppendList]) -> String {

@@ -6,6 +6,7 @@ use history::{Operations, ValueId, Values};
 
 use super::super::calls::Call;
 use super::super::collections::{self, Decision};
+use super::super::noun::Noun;
 use super::super::object::{CallOf, Case, Contrast, Object, Removal, Shortcut, ShortcutOf};
 use super::{Parsed, Row, any_of};
 use crate::meter::Poller;
@@ -75,7 +76,7 @@ impl Object for CollectionObject<'_> {
         let [insert, remove, known] = self.functions();
         Ok(match row.function() {
             name if name == insert => (CollectionOp::Insert(row.input), Ok(CollectionRet::Inserted)),
-            name if name != remove => return Err(row.unknown(self.noun(), known)),
+            name if name != remove => return Err(row.unknown(self.noun().word(), known)),
             _ if row.output.is_absent() => (CollectionOp::Remove, Ok(CollectionRet::Empty)),
             _ => (CollectionOp::Remove, Ok(CollectionRet::Removed(row.output))),
         })
@@ -98,12 +99,12 @@ impl Object for CollectionObject<'_> {
         }
     }
 
-    fn noun(&self) -> &'static str {
-        match self.kind {
+    fn noun(&self) -> Noun {
+        Noun::Other(match self.kind {
             Kind::Fifo => "queue",
             Kind::Bag => "unordered queue",
             Kind::Stack => "stack",
-        }
+        })
     }
 
     fn show_states(&self, states: &[Collection]) -> String {

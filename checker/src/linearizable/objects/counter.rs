@@ -6,6 +6,7 @@
 use history::Nanos;
 
 use super::super::calls::Call;
+use super::super::noun::Noun;
 use super::super::object::{CallOf, Case, Contrast, Object, Shortcut, ShortcutOf};
 use super::{Parsed, Row, any_of, specified_by};
 use crate::meter::Poller;
@@ -48,8 +49,8 @@ impl Object for CounterObject {
         Some(Shortcut::Illegal(calls.iter().filter(matters).cloned().collect()))
     }
 
-    fn noun(&self) -> &'static str {
-        "counter"
+    fn noun(&self) -> Noun {
+        Noun::Other("counter")
     }
 
     fn show_states(&self, states: &[Counter]) -> String {

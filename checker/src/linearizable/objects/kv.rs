@@ -7,6 +7,7 @@ use history::{NameId, Operations, ValueId, Values};
 use rustc_hash::FxHashSet;
 
 use super::super::calls::Call;
+use super::super::noun::Noun;
 use super::super::object::{Case, Contrast, Object, Removal, Shape, Shortcut, ShortcutOf};
 use super::register::{RegisterCall, RegisterObject, swapped};
 use super::{Parsed, Row, any_of};
@@ -233,8 +234,8 @@ impl Object for KvObject<'_> {
         Some(Shortcut::illegal(calls, &Vec::from_iter(proof.iter().map(|call| call.position))))
     }
 
-    fn noun(&self) -> &'static str {
-        "key"
+    fn noun(&self) -> Noun {
+        Noun::Other("key")
     }
 
     fn show_states(&self, states: &[Text]) -> String {

@@ -2,6 +2,7 @@
 
 use history::ValueId;
 
+use super::super::noun::Noun;
 use super::super::object::{CallOf, Case, Contrast, Object};
 use super::{Parsed, Row, any_of, specified_by, unsigned};
 use crate::CheckError;
@@ -35,8 +36,8 @@ impl Object for MutexObject {
         [false, true].map(|is_held| Mutex { is_held, token: 0 }).to_vec()
     }
 
-    fn noun(&self) -> &'static str {
-        "lock"
+    fn noun(&self) -> Noun {
+        Noun::Other("lock")
     }
 
     fn show_states(&self, states: &[Mutex]) -> String {

@@ -5,6 +5,7 @@ use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::super::check;
+use super::super::noun::Noun;
 use super::super::object::{CallOf, Case, Contrast, Object, Shortcut, ShortcutOf};
 use super::mutex::{self, MutexObject};
 use super::{Parsed, Row};
@@ -165,8 +166,8 @@ impl Object for PermitsObject<'_> {
         if most < MOST_STARTS { starts.collect() } else { Vec::new() }
     }
 
-    fn noun(&self) -> &'static str {
-        if self.free.is_shared { "semaphore" } else { "lock" }
+    fn noun(&self) -> Noun {
+        Noun::Other(if self.free.is_shared { "semaphore" } else { "lock" })
     }
 
     fn show_states(&self, states: &[Permits]) -> String {

@@ -4,6 +4,7 @@ use history::{Nanos, Operations, ValueId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
+use super::super::noun::Noun;
 use super::super::object::{Case, Contrast, Object, Removal, Rename, Shape, Shortcut};
 use super::{Parsed, Row, any_of, specified_by};
 use crate::meter::Poller;
@@ -111,8 +112,8 @@ impl Object for RegisterObject<'_> {
         }
     }
 
-    fn noun(&self) -> &'static str {
-        "register"
+    fn noun(&self) -> Noun {
+        Noun::Register
     }
 
     fn show_states(&self, states: &[Register]) -> String {

@@ -10,6 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::known_order::{self, LAST_GROUP, Link};
+use super::super::noun::Noun;
 use super::super::object::{CallOf, Case, Contrast, Object, Removal, Shortcut, ShortcutOf, function};
 use super::elements::{Elements, describe, show_list, show_read};
 use super::{Parsed, Row, any_of, specified_by};
@@ -90,8 +91,8 @@ impl Object for SetObject<'_> {
         only.map_or_else(Vec::new, |only| vec![Set::default(), Set(vec![only])])
     }
 
-    fn noun(&self) -> &'static str {
-        "set"
+    fn noun(&self) -> Noun {
+        Noun::Set
     }
 
     fn show_states(&self, states: &[Set]) -> String {

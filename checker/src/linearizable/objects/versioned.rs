@@ -10,6 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::calls::Call;
 use super::super::known_order::{self, Link};
+use super::super::noun::Noun;
 use super::super::object::{CallOf, Case, Contrast, Object, Removal, Rename, Shortcut, ShortcutOf};
 use super::{Parsed, Row, any_of, specified_by, unsigned};
 use crate::meter::Poller;
@@ -123,8 +124,8 @@ impl Object for VersionedObject<'_> {
         }
     }
 
-    fn noun(&self) -> &'static str {
-        "register"
+    fn noun(&self) -> Noun {
+        Noun::Register
     }
 
     fn show_states(&self, states: &[VersionedRegister]) -> String {

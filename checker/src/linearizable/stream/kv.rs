@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 
+use super::super::noun::Noun;
 use super::super::object::{CallOf, Object, Parsed, Row};
 use super::super::objects::kv::{FUNCTIONS, Input};
 use super::super::objects::specified_by;
@@ -60,8 +61,8 @@ impl Object for PlainKv {
         format!("{call:?}")
     }
 
-    fn noun(&self) -> &'static str {
-        "key"
+    fn noun(&self) -> Noun {
+        Noun::Other("key")
     }
 }
 
