@@ -118,9 +118,13 @@ pub use linearizable::stream::{Broken, Standing, Stream, StreamError};
 pub use linearizable::{linearizable, linearizable_register};
 pub use progress::{Progress, Snapshot};
 pub use spec::Spec;
+#[doc(hidden)]
+pub use verdicts::check_name::CheckName;
 pub use verdicts::coverage::{Measured, Need, Requirements, measure};
 pub use verdicts::decide::{decide, decide_counted, decide_history, decide_with_caveats};
 pub use verdicts::expect::Expect;
+#[doc(hidden)]
+pub use verdicts::reason::Reason;
 pub use verdicts::verdict::{
     Affected, Anomaly, Budget, CheckOutcome, CheckResult, CounterRange, Counts, Coverage, FaultTally,
     Finding, Observation, RangeStep, RunOutcome, Verdict,

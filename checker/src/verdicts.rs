@@ -1,9 +1,11 @@
 //! From the findings of the checks, the events of a run and its coverage to one verdict. Start reading at [`verdict`], then [`decide`].
 
 mod caveats;
+pub(crate) mod check_name;
 pub mod coverage;
 pub mod decide;
 pub mod expect;
 mod lost_append;
 pub(crate) mod order;
+pub(crate) mod reason;
 pub mod verdict;

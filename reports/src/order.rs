@@ -6,7 +6,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use checker::{Anomaly, Expect, Verdict};
+use checker::{Anomaly, Expect, Reason, Verdict};
 
 use crate::campaign::CampaignLink;
 use crate::text::{clip, grouped, plural};
@@ -44,6 +44,10 @@ impl KnownKinds {
     /// Sorts the anomalies, which keep their identifiers. The reason then describes the first one.
     pub fn sort(&self, verdict: &mut Verdict) {
         let Some(former) = verdict.anomalies.first().map(|first| first.explanation.clone()) else { return };
+        let remarks = match Reason::of(verdict) {
+            Some(Reason::Anomaly { remarks, .. }) => remarks.to_owned(),
+            _ => String::new(),
+        };
 
         let mut kinds = HashSet::new();
         let mut titles = HashSet::new();
@@ -57,12 +61,9 @@ impl KnownKinds {
         ranked.sort_by_key(|(rank, _)| *rank);
         verdict.anomalies.extend(ranked.into_iter().map(|(_, anomaly)| anomaly));
 
-        // A reason is the explanation of the first anomaly, followed by remarks on the whole run.
-        let first = &verdict.anomalies[0].explanation;
-        if *first != former {
-            let remarks = verdict.reason.strip_prefix(&former).unwrap_or_default().trim_start_matches('.');
-            let stop = if remarks.is_empty() || first.ends_with('.') { "" } else { "." };
-            verdict.reason = format!("{first}{stop}{remarks}");
+        let explanation = &verdict.anomalies[0].explanation;
+        if *explanation != former {
+            verdict.reason = Reason::Anomaly { explanation, remarks: &remarks }.to_string();
         }
     }
 

@@ -1,6 +1,7 @@
 //! Several workloads in one run. Clients perform their operations in turns, and each is checked as if it had run alone.
 
-use checker::{Budget, CheckError, Claim, Finding};
+use checker::verdict::Unchecked;
+use checker::{Budget, CheckError, CheckName, Claim, Finding};
 use history::{History, Operation};
 
 use crate::exactly_once::{self, EXACTLY_ONCE};
@@ -77,7 +78,8 @@ fn with_distinct_names(mut found: Vec<(&dyn Workload, Finding)>) -> Vec<Finding>
     let names: Vec<String> = found.iter().map(|(_, finding)| finding.result.name.clone()).collect();
     for (part, Finding { result, .. }) in &mut found {
         if names.iter().filter(|name| **name == result.name).count() > 1 {
-            result.name = format!("{} of {}", result.name, part.name());
+            let name = CheckName { checker: result.name.clone(), workload: Some(part.name().to_owned()) };
+            result.name = name.to_string();
         }
     }
     found.into_iter().map(|(_, finding)| finding).collect()
@@ -100,12 +102,14 @@ fn check_for(claim: Claim, history: &History, budget: &Budget) -> Result<Vec<Fin
     }
     let mut findings = with_distinct_names(found);
     let unchecked = if !others.is_empty() {
-        format!("`{claim}` is defined for {}; the rest ({}) was not checked", names(&checked), names(&others))
+        format!("`{claim}` is defined for {}; the rest ({})", names(&checked), names(&others))
     } else if claim == Claim::Sequential && checked.len() > 1 {
-        format!("{} have an order each; a common one was not checked", names(&checked))
+        format!("{} have an order each; a common one", names(&checked))
     } else {
         return Ok(findings);
     };
+    let unchecked = Unchecked(&unchecked).note();
+
     match findings.first_mut() {
         Some(Finding { result, .. }) => {
             let notes = result.note.take().into_iter().chain([unchecked]);

@@ -33,7 +33,7 @@ use crate::checks::inspection::{Doubt, Inspection, Proof, Row, doubt_if, each_ke
 use crate::checks::writer_index::WriterIndex;
 use crate::grouping::Keyed;
 use crate::text::{Text, capitalized, count};
-use crate::verdict::NOT_CHECKED;
+use crate::verdict::Unchecked;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks a bank.
@@ -154,7 +154,7 @@ impl Bank {
             let most = totals.into_entries().min_by_key(|(_, reads)| Reverse(reads.len()));
             let (total, reads) = most.expect("invariant: there are reads");
             (self.total, self.total_read_by) = (total, Some(reads[0]));
-            inspection.remark = Some(format!("whether {total} was the initial total {NOT_CHECKED}"));
+            inspection.remark = Some(Unchecked(&format!("whether {total} was the initial total")).note());
         }
         let mut last_read_of: FxHashMap<ValueId, usize> = FxHashMap::default();
         for (at, read) in self.reads.iter().map(|at| (*at, read(*at))) {

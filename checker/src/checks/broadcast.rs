@@ -20,7 +20,7 @@ use crate::checks::inspection::{Inspection, Proof, Row, each_key, inspect};
 use crate::checks::writer_index::{PerValue, WriterIndex};
 use crate::linearizable::object::function;
 use crate::text::{Text, count, notes};
-use crate::verdict::NOT_CHECKED;
+use crate::verdict::Unchecked;
 use crate::{Budget, CheckError, Finding};
 
 /// Checks a broadcast.
@@ -107,7 +107,7 @@ fn judge_final(known: &[(ValueId, usize)], last: &FinalReads, inspection: &mut I
     }
     let late = late.difference(&lost).count();
     let messages = format!("{} that became known after the final reads began", count(late, "message"));
-    (late > 0).then(|| format!("whether {messages} reached every node {NOT_CHECKED}"))
+    (late > 0).then(|| Unchecked(&format!("whether {messages} reached every node")).note())
 }
 
 fn seen_by(operations: &Operations, read: usize) -> &[ValueId] {

@@ -41,7 +41,7 @@ use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
 use crate::meter::{Limit, Meter};
 use crate::monotonicity::{Numbered, nonmonotonic_pairs};
 use crate::text::{Text, count, shorten};
-use crate::verdict::NOT_CHECKED;
+use crate::verdict::Unchecked;
 use crate::{Budget, CheckError, Finding};
 
 use request::{Answer, Condition, Expected, Found, Lease, Miscounted, Request, Requests, Revision};
@@ -72,7 +72,7 @@ pub fn etcd(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let Requests { requests, is_compacted, miscounted } = request::read(&history.operations)?;
     Ok(inspect("etcd", history, budget, |inspection| {
         if is_compacted {
-            inspection.remark = Some(format!("compaction {NOT_CHECKED}"));
+            inspection.remark = Some(Unchecked("compaction").note());
         }
         for Miscounted { at, steps, results } in miscounted {
             inspection.report("unexpected", at, |text| {

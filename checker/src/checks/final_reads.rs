@@ -6,7 +6,7 @@
 use history::{History, NameId, Nanos, Operations};
 use rustc_hash::FxHashSet;
 
-use crate::verdict::NOT_CHECKED;
+use crate::verdict::Unchecked;
 
 /// The doubt of a history without such reads.
 pub(crate) const NONE_COMPLETED: &str = "no final read completed";
@@ -42,7 +42,7 @@ impl FinalReads {
             .filter(|node| known.insert(*node))
             .filter_map(|node| operations.names().get(node))
             .collect();
-        (!unread.is_empty()).then(|| format!("the final state of {} {NOT_CHECKED}", unread.join(", ")))
+        (!unread.is_empty()).then(|| Unchecked(&format!("the final state of {}", unread.join(", "))).note())
     }
 }
 

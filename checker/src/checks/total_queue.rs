@@ -39,7 +39,7 @@ use crate::checks::writer_index::{PerValue, WriterIndex};
 use crate::grouping::Keyed;
 use crate::linearizable::object::function;
 use crate::text::{Text, count, grouped, notes};
-use crate::verdict::NOT_CHECKED;
+use crate::verdict::Unchecked;
 use crate::{Budget, CheckError, Finding};
 
 /// The number of times that a queue may deliver a value.
@@ -118,7 +118,7 @@ pub(crate) fn never_removed(operations: &Operations) -> usize {
 pub(crate) fn unchecked_note(values: usize) -> String {
     let (were, are) = if values == 1 { ("was", "is") } else { ("were", "are") };
     let values = count(values, "acknowledged value");
-    format!("whether {values} that {were} never removed {are} lost {NOT_CHECKED}")
+    Unchecked(&format!("whether {values} that {were} never removed {are} lost")).note()
 }
 
 /// A value with its queue.

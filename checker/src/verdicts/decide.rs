@@ -11,6 +11,7 @@ use internal::text::DISK_IS_FULL;
 use super::caveats::Caveats;
 use super::lost_append;
 use super::order::{self, TimeSpan};
+use super::reason::{Reason, followed_by};
 use crate::coverage::{Requirements, advice, measure_with_caveats, tallies};
 use crate::events::{faults, is_client_replacement};
 use crate::text::{Precision, count, grouped, joined};
@@ -183,7 +184,7 @@ fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) ->
         verdict.reason = followed_by(&verdict.reason, &flood);
     }
     for remark in context.caveats.remarks() {
-        verdict.reason = followed_by(&verdict.reason, &format!(" {remark}"));
+        verdict.reason = followed_by(&verdict.reason, remark);
     }
     verdict
 }
@@ -194,7 +195,8 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
     let also_without: String = also_without.collect();
 
     if let Some(first) = verdict.anomalies.first() {
-        return (RunOutcome::Violation, followed_by(&first.explanation, &also_without));
+        let reason = Reason::Anomaly { explanation: &first.explanation, remarks: also_without.trim_start() };
+        return (RunOutcome::Violation, reason.to_string());
     }
     if let Some(reason) = &context.infrastructure {
         return (RunOutcome::Infrastructure, reason.clone());
@@ -235,12 +237,6 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
     (RunOutcome::Valid, reason)
 }
 
-/// Appends sentences to a text that may end with a quoted line instead of a full stop.
-fn followed_by(text: &str, sentences: &str) -> String {
-    let stop = if sentences.is_empty() || text.ends_with('.') { "" } else { "." };
-    format!("{text}{stop}{sentences}")
-}
-
 /// Why a run without a violation is not valid, if that is so.
 fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<String> {
     let unfinished = verdict.checks.iter().find(|check| check.outcome == CheckOutcome::Unknown);
@@ -249,8 +245,8 @@ fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<String> {
     {
         return Some(format!("{interrupted}, before its coverage was sufficient."));
     }
-    if let Some(untested) = context.caveats.first_untested() {
-        return Some(untested.to_owned());
+    if let Some(detail) = context.caveats.first_untested() {
+        return Some(Reason::Untested { detail, remarks: "" }.to_string());
     }
     if let Some(check) = unfinished {
         let why = check.note.as_deref().unwrap_or("it had no result");
@@ -262,8 +258,8 @@ fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<String> {
     }
 
     let missing = verdict.coverage.missing.first()?;
-    let advice = context.advice.iter().map(|advice| format!(" {advice}")).collect::<String>();
-    Some(format!("The coverage of the run is too low: {missing}.{advice}"))
+    let advice = context.advice.as_deref().unwrap_or_default();
+    Some(Reason::LowCoverage { missing, advice }.to_string())
 }
 
 /// When the user interrupted the run: `The run was interrupted 3.2 s into a load of 30 s`.
@@ -318,7 +314,7 @@ fn flood(events: &[RunEvent], operations: usize) -> Option<String> {
     })?;
     let each = messages.checked_div(operations as u64)?;
     (each >= FLOOD_MESSAGES_PER_OPERATION)
-        .then(|| format!(" The nodes flooded the network with {} messages per operation.", grouped(each)))
+        .then(|| format!("The nodes flooded the network with {} messages per operation.", grouped(each)))
 }
 
 /// Adds that all lost writes come before a change of the leader, if it happened before a read that lacks them.

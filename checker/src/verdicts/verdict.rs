@@ -71,7 +71,7 @@ impl CheckOutcome {
 pub struct CheckResult {
     /// The checker's name, such as `linearizable`. If it checked several workloads of one run, ` of ` and the name of
     /// the workload follow. Files have that name in the field `workload` of its own.
-    #[serde(flatten, with = "check_name")]
+    #[serde(flatten, with = "super::check_name")]
     pub name: String,
     /// The outcome.
     pub outcome: CheckOutcome,
@@ -86,36 +86,29 @@ pub struct CheckResult {
     pub note: Option<String>,
 }
 
-/// The name of a check in files, whose `name` is that of the checker alone.
-mod check_name {
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+/// Something that a valid outcome does not cover. It writes and reads the end of [`CheckResult::note`], so it
+/// comes after all other remarks.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Unchecked<'a>(pub &'a str);
 
-    #[derive(Serialize, Deserialize)]
-    struct Fields {
-        name: String,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        workload: Option<String>,
+impl Unchecked<'_> {
+    const SUFFIX: &'static str = "was not checked";
+
+    pub fn note(&self) -> String {
+        format!("{} {}", self.0, Self::SUFFIX)
     }
 
-    pub(super) fn serialize<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
-        let (name, workload) = name.split_once(" of ").map_or((name, None), |(name, of)| (name, Some(of)));
-        Fields { name: name.to_owned(), workload: workload.map(str::to_owned) }.serialize(serializer)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-        let Fields { name, workload } = Fields::deserialize(deserializer)?;
-        Ok(workload.map_or(name.clone(), |workload| format!("{name} of {workload}")))
+    fn is_in(note: &str) -> bool {
+        note.ends_with(Self::SUFFIX)
     }
 }
-
-/// The end of a note that says what a valid outcome does not cover.
-pub(crate) const NOT_CHECKED: &str = "was not checked";
 
 impl CheckResult {
     /// What a valid outcome does not cover, according to the note.
     pub fn unchecked(&self) -> Option<&str> {
         let note = self.note.as_deref().filter(|_| self.outcome == CheckOutcome::Valid)?;
-        note.ends_with(NOT_CHECKED).then_some(note)
+        Unchecked::is_in(note).then_some(note)
     }
 }
 

@@ -1,6 +1,6 @@
 //! An anomaly: its explanation, the drawings and operations that prove it, and what happened near it.
 
-use checker::{Anomaly, Verdict};
+use checker::{Anomaly, Reason, Verdict};
 use history::Operation;
 
 use super::moments::{self, Moment};
@@ -134,7 +134,7 @@ fn view<'a>(
     AnomalyView {
         anomaly,
         anchor,
-        is_reason: position == 0 && verdict.reason.starts_with(&anomaly.explanation),
+        is_reason: position == 0 && matches!(Reason::of(verdict), Some(Reason::Anomaly { .. })),
         has_errors: operations.iter().any(|row| !row.error.is_empty()),
         has_nodes: found.iter().any(|operation| operation.node.is_some()),
         has_lines: false,

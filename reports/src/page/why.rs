@@ -1,7 +1,7 @@
 //! Why a run or a check has no result, and what to do next.
 
 use checker::run_health::failed_start;
-use checker::{RunOutcome, Verdict};
+use checker::{Reason, RunOutcome, Verdict};
 use history::{FaultPhase, RunEvent};
 
 use super::SENTENCE_CHARACTERS;
@@ -47,15 +47,10 @@ fn advice(Run { verdict, missing_faults, .. }: &Run) -> String {
     if let Some(missing) = missing_faults.iter().find(|missing| missing.required) {
         return format!("To test {}, {}.", missing.fault, missing.fix);
     }
-    let missing = verdict.coverage.missing.first();
-    if missing.is_some_and(|missing| verdict.reason.starts_with(missing)) {
-        return "Fix the cause above, and repeat the run.".to_owned();
-    }
 
-    let advice = missing
-        .and_then(|missing| Some(verdict.reason.split_once(missing)?.1.trim_start_matches('.').trim()));
-    match advice {
-        Some(advice) if !advice.is_empty() => clip(advice, SENTENCE_CHARACTERS),
+    match Reason::of(verdict) {
+        Some(Reason::Untested { .. }) => "Fix the cause above, and repeat the run.".to_owned(),
+        Some(Reason::LowCoverage { advice, .. }) if !advice.is_empty() => clip(advice, SENTENCE_CHARACTERS),
         _ => "Increase the duration of the load or the budget of the checker until everything above is met, and repeat \
               the run."
             .to_owned(),

@@ -1,0 +1,88 @@
+//! The parts of [`Verdict::reason`], which is stored as one string.
+//!
+//! A reason quotes another field of its verdict, and may go on with more sentences. It is read by finding that
+//! quotation, so a stored verdict does not need the wording of this version.
+
+use std::fmt;
+
+use crate::{RunOutcome, Verdict};
+
+/// Writes and reads the reason of a verdict. For the crates of shakedown; not part of the public API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Reason<'a> {
+    /// The explanation of the first anomaly, and remarks on the whole run.
+    Anomaly { explanation: &'a str, remarks: &'a str },
+    /// Something that was not tested, with its cause and fix, and remarks on the whole run.
+    Untested { detail: &'a str, remarks: &'a str },
+    /// The first requirement that was not met, and what to change.
+    LowCoverage { missing: &'a str, advice: &'a str },
+}
+
+impl<'a> Reason<'a> {
+    /// `None` if the reason quotes neither the first anomaly nor the first missing requirement.
+    pub fn of(verdict: &'a Verdict) -> Option<Self> {
+        let sentences = |rest: &'a str| rest.trim_start_matches('.').trim();
+
+        if let Some(first) = verdict.anomalies.first() {
+            let rest = verdict.reason.strip_prefix(&first.explanation)?;
+            return Some(Self::Anomaly { explanation: &first.explanation, remarks: sentences(rest) });
+        }
+
+        let missing = verdict.coverage.missing.first().filter(|_| verdict.outcome == RunOutcome::Unknown)?;
+        Some(match verdict.reason.split_once(missing)? {
+            ("", rest) => Self::Untested { detail: missing, remarks: sentences(rest) },
+            (_, rest) => Self::LowCoverage { missing, advice: sentences(rest) },
+        })
+    }
+}
+
+impl fmt::Display for Reason<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&match self {
+            Self::Anomaly { explanation, remarks } => followed_by(explanation, remarks),
+            Self::Untested { detail, remarks } => followed_by(detail, remarks),
+            Self::LowCoverage { missing, advice } => {
+                followed_by(&format!("The coverage of the run is too low: {missing}."), advice)
+            }
+        })
+    }
+}
+
+/// Appends sentences to a text that may end with a quoted line instead of a full stop.
+pub(super) fn followed_by(text: &str, sentences: &str) -> String {
+    if sentences.is_empty() {
+        return text.to_owned();
+    }
+
+    let stop = if text.ends_with('.') { "" } else { "." };
+    format!("{text}{stop} {sentences}")
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{Anomaly, Counts, decide_counted};
+
+    proptest! {
+        #[test]
+        fn reason_is_read_as_it_was_written(quoted in "[0-9][a-z .:]{0,20}", rest in "([A-Z][a-z .]*[.])?") {
+            let mut verdict = decide_counted(None, Counts::default(), Vec::new());
+            verdict.coverage.missing = vec![quoted.clone()];
+
+            for reason in [
+                Reason::LowCoverage { missing: &quoted, advice: &rest },
+                Reason::Untested { detail: &quoted, remarks: &rest },
+                Reason::Anomaly { explanation: &quoted, remarks: &rest },
+            ] {
+                if let Reason::Anomaly { .. } = reason {
+                    verdict.anomalies.push(Anomaly { explanation: quoted.clone(), ..Anomaly::default() });
+                }
+                verdict.reason = reason.to_string();
+                prop_assert_eq!(Reason::of(&verdict), Some(reason));
+            }
+        }
+    }
+}
