@@ -112,16 +112,16 @@ pub struct HistoryInfo {
 impl<'a> Page<'a> {
     /// The heading: the outcome, compared with the expected one, or what happened in its place.
     fn heading(&self) -> &str {
-        let failed = self.why.as_ref().map(|why| why.title).filter(|title| *title == why::NOT_STARTED);
+        let failed = self.why.as_ref().filter(|why| why.cause == why::Cause::NotStarted);
         let expected = self.expectation.as_ref().map(|expectation| expectation.message.as_str());
-        failed.or(expected).unwrap_or(self.outcome)
+        failed.map(|why| why.cause.title()).or(expected).unwrap_or(self.outcome)
     }
 
     /// The outcome whose colour and symbol the page has: a run that ended as expected has passed.
     fn colour(&self) -> &'static str {
         match self.expectation {
             Some(Expectation { is_met: true, .. }) => "valid",
-            Some(_) if self.outcome == "valid" => "violation",
+            Some(_) if self.outcome == RunOutcome::Valid.name() => "violation",
             _ => self.outcome,
         }
     }

@@ -10,8 +10,6 @@ use super::summary::by_cell;
 use super::{Build, Cell, Gone, Row, RunResult, Status, Summary};
 use crate::text::{clip, joined, plural};
 
-const NEW: &str = "new";
-
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     /// Runs of one cell with the same kind of failure, and what that kind means for the campaign.
@@ -29,6 +27,7 @@ pub(crate) struct Finding<'a> {
     /// The runs, in the order of the plan. A failure that is gone has the run with the seed that had failed, if there is one.
     pub(crate) rows: Vec<&'a Row>,
     pub(crate) words: Words<'a>,
+    is_new: bool,
 }
 
 /// The description of a finding. What does not apply is empty.
@@ -74,13 +73,19 @@ pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
             let rows = all.iter().copied().filter(|row| failure.repeated_by(row).is_some()).take(1).collect();
             let seen = format!("last on {}", failure.last);
             let words = Words { title: failure.name(), seen, sentence, ..Words::default() };
-            found.push(Finding { topic: Topic::Gone(gone), cell, rows, words });
+            found.push(Finding { topic: Topic::Gone(gone), cell, rows, words, is_new: false });
         }
     }
     for row in summary.runs.iter().filter(|row| row.flaky && row.planned.earlier.is_none()) {
         let sentence = "Several results of this run differ; the worst one counts".to_owned();
         let words = Words { sentence, ..Words::default() };
-        found.push(Finding { topic: Topic::Ambiguous, cell: &row.planned.cell, rows: vec![row], words });
+        found.push(Finding {
+            topic: Topic::Ambiguous,
+            cell: &row.planned.cell,
+            rows: vec![row],
+            words,
+            is_new: false,
+        });
     }
     found
 }
@@ -118,7 +123,7 @@ impl<'a> Finding<'a> {
             title: title.unwrap_or(kind),
             since: match failure {
                 None => String::new(),
-                Some(Failure { is_new: true, .. }) => NEW.to_owned(),
+                Some(Failure { is_new: true, .. }) => "new".to_owned(),
                 Some(Failure { since, nights: 0 | 1, .. }) => format!("since {since}"),
                 Some(Failure { since, nights, .. }) => format!("since {since}, {nights} nights"),
             },
@@ -127,12 +132,13 @@ impl<'a> Finding<'a> {
             sentence: sentence(row, kind),
             started: started_before(summary, row),
         };
-        Self { topic: Topic::Runs(status), cell, rows, words }
+        let is_new = failure.is_some_and(|failure| failure.is_new);
+        Self { topic: Topic::Runs(status), cell, rows, words, is_new }
     }
 
     /// Whether no earlier campaign had it.
     pub(crate) fn is_new(&self) -> bool {
-        self.words.since == NEW
+        self.is_new
     }
 
     /// The sentence in at most so many characters, and whether a build that did not start had started before.

@@ -12,12 +12,30 @@ use crate::text::clip;
 
 /// The maximum number of reasons why a run is not `valid`.
 const MAX_REASONS: usize = 50;
-/// The titles for the outcome `unknown`, and for a node that ended by itself.
-const UNKNOWN: &str = "Why the outcome is unknown";
-pub(super) const NOT_STARTED: &str = "Node did not start";
+
+/// Why there is no result.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The outcome is `unknown`.
+    Undecided,
+    /// A node ended by itself.
+    NotStarted,
+    /// The test environment failed.
+    Environment,
+}
+
+impl Cause {
+    pub(super) fn title(self) -> &'static str {
+        match self {
+            Self::Undecided => "Why the outcome is unknown",
+            Self::NotStarted => "Node did not start",
+            Self::Environment => "What failed",
+        }
+    }
+}
 
 pub(super) struct NoResult {
-    pub(super) title: &'static str,
+    pub(super) cause: Cause,
     pub(super) reasons: Vec<String>,
     pub(super) next: String,
 }
@@ -25,21 +43,21 @@ pub(super) struct NoResult {
 pub(super) fn of_history(verdict: &Verdict) -> Option<NoResult> {
     let next =
         "If a check ran out of its budget, increase it with --check-time-limit or --check-memory-limit.";
-    let why = NoResult { title: UNKNOWN, reasons: missing(verdict), next: next.to_owned() };
+    let why = NoResult { cause: Cause::Undecided, reasons: missing(verdict), next: next.to_owned() };
     (verdict.outcome == RunOutcome::Unknown).then_some(why)
 }
 
 pub(super) fn of_run(run: &Run, errors: &Errors) -> Option<NoResult> {
-    let ((title, next), mut reasons) = match run.verdict.outcome {
+    let ((cause, next), mut reasons) = match run.verdict.outcome {
         RunOutcome::Valid | RunOutcome::Violation => return None,
-        RunOutcome::Unknown => ((UNKNOWN, advice(run)), missing(&run.verdict)),
+        RunOutcome::Unknown => ((Cause::Undecided, advice(run)), missing(&run.verdict)),
         RunOutcome::Infrastructure => (without_test(run), failures(run)),
     };
-    if let Some(ErrorRow { share, text, .. }) = errors.rows.first().filter(|_| title == UNKNOWN) {
+    if let Some(ErrorRow { share, text, .. }) = errors.rows.first().filter(|_| cause == Cause::Undecided) {
         reasons.push(format!("Clients: {}. The most frequent error ({share}): {text}", errors.total()));
     }
     reasons.truncate(MAX_REASONS);
-    Some(NoResult { title, reasons, next })
+    Some(NoResult { cause, reasons, next })
 }
 
 /// What the verdict advises after the missing requirement.
@@ -92,11 +110,11 @@ fn failures(run: &Run) -> Vec<String> {
 }
 
 /// Why a run ended without a test, and what to do next: a node did not start, or the test environment failed.
-fn without_test(run: &Run) -> (&'static str, String) {
+fn without_test(run: &Run) -> (Cause, String) {
     if failed_start(&run.events).is_none() {
         let next = "This is a failure of the test environment, not of the system under test. Fix the cause above and repeat the run. \
                     The command shakedown doctor checks what a run needs on this machine.";
-        return ("What failed", next.to_owned());
+        return (Cause::Environment, next.to_owned());
     }
     let command = match &run.origin.target_file {
         Some(file) => format!("the command in {}", file.rsplit('/').next().unwrap_or(file)),
@@ -105,7 +123,7 @@ fn without_test(run: &Run) -> (&'static str, String) {
     let started = run.origin.campaign.as_ref().and_then(|campaign| campaign.started.as_ref());
     let before = started.map(|started| format!(" {}", started.compared_with(&build(run), None)));
     let before = before.unwrap_or_default();
-    (NOT_STARTED, format!("Either this build cannot start, or {command} is wrong.{before}"))
+    (Cause::NotStarted, format!("Either this build cannot start, or {command} is wrong.{before}"))
 }
 
 fn build(Run { info, origin, .. }: &Run) -> Build {
