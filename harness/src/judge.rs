@@ -24,8 +24,8 @@ use checker::raft_trace::raft_trace;
 use checker::{Budget, Claim, Finding, Verdict, decide_with_caveats};
 use history::import::{Choices, EventReader, ReadOptions};
 use history::{
-    FaultPhase, History, MissingFault, Operation, RunEvent, RunInfo, RunPaths, Truncation, read_history,
-    read_run_events,
+    Caveat, FaultPhase, History, MissingFault, Operation, RunEvent, RunInfo, RunPaths, Truncation, legacy,
+    read_history, read_run_events,
 };
 use nemesis::Kind;
 pub(crate) use reports::raft_traces as traces;
@@ -148,13 +148,20 @@ fn recorded_workload(record: &Record, paths: &RunPaths) -> anyhow::Result<Box<dy
 /// What [`read_history`] returns.
 pub(crate) type Recorded = (History, Option<Truncation>);
 
-/// Checks the files of a run directory, for another claim than its own if one is given. `more` are run events that could not be
-/// recorded. Also returns the history, because large ones take long to read.
+/// What is known of a run but missing from its files, for example because the disk is full.
+#[derive(Debug, Default)]
+pub(crate) struct Unrecorded {
+    pub(crate) events: Vec<RunEvent>,
+    pub(crate) caveats: Vec<Caveat>,
+}
+
+/// Checks the files of a run directory, for another claim than its own if one is given. Also returns the
+/// history, because large ones take long to read.
 pub(crate) fn run_as(
     paths: &RunPaths,
     claim: Option<Claim>,
     budget: &Budget,
-    more: &[RunEvent],
+    unrecorded: &Unrecorded,
 ) -> anyhow::Result<(CheckReport, Recorded)> {
     let record: Record = read_json(&paths.run())?;
     let workload = recorded_workload(&record, paths)?;
@@ -179,7 +186,10 @@ pub(crate) fn run_as(
     let mut remarks = truncation_remark(&paths.history(), truncation.as_ref());
     let (mut events, events_truncation) = read_run_events(&paths.nemesis())?;
     remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));
-    events.extend_from_slice(more);
+    caveats.extend(legacy::full_disk(&events));
+
+    events.extend_from_slice(&unrecorded.events);
+    caveats.extend_from_slice(&unrecorded.caveats);
     logs::explain_crashes(paths, &mut events);
     caveats.extend(logs::not_recovered::exceptions(paths, &info.nodes, &events));
 
@@ -260,7 +270,7 @@ pub(crate) fn files(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> an
     if let [path] = paths
         && let Some(run) = run_of(path).filter(|_| reading.says_nothing())
     {
-        return run_as(&run, reading.consistency, budget, &[]).map(|(checked, _)| checked);
+        return run_as(&run, reading.consistency, budget, &Unrecorded::default()).map(|(checked, _)| checked);
     }
     let paths: Vec<PathBuf> = paths.iter().map(|path| history_of(path)).collect();
     alternatives::judge(&paths, reading, budget)

@@ -4,9 +4,6 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-/// A part of the error of a run whose test machine has no more room.
-pub const DISK_IS_FULL: &str = "MiB are free on the disk of";
-
 /// How much of a line is quoted.
 const QUOTED_CHARS: usize = 160;
 /// How much of a log counts as its end.

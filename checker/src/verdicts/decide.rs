@@ -3,10 +3,7 @@
 //! Precedence: violation > infrastructure > unknown > valid. Exception: when the recorder or the adapter was
 //! faulty, the history proves nothing, so its violations are ignored.
 
-use std::borrow::Cow;
-
-use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo, RunPhase};
-use internal::text::DISK_IS_FULL;
+use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo, RunPhase, legacy};
 
 use super::caveats::Caveats;
 use super::lost_append;
@@ -29,7 +26,8 @@ pub fn decide(
     findings: Result<Vec<Finding>, CheckError>,
     required: &Requirements,
 ) -> Verdict {
-    decide_with_caveats(info, history, events, findings, required, &[])
+    let full_disk = legacy::full_disk(events);
+    decide_with_caveats(info, history, events, findings, required, full_disk.as_slice())
 }
 
 /// The same for a run that has recorded what it could not test.
@@ -45,7 +43,7 @@ pub fn decide_with_caveats(
     let machine_failure = caveats.machine_failure().map(str::to_owned);
     let mut infrastructure = machine_failure.or_else(|| infrastructure(info, events));
 
-    let mut health = without_effects_of_a_full_disk(events).into_owned();
+    let mut health = events.to_vec();
     health.retain(|event| !caveats.explains(event));
     let health = &health;
     let mut found = vec![run_health::recovery(health)];
@@ -93,19 +91,6 @@ pub fn decide_with_caveats(
     let verdict =
         Verdict { run_id, plan_id, target, workload, nemesis, seed, faults, coverage, repro, ..rest };
     conclude(verdict, found, &context)
-}
-
-/// Nodes are not to blame for failures when the disk of the test machine is full. They may notice it before the harness.
-fn without_effects_of_a_full_disk(events: &[RunEvent]) -> Cow<'_, [RunEvent]> {
-    let is_full = |event: &&RunEvent| matches!(event, RunEvent::Infrastructure { detail, .. } if detail.contains(DISK_IS_FULL));
-    let Some(full) = events.iter().find(is_full) else { return events.into() };
-    let is_effect = |event: &RunEvent| {
-        use RunEvent::{Exited, ForbiddenLog, NotRecovered, RestartFailed};
-        let is_failure =
-            matches!(event, Exited { .. } | RestartFailed { .. } | NotRecovered { .. } | ForbiddenLog { .. });
-        is_failure && event.time() + Nanos::from_millis(1000) >= full.time()
-    };
-    events.iter().filter(|event| !is_effect(event)).cloned().collect()
 }
 
 /// What determines the verdict beside findings and coverage.
@@ -393,7 +378,8 @@ mod tests {
         let restart =
             |time| RunEvent::RestartFailed { time, node: NodeId::numbered(1), detail: String::new() };
         let searched = || RunEvent::LogsSearched { time, lines: 1 };
-        let full_disk = RunEvent::Infrastructure { time, detail: DISK_IS_FULL.into() };
+        let detail = "less than 16 MiB are free on the disk of store".to_owned();
+        let full_disk = RunEvent::Infrastructure { time, detail };
         for (mut events, outcome) in [
             // Nodes that ran before the test have no logs to search.
             (vec![], RunOutcome::Valid),

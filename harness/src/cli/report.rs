@@ -65,7 +65,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
     let mut history = None;
     if !paths.verdict().exists() {
         let checked = check_progress::with_progress(&Progress::new(), Budget::default(), |budget| {
-            judge::run_as(paths, None, budget, &[])
+            judge::run_as(paths, None, budget, &judge::Unrecorded::default())
         });
         let (checked, recorded) = checked.map_err(usage)?;
         check::tell_remarks(&checked);

@@ -31,6 +31,7 @@ use super::recorder::Recorder;
 use super::stall::StallDetector;
 use super::stop::{Reason, Stop};
 use super::{fail_fast, sought};
+use crate::judge::Unrecorded;
 use crate::plan::Plan;
 use crate::plan::binary::Binaries;
 use crate::store::Record;
@@ -46,7 +47,7 @@ pub(crate) async fn execute(
     record: &Record,
     progress: &Progress,
     interrupted: &watch::Receiver<bool>,
-) -> Vec<RunEvent> {
+) -> Unrecorded {
     let stop = Stop::default();
     tokio::spawn(watch_interrupts(interrupted.clone(), stop.clone()));
 

@@ -35,7 +35,7 @@ pub(super) fn start(plan: &Plan, paths: &RunPaths, stop: &Stop, progress: &Progr
             model: &|_| Ok(model),
             budget: &budget,
             full_check: &|| {
-                let (mut checked, _) = judge::run_as(&paths, None, &budget, &[])?;
+                let (mut checked, _) = judge::run_as(&paths, None, &budget, &judge::Unrecorded::default())?;
                 if ignores_traces && !is_seen_from_outside(&checked.verdict) {
                     checked.verdict.outcome = RunOutcome::Unknown;
                 }

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::{Caveat, Clock, Nanos, NodeId, RunEvent};
-use internal::text::DISK_IS_FULL;
 use nemesis::guardian::ExitStatus;
 use parking_lot::Mutex;
 
@@ -59,7 +58,11 @@ impl FreeSpace {
         let has_few_inodes = self.inodes < NEARLY_FULL.inodes;
         let inodes = if has_few_inodes { format!("{} inodes and ", self.inodes) } else { String::new() };
         let advice = "free some space or choose another store with --out";
-        format!("only {inodes}{} {DISK_IS_FULL} {}; {advice}", self.bytes >> 20, folder.display())
+        format!(
+            "only {inodes}{} MiB are free on the disk of {}; {advice}",
+            self.bytes >> 20,
+            folder.display()
+        )
     }
 }
 

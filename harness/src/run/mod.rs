@@ -31,7 +31,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
-use history::{History, MissingFault, RunEvent, RunInfo, RunPaths, RunPhase};
+use history::{History, MissingFault, RunInfo, RunPaths, RunPhase};
 use internal::text::count;
 use targets::Situation;
 use tokio::sync::watch;
@@ -96,7 +96,7 @@ fn conclude(
     plan: &Plan,
     open: OpenRun,
     info: &RunInfo,
-    unrecorded: &[RunEvent],
+    unrecorded: &judge::Unrecorded,
     progress: &Progress,
     interrupted: &watch::Receiver<bool>,
 ) -> anyhow::Result<Outcome> {

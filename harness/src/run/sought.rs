@@ -46,5 +46,7 @@ fn is_proven(expected: &Expect, paths: &RunPaths, clock: Clock) -> bool {
 
     // Judged as if it ended now, the run loses nothing by the final reads that it still lacks.
     let end = RunEvent::Interrupted { time: clock.now() };
-    judge::run_as(paths, None, &budget, &[end]).is_ok_and(|(checked, _)| expected.is_met_by(&checked.verdict))
+    let unrecorded = judge::Unrecorded { events: vec![end], caveats: Vec::new() };
+    judge::run_as(paths, None, &budget, &unrecorded)
+        .is_ok_and(|(checked, _)| expected.is_met_by(&checked.verdict))
 }

@@ -7,6 +7,7 @@ use history::{Caveat, Clock, Header, RunEntry, RunEvent, RunPaths, RunPhase};
 use nemesis::EventSink;
 use tokio::sync::mpsc;
 
+use crate::judge::Unrecorded;
 use crate::print::with_causes;
 use crate::run::machine::{Machine, reserve_space};
 use crate::run::progress::Progress;
@@ -21,18 +22,18 @@ pub(super) struct Recording {
     pub(super) machine: Arc<Machine>,
 }
 
-/// Records a run, and also its error. Returns the run events that could not be written.
+/// Records a run, and also its error. Returns what could not be written.
 pub(super) async fn record(
     paths: &RunPaths,
     record: &Record,
     progress: &Progress,
     run: impl AsyncFnOnce(&Recording) -> anyhow::Result<()>,
-) -> Vec<RunEvent> {
+) -> Unrecorded {
     let clock = Clock::start();
     let broken = |error| RunEvent::Infrastructure { time: clock.now(), detail: with_causes(&error) };
     let (recorder, ending) = match Recorder::start(paths, &header(record, clock), clock) {
         Ok(started) => started,
-        Err(error) => return vec![broken(error)],
+        Err(error) => return Unrecorded { events: vec![broken(error)], caveats: Vec::new() },
     };
 
     let reserve = reserve_space(&paths.dir);
@@ -62,35 +63,31 @@ pub(super) async fn record(
     if let Err(error) = recorded {
         // Forbidden lines are found last, and may be older than the failure of the recorder.
         let (stored, _) = history::read_run_events(&paths.nemesis()).unwrap_or_default();
-        unrecorded.extend(log_events.into_iter().filter(|event| !stored.contains(event)));
-        unrecorded.push(broken(error));
+        unrecorded.events.extend(log_events.into_iter().filter(|event| !stored.contains(event)));
+        unrecorded.events.push(broken(error));
     }
     unrecorded
 }
 
 /// Adds the caveats that turned up during the run to those of its plan. If that fails, as on a full disk,
-/// returns events that tell the verdict instead.
-fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock: Clock) -> Vec<RunEvent> {
+/// returns them with the error.
+fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock: Clock) -> Unrecorded {
     machine.measure();
     let disk_failures = machine.disk_failures();
     let lacked_space = !disk_failures.is_empty();
     let caveats = [disk_failures, machine.memory_failures(), others].concat();
     if caveats.is_empty() {
-        return Vec::new();
+        return Unrecorded::default();
     }
 
     let stored = Record::update(paths, |record| {
         record.caveats.extend_from_slice(&caveats);
         record.lacked_space = lacked_space;
     });
-    let Err(error) = stored else { return Vec::new() };
+    let Err(error) = stored else { return Unrecorded::default() };
 
-    let failures = caveats.into_iter().filter_map(|caveat| match caveat {
-        Caveat::MachineFailure { time, detail, .. } => Some((time, detail)),
-        _ => None,
-    });
-    let failures = failures.chain([(clock.now(), with_causes(&error))]);
-    failures.map(|(time, detail)| RunEvent::Infrastructure { time, detail }).collect()
+    let failure = RunEvent::Infrastructure { time: clock.now(), detail: with_causes(&error) };
+    Unrecorded { events: vec![failure], caveats }
 }
 
 pub(in crate::run) fn header(record: &Record, clock: Clock) -> Header {
@@ -129,4 +126,24 @@ async fn forward(
         recorder.run_event(entry).await;
     }
     log_events
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn caveats_that_cannot_be_stored_reach_the_verdict() {
+        let store = tempfile::tempdir().unwrap();
+        let paths = RunPaths { dir: store.path().join("missing") };
+        let clock = Clock::start();
+        let machine = Machine::watch(&paths.dir, clock);
+        let failure = Caveat::MachineFailure { time: clock.now(), node: None, detail: "any words".into() };
+        let caveats = vec![failure, Caveat::FinalReadsInconclusive];
+
+        let unrecorded = store_caveats(&paths, &machine, caveats.clone(), clock);
+
+        assert_eq!(unrecorded.caveats, caveats);
+        assert!(matches!(unrecorded.events[..], [RunEvent::Infrastructure { .. }]));
+    }
 }
