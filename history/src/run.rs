@@ -123,6 +123,11 @@ pub struct RunInfo {
     pub environment: BTreeMap<String, String>,
 }
 
+impl RunInfo {
+    /// The [`Self::target_version`] of a system that did not report one.
+    pub const UNKNOWN_VERSION: &str = "unknown";
+}
+
 /// The files of a run directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunPaths {

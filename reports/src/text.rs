@@ -4,7 +4,7 @@
 //! SVG). In addition, [`printable`] escapes control characters and direction overrides in every finished file.
 
 use checker::Counts;
-use history::Nanos;
+use history::{Nanos, RunInfo};
 use serde_json::Value;
 
 pub(crate) use internal::text::{grouped, shortened};
@@ -94,7 +94,7 @@ pub(crate) fn by_outcome(counts: Counts) -> String {
 /// A system and its version, if the version is known.
 pub(crate) fn versioned(name: &str, version: &str) -> String {
     match version {
-        "" | "unknown" => name.to_owned(),
+        "" | RunInfo::UNKNOWN_VERSION => name.to_owned(),
         version => format!("{name} {version}"),
     }
 }

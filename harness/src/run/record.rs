@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context;
-use history::UpgradeInfo;
+use history::{RunInfo, UpgradeInfo};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use targets::Promise;
@@ -47,7 +47,7 @@ pub(super) async fn begin(
     let facts = json!({
         "run_id": open.run_id,
         "plan_id": plan_id,
-        "target_version": version.as_deref().map_or("unknown", shown_version),
+        "target_version": version.as_deref().map_or(RunInfo::UNKNOWN_VERSION, shown_version),
         "target_binary": binaries.tested.display().to_string(),
         "target_digest": target_digest,
         "build_digest": build,
@@ -124,7 +124,9 @@ async fn version(plan: &Plan, executable: &Path) -> Option<String> {
     let Some(command) = plan.target.version_command(executable) else {
         return Some(format!("shakedown {}", env!("CARGO_PKG_VERSION")));
     };
-    let Some((program, arguments)) = command.split_first() else { return Some("unknown".to_owned()) };
+    let Some((program, arguments)) = command.split_first() else {
+        return Some(RunInfo::UNKNOWN_VERSION.to_owned());
+    };
     let mut program = tokio::process::Command::new(program);
     program.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
     // The executable may be another program, which never answers.
@@ -136,7 +138,7 @@ async fn version(plan: &Plan, executable: &Path) -> Option<String> {
 
 /// The first line without the words before a colon: `etcd Version: 3.4.23`.
 fn shown_version(printed: &str) -> &str {
-    let line = printed.lines().next().unwrap_or("unknown");
+    let line = printed.lines().next().unwrap_or(RunInfo::UNKNOWN_VERSION);
     line.rsplit(": ").next().unwrap_or(line).trim()
 }
 

@@ -1,5 +1,6 @@
 //! Whether two campaigns tested the same build in the same way.
 
+use history::RunInfo;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{PlannedRun, RunResult};
@@ -53,7 +54,7 @@ impl Build {
         Self {
             // A CI system that has not resolved the commit yet names the branch.
             commit: if commit == "HEAD" { String::new() } else { commit.to_owned() },
-            version: if version == "unknown" { String::new() } else { version.to_owned() },
+            version: if version == RunInfo::UNKNOWN_VERSION { String::new() } else { version.to_owned() },
             digest: digest.clone().unwrap_or_default(),
             executable: executable.to_owned(),
             options: String::new(),
