@@ -35,6 +35,7 @@ use tokio::sync::Mutex;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client as Session, Config, Error, NoTls};
+use workloads::outcome::Exchange;
 use workloads::{Client, Completion, Feature, Guard, Request, Step};
 
 /// The levels of PostgreSQL. Its `read-uncommitted` is the same as `read-committed`.
@@ -395,7 +396,7 @@ fn completion(is_read: bool, stage: Stage, error: SessionError) -> Completion {
     };
     let why = match error {
         SessionError::Refused(state, why) => format!("{}: {why}", state.code()),
-        SessionError::NoAnswer(why) => format!("no-answer: {why}"),
+        SessionError::NoAnswer(why) => Exchange::NoAnswer(why).to_string(),
     };
     if is_definite || is_read { Completion::Fail(why) } else { Completion::Info(why) }
 }
