@@ -33,6 +33,17 @@ impl NodeId {
 pub struct Process(pub u32);
 
 impl Process {
+    /// What a client of a run adds to its number when it continues as a new process.
+    ///
+    /// The remainder of a process number therefore identifies the client: first come the workers, then the
+    /// final reads of each node, and last the operations before the load.
+    pub fn stride(workers: u32, nodes: usize) -> u32 {
+        let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);
+        workers.saturating_add(nodes).saturating_add(1)
+    }
+}
+
+impl Process {
     /// The process of assumed operations, which were not recorded.
     pub const ASSUMED: Self = Self(u32::MAX);
 

@@ -63,9 +63,7 @@ pub(crate) struct Load {
     pub(crate) election_timeout: Duration,
     pub(crate) seed: u64,
     pub(crate) workers: u32,
-    /// The difference between the process numbers of one worker. It separates the numbers of all workers, of
-    /// the final reads, and of the operations before the load, which have the last one. Reports compute the
-    /// same number to follow a worker.
+    /// See [`Process::stride`].
     pub(crate) process_stride: u32,
     pub(crate) rate: f64,
     /// The only keys that are used; empty means all.
@@ -99,7 +97,6 @@ impl Load {
         };
 
         let fitted = plan.workload.fitted(&plan.target.strict_features());
-        let nodes = u32::try_from(plan.nodes.len()).expect("invariant: few nodes");
         let start = recorder.clock.now();
         Arc::new(Self {
             offers: plan.target.offers().to_vec(),
@@ -111,7 +108,7 @@ impl Load {
             election_timeout: plan.target.election_timeout(),
             seed: plan.seed,
             workers: plan.concurrency,
-            process_stride: plan.concurrency + nodes + 1,
+            process_stride: Process::stride(plan.concurrency, plan.nodes.len()),
             rate: plan.rate,
             keys: plan.options.keys.clone(),
             start,

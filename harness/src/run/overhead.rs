@@ -122,7 +122,7 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         election_timeout: Duration::ZERO,
         seed: SEED,
         workers: clients,
-        process_stride: clients + 2,
+        process_stride: history::Process::stride(clients, 1),
         rate,
         keys: Vec::new(),
         start,

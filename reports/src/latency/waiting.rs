@@ -25,12 +25,11 @@ const MAX_SLOTS: usize = 500_000;
 
 /// Nothing is due during `stalls` of the harness, which are in ascending order.
 pub(crate) fn series(requests: &[Request], info: &RunInfo, load: Window, stalls: &[Window]) -> Series {
-    // A client adds this to its process number whenever it continues as a new process.
-    let process_stride = u64::from(info.concurrency) + info.nodes.len() as u64 + 1;
+    let process_stride = history::Process::stride(info.concurrency, info.nodes.len());
 
-    let mut clients: BTreeMap<u64, Vec<&Request>> = BTreeMap::new();
+    let mut clients: BTreeMap<u32, Vec<&Request>> = BTreeMap::new();
     for request in requests.iter().filter(|request| (load.0..load.1).contains(&request.call)) {
-        clients.entry(u64::from(request.process.0) % process_stride).or_default().push(request);
+        clients.entry(request.process.0 % process_stride).or_default().push(request);
     }
 
     let mut served: Vec<&Request> = requests.iter().filter(|request| request.is_served).collect();

@@ -155,10 +155,7 @@ fn clients(selection: &Selection<'_>, tracks: &mut Tracks<'_>) -> io::Result<()>
     let run = selection.run;
     let proofs = run.anomalies_by_operation();
 
-    // A client that goes on as a new process adds this to its number. After the workers come the final reads
-    // of each node, and then the operations before the load.
-    let workers = run.info.concurrency as usize;
-    let stride = workers + run.info.nodes.len() + 1;
+    let stride = history::Process::stride(run.info.concurrency, run.info.nodes.len()) as usize;
 
     let mut clients: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     for &at in &selection.operations {
