@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::mem;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use checker::{Budget, CheckError, CheckOutcome, Claim, CustomModel, Finding, Invocation, linearizable_as};
 use history::canonical::{is_rounded, write_whole_numbers};
@@ -32,6 +32,15 @@ const ECHOES: &str = "completions that repeat their argument were read as having
 /// # Errors
 /// Those of [`linearizable_as`].
 pub(crate) fn judge(program: &Program, history: &History, budget: &Budget) -> Result<Finding, CheckError> {
+    // The time includes the start of the program, every search, and the confirmation by a second process.
+    let start = Instant::now();
+    let mut finding = search_and_confirm(program, history, budget)?;
+
+    finding.result.duration_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+    Ok(finding)
+}
+
+fn search_and_confirm(program: &Program, history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let note = |reason: String| Some(format!("the model {reason}"));
     let model = match ModelProgram::start(program) {
         Ok(model) => model,
@@ -460,6 +469,20 @@ for line in sys.stdin:
             let found = read_of_one(model, second);
             assert_eq!((found.result.outcome, found.anomalies.len()), expected, "{found:?}");
         }
+    }
+
+    #[test]
+    fn reported_time_includes_both_processes() {
+        let model = r#"
+import json, sys, time
+time.sleep(0.1)
+for line in sys.stdin:
+    print(json.dumps(json.loads(line) | {"results": [[1, None]]}), flush=True)
+"#;
+
+        // Only a lower bound, which holds under any load.
+        let result = read_of_one(model, "").result;
+        assert!(result.duration_ms >= 200, "{result:?}");
     }
 
     #[test]
