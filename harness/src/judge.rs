@@ -1,20 +1,22 @@
 //! From the files of a run to its verdict. `run`, `check` and `rerun` share this code, so that they agree.
+//!
+//! It needs no plan, target or nemesis. The only processes that it starts are users' models and checks.
 
 mod alternatives;
 mod assumed_state;
-pub(crate) mod check_program;
 pub(crate) mod check_progress;
 mod clock_error;
+mod crashes;
 mod criterion;
+mod damage;
 mod failover;
 pub(crate) mod follow;
 mod input;
 mod journal;
-pub(crate) mod model_program;
+mod not_recovered;
 mod questions;
 mod reading;
 mod untested;
-pub(crate) mod user_program;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -24,29 +26,28 @@ use checker::raft_trace::raft_trace;
 use checker::{Budget, Claim, Finding, Verdict, decide_with_caveats};
 use history::import::{Choices, EventReader, ReadOptions};
 use history::{
-    Caveat, FaultPhase, History, MissingFault, Operation, RunEvent, RunInfo, RunPaths, Truncation, legacy,
-    read_history, read_run_events,
+    Caveat, History, MissingFault, Operation, RunEvent, RunInfo, RunPaths, Truncation, legacy, read_history,
+    read_run_events,
 };
-use nemesis::Kind;
 pub(crate) use reports::raft_traces as traces;
 use reports::{HistoryInfo, KnownKinds, Proof, StoredVerdict};
 use serde::Serialize;
 use workloads::outcome::unreadable_reads;
-use workloads::own::Definition;
 use workloads::{Run, Workload};
 
 use self::assumed_state::AssumedValue;
 use self::criterion::{Criterion, workload};
+use self::damage::data_was_damaged;
 use self::input::truncation_remark;
-use crate::plan::{Limits, own_workload};
-use crate::run::logs;
-use crate::store::{Record, read_json, write_json};
+use self::untested::Gaps;
+use crate::availability::Limits;
+use crate::store::{Record, write_json};
+use crate::user_program;
 
 pub(crate) use alternatives::AlternativeVerdict;
 pub(crate) use criterion::{Model, model_to_follow, models_of};
 pub(crate) use input::skipped_remark;
 pub(crate) use reading::Reading;
-pub(crate) use untested::EvidenceRecord;
 
 pub(crate) struct CheckReport {
     /// The run directory, unless only a history was checked.
@@ -127,7 +128,7 @@ struct JsonReport<'a> {
 }
 
 fn missing_faults(run: &RunPaths) -> anyhow::Result<Vec<MissingFault>> {
-    read_json::<Record>(&run.run())?.missing_faults()
+    Ok(Record::read(run)?.missing_faults())
 }
 
 /// Writes the `verdict.json` of a run.
@@ -138,11 +139,14 @@ pub(crate) fn write_verdict(run: &RunPaths, verdict: &Verdict) -> anyhow::Result
 
 /// The workload of a run. Programs of the user start in the folder of the description, or in its copy if a file has changed.
 fn recorded_workload(record: &Record, paths: &RunPaths) -> anyhow::Result<Box<dyn Workload>> {
-    let (Some(own), Some(files)) = (record.get("own_workload")?, record.files()) else {
+    let (Some(own), Some(files)) = (&record.own_workload, record.files()) else {
         return workload(&record.info.workload);
     };
     let description = files.again(&paths.dir);
-    Ok(Box::new(own_workload::in_folder(&own, description.parent().unwrap_or(&paths.dir).to_owned())))
+    Ok(Box::new(user_program::workload::in_folder(
+        own,
+        description.parent().unwrap_or(&paths.dir).to_owned(),
+    )))
 }
 
 /// What [`read_history`] returns.
@@ -163,24 +167,18 @@ pub(crate) fn run_as(
     budget: &Budget,
     unrecorded: &Unrecorded,
 ) -> anyhow::Result<(CheckReport, Recorded)> {
-    let record: Record = read_json(&paths.run())?;
+    let record = Record::read(paths)?;
     let workload = recorded_workload(&record, paths)?;
-    if let Some(claim) = claim.filter(|_| record.more.contains_key("own_workload")) {
+    if let Some(claim) = claim.filter(|_| record.own_workload.is_some()) {
         let name = workload.name();
         bail!(
             "`{name}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out"
         );
     }
-    let own: Option<Definition> = record.get("own_workload")?;
-    let evidence: Option<EvidenceRecord> = record.get("evidence")?;
-    // Functions of the workload that the target did not offer.
-    let unused_functions: Vec<String> = record.get("unused_functions")?.unwrap_or_default();
-    let log_search_ms = record.get(logs::SEARCH_TIME)?.unwrap_or_default();
-    let needs_failover = record.get("needs_failover")? == Some(true);
-    let mut caveats = record.all_caveats()?;
-    let campaign = record.get::<Option<_>>("campaign")?.flatten();
-    let known = KnownKinds::of_run(&record.info.expect, campaign.as_ref());
-    let info = record.info;
+
+    let mut caveats = record.all_caveats();
+    let Record { info, origin, own_workload, evidence, unused_functions, .. } = record;
+    let known = KnownKinds::of_run(&info.expect, origin.campaign.as_ref());
 
     let (mut history, truncation) = read_history(&paths.history())?;
     let mut remarks = truncation_remark(&paths.history(), truncation.as_ref());
@@ -190,8 +188,8 @@ pub(crate) fn run_as(
 
     events.extend_from_slice(&unrecorded.events);
     caveats.extend_from_slice(&unrecorded.caveats);
-    logs::explain_crashes(paths, &mut events);
-    caveats.extend(logs::not_recovered::exceptions(paths, &info.nodes, &events));
+    crashes::explain(paths, &mut events);
+    caveats.extend(not_recovered::exceptions(paths, &info.nodes, &events));
 
     let lacks_final_state = untested::lacks_final_state(&caveats, &events);
     if lacks_final_state {
@@ -199,7 +197,7 @@ pub(crate) fn run_as(
         let ordinary = history.operations.iter().map(|operation| Operation { is_final: false, ..operation });
         history.operations = ordinary.collect();
     }
-    if needs_failover {
+    if record.needs_failover {
         caveats.extend(failover::missing(&events));
     }
 
@@ -207,6 +205,7 @@ pub(crate) fn run_as(
     let load_seconds = info.time_limit_ms as f64 / 1000.0;
     let mut required = workload.requirements(load_seconds);
     required.functions.retain(|(function, _)| !unused_functions.iter().any(|unused| unused == function));
+
     let traces = traces(paths, &info.nodes);
     let began = Instant::now();
     let traced = (!traces.is_empty()).then(|| raft_trace(&traces, data_was_damaged(&events)));
@@ -214,13 +213,15 @@ pub(crate) fn run_as(
     if let Some(finding) = &mut traced {
         finding.result.duration_ms = began.elapsed().as_micros().div_ceil(1000) as u64;
     }
+
     let promised = info.availability.as_deref().map(str::parse::<Limits>).transpose();
     let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
     let run = Run { history: &history, events: &events, promised: promised.map(|limits| limits.0) };
-    let gaps = evidence.map(|evidence| evidence.gaps(&*workload, &run, claim)).unwrap_or_default();
+    let gaps = evidence.map(|evidence| Gaps::find(&evidence, &*workload, &run, claim)).unwrap_or_default();
     let caveats = [caveats, gaps.caveats.clone()].concat();
 
-    let mut findings = if lacks_final_state && own.is_some_and(|own| own.relies_on_final_operations()) {
+    let needs_final_state = own_workload.is_some_and(|own| own.relies_on_final_operations());
+    let mut findings = if lacks_final_state && needs_final_state {
         let doubt = "it was not started, because the final operations are incomplete".to_owned();
         Ok(vec![Finding::new(workload.name(), 0, Vec::new(), Some(doubt))])
     } else {
@@ -233,7 +234,7 @@ pub(crate) fn run_as(
 
     let mut verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
     if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
-        check.duration_ms = log_search_ms;
+        check.duration_ms = record.log_search_ms.unwrap_or_default();
     }
     known.sort_and_number(&mut verdict);
     let verdict = gaps.qualify(verdict, &caveats);
@@ -254,15 +255,6 @@ fn recorded_claim(info: &RunInfo, workload: &dyn Workload) -> anyhow::Result<Opt
     let Some(own) = workload.claim() else { return Ok(None) };
     let recorded: Claim = info.claim.parse().context("run.json")?;
     Ok((recorded != own).then_some(recorded))
-}
-
-/// Whether a fault corrupted stored data, so that a node may lose acknowledged entries. Wiped data is not included, because such
-/// a node has to rejoin as a new member.
-fn data_was_damaged(events: &[RunEvent]) -> bool {
-    let damages = |kind: &str| Kind::find(kind).is_some_and(Kind::damages_data);
-    events.iter().any(
-        |event| matches!(event, RunEvent::Fault { kind, phase: FaultPhase::Injected, .. } if damages(kind)),
-    )
 }
 
 /// Checks several histories as one, or a single one together with the other files of its run directory if there is one.

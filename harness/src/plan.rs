@@ -1,6 +1,6 @@
 //! A plan: everything that the user asked of a run, parsed and validated, with every default filled in.
 //!
-//! The JSON of a plan is the part of `run.json` that says what was asked for.
+//! The JSON of a plan determines its id. [`recorded`] converts a plan to `run.json` and back.
 
 pub(crate) mod about;
 pub(crate) mod addresses;
@@ -14,8 +14,9 @@ pub(crate) mod missing;
 mod named;
 mod options;
 pub(crate) mod own_workload;
+mod recorded;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -25,21 +26,20 @@ use history::{MissingFault, Nanos, NodeId, RunInfo, ScheduledFault};
 use nemesis::scenario::Scripts;
 use nemesis::schedule::{Quorum, Timing};
 use nemesis::{Kind, Nemesis};
-use serde::{Deserialize, Serialize, Serializer};
-use serde_json::Value;
+use serde::{Serialize, Serializer};
 use targets::{IsolationLevel, Node, Target, Transport};
 use workloads::Workload;
 use workloads::own::Definition;
 
 use self::about::Labels;
-use crate::exit::usage;
-use crate::store::{Record, read_json};
+use crate::durations::typed_time;
+use crate::shell::{quoted, quoted_path};
 use crate::{digest, spelling};
 pub(crate) use applicable::SHARED_SET;
 pub(crate) use faults::{Missing, events, parse_nemeses, separated};
 pub(crate) use machine::guardian;
-pub(crate) use named::{Named, target_of_file};
-pub(crate) use options::{Limits, Options};
+pub(crate) use named::{Named, is_target_file, target_of_file};
+pub(crate) use options::Options;
 
 /// The most workers of a run.
 pub(crate) const CONCURRENCY_LIMIT: u32 = 1000;
@@ -76,25 +76,22 @@ impl FromStr for Net {
 }
 
 /// A run, as data.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct Plan {
     pub(crate) target: Named<dyn Target>,
-    /// In a record only its name: [`Self::of_run`] finds it among those of the target.
-    #[serde(skip_deserializing, default = "Named::register")]
     pub(crate) workload: Named<dyn Workload>,
-    #[serde(skip_deserializing, serialize_with = "faults::serialize")]
+    #[serde(serialize_with = "faults::serialize")]
     pub(crate) nemesis: Vec<Nemesis>,
     /// The faults that would be in `nemesis` if the machine could apply them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) left_out: Vec<MissingFault>,
     /// Each with its own launch. The identity of a plan needs only their number.
-    #[serde(skip_deserializing, serialize_with = "serialize_count")]
+    #[serde(serialize_with = "serialize_count")]
     pub(crate) nodes: Vec<Node>,
     pub(crate) concurrency: u32,
     pub(crate) rate: f64,
     pub(crate) time_limit_ms: u64,
     /// How much longer the load may last if the run has not covered enough by then.
-    #[serde(default)]
     pub(crate) extend_ms: u64,
     /// How much longer it lasts in any case, because that of the repeated run did.
     #[serde(skip)]
@@ -248,37 +245,6 @@ impl Plan {
         }
     }
 
-    /// The plan of a recorded run, with its very schedule, from its `run.json`.
-    pub(crate) fn of_run(path: &Path) -> anyhow::Result<Self> {
-        let (mut record, parsed): (Value, Record) = (read_json(path)?, read_json(path)?);
-        // The record has the name of the system; the plan needs its description.
-        if let (Some(files), Some(run)) = (parsed.files(), path.parent()) {
-            let runs_already = record.get("key_prefix").is_some();
-            let file = if runs_already { files.at_present(run) } else { files.again(run) };
-            record["target"] = file.to_string_lossy().into();
-        }
-        let is_described = parsed.files().is_some() && record.get("has_binary").is_none();
-        let read = |error| anyhow::anyhow!("{}: {error}", path.display());
-        let (plan, info) = (Self::deserialize(&record).map_err(read)?, parsed.info);
-        // The suite's own executable may have been rebuilt since: then the present one is meant.
-        let is_own =
-            plan.target.provider().executable().is_shakedown() && info.target_digest == info.suite_digest;
-        let binary = (!is_own && !is_described).then(|| PathBuf::from(&info.target_binary));
-        let target =
-            plan.target.with_choice(plan.options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
-        Ok(Self {
-            workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
-            nodes: target.nodes(Some(info.nodes.len())).map_err(usage)?,
-            target,
-            nemesis: parse_nemeses(&info.nemesis).with_context(|| path.display().to_string())?,
-            schedule: of_the_load(&info),
-            extended_ms: info.load_ms.map_or(0, |load| load.saturating_sub(info.time_limit_ms)),
-            binary,
-            upgrade_to: info.upgrade.map(|upgrade| PathBuf::from(upgrade.binary)),
-            ..plan
-        })
-    }
-
     /// The definition of the workload, if the description of the system has it.
     pub(crate) fn own_workload(&self) -> Option<Definition> {
         self.target.configuration().own_workload(self.workload.name())
@@ -310,7 +276,7 @@ impl Plan {
         let workload = self.target.typed_workload(self.workload.name());
         let mut command = format!("shakedown run {} --workload {workload}", quoted(&target));
         command += &format!(" --nemesis {} --nodes {}", quoted(&nemesis), self.nodes.len());
-        command += &format!(" --time-limit {} --rate {rate}", arguments::typed_time(self.time_limit_ms));
+        command += &format!(" --time-limit {} --rate {rate}", typed_time(self.time_limit_ms));
         command += &format!(" --concurrency {concurrency} --seed {seed}{}", self.options.command_line());
         for (option, path) in [("--binary", binary), ("--upgrade-to", self.upgrade_to.as_deref())] {
             command.extend(path.map(|path| format!(" {option} {}", quoted_path(path))));
@@ -321,7 +287,7 @@ impl Plan {
             command += " --net links";
         }
         if self.extend_ms != self.time_limit_ms {
-            command += &format!(" --extend {}", arguments::typed_time(self.extend_ms));
+            command += &format!(" --extend {}", typed_time(self.extend_ms));
         }
         if self.fail_fast {
             command += " --fail-fast";
@@ -360,20 +326,6 @@ pub(crate) fn typed_with_setting(target: &dyn Target) -> String {
         Some(setting) => format!("{} --setting {}", typed(target), quoted(setting)),
         None => typed(target),
     }
-}
-
-/// As a shell takes it for one word.
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=./:,@%+".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
-/// The same for a path.
-pub(crate) fn quoted_path(path: &Path) -> String {
-    quoted(&path.to_string_lossy())
 }
 
 #[cfg(test)]

@@ -5,13 +5,6 @@ use history::Format;
 pub(crate) use targets::spelling::{instead, unknown};
 use workloads::Workload;
 
-use crate::judge::Model;
-
-pub(crate) fn model(name: &str) -> Result<Model, String> {
-    let known: Vec<&str> = Model::all().map(|(name, _)| name).collect();
-    Model::find(name).ok_or_else(|| unknown("model", name, &known, Some("models")))
-}
-
 pub(crate) fn workload(name: &str) -> Result<Box<dyn Workload>, String> {
     let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
     workloads::find(name).ok_or_else(|| unknown("workload", name, &known, Some("workloads")))

@@ -1,5 +1,7 @@
 //! The store of runs: `STORE/<run_id>/`, written as `<run_id>.partial` and renamed when complete. Nothing is overwritten.
 
+pub(crate) mod fault_name;
+mod record;
 pub(crate) mod redact;
 pub(crate) mod system_files;
 
@@ -12,16 +14,14 @@ use anyhow::{Context, bail};
 use checker::{RunOutcome, Verdict};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use history::{Caveat, MissingFault, NodeId, RunInfo, RunPaths};
+use history::{NodeId, RunPaths};
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 
-use self::system_files::SystemFiles;
+pub(crate) use self::record::{Evidence, Record, RecordedOptions};
 use crate::files;
-use crate::plan::missing::is_accepted;
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.
 pub(crate) const DATA_LIMIT_BYTES: u64 = 256 << 20;
@@ -56,60 +56,6 @@ pub(crate) fn is_being_written(partial: &Path) -> bool {
 pub(crate) fn is_locked(run: &Path) -> bool {
     let lock = fs::File::options().write(true).open(run.join(LOCK));
     lock.is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
-}
-
-/// The contents of `run.json`.
-#[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Record {
-    /// What all crates read.
-    #[serde(flatten)]
-    pub(crate) info: RunInfo,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) caveats: Vec<Caveat>,
-    /// Whether one of them is a lack of disk space on the test machine. A campaign repeats such a run.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) lacked_space: bool,
-    /// The entries that only some of them read.
-    #[serde(flatten)]
-    pub(crate) more: Map<String, Value>,
-}
-
-impl Record {
-    /// Changes the stored record of a run.
-    pub(crate) fn update(paths: &RunPaths, change: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
-        let mut record = read_json(&paths.run())?;
-        change(&mut record);
-        write_json(&paths.run(), &record)
-    }
-
-    /// An entry that may be missing.
-    pub(crate) fn get<T: DeserializeOwned>(&self, key: &str) -> anyhow::Result<Option<T>> {
-        self.more.get(key).map(T::deserialize).transpose().with_context(|| format!("run.json: {key}"))
-    }
-
-    /// The caveats of the plan and of the run. Missing faults that the user has accepted are not required.
-    pub(crate) fn all_caveats(&self) -> anyhow::Result<Vec<Caveat>> {
-        let left_out: Vec<MissingFault> = self.get("left_out")?.unwrap_or_default();
-        let accepted: Vec<String> = self.get("accept_missing")?.unwrap_or_default();
-
-        let mut all: Vec<Caveat> = left_out.into_iter().map(Caveat::MissingFault).collect();
-        all.extend_from_slice(&self.caveats);
-        for caveat in &mut all {
-            if let Caveat::MissingFault(missing) = caveat {
-                missing.required &= !is_accepted(&accepted, &missing.fault);
-            }
-        }
-        Ok(all)
-    }
-
-    pub(crate) fn missing_faults(&self) -> anyhow::Result<Vec<MissingFault>> {
-        Ok(self.all_caveats()?.iter().filter_map(Caveat::missing_fault).cloned().collect())
-    }
-
-    /// The files of a system that is described by one.
-    pub(crate) fn files(&self) -> Option<SystemFiles> {
-        SystemFiles::deserialize(&self.more).ok()
-    }
 }
 
 /// A run directory that is being written.

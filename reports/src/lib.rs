@@ -29,6 +29,7 @@ pub mod merged;
 mod metrics;
 mod op;
 mod order;
+mod origin;
 mod page;
 
 mod plots;
@@ -56,6 +57,7 @@ pub use evidence::traced::raft_traces;
 pub use faults::partition_shape;
 pub use load::StoredVerdict;
 pub use order::{KnownKinds, first_of_each_kind};
+pub use origin::{Origin, Promise};
 pub use page::HistoryInfo;
 pub use proof::Proof;
 pub use spread::carries;

@@ -3,7 +3,6 @@
 //! `run.json` and `verdict.json` are required. All other files may be missing, truncated or invalid; [`Run::problems`] then
 //! describes it.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -18,42 +17,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::campaign::CampaignLink;
 use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
 use crate::logs::sources::Sources;
 use crate::logs::{self, Log};
 use crate::order::KnownKinds;
+use crate::origin::Origin;
 use crate::text::plural;
 use crate::{ReportError, spread};
-
-/// The keys of `run.json` that only reports read: which build a run tested, and what it belongs to. Older runs lack them.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Origin {
-    /// `commit`, `branch`, `job` and what `--about` adds.
-    pub(crate) about: BTreeMap<String, String>,
-    pub(crate) campaign: Option<CampaignLink>,
-    /// The SHA-256 digest of all files that the command of a node names.
-    pub(crate) build_digest: Option<String>,
-    /// The path of the report as the CI system knows it.
-    pub(crate) report: Option<String>,
-    /// The file that describes the system.
-    pub(crate) target_file: Option<String>,
-    /// The time in which the system notices a failed leader.
-    pub(crate) election_timeout_ms: Option<u64>,
-    /// A [`Promise`]. Anything else is ignored.
-    pub(crate) promise: Value,
-}
-
-/// The promise of the system that the run tested, as its description states it.
-#[derive(Deserialize)]
-pub(crate) struct Promise {
-    pub(crate) text: String,
-    /// Where the system documents it.
-    #[serde(default)]
-    pub(crate) source: String,
-}
 
 /// The content of `verdict.json`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -97,7 +68,8 @@ impl Run {
         history: Option<(History, Option<Truncation>)>,
         sources: Sources,
     ) -> Result<Self, ReportError> {
-        let (info, origin): (RunInfo, Origin) = (read_json(&dir.run())?, read_json(&dir.run())?);
+        let info: RunInfo = read_json(&dir.run())?;
+        let origin: Origin = read_json(&dir.run())?;
         let StoredVerdict { mut verdict, missing_faults } = read_json(&dir.verdict())?;
         KnownKinds::of_run(&info.expect, origin.campaign.as_ref()).sort(&mut verdict);
         let messages = spread::read(dir, &verdict);

@@ -23,7 +23,8 @@ use self::context::Fact;
 use self::why::NoResult;
 use crate::errors::Errors;
 use crate::expect::{self, Expectation};
-use crate::load::{Promise, Run};
+use crate::load::Run;
+use crate::origin::Promise;
 use crate::logs::Log;
 use crate::metrics::Metrics;
 use crate::order::{KnownKinds, first_of_each_kind};
@@ -162,7 +163,7 @@ pub(crate) fn of_run(
     let mut page = Page::new(verdict, anomaly::of_run(run), why::of_run(run, &errors));
     page.title =
         format!("{}: {} × {}, seed {}", page.outcome, verdict.target, verdict.workload, verdict.seed);
-    page.promise = serde_json::from_value(run.origin.promise.clone()).ok();
+    page.promise.clone_from(&run.origin.promise);
     page.expectation = expect::compare(&run.info.expect, verdict);
     page.facts = context::facts(run, metrics);
     if first_of_each_kind(&verdict.anomalies).count() > 1 {

@@ -16,7 +16,6 @@ use crate::plan::arguments::{network, planned, single_faults};
 use crate::plan::binary::Binaries;
 use crate::plan::missing::{self, Refused};
 use crate::plan::{Named, Plan, build_digest, own_workload};
-use crate::store::system_files::SystemFiles;
 use crate::{digest, print};
 
 /// The default target, as of `run`.
@@ -131,7 +130,8 @@ impl Cells {
         if !self.builds.contains_key(target)
             && let Ok(binaries) = Binaries::find(plan)
         {
-            let digest = match (build_digest::of_target(&*plan.target)?, SystemFiles::of(&*plan.target)?) {
+            let named = build_digest::of_target(&*plan.target)?;
+            let digest = match (named, build_digest::system_files(&*plan.target)?) {
                 (Some(named), _) => named,
                 (None, None) => digest::of_file(&binaries.tested)?,
                 // The program may be a tool that builds the server, and then only the description shows a change.

@@ -35,7 +35,7 @@ pub(crate) fn runs(path: &Path) -> Vec<Row> {
 
 /// A run that belongs to no campaign.
 fn alone(path: &Path) -> Option<Row> {
-    let Record { info, .. } = read_json(&RunPaths::new(path).run()).ok()?;
+    let Record { info, .. } = Record::read(&RunPaths::new(path)).ok()?;
     let result = of_run(&RunPaths::new(path), &info.expect, None)?;
     let planned = PlannedRun {
         run: 1,
@@ -56,9 +56,9 @@ fn arguments(command: &str) -> Vec<String> {
 
 fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<RunResult> {
     let verdict: Verdict = read_json(&paths.verdict()).ok()?;
-    let record: Record = read_json(&paths.run()).ok()?;
-    let missing_faults = record.missing_faults().ok()?;
-    let (build_digest, info) = (record.get("build_digest").ok()?, record.info);
+    let record = Record::read(paths).ok()?;
+    let missing_faults = record.missing_faults();
+    let Record { info, origin, .. } = record;
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
     let code = exit::expected(&expect.parse().unwrap_or(Expect::Valid), &verdict).0;
     let kinds = distinct(verdict.anomalies.iter().map(|anomaly| anomaly.kind.clone()));
@@ -81,7 +81,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         directory: None,
         target_version: info.target_version,
         target_digest: info.target_digest,
-        build_digest,
+        build_digest: origin.build_digest,
         figures: figures(&verdict, &metrics),
         repro: verdict.repro,
         reason: verdict.reason,
@@ -173,7 +173,7 @@ pub(crate) fn unstored_violation(campaign: &Path, planned: &PlannedRun, elapsed:
 
 /// Whether the run in a store has recorded that the disk had too little space.
 pub(crate) fn lacked_space(store: &Path) -> bool {
-    let mut records = files::folders(store).flat_map(|run| read_json::<Record>(&RunPaths::new(run).run()));
+    let mut records = files::folders(store).flat_map(|run| Record::read(&RunPaths::new(run)));
     records.any(|record| record.lacked_space)
 }
 

@@ -27,9 +27,9 @@ use super::directory::Directory;
 use super::plan::OVERHEAD_MS;
 use super::shard::Shard;
 use crate::plan::Named;
+use crate::progress::Progress;
 use crate::run::cluster_lock::ClusterAddresses;
 use crate::run::machine::FreeSpace;
-use crate::run::progress::Progress;
 use crate::{exit, files, interrupts};
 
 /// How often a running process is looked at.

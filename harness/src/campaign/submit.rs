@@ -14,7 +14,7 @@ use super::directory::{PLAN, SHARD};
 use super::plan::CampaignPlan;
 use crate::exit::{self, usage};
 use crate::files;
-use crate::plan::quoted_path;
+use crate::shell::quoted_path;
 
 /// The exit codes of a shard that has done its work, or never will. Kubernetes does not start it again.
 const FINAL_CODES: [u8; 4] = [exit::VIOLATION, exit::USAGE, exit::UNKNOWN, exit::INFRASTRUCTURE];

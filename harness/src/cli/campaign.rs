@@ -18,8 +18,8 @@ use crate::campaign::plan::{CampaignPlan, Inputs, add_previous, today};
 use crate::campaign::runner::{self, Settings};
 use crate::campaign::shard::Shard;
 use crate::campaign::submit::Job;
+use crate::durations::duration;
 use crate::exit;
-use crate::plan::arguments::duration;
 use crate::plan::{about, separated};
 use crate::print;
 

@@ -12,11 +12,11 @@ use history::{Header, RunPaths};
 use serde_json::json;
 use tokio::sync::watch;
 
+use crate::durations::duration;
 use crate::exit::usage;
 use crate::judge::follow::Follow;
 use crate::judge::{CheckReport, Reading, check_progress};
-use crate::plan::arguments::duration;
-use crate::run::progress::Progress;
+use crate::progress::Progress;
 use crate::{exit, interrupts, judge, store};
 
 #[derive(Debug, clap::Args)]

@@ -13,7 +13,6 @@ use history::RunPaths;
 use nemesis::Kind;
 use reports::merged::read_anomalies;
 use serde_json::Value;
-use targets::maelstrom::Maelstrom;
 
 use super::list::{self, Rows};
 use super::{Cli, recording};
@@ -116,9 +115,7 @@ fn joined(mut all: Vec<CompletionCandidate>, more: Vec<CompletionCandidate>) -> 
 
 /// Targets, files that describe one, and programs.
 fn target(typed: &OsStr) -> Vec<CompletionCandidate> {
-    let files = PathCompleter::any().filter(|path| {
-        path.extension().is_some_and(|end| end == "toml") || Maelstrom::of_path(path).is_some()
-    });
+    let files = PathCompleter::any().filter(crate::plan::is_target_file);
     joined(beginning_with(typed, list::targets()), files.complete(typed))
 }
 

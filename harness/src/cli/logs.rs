@@ -7,7 +7,7 @@ use history::Nanos;
 use reports::merged::{Filter, Period, write_lines};
 
 use super::recording;
-use crate::plan::arguments::duration;
+use crate::durations::duration;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -4,9 +4,10 @@
 use clap::Parser;
 
 use super::run;
+use crate::durations::typed_time;
 use crate::exit::{self, usage};
-use crate::plan::arguments::{explained, typed_time};
-use crate::plan::quoted;
+use crate::plan::arguments::explained;
+use crate::shell::quoted;
 
 /// The dashes that web pages and word processors make of `-`.
 const LONG_DASHES: [char; 5] = ['\u{2010}', '\u{2011}', '\u{2013}', '\u{2014}', '\u{2212}'];

@@ -16,10 +16,10 @@ use history::RunPaths;
 use internal::text;
 use serde::Deserialize;
 
+use crate::durations::duration;
 use crate::exit::{self, usage};
 use crate::files;
 use crate::plan::ID_DIGITS;
-use crate::plan::arguments::duration;
 use crate::store::{PARTIAL, is_being_written, read_json};
 
 /// How deep runs are below the given directory: `campaigns/NAME/runs/0001-…/RUN`.

@@ -14,6 +14,7 @@ use targets::Server;
 use super::output::{self, Existing, cannot_write};
 use super::report::described;
 use crate::exit::{self, usage};
+use crate::logs::without_escapes;
 use crate::run::logs;
 use crate::store::{PARTIAL, redact};
 use crate::{files, judge, print};
@@ -65,7 +66,7 @@ fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
 
     Ok(Sources {
         logs: names.iter().flat_map(|node| log_files(paths, node, server(node))).collect(),
-        decode: |line| String::from_utf8_lossy(&logs::without_escapes(line)).into_owned(),
+        decode: |line| String::from_utf8_lossy(&without_escapes(line)).into_owned(),
         redact: Box::new(redact::in_place(&secrets)),
     })
 }
@@ -81,7 +82,7 @@ fn log_files(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Ve
     all.extend(logs::of_node(paths, node, server));
 
     // Stored runs are often compressed to save space.
-    let missing = logs::output(paths, node).into_iter().filter(|log| !log.exists());
+    let missing = crate::logs::output(paths, node).into_iter().filter(|log| !log.exists());
     all.extend(missing.map(|log| log.with_extension("log.gz")));
     all.retain(|path| path.is_file());
 

@@ -15,7 +15,7 @@ use super::check;
 use crate::exit::{self, usage};
 use crate::judge::{self, CheckReport, check_progress};
 use crate::plan::Named;
-use crate::run::progress::Progress;
+use crate::progress::Progress;
 use crate::store::{self, Record, redact};
 
 /// The text that identifies a report of a history, near its beginning.
@@ -88,7 +88,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
 
 /// The system of a run, if a file describes it.
 pub(super) fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
-    let files = store::read_json(&paths.run()).ok().as_ref().and_then(Record::files);
+    let files = Record::read(paths).ok().as_ref().and_then(Record::files);
     files.map(|files| files.again(&paths.dir).to_string_lossy().parse()).transpose()
 }
 

@@ -12,7 +12,7 @@ use super::install::{install, missing};
 use super::run;
 use crate::exit::{self, usage};
 use crate::plan::arguments::parsed;
-use crate::plan::quoted_path;
+use crate::shell::quoted_path;
 
 const BUGS: &str = include_str!("reproduce/bugs.toml");
 

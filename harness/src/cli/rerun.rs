@@ -12,11 +12,11 @@ use anyhow::ensure;
 use checker::{Expect, Verdict};
 use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_entries};
 
+use crate::durations::duration;
 use crate::exit::{most_severe, usage};
-use crate::plan::arguments::duration;
 use crate::plan::{Plan, addresses, of_the_load};
+use crate::progress::Progress;
 use crate::run;
-use crate::run::progress::Progress;
 use crate::store::{Record, read_json};
 
 #[derive(Debug, clap::Args)]
@@ -55,9 +55,10 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let dir = args.run_dir.canonicalize().map_err(|e| usage(format!("{}: {e}", args.run_dir.display())))?;
     let paths = RunPaths::new(&dir);
-    let Record { info, .. } = read_json(&paths.run()).map_err(usage)?;
+    let record = Record::read(&paths).map_err(usage)?;
     let mut before: Verdict = read_json(&paths.verdict()).map_err(usage)?;
-    let mut plan = Plan::of_run(&paths.run()).map_err(usage)?;
+    let mut plan = Plan::of_run(&record, &paths).map_err(usage)?;
+    let info = record.info;
 
     // Verdicts list an expected kind last, but it is the one that the run was made for.
     if let Expect::Violation(Some(expected)) = &*plan.expect {

@@ -9,7 +9,7 @@ use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 use crate::plan::arguments::{Arguments, completed, parsed, plan};
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, addresses, events, missing};
-use crate::run::progress::Progress;
+use crate::progress::Progress;
 use crate::{exit, run};
 
 /// The words before the arguments: `shakedown run`.

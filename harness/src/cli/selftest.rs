@@ -28,8 +28,8 @@ use crate::campaign::directory::Directory;
 use crate::campaign::merge;
 use crate::campaign::plan::CampaignPlan;
 use crate::campaign::runner::{self, Settings};
+use crate::durations::duration;
 use crate::exit::{self, usage};
-use crate::plan::arguments::duration;
 use crate::plan::{parse_nemeses, separated};
 use crate::{server, spelling};
 

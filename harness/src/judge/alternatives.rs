@@ -464,7 +464,7 @@ fn claimed_by(reading: &Reading, reader: &EventReader) -> &'static str {
 
 /// The name of a file as it is typed in a shell.
 fn quoted(name: &str) -> String {
-    crate::plan::quoted(&if name.starts_with('-') { format!("./{name}") } else { name.to_owned() })
+    crate::shell::quoted(&if name.starts_with('-') { format!("./{name}") } else { name.to_owned() })
 }
 
 #[cfg(test)]

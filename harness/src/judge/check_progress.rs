@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use checker::{Budget, Progress, Snapshot};
 
-use crate::run::progress::Progress as Display;
+use crate::progress::Progress as Display;
 
 /// A shorter check shows nothing.
 const PATIENCE: Duration = Duration::from_secs(1);

@@ -10,9 +10,9 @@ use history::import::ModelGuess;
 use history::{Header, History};
 use workloads::{Run, Workload};
 
+use super::Reading;
 use super::input::Input;
-use super::user_program::Program;
-use super::{Reading, model_program};
+use crate::user_program::{self, Program};
 
 pub(super) enum Criterion {
     Workload(Box<dyn Workload>),
@@ -161,7 +161,7 @@ pub(super) fn detect(path: &Path, input: &Input, claim: Option<Claim>) -> anyhow
     examined.for_each(|at| guess.observe_operation(operations, at));
     let path = path.display();
     match guess.model() {
-        Some(model) => Criterion::named(crate::spelling::model(model).map_err(anyhow::Error::msg)?, claim),
+        Some(model) => Criterion::named(Model::parse(model).map_err(anyhow::Error::msg)?, claim),
         None if guess.candidates().is_empty() => bail!(
             "{path}: no model fits this history: {}; `shakedown list models` lists what can be checked",
             guess.advice_for_file(input.readers[0].names_of_add())
@@ -272,7 +272,7 @@ impl Own {
             Self::Lock(lock) => lock.judge(history, budget),
             Self::Program(path) => {
                 let program = Program { words: vec![path.to_owned()], folder: ".".into() };
-                model_program::judge(&program, history, budget)
+                user_program::model::judge(&program, history, budget)
             }
         }
     }
@@ -290,6 +290,12 @@ impl Model {
     pub(crate) fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
         let objects = Spec::ALL.into_iter().map(|spec| (spec.name(), spec.functions()));
         objects.chain(Own::all().map(|own| (own.name(), own.functions())))
+    }
+
+    /// As [`Self::find`], with a suggestion for an unknown name.
+    pub(super) fn parse(name: &str) -> Result<Self, String> {
+        let known: Vec<&str> = Self::all().map(|(name, _)| name).collect();
+        Self::find(name).ok_or_else(|| crate::spelling::unknown("model", name, &known, Some("models")))
     }
 
     /// The model with this name, or another name of it.

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::alternatives::NilReadMeaning;
 use super::criterion::{Model, Own};
-use crate::plan::arguments::duration;
+use crate::durations::duration;
 
 /// What is not specified is detected.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args)]
@@ -117,7 +117,7 @@ impl Reading {
             ("clock-error", self.clock_error.map(|error| format!("{}ns", error.as_nanos()))),
             ("unsuccessful", name(&UNSUCCESSFUL, self.unsuccessful)),
             ("cas-result", name(&CAS_RESULTS, self.cas_result)),
-            ("initial", self.initial.as_ref().map(|initial| crate::plan::quoted(&initial.to_string()))),
+            ("initial", self.initial.as_ref().map(|initial| crate::shell::quoted(&initial.to_string()))),
         ];
         let sign = |option| if option == "independent" { '=' } else { ' ' };
         let typed =
@@ -139,7 +139,7 @@ fn one_of<T: Copy + Send + Sync + 'static>(
 /// A name, or the path of a program. Only the command line starts programs: a history must not name one.
 fn model(name: &str) -> Result<Model, String> {
     if !name.contains('/') {
-        return crate::spelling::model(name).map_err(|error| match Path::new(name).is_file() {
+        return Model::parse(name).map_err(|error| match Path::new(name).is_file() {
             true => format!("{error}; a program is a path with a slash, as in ./{name}"),
             false => error,
         });

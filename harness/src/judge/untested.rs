@@ -4,17 +4,9 @@ use std::collections::HashMap;
 
 use checker::{Claim, RunOutcome, Verdict};
 use history::{Caveat, FaultPhase, Operations, Outcome, RunEvent, RunPhase};
-use serde::{Deserialize, Serialize};
 use workloads::{Run, Workload, evidence};
 
-use crate::plan::Plan;
-
-/// `evidence` in `run.json`. Runs of earlier versions lack it, and keep their verdicts.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct EvidenceRecord {
-    /// Functions of the workload that the client of the description lacks.
-    unsent: Vec<String>,
-}
+use crate::store::Evidence;
 
 /// The gaps of one run.
 #[derive(Debug, Default)]
@@ -24,20 +16,14 @@ pub(super) struct Gaps {
     remarks: Vec<String>,
 }
 
-impl EvidenceRecord {
-    pub(crate) fn of(plan: &Plan) -> Self {
-        let is_declared = plan.target.properties().clients.declares_functions;
-        let unsent = is_declared.then(|| evidence::unsent(&*plan.workload, plan.target.offers()));
-        Self { unsent: unsent.into_iter().flatten().map(str::to_owned).collect() }
-    }
-
-    pub(super) fn gaps(
-        &self,
+impl Gaps {
+    pub(super) fn find(
+        Evidence { unsent }: &Evidence,
         workload: &dyn Workload,
         Run { history, events, .. }: &Run<'_>,
         claim: Option<Claim>,
-    ) -> Gaps {
-        let mut gaps = Gaps::default();
+    ) -> Self {
+        let mut gaps = Self::default();
         if matches!(claim.or(workload.claim()), Some(Claim::Sessions | Claim::Session(_))) {
             gaps.caveats.extend(short_sessions(&history.operations, events));
         }
@@ -48,15 +34,13 @@ impl EvidenceRecord {
             }
         }
 
-        if !self.unsent.is_empty() {
+        if !unsent.is_empty() {
             gaps.remarks
-                .push(format!("Not offered by the client, and not tested: `{}`.", self.unsent.join("`, `")));
+                .push(format!("Not offered by the client, and not tested: `{}`.", unsent.join("`, `")));
         }
         gaps
     }
-}
 
-impl Gaps {
     /// Adds the remarks to a `valid` verdict. They would distract from the cause of any other.
     pub(super) fn qualify(&self, mut verdict: Verdict, caveats: &[Caveat]) -> Verdict {
         if verdict.outcome != RunOutcome::Valid {

@@ -7,8 +7,8 @@ use nemesis::{Kind, Nemesis};
 use targets::{CatchUp, Node, Start, Target};
 use workloads::{Feature, Reads, Workload};
 
-use super::options::TOTAL;
 use super::{Net, Plan, own_workload};
+use crate::availability::TOTAL;
 use crate::exit::usage;
 use crate::{server, spelling};
 

@@ -20,11 +20,12 @@ use super::about::Labels;
 use super::faults::{self, every_fault, wants_all};
 use super::machine::Mechanism;
 use super::missing::{self, Origin};
-use super::options::Limits;
 use super::{
     CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, own_workload,
     prefers_switch, separated,
 };
+use crate::availability::Limits;
+use crate::durations::duration;
 use crate::exit::usage;
 
 /// The longest run; longer ones belong into several.
@@ -331,26 +332,6 @@ pub(crate) fn draw_seed() -> u64 {
     RandomState::new().hash_one(std::process::id()) >> 32
 }
 
-/// A duration with its unit; a bare number means seconds.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    if let Ok(seconds) = text.parse::<u64>() {
-        return Ok(Duration::from_secs(seconds));
-    }
-    let parsed: jiff::SignedDuration =
-        text.parse().map_err(|_| format!("`{text}` is not a duration; write 20s, 500ms or 2m"))?;
-    parsed.try_into().map_err(|_| format!("`{text}` is negative"))
-}
-
-/// Milliseconds as [`duration`] reads them, in the largest unit that fits: `10m`, `20s`, `500ms`.
-pub(crate) fn typed_time(milliseconds: u64) -> String {
-    match milliseconds {
-        0 => "0".to_owned(),
-        ms if ms.is_multiple_of(60_000) => format!("{}m", ms / 60_000),
-        ms if ms.is_multiple_of(1000) => format!("{}s", ms / 1000),
-        ms => format!("{ms}ms"),
-    }
-}
-
 #[cfg(test)]
 pub(crate) mod tests {
     use std::path::Path;
@@ -505,15 +486,5 @@ pub(crate) mod tests {
         assert_eq!(concurrency("2n", 5).unwrap(), 10);
         assert_eq!(concurrency("n", 3).unwrap(), 3);
         assert_eq!(concurrency("7", 5).unwrap(), 7);
-    }
-
-    #[test]
-    fn duration_has_a_unit_or_means_seconds() {
-        let table = [(0, "0"), (500, "500ms"), (20_000, "20s"), (90_000, "90s"), (600_000, "10m")];
-        for (milliseconds, typed) in table {
-            assert_eq!(typed_time(milliseconds), typed);
-            assert_eq!(duration(typed), Ok(Duration::from_millis(milliseconds)));
-        }
-        assert_eq!(duration("30"), Ok(Duration::from_secs(30)));
     }
 }

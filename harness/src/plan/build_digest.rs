@@ -33,7 +33,7 @@ const FILE_LIMIT: usize = 2000;
 
 /// The digest of a target that is described by a file; `None` for the others, and if its command does not say which files it runs.
 pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
-    let Some(kept) = SystemFiles::of(target)? else { return Ok(None) };
+    let Some(kept) = system_files(target)? else { return Ok(None) };
     let described = kept.digest();
 
     let words = target.configuration().command_words();
@@ -124,6 +124,12 @@ fn text_of(path: &Path) -> Option<String> {
     let text = fs::read_to_string(path).ok()?;
     let has_ending = path.extension().is_some_and(|ending| SCRIPTS.iter().any(|script| ending == *script));
     (has_ending || text.starts_with("#!")).then_some(text)
+}
+
+/// The files that a target has at present, if a file describes it.
+pub(crate) fn system_files(target: &dyn Target) -> anyhow::Result<Option<SystemFiles>> {
+    let configuration = target.configuration();
+    configuration.folder().map(|folder| SystemFiles::read(folder, configuration.kept_files())).transpose()
 }
 
 #[cfg(test)]

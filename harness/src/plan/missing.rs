@@ -9,6 +9,7 @@ use targets::Situation;
 use super::machine::Mechanism;
 use super::{Net, Plan, applicable, prefers_switch};
 use crate::exit;
+use crate::store::fault_name::is_accepted;
 
 /// Who chose the faults of a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,12 +26,6 @@ pub(super) enum Origin {
 #[derive(Debug, thiserror::Error)]
 #[error("--nemesis {0}")]
 pub(crate) struct Refused(String);
-
-/// Whether `--accept-missing` names a fault. The name of a kind stands for all of its forms.
-pub(crate) fn is_accepted(accepted: &[String], fault: &str) -> bool {
-    let kind = Kind::find(fault).map(Kind::name);
-    accepted.iter().any(|name| name == fault || Some(name.as_str()) == kind)
-}
 
 /// Moves the faults that cannot be applied to [`Plan::left_out`]. Typed ones stay, unless they are accepted.
 pub(super) fn leave_out(plan: &mut Plan, origin: Origin) -> anyhow::Result<()> {

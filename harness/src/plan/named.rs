@@ -8,8 +8,7 @@ use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::Serialize;
 use targets::Target;
 use targets::maelstrom::{self, Maelstrom};
 use targets::program::ProgramCommand;
@@ -23,6 +22,11 @@ use crate::spelling;
 
 /// The length of the random part of a run's name.
 const RUN_DIGITS: usize = 12;
+
+/// Whether a file can be named as a target: a description or a program.
+pub(crate) fn is_target_file(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "toml") || Maelstrom::of_path(path).is_some()
+}
 
 /// The target that a file describes or that is a program, if the text names such a file.
 pub(crate) fn target_of_file(text: &str) -> Option<Result<Box<dyn Target>, String>> {
@@ -136,14 +140,5 @@ impl<T: FromStr> FromStr for Named<T> {
 
     fn from_str(name: &str) -> Result<Self, T::Err> {
         Ok(Self { name: name.to_owned(), value: Arc::new(name.parse()?) })
-    }
-}
-
-impl<'de, T: ?Sized> Deserialize<'de> for Named<T>
-where
-    Self: FromStr<Err: fmt::Display>,
-{
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }
 }

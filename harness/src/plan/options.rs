@@ -1,28 +1,27 @@
 //! The options of `shakedown run` that a plan keeps.
 //!
-//! An option is one field here, and the code that it is for. Its line in `--help`, its entry in `run.json`, what `rerun` reads
-//! there, and its part of the command that repeats a run are derived from the field.
+//! An option is one field here. Its line in `--help` and its part of the command that repeats a run are
+//! derived from the field. The compiler asks for its entry in `run.json` in [`super::recorded`].
 
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use checker::AvailabilityLimits;
 use clap::{Arg, FromArgMatches};
 use nemesis::Promises;
 use nemesis::links::Distribution;
 use nemesis::schedule::{Interval, Quiet, Quorum};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
 use targets::maelstrom::topology::Topology;
-use workloads::{Promised, Reads};
+use workloads::Reads;
 
-use super::arguments::duration;
-use super::{Named, Net, quoted};
+use super::{Named, Net};
+use crate::availability::Limits;
+use crate::durations::duration;
+use crate::shell::quoted;
 
 /// Options with their values. The name of a field is its key in `run.json`.
-#[derive(Debug, Clone, PartialEq, clap::Args, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Clone, PartialEq, clap::Args, Serialize)]
 pub(crate) struct Options {
     /// A setting of a system that a file describes: its values and options, such as one that loses writes (see `shakedown list
     /// settings SYSTEM`)
@@ -105,8 +104,8 @@ impl FromStr for Mean {
     }
 }
 
-/// Records of earlier versions have no entry for links.
-fn is_links(net: &Option<Named<Net>>) -> bool {
+/// Links are the default, and have no entry in a record or in the id of a plan.
+pub(super) fn is_links(net: &Option<Named<Net>>) -> bool {
     net.as_deref().is_none_or(|net| *net == Net::Links)
 }
 
@@ -148,59 +147,5 @@ fn typed(option: &Arg, value: &Value) -> String {
             }
         }
         _ => String::new(),
-    }
-}
-
-/// The longest time without service and, behind a slash, the longest time until service after a fault was healed; or the share of
-/// operations that have to succeed, where `total` means all.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Limits(pub(crate) Promised);
-
-/// Every operation has to succeed.
-pub(crate) const TOTAL: Limits = Limits(Promised::Share(1.0));
-
-impl FromStr for Limits {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if text == "total" {
-            return Ok(TOTAL);
-        }
-        if let Some((gap, recovery)) = text.split_once('/') {
-            let limits = AvailabilityLimits { gap: duration(gap)?, recovery: duration(recovery)? };
-            return Ok(Self(Promised::Limits(limits)));
-        }
-        let share = text.parse().ok().filter(|share| (0.0..=1.0).contains(share));
-        share.map(|share| Self(Promised::Share(share))).ok_or_else(|| {
-            format!("`{text}` is neither two durations such as 3s/2s, nor `total` or a share such as 0.99")
-        })
-    }
-}
-
-impl fmt::Display for Limits {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            Promised::Limits(limits) => {
-                write!(f, "{}ms/{}ms", limits.gap.as_millis(), limits.recovery.as_millis())
-            }
-            Promised::Share(_) if *self == TOTAL => f.write_str("total"),
-            Promised::Share(share) => write!(f, "{share}"),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn limits_are_parsed_from_their_display() {
-        let parse = str::parse::<Limits>;
-        for (typed, shown) in
-            [("3s/250ms", "3000ms/250ms"), ("total", "total"), ("1", "total"), ("0.99", "0.99"), ("0", "0")]
-        {
-            let limits = parse(typed).unwrap();
-            assert_eq!((limits.to_string(), parse(shown)), (shown.to_owned(), Ok(limits)));
-        }
     }
 }

@@ -30,9 +30,9 @@ use self::output::Output;
 use self::serving::Clients;
 use super::cluster::RunCluster;
 use super::cluster_lock;
-use super::progress::Progress;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, SHARED_SET, addresses, typed_with_setting};
+use crate::progress::Progress;
 use crate::store::{OpenRun, redact};
 use crate::{exit, interrupts, print};
 

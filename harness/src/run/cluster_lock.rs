@@ -14,8 +14,8 @@ use anyhow::{Context, ensure};
 use targets::{Node, Target};
 use tokio::sync::watch;
 
-use super::progress::Progress;
 use crate::exit;
+use crate::progress::Progress;
 
 const WAIT_LIMIT: Duration = Duration::from_secs(3600);
 /// The interval of the lines that say that a run still waits.

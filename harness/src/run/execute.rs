@@ -24,9 +24,9 @@ use super::cluster::reach::Reach;
 use super::final_reads::follower_refusals;
 use super::load::{Load, join, workers};
 use super::load_extension::Extension;
+use super::load_progress;
 use super::machine::Machine;
 use super::phase::{CutOff, Phases};
-use super::progress::Progress;
 use super::recorder::Recorder;
 use super::stall::StallDetector;
 use super::stop::{Reason, Stop};
@@ -34,6 +34,7 @@ use super::{fail_fast, sought};
 use crate::judge::Unrecorded;
 use crate::plan::Plan;
 use crate::plan::binary::Binaries;
+use crate::progress::Progress;
 use crate::store::Record;
 
 /// How often the run looks for a failure of the harness.
@@ -158,7 +159,8 @@ impl Run<'_> {
 
         recorder.phase(RunPhase::Load).await;
         let begin = Instant::now();
-        let shown = tokio::spawn(self.progress.clone().watch(self.recorder.clone(), plan.load_time()));
+        let shown =
+            tokio::spawn(load_progress::show(self.progress.clone(), self.recorder.clone(), plan.load_time()));
 
         // A load that has not covered enough at its planned end goes on, and asks the nemesis for more faults.
         let (ask_for_faults, wanted_faults) = oneshot::channel();

@@ -9,11 +9,11 @@ use anyhow::Context;
 use checker::{Budget, CheckOutcome, Claim, RunOutcome, Verdict, raft_trace, run_health};
 use history::{RunPaths, read_run_events};
 
-use super::progress::Progress;
 use super::stop::{Reason, Stop};
 use crate::judge;
 use crate::judge::follow::Follow;
 use crate::plan::Plan;
+use crate::progress::Progress;
 
 const CRASH_PERIOD: Duration = Duration::from_secs(1);
 

@@ -18,8 +18,8 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
 use super::cluster::reach::Reach;
-use super::progress::Progress;
 use crate::plan::{Missing, Plan};
+use crate::progress::Progress;
 
 /// The time of the first measurement before the end of the load.
 const AHEAD: Duration = Duration::from_millis(200);

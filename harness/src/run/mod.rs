@@ -12,12 +12,11 @@ mod final_reads;
 mod home;
 mod load;
 mod load_extension;
-mod log_cause;
+mod load_progress;
 pub(crate) mod logs;
 pub(crate) mod machine;
 pub(crate) mod overhead;
 mod phase;
-pub(crate) mod progress;
 pub(crate) mod record;
 mod recorder;
 mod short_path;
@@ -36,10 +35,11 @@ use internal::text::count;
 use targets::Situation;
 use tokio::sync::watch;
 
-use self::progress::Progress;
 use crate::judge::{self, check_progress};
 use crate::plan::binary::Binaries;
 use crate::plan::{self, Plan, addresses};
+use crate::progress::Progress;
+use crate::shell::quoted_path;
 use crate::store::{self, OpenRun, redact};
 use crate::{exit, interrupts, print};
 
@@ -52,35 +52,62 @@ pub(crate) struct Outcome {
     pub(crate) interrupted: bool,
 }
 
-/// Runs a plan, writes the report, and prints the summary unless the progress is silent.
+/// A run whose nodes have stopped, and that has no verdict yet.
+struct Executed {
+    open: OpenRun,
+    info: RunInfo,
+    unrecorded: judge::Unrecorded,
+}
+
+/// Runs a plan, judges it, writes the report, and prints the summary unless the progress is silent.
 pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome> {
     let plan = Plan { target: plan.target.for_new_run(), ..plan };
+
     let shown = progress.clone();
     let rest = "healing, then checking and reporting what was recorded; interrupt again to stop at once";
     let interrupted = interrupts::listen(move || shown.line("Interrupted", rest))?;
-    let binaries = Binaries::find(&plan)?;
-    plan::missing::check(&plan)?;
+
+    let binaries = prepare(&plan, &progress)?;
+    let executed = run(&plan, &binaries, store, &progress, &interrupted)?;
+    let outcome = conclude(&plan, executed, &progress, &interrupted);
+
+    progress.clear();
+    outcome
+}
+
+/// Checks that this machine has what the plan needs.
+fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
+    let binaries = Binaries::find(plan)?;
+    plan::missing::check(plan)?;
+
     for group in MissingFault::grouped(&plan.left_out) {
         progress.line("Left out", &group);
     }
-    let cluster_lock = cluster_lock::acquire(&*plan.target, &progress, &interrupted)?;
+    Ok(binaries)
+}
+
+/// Records the run in a new directory of the store.
+fn run(
+    plan: &Plan,
+    binaries: &Binaries,
+    store: &Path,
+    progress: &Progress,
+    interrupted: &watch::Receiver<bool>,
+) -> anyhow::Result<Executed> {
+    // The lock outlives the runtime, so that no task uses the cluster when the next run gets it.
+    let _cluster_lock = cluster_lock::acquire(&*plan.target, progress, interrupted)?;
     let runtime = runtime(plan.target.properties().clients.is_concurrent)?;
-    let (open, record) = runtime.block_on(record::begin(&plan, &binaries, store))?;
-    progress.line(
-        "Starting",
-        &format!("{} ({}, seed {})", open.run_id, count(plan.nodes.len(), "node"), plan.seed),
-    );
-    if let Some(load) = addresses::load(&plan) {
+    let (open, record) = runtime.block_on(record::begin(plan, binaries, store))?;
+
+    let nodes = count(plan.nodes.len(), "node");
+    progress.line("Starting", &format!("{} ({nodes}, seed {})", open.run_id, plan.seed));
+    if let Some(load) = addresses::load(plan) {
         progress.line("Loading", &load);
     }
+
     let unrecorded =
-        runtime.block_on(execute::execute(&plan, &binaries, &open.paths, &record, &progress, &interrupted));
-    drop(runtime);
-    drop(cluster_lock);
-    progress.now("Judging", "");
-    let outcome = conclude(&plan, open, &record.info, &unrecorded, &progress, &interrupted);
-    progress.clear();
-    outcome
+        runtime.block_on(execute::execute(plan, binaries, &open.paths, &record, progress, interrupted));
+    Ok(Executed { open, info: record.info, unrecorded })
 }
 
 /// The runtime of clients, links and nemesis. If one program serves all clients, its answers wake many tasks at once, and sharing them
@@ -91,46 +118,46 @@ fn runtime(has_concurrent_program: bool) -> anyhow::Result<tokio::runtime::Runti
     builder.build().context("cannot start the runtime")
 }
 
-/// Checks the run, stores the results, and prints the summary.
+/// Judges the run from its files, stores verdict and report, and prints the summary.
 fn conclude(
     plan: &Plan,
-    open: OpenRun,
-    info: &RunInfo,
-    unrecorded: &judge::Unrecorded,
+    Executed { open, info, unrecorded }: Executed,
     progress: &Progress,
     interrupted: &watch::Receiver<bool>,
 ) -> anyhow::Result<Outcome> {
-    let paths = open.paths.clone();
-    let kept = || {
-        let dir = plan::quoted_path(&paths.dir);
-        format!("the recorded files are kept in {dir}; `shakedown report {dir}` completes the report")
-    };
+    let mut paths = open.paths.clone();
+    let dir = quoted_path(&paths.dir);
+    let kept =
+        || format!("the recorded files are kept in {dir}; `shakedown report {dir}` completes the report");
+
+    progress.now("Judging", "");
     let checked = check_progress::with_progress(progress, Budget::default(), |budget| {
-        judge::run_as(&paths, None, budget, unrecorded)
+        judge::run_as(&paths, None, budget, &unrecorded)
     });
-    // Only now, because a check may need what is removed.
+
+    // Secrets are removed after the check, which may need them, and also if it has failed.
     let secrets = plan.target.configuration().secrets();
     let redacted = redact::directory(&paths.dir, &secrets);
     let mut remarks = Vec::new();
     if let Err(error) = store::compress(&paths, &info.nodes) {
         remarks.push(format!("some recorded files stay uncompressed: {error}"));
     }
+
     let (checked, recorded) = checked.with_context(kept)?;
     let verdict = redact::value(checked.verdict, &secrets);
     remarks.extend(checked.remarks);
-    let mut sought = verdict.clone();
-    sought.anomalies.retain(|anomaly| plan.sought_kind.as_ref().is_none_or(|kind| *kind == anomaly.kind));
-    let first_anomaly_seconds = first_anomaly(&recorded.0, &paths, &sought);
+
+    let first_anomaly_seconds = first_anomaly(&recorded.0, &paths, &only_sought(plan, &verdict));
     let last_operation = last_operation(&recorded.0);
-    // The report must not show what was removed from the file.
+
+    // The history in memory still has the secrets, so the report has to read the file again.
     let recorded = secrets.is_empty().then_some(recorded);
-    // A verdict that cannot be stored is still printed.
-    let stored = finish(open, info, &verdict, recorded, redacted, &mut remarks).with_context(kept);
-    let paths = stored.unwrap_or_else(|error| {
-        remarks.push(print::with_causes(&error));
-        paths.clone()
-    });
-    let store = paths.dir.parent().map(Path::to_owned).unwrap_or_default();
+    match report(open, &info, &verdict, recorded, redacted, &mut remarks).with_context(kept) {
+        Ok(renamed) => paths = renamed,
+        // A verdict that cannot be stored is still printed.
+        Err(error) => remarks.push(print::with_causes(&error)),
+    }
+
     progress.clear();
     for remark in remarks {
         progress.line("note:", &redact::text(&remark, &secrets));
@@ -138,30 +165,16 @@ fn conclude(
     if let Some(elapsed) = last_operation.and_then(|ended| ended.elapsed().ok()) {
         progress.line("Judged", &format!("{:.1} s after the last operation", elapsed.as_secs_f64()));
     }
-    let (code, remark) = exit::expected(&plan.expect, &verdict);
+
+    let (code, expectation) = exit::expected(&plan.expect, &verdict);
     if !progress.is_silent {
-        print!("{}", reports::summary_within(&verdict, Some(&paths), print::width(std::io::stdout())));
-        if let Some(remark) = remark {
-            println!("{:>12} {remark}", "Expected");
-        }
-        if let Some(step) = next_step(plan, &verdict) {
-            println!("next    {step}");
-        }
-        print_if_flaky(&store, &verdict);
+        print_summary(plan, &paths, &verdict, expectation.as_deref());
     }
     Ok(Outcome { verdict, code, paths, first_anomaly_seconds, interrupted: *interrupted.borrow() })
 }
 
-/// What the target has not been tested with yet, if its runs have no faults unless they are named.
-fn next_step(plan: &Plan, verdict: &Verdict) -> Option<String> {
-    if verdict.outcome != RunOutcome::Valid || !plan.nemesis.is_empty() {
-        return None;
-    }
-    plan.target.hint(Situation::ValidWithoutFaults { nodes: plan.nodes.len() })
-}
-
 /// Stores the verdict, writes the report, and renames the directory to its final name, unless it still has secrets.
-fn finish(
+fn report(
     open: OpenRun,
     info: &RunInfo,
     verdict: &Verdict,
@@ -172,11 +185,13 @@ fn finish(
     if let Err(error) = store::prune_data(&open.paths, &info.nodes, verdict.outcome) {
         remarks.push(format!("the data directories are kept: {error}"));
     }
+
     judge::write_verdict(&open.paths, verdict)?;
     match crate::cli::recording::render(&open.paths, recorded) {
         Ok(problems) => remarks.extend(problems),
         Err(error) => remarks.push(format!("cannot write the report: {error}")),
     }
+
     if let Err(error) = redacted {
         remarks.push(format!("the run keeps the name {}, because {error}", open.paths.dir.display()));
         return Ok(open.paths);
@@ -184,6 +199,28 @@ fn finish(
     let (paths, not_latest) = open.finish()?;
     remarks.extend(not_latest);
     Ok(paths)
+}
+
+fn print_summary(plan: &Plan, paths: &RunPaths, verdict: &Verdict, expectation: Option<&str>) {
+    print!("{}", reports::summary_within(verdict, Some(paths), print::width(io::stdout())));
+
+    if let Some(expectation) = expectation {
+        println!("{:>12} {expectation}", "Expected");
+    }
+    if let Some(step) = next_step(plan, verdict) {
+        println!("next    {step}");
+    }
+    if let Some(store) = paths.dir.parent() {
+        print_if_flaky(store, verdict);
+    }
+}
+
+/// What the target has not been tested with yet, if its runs have no faults unless they are named.
+fn next_step(plan: &Plan, verdict: &Verdict) -> Option<String> {
+    if verdict.outcome != RunOutcome::Valid || !plan.nemesis.is_empty() {
+        return None;
+    }
+    plan.target.hint(Situation::ValidWithoutFaults { nodes: plan.nodes.len() })
 }
 
 /// Prints a line if other runs with the same plan had another outcome.
@@ -195,6 +232,15 @@ fn print_if_flaky(store: &Path, verdict: &Verdict) {
     if !different.is_empty() {
         println!("{:>12} other runs with the same plan had another outcome: {different}", "Flaky");
     }
+}
+
+/// The verdict without anomalies of other kinds than the one that the plan seeks.
+fn only_sought(plan: &Plan, verdict: &Verdict) -> Verdict {
+    let mut sought = verdict.clone();
+    if let Some(kind) = &plan.sought_kind {
+        sought.anomalies.retain(|anomaly| anomaly.kind == *kind);
+    }
+    sought
 }
 
 /// The end of the operations that prove the first anomaly, in seconds since the start of the load.

@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use history::{Clock, Nanos, NodeId, RunInfo, RunPaths};
 use nemesis::OpenOperations;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use targets::program::{ClientPrograms, ProgramCommand, greeting};
 use workloads::client::Pending;
 use workloads::register::Register;
@@ -109,7 +109,7 @@ fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientProgram
 fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(Load, Ending)> {
     let (clock, name) = (Clock::start(), Register.name().to_owned());
     let info = RunInfo { claim: "linearizable".to_owned(), workload: name, ..RunInfo::default() };
-    let header = header(&Record { info, caveats: Vec::new(), lacked_space: false, more: Map::new() }, clock);
+    let header = header(&Record { info, ..Record::default() }, clock);
     let (recorder, ending) = Recorder::start(&RunPaths::new(dir), &header, clock)?;
     let start = clock.now();
     let load = Load {

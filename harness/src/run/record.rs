@@ -1,4 +1,4 @@
-//! `run.json`: the plan of a run, and what else is known of it.
+//! Begins `run.json`: adds the tested build and the machine to what the plan says.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,18 +6,13 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::Context;
-use history::{RunInfo, UpgradeInfo};
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
-use targets::Promise;
-use workloads::Feature;
+use history::{Clock, RunInfo, UpgradeInfo};
 
-use crate::judge::EvidenceRecord;
 use crate::plan::binary::Binaries;
-use crate::plan::{Plan, about, build_digest, quoted_path};
+use crate::plan::{Plan, about, build_digest};
+use crate::shell::quoted_path;
 use crate::store::system_files::SystemFiles;
-use crate::store::{OpenRun, Record, write_json};
+use crate::store::{OpenRun, Record};
 use crate::{digest, files};
 
 const VERSION_LIMIT: Duration = Duration::from_secs(5);
@@ -34,80 +29,48 @@ pub(super) async fn begin(
         |file: &Path| if file == suite { Ok(suite_digest.clone()) } else { digest::of_file(file) };
     let target_digest = digest_of(&binaries.tested)?;
     let upgrade_digest = binaries.upgrade.as_deref().map(digest_of).transpose()?.unwrap_or_default();
-    let files = SystemFiles::of(&*plan.target)?;
+
+    let files = build_digest::system_files(&*plan.target)?;
     let named = build_digest::of_target(&*plan.target)?;
     let files_digest = named.clone().or(files.as_ref().map(SystemFiles::digest)).unwrap_or_default();
+
+    // The executable of a described system may be only its interpreter.
+    let build = if files.is_some() { named } else { Some(target_digest.clone()) };
+
     let plan_id = plan.id(&[&target_digest, &suite_digest, &upgrade_digest, &files_digest])?;
     let open = OpenRun::create(store, &plan_id)?;
-    files.as_ref().map(|files| files.keep(&open.paths.dir)).transpose()?;
-    let (version, place) = (version(plan, &binaries.target).await, store.join(&open.run_id));
-    let build = if files.is_some() { named.as_deref() } else { Some(&*target_digest) };
-    let build = build.zip(version.as_deref()).map(|(build, version)| digest::of_texts([build, version]));
-    let upgrade = |file: &Path| UpgradeInfo { binary: file.display().to_string(), digest: upgrade_digest };
-    let facts = json!({
-        "run_id": open.run_id,
-        "plan_id": plan_id,
-        "target_version": version.as_deref().map_or(RunInfo::UNKNOWN_VERSION, shown_version),
-        "target_binary": binaries.tested.display().to_string(),
-        "target_digest": target_digest,
-        "build_digest": build,
-        "suite_digest": suite_digest,
-        "upgrade": binaries.upgrade.as_deref().map(upgrade),
-        "repro": repro(plan, &place),
-        "report": about::place(&place.join("report.html")),
-    });
-    let record = record(plan, facts, files)?;
-    write_json(&open.paths.run(), &record)?;
-    Ok((open, record))
-}
+    let final_dir = store.join(&open.run_id);
 
-/// The record of a run that starts now. The `facts` are what its plan does not say.
-fn record(plan: &Plan, facts: Value, files: Option<SystemFiles>) -> anyhow::Result<Record> {
-    let derived = json!({
-        "schema": 1,
-        "claim": plan.claim(),
-        // The time in which the target notices a failed leader.
-        "election_timeout_ms": plan.target.election_timeout().as_millis(),
-        // What the target promises, and where it says so.
-        "promise": promise(plan),
-        // Whether the executable of a system is not the one that its file names.
-        "has_binary": files.is_some() && plan.binary.is_some(),
-        // The values of the placeholders `{value.NAME}`, with those of the setting.
-        "values": plan.target.configuration().values(),
-        // What all keys of the run begin with, in a cluster that ran already.
-        "key_prefix": plan.target.key_prefix(),
-        "needs_failover": plan.target.properties().needs_failover && plan.nodes.len() > 1,
-        // Functions of the workload that the target does not offer.
-        "unused_functions": plan.workload.unused(&plan.target.strict_features()),
-        "evidence": EvidenceRecord::of(plan),
-        "own_workload": plan.own_workload(),
-        "about": about::with(&plan.labels.about),
-        "campaign": plan.labels.campaign,
-        "suite_version": env!("CARGO_PKG_VERSION"),
-        "started_wall_ms": history::Clock::start().wall_origin_ms(),
-        "environment": environment(),
-    });
-    let parts = [serde_json::to_value(plan)?, facts, serde_json::to_value(files)?, derived];
-    let fields = parts.iter().filter_map(Value::as_object).flat_map(Map::clone);
-    let mut fields: Value = fields.filter(|(_, value)| !value.is_null()).collect();
-    fields["nodes"] = json!(plan.node_ids());
-    let mut record = Record::deserialize(&fields).context("cannot create run.json")?;
-    // An option that was not given has no entry.
-    record.more.retain(|_, value| ![json!([]), json!({}), json!(false)].contains(value));
-    Ok(record)
-}
-
-/// What the target promises. That is about stored data, and does not imply what a lease run checks.
-fn promise(plan: &Plan) -> Option<Promise> {
-    let mut promise = plan.target.promise(plan.isolation())?;
-    if plan.workload.needs().contains(&Feature::Leases) {
-        promise.text = format!(
-            "{}. The workload also assumes that a lease lasts for its time to live after each acknowledged \
-             grant or renewal, and does not come back after its end.",
-            promise.text.trim_end().trim_end_matches('.')
-        );
+    let mut record = plan.to_record();
+    if let Some(files) = files {
+        files.keep(&open.paths.dir)?;
+        record.set_files(files);
     }
-    Some(promise)
+
+    let version = version(plan, &binaries.target).await;
+    if let (Some(build), Some(version)) = (build.as_deref(), version.as_deref()) {
+        record.origin.build_digest = Some(digest::of_texts([build, version]));
+    }
+    record.origin.report = Some(about::place(&final_dir.join("report.html")));
+
+    let upgrade = |file: &Path| UpgradeInfo { binary: file.display().to_string(), digest: upgrade_digest };
+    record.info = RunInfo {
+        run_id: open.run_id.clone(),
+        plan_id,
+        target_version: version.as_deref().map_or(RunInfo::UNKNOWN_VERSION, shown_version).to_owned(),
+        target_binary: binaries.tested.display().to_string(),
+        target_digest,
+        upgrade: binaries.upgrade.as_deref().map(upgrade),
+        suite_digest,
+        suite_version: env!("CARGO_PKG_VERSION").to_owned(),
+        started_wall_ms: Clock::start().wall_origin_ms(),
+        repro: repro(plan, &final_dir),
+        environment: environment(),
+        ..record.info
+    };
+
+    record.write(&open.paths)?;
+    Ok((open, record))
 }
 
 /// The command that repeats the run in a directory: `run` if the seed gives the same schedule, else `rerun`.
@@ -159,34 +122,4 @@ pub(crate) fn environment() -> BTreeMap<String, String> {
         ("uid", Some(rustix::process::getuid().as_raw().to_string())),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The keys are those of schema 1, in its order.
-    #[test]
-    fn record_is_read_back_as_the_same_plan() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("run.json");
-        let mut plan = crate::shrink::tests::plan();
-        plan.options.quiet = Some("1500ms/10s".parse().unwrap());
-        plan.options.keys = vec!["k1".to_owned()];
-        let facts = json!({
-            "run_id": "plan-1", "plan_id": "plan", "repro": plan.repro(), "suite_digest": "digest",
-            "target_version": "shakedown 1", "target_binary": "/bin/shakedown", "target_digest": "digest",
-        });
-        let written = serde_json::to_string(&record(&plan, facts, None).unwrap()).unwrap();
-        for part in [
-            r#"{"schema":1,"run_id":"plan-1","plan_id":"plan","target":"raft","#,
-            r#""workload":"register","claim":"linearizable","read_consistency":"linearizable","nemesis":["kill","pause","partition","idle","black-hole","power@acked"],"nodes":["n1","n2","n3","n4","n5"],"seed":1,"#,
-            r#""promise":{"text":"Requests are linearizable"#,
-            r#""time_limit_ms":20000,"extend_ms":0,"keys":["k1"],"quiet":"1500ms/10s","expect":"valid","#,
-        ] {
-            assert!(written.contains(part), "{part} is not in {written}");
-        }
-        fs::write(&path, written).unwrap();
-        assert_eq!(Plan::of_run(&path).unwrap(), plan);
-    }
 }

@@ -9,8 +9,6 @@ use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
-use serde::{Deserialize, Serialize};
-use targets::Target;
 
 use crate::digest;
 
@@ -20,23 +18,20 @@ const FOLDER: &str = "target";
 const COPIED_BYTES: u64 = 4 << 20;
 
 /// The files of a system, as `run.json` names them.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SystemFiles {
     /// The path of the description.
-    target_file: PathBuf,
+    pub(super) target_file: PathBuf,
     /// The SHA-256 digests of all files, by their path beside the description. Folders have none.
-    target_files: BTreeMap<PathBuf, String>,
+    pub(super) target_files: BTreeMap<PathBuf, String>,
 }
 
 impl SystemFiles {
-    /// Those that a target has at present, if it has any.
-    pub(crate) fn of(target: &dyn Target) -> anyhow::Result<Option<Self>> {
-        let Some(folder) = target.configuration().folder() else { return Ok(None) };
-        let names = target.configuration().kept_files();
-
+    /// The files of a folder as they are at present. The first name is that of the description.
+    pub(crate) fn read(folder: &Path, names: Vec<PathBuf>) -> anyhow::Result<Self> {
         let target_file = folder.join(&names[0]);
         let target_files = digests(folder, names.into_iter())?;
-        Ok(Some(Self { target_file, target_files }))
+        Ok(Self { target_file, target_files })
     }
 
     pub(crate) fn digest(&self) -> String {

@@ -13,8 +13,8 @@ use clap::Subcommand;
 use serde_json::json;
 
 use self::nodes::Nodes;
+use crate::durations::duration;
 use crate::exit;
-use crate::plan::arguments::duration;
 
 /// For `--help`.
 const EXIT_CODES: &str = "\

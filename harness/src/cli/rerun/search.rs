@@ -9,12 +9,13 @@ use internal::text::count;
 
 use super::{Args, same};
 use crate::exit::{self, usage};
-use crate::plan::{Plan, quoted_path};
+use crate::plan::Plan;
 use crate::print;
-use crate::run::progress::Progress;
+use crate::progress::Progress;
 use crate::run::{self, Outcome};
+use crate::shell::quoted_path;
 use crate::shrink::{self, Probe, Seen};
-use crate::store::{Record, read_json};
+use crate::store::Record;
 
 /// The attempts per smaller run.
 const DEFAULT_TIMES: u32 = 3;
@@ -166,7 +167,7 @@ fn seen(plan: &Plan, outcome: &Outcome) -> Seen {
     let anomaly = anomalies.find(|anomaly| Some(&anomaly.kind) == plan.sought_kind.as_ref());
 
     // No operations prove a crash, but the load ended soon after it.
-    let load = || read_json::<Record>(&outcome.paths.run()).ok()?.info.load_ms.map(Duration::from_millis);
+    let load = || Record::read(&outcome.paths).ok()?.info.load_ms.map(Duration::from_millis);
     Seen {
         after: outcome.first_anomaly_seconds.map(Duration::from_secs_f64).or_else(load),
         key: anomaly.and_then(|anomaly| anomaly.key.clone()),

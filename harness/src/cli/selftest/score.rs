@@ -189,7 +189,8 @@ impl Planned {
     }
 
     fn scored(&self, paths: &RunPaths, result: &RunResult) -> anyhow::Result<Scored> {
-        let (verdict, run): (Verdict, Record) = (read_json(&paths.verdict())?, read_json(&paths.run())?);
+        let verdict: Verdict = read_json(&paths.verdict())?;
+        let run = Record::read(&paths)?;
         let failed = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
         let mut checks: Vec<String> = failed.map(|check| check.name.clone()).collect();
         checks.dedup();

@@ -8,9 +8,9 @@ use workloads::template::Observed;
 use workloads::{Completion, Feature, Invocation, Reads, Request, Step, Transcript, Workload};
 
 use super::{OWN_KEY, RunCluster};
+use crate::logs;
 use crate::plan::Plan;
 use crate::run::client_test::object::Object;
-use crate::run::logs;
 
 /// Why such a request did not succeed.
 pub(crate) struct Failure {

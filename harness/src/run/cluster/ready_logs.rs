@@ -10,7 +10,7 @@ use history::NodeId;
 use nemesis::procfs::Identity;
 use parking_lot::Mutex;
 
-use crate::run::logs;
+use crate::logs;
 
 /// The processes whose logs had the text that says that a node is ready, and what was in these logs then.
 #[derive(Debug, Default)]

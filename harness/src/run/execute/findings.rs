@@ -7,9 +7,8 @@ use targets::ClientFinding;
 use tokio::task::block_in_place;
 
 use super::Run;
-use crate::run::logs;
 use crate::run::stop::Reason;
-use crate::store::{self, Record, redact};
+use crate::store::{Record, redact};
 
 impl Run<'_> {
     /// Records the actual load time and faults.
@@ -24,7 +23,7 @@ impl Run<'_> {
         let mut record = self.record.clone();
         record.info.load_ms = load_ms;
         record.info.schedule = schedule;
-        store::write_json(&self.paths.run(), &record)
+        record.write(self.paths)
     }
 
     pub(super) async fn record_message_counts(&self) {
@@ -98,8 +97,6 @@ impl Run<'_> {
         for event in found.events {
             self.sink.record(event).await;
         }
-        Record::update(self.paths, |record| {
-            _ = record.more.insert(logs::SEARCH_TIME.into(), duration_ms.into())
-        })
+        Record::update(self.paths, |record| record.log_search_ms = Some(duration_ms))
     }
 }

@@ -9,8 +9,8 @@ use tokio::sync::mpsc;
 
 use crate::judge::Unrecorded;
 use crate::print::with_causes;
+use crate::progress::Progress;
 use crate::run::machine::{Machine, reserve_space};
-use crate::run::progress::Progress;
 use crate::run::recorder::Recorder;
 use crate::store::Record;
 
@@ -91,7 +91,9 @@ fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock
 }
 
 pub(in crate::run) fn header(record: &Record, clock: Clock) -> Header {
-    let (info, is_own) = (&record.info, record.more.contains_key("own_workload"));
+    let info = &record.info;
+    let is_own = record.own_workload.is_some();
+
     // Without the run, a workload of the user must not be taken for a built-in one.
     let workload =
         if is_own { format!("{} of {}", info.workload, info.target) } else { info.workload.clone() };

@@ -4,22 +4,19 @@
 //! the lines with a match are decoded.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufReader};
 
 use history::Nanos;
 use memchr::{memchr, memchr_iter, memrchr};
 use nemesis::KeptLog;
 
-use super::escapes::{plain, without_escapes};
 use super::sanitizer::{self, Report};
 use crate::any_of::AnyOf;
-use crate::run::log_cause::Message;
+use crate::logs::cause::Message;
+use crate::logs::{BLOCK_BYTES, plain, read_lines, without_escapes};
 
 /// The maximum number of findings per log.
 const FINDINGS_LIMIT: usize = 10;
-pub(super) const BLOCK_BYTES: u64 = 256 << 10;
-/// A longer line is searched in parts.
-const LINE_LIMIT_BYTES: u64 = 1 << 20;
 /// How much these parts overlap.
 const OVERLAP_BYTES: usize = 1024;
 /// `ENOSPC` in the words of the C library, Go, Node.js and SQLite.
@@ -97,15 +94,6 @@ impl Rules {
         scan.found.lines += u64::from(!block.is_empty());
         Ok(scan.found)
     }
-}
-
-/// Appends so many bytes, and the rest of their last line. Returns the number of bytes.
-pub(super) fn read_lines(input: &mut BufReader<File>, bytes: u64, block: &mut Vec<u8>) -> io::Result<usize> {
-    let mut read = input.take(bytes).read_to_end(block)?;
-    if !block.ends_with(b"\n") {
-        read += input.take(LINE_LIMIT_BYTES).read_until(b'\n', block)?;
-    }
-    Ok(read)
 }
 
 struct Scan<'a> {
@@ -223,6 +211,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::logs::LINE_LIMIT_BYTES;
 
     const GO_RACE: &str = "==================\nWARNING: DATA RACE\nretrying\n\
         Read at 0x0000005a3a10 by goroutine 7:\n  main.count()\n      /src/g.go:3 +0x30\n\

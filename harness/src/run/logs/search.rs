@@ -9,8 +9,9 @@ use nemesis::{ProcessError, Processes};
 use parking_lot::Mutex;
 use targets::{Server, Target};
 
+use super::own;
 use super::scan::{Line, Rules};
-use super::{own, plain, shown};
+use crate::logs::{plain, shown};
 use crate::plan::Plan;
 use crate::store::redact;
 

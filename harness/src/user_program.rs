@@ -1,5 +1,9 @@
 //! Programs of users that judge a history: a model, or a check. They read lines from standard input, and write lines to standard output.
 
+mod check;
+pub(crate) mod model;
+pub(crate) mod workload;
+
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Seek, Write};

@@ -12,7 +12,7 @@ use internal::text::quoted;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::judge::user_program::Program;
+use super::Program;
 
 /// The lines of a history that are written at a time.
 const LINES_AT_ONCE: usize = 1024;

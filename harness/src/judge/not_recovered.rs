@@ -3,30 +3,26 @@
 //! A process can outlive its main thread. It has not crashed then, and only its log shows what happened.
 
 use history::{Caveat, NodeId, RunEvent, RunPaths};
-use nemesis::output;
 
-use super::last_lines;
-use crate::run::log_cause;
+use crate::logs::{self, Quote, cause};
 
 /// For how many nodes an exception is quoted.
 const MAX_NODES: usize = 3;
 
 /// A remark with the last exception of each running process. It does not change the outcome.
-pub(crate) fn exceptions(paths: &RunPaths, nodes: &[NodeId], events: &[RunEvent]) -> Vec<Caveat> {
+pub(super) fn exceptions(paths: &RunPaths, nodes: &[NodeId], events: &[RunEvent]) -> Vec<Caveat> {
     let Some(end) = events.iter().position(|event| matches!(event, RunEvent::NotRecovered { .. })) else {
         return Vec::new();
     };
 
     let remark = |node: &NodeId| {
         let process = running_process(&events[..end], node)?;
-        super::output(paths, node).into_iter().rev().find_map(|log| {
-            let (skipped, lines) = last_lines(&log, output::of_process(&log, Some(process)));
-            let (number, text) = log_cause::exception(&lines)?;
+        let logs = logs::output(paths, node);
+        let Quote { file, line, text } = logs::first_found(paths, &logs, Some(process), cause::exception)?;
 
-            let place = format!("{}:{}", log.strip_prefix(&paths.dir).ok()?.display(), skipped + number);
-            let detail = format!("Node {node} was running, and its log has an exception: {text} ({place}).");
-            Some(Caveat::Remark { detail })
-        })
+        let detail =
+            format!("Node {node} was running, and its log has an exception: {text} ({file}:{line}).");
+        Some(Caveat::Remark { detail })
     };
     nodes.iter().filter_map(remark).take(MAX_NODES).collect()
 }
@@ -51,6 +47,7 @@ fn running_process(events: &[RunEvent], node: &NodeId) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use history::Nanos;
+    use nemesis::output;
 
     use super::*;
 

@@ -37,7 +37,7 @@ const WRONG: [&str; 14] = [
 
 /// Where a line that begins a crash report has its message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Message {
+pub(crate) enum Message {
     /// After the stack frames, which are indented: Python.
     AfterFrames,
     /// The same behind a margin of `|`, for the first exception that is not a group: Python.
@@ -48,7 +48,7 @@ pub(super) enum Message {
 
 impl Message {
     /// The place of the message, if a line begins a report whose message follows it.
-    pub(super) fn after(line: &str) -> Option<Self> {
+    pub(crate) fn after(line: &str) -> Option<Self> {
         let line = line.trim_end();
         if line.ends_with("Traceback (most recent call last):") {
             let has_margin = line.trim_start().starts_with(['+', '|']);
@@ -59,7 +59,7 @@ impl Message {
     }
 
     /// Whether a later line is the message.
-    pub(super) fn is(self, line: &str) -> bool {
+    pub(crate) fn is(self, line: &str) -> bool {
         match self {
             Self::AfterFrames => !line.trim().is_empty() && !line.starts_with(char::is_whitespace),
             Self::InGroup => {
@@ -72,7 +72,7 @@ impl Message {
     }
 
     /// The beginning of the report and its message as one text. That of a Python traceback says nothing.
-    pub(super) fn joined(self, first: &str, message: &str) -> String {
+    pub(crate) fn joined(self, first: &str, message: &str) -> String {
         match self {
             Self::AfterFrames => message.trim().to_owned(),
             Self::InGroup => without_margin(message).to_owned(),
@@ -86,7 +86,7 @@ fn without_margin(line: &str) -> &str {
 }
 
 /// The number of the line, from 1, and its text.
-pub(super) fn cause(lines: &[String]) -> Option<(usize, String)> {
+pub(crate) fn cause(lines: &[String]) -> Option<(usize, String)> {
     exception(lines).or_else(|| wrong_option(lines)).or_else(|| {
         let fatal = AhoCorasick::builder().ascii_case_insensitive(true).build(FATAL).ok()?;
         let at =
@@ -111,7 +111,7 @@ fn level(line: &str) -> Option<Level> {
 }
 
 /// An error that only harmless lines follow, as in an orderly shutdown. It is weaker evidence than a [`cause`].
-pub(super) fn error_before_shutdown(lines: &[String]) -> Option<(usize, String)> {
+pub(crate) fn error_before_shutdown(lines: &[String]) -> Option<(usize, String)> {
     let written = lines.iter().enumerate().rev().filter(|(_, line)| !line.trim().is_empty());
     let (at, line) =
         written.take(SHUTDOWN_LINES + 1).find(|(_, line)| level(line) != Some(Level::Harmless))?;
@@ -119,7 +119,7 @@ pub(super) fn error_before_shutdown(lines: &[String]) -> Option<(usize, String)>
 }
 
 /// The last exception or panic.
-pub(super) fn exception(lines: &[String]) -> Option<(usize, String)> {
+pub(crate) fn exception(lines: &[String]) -> Option<(usize, String)> {
     (0..lines.len()).rev().find_map(|at| {
         let line = &lines[at];
         if let Some(place) = Message::after(line) {

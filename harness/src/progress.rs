@@ -3,15 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::{FaultPhase, FaultScope, NodeId, RunEntry, RunEvent};
 use indicatif::{ProgressBar, ProgressStyle};
-use internal::text::count;
 use parking_lot::Mutex;
 
-use super::recorder::{LiveCounts, Recorder};
 use crate::print;
 
 const LIVE_PERIOD: Duration = Duration::from_millis(200);
@@ -63,12 +60,12 @@ impl Progress {
     }
 
     /// How often [`Self::update`] should be called.
-    pub(super) fn period(&self) -> Duration {
+    pub(crate) fn period(&self) -> Duration {
         if self.is_live() { LIVE_PERIOD } else { PLAIN_PERIOD }
     }
 
     /// Shows the present activity, also in a log.
-    pub(super) fn update(&self, word: &str, text: &str) {
+    pub(crate) fn update(&self, word: &str, text: &str) {
         if self.is_live() { self.now(word, text) } else { self.line(word, text) }
     }
 
@@ -83,24 +80,11 @@ impl Progress {
         }
     }
 
-    fn active_faults(&self) -> String {
+    /// The active faults after a colon, or an empty string.
+    pub(crate) fn active_faults(&self) -> String {
         let faults = self.faults.lock();
         let labels: Vec<&str> = faults.values().map(String::as_str).collect();
         if labels.is_empty() { String::new() } else { format!(": {}", labels.join(", ")) }
-    }
-
-    /// Shows the load until it is aborted.
-    pub(crate) async fn watch(self, recorder: Recorder, limit: Duration) {
-        let start = recorder.clock.now();
-        let mut ticks = tokio::time::interval(self.period());
-        ticks.tick().await;
-        loop {
-            ticks.tick().await;
-            let elapsed = (recorder.clock.now() - start).as_secs_f64();
-            let (limit, counted) = (limit.as_secs_f64(), counted(&recorder.counts));
-            let text = format!("{elapsed:>5.1}/{limit} s  {counted}{}", self.active_faults());
-            self.update("Running", &text);
-        }
     }
 
     /// Removes the live line.
@@ -115,10 +99,4 @@ impl Progress {
 fn fault_label(kind: &str, nodes: &[NodeId], scope: Option<&FaultScope>) -> String {
     let nodes = || nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(" ");
     format!("{kind} {}", reports::partition_shape(kind, scope).unwrap_or_else(nodes))
-}
-
-fn counted(counts: &LiveCounts) -> String {
-    let get = |counter: &std::sync::atomic::AtomicU64| counter.load(Ordering::Relaxed);
-    let [ok, fail, info, faults] = [&counts.ok, &counts.fail, &counts.info, &counts.faults].map(get);
-    format!("{ok} ok  {fail} fail  {info} info  {}", count(faults as usize, "fault"))
 }

@@ -19,7 +19,7 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use workloads::own::interned;
 
-use super::user_program::{Program, Running};
+use super::{Program, Running};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// One question in so many is asked again.

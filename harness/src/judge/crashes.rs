@@ -1,0 +1,105 @@
+//! What the output of a node says about a crash that no forbidden line explains.
+
+use checker::run_health;
+use history::{NodeId, RunEvent, RunPaths};
+
+use crate::logs::{self, Quote, cause};
+
+/// Adds an event with the cause of each such crash.
+pub(super) fn explain(paths: &RunPaths, events: &mut Vec<RunEvent>) {
+    let nodes = run_health::unexplained_crashes(events).into_iter();
+    let causes: Vec<RunEvent> = nodes.filter_map(|node| last_cause(paths, events, node)).collect();
+    events.extend(causes);
+}
+
+fn last_cause(paths: &RunPaths, events: &[RunEvent], node: &NodeId) -> Option<RunEvent> {
+    let exits =
+        events.iter().filter(|event| matches!(event, RunEvent::Exited { node: of, .. } if of == node));
+    let crashes = exits.enumerate().filter_map(|(process, exit)| match exit {
+        RunEvent::Exited { time, status, licensed: false, .. } => Some((process, *time, status)),
+        _ => None,
+    });
+    let (process, time, status) = crashes.last()?;
+
+    let logs = logs::by_time(logs::output(paths, node).into());
+    let find = |find| logs::first_found(paths, &logs, Some(process), find);
+
+    // A program that ends itself often says why in its last line. One that a signal ends does not.
+    let last_line = || find(last_error_or_line).filter(|_| status.starts_with("exit "));
+    let Quote { file, line, text } = find(cause::cause).or_else(last_line)?;
+    Some(RunEvent::ForbiddenLog { time, node: node.clone(), file, line, text })
+}
+
+/// The error before an orderly shutdown, or else the last line of a log that is not empty, with its number.
+fn last_error_or_line(lines: &[String]) -> Option<(usize, String)> {
+    let at = lines.iter().rposition(|line| !line.trim().is_empty())?;
+    cause::error_before_shutdown(lines).or_else(|| Some((at + 1, lines[at].clone())))
+}
+
+#[cfg(test)]
+mod tests {
+    use history::Nanos;
+    use nemesis::output;
+
+    use super::*;
+
+    fn run_with_node() -> (tempfile::TempDir, RunPaths, NodeId) {
+        let dir = tempfile::tempdir().unwrap();
+        let node = NodeId::numbered(2);
+        let paths = RunPaths::new(dir.path());
+
+        std::fs::create_dir_all(paths.node(&node)).unwrap();
+        (dir, paths, node)
+    }
+
+    /// The line that explains why one of four processes of a node ended with this status.
+    fn explanation(paths: &RunPaths, node: &NodeId, crashed: usize, status: &str) -> Option<(u64, String)> {
+        let time = Nanos(1);
+        let exited = |process| {
+            let (node, status) = (node.clone(), status.to_owned());
+            RunEvent::Exited { time, node, pid: 7, status, licensed: process != crashed }
+        };
+        let mut events = vec![RunEvent::FirstAcknowledged { time }];
+        events.extend((0..4).map(exited));
+        explain(paths, &mut events);
+        match events.pop().unwrap() {
+            RunEvent::ForbiddenLog { line, text, .. } => Some((line, text)),
+            RunEvent::Exited { .. } => None,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn last_line_explains_an_exit_without_an_exception() {
+        let (_dir, paths, node) = run_with_node();
+        std::fs::write(paths.node(&node).join("stderr.log"), "started\ntoken too long\n\n").unwrap();
+        assert_eq!(explanation(&paths, &node, 0, "exit status 1"), Some((2, "token too long".to_owned())));
+        assert_eq!(explanation(&paths, &node, 0, "signal 9"), None);
+    }
+
+    #[test]
+    fn crash_is_explained_only_by_what_its_process_wrote() {
+        let (_dir, paths, node) = run_with_node();
+        let log = paths.node(&node).join("stderr.log");
+        let mut written = String::new();
+        for output in ["FATAL: tolerated\n", "started\nno space\n", "", "FATAL: later\n"] {
+            written.push_str(output);
+            std::fs::write(&log, &written).unwrap();
+            output::mark_exit(&log).unwrap();
+        }
+        assert_eq!(explanation(&paths, &node, 1, "exit status 1"), Some((3, "no space".to_owned())));
+        assert_eq!(explanation(&paths, &node, 2, "exit status 1"), None);
+    }
+
+    #[test]
+    fn cause_in_the_middle_of_a_large_log_has_its_line_number() {
+        let (_dir, paths, node) = run_with_node();
+        let log = paths.node(&node).join("stderr.log");
+        let output = format!("{:200}\n", "fine").repeat(10_000) + "FATAL: no segment\nbye\n";
+        for processes in 1..=3 {
+            std::fs::write(&log, output.repeat(processes)).unwrap();
+            output::mark_exit(&log).unwrap();
+        }
+        assert_eq!(explanation(&paths, &node, 1, "signal 6"), Some((20_003, "FATAL: no segment".to_owned())));
+    }
+}

@@ -1,0 +1,279 @@
+//! A plan as `run.json` has it, and the plan that repeats a recorded run.
+
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use anyhow::{Context, anyhow};
+use history::{RunInfo, RunPaths};
+use reports::{Origin, Promise};
+use targets::Target;
+use workloads::{Feature, evidence};
+
+use super::about::{self, Labels};
+use super::options::is_links;
+use super::{Named, Options, Plan, of_the_load, parse_nemeses};
+use crate::exit::usage;
+use crate::store::{Evidence, Record, RecordedOptions};
+
+/// The version of the format of `run.json`.
+const SCHEMA: u32 = 1;
+
+impl Plan {
+    /// The entries that follow from the plan. A run adds its id, the tested build and the machine.
+    pub(crate) fn to_record(&self) -> Record {
+        let target = &self.target;
+        let (with_options, options) = self.options.to_record();
+
+        let info = RunInfo {
+            schema: SCHEMA,
+            target: target.to_string(),
+            workload: self.workload.to_string(),
+            claim: self.claim().to_owned(),
+            nemesis: self.nemesis.iter().map(ToString::to_string).collect(),
+            nodes: self.node_ids(),
+            seed: self.seed,
+            concurrency: self.concurrency,
+            rate: self.rate,
+            time_limit_ms: self.time_limit_ms,
+            extend_ms: Some(self.extend_ms),
+            expect: self.expect.to_string(),
+            schedule: self.schedule.clone(),
+            ..with_options
+        };
+
+        let origin = Origin {
+            about: about::with(&self.labels.about),
+            campaign: self.labels.campaign.clone(),
+            election_timeout_ms: u64::try_from(target.election_timeout().as_millis()).ok(),
+            promise: self.promise(),
+            ..Origin::default()
+        };
+
+        let unused = self.workload.unused(&target.strict_features());
+        Record {
+            info,
+            origin,
+            options,
+            has_binary: self.binary.is_some() && target.configuration().folder().is_some(),
+            values: target.configuration().values(),
+            key_prefix: target.key_prefix(),
+            own_workload: self.own_workload(),
+            unused_functions: unused.into_iter().map(str::to_owned).collect(),
+            needs_failover: target.properties().needs_failover && self.nodes.len() > 1,
+            evidence: Some(self.evidence()),
+            left_out: self.left_out.clone(),
+            ..Record::default()
+        }
+    }
+
+    /// The plan of a recorded run, with the same schedule.
+    pub(crate) fn of_run(record: &Record, paths: &RunPaths) -> anyhow::Result<Self> {
+        let info = &record.info;
+        let invalid = |error: String| anyhow!("{}: {error}", paths.run().display());
+
+        let target = recorded_target(record, paths).map_err(invalid)?;
+        let options = Options::of_record(record).map_err(invalid)?;
+        let binary = recorded_binary(record, &*target);
+        let target = target.with_choice(options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
+
+        Ok(Self {
+            workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
+            nodes: target.nodes(Some(info.nodes.len())).map_err(usage)?,
+            target,
+            nemesis: parse_nemeses(&info.nemesis).with_context(|| paths.run().display().to_string())?,
+            left_out: record.left_out.clone(),
+            concurrency: info.concurrency,
+            rate: info.rate,
+            time_limit_ms: info.time_limit_ms,
+            extend_ms: info.extend_ms.unwrap_or_default(),
+            extended_ms: info.load_ms.map_or(0, |load| load.saturating_sub(info.time_limit_ms)),
+            seed: info.seed,
+            options,
+            schedule: of_the_load(info),
+            expect: parse(&info.expect).map_err(invalid)?,
+            binary,
+            upgrade_to: info.upgrade.as_ref().map(|upgrade| PathBuf::from(&upgrade.binary)),
+            fail_fast: false,
+            sought_kind: None,
+            labels: Labels::default(),
+        })
+    }
+
+    /// What the target promises. That is about stored data, and does not imply what a lease run checks.
+    fn promise(&self) -> Option<Promise> {
+        let targets::Promise { mut text, source } = self.target.promise(self.isolation())?;
+
+        if self.workload.needs().contains(&Feature::Leases) {
+            text = format!(
+                "{}. The workload also assumes that a lease lasts for its time to live after each \
+                 acknowledged grant or renewal, and does not come back after its end.",
+                text.trim_end().trim_end_matches('.')
+            );
+        }
+        Some(Promise { text, source: source.unwrap_or_default() })
+    }
+
+    fn evidence(&self) -> Evidence {
+        let is_declared = self.target.properties().clients.declares_functions;
+        let unsent = is_declared.then(|| evidence::unsent(&*self.workload, self.target.offers()));
+        Evidence { unsent: unsent.into_iter().flatten().map(str::to_owned).collect() }
+    }
+}
+
+/// The target of a run, by its description if it has one.
+fn recorded_target(record: &Record, paths: &RunPaths) -> Result<Named<dyn Target>, String> {
+    let Some(files) = record.files() else { return record.info.target.parse() };
+
+    let is_existing_cluster = record.key_prefix.is_some();
+    let description =
+        if is_existing_cluster { files.at_present(&paths.dir) } else { files.again(&paths.dir) };
+    description.to_string_lossy().parse()
+}
+
+/// The executable of a run, unless the target is to find its own.
+fn recorded_binary(record: &Record, target: &dyn Target) -> Option<PathBuf> {
+    let info = &record.info;
+
+    // The suite's own executable may have been rebuilt since: then the present one is meant.
+    let is_own = target.provider().executable().is_shakedown() && info.target_digest == info.suite_digest;
+    let is_described = record.origin.target_file.is_some() && !record.has_binary;
+    (!is_own && !is_described).then(|| PathBuf::from(&info.target_binary))
+}
+
+impl Options {
+    /// The entries are in two types, because [`RunInfo`] is public and cannot get new fields.
+    fn to_record(&self) -> (RunInfo, RecordedOptions) {
+        // Without `..`, so that a new option cannot be forgotten.
+        let Self {
+            setting,
+            clients,
+            read_consistency,
+            net,
+            isolation,
+            accept_missing,
+            nemesis_interval,
+            quiet,
+            quorum,
+            disk,
+            availability,
+            keys,
+            latency,
+            latency_dist,
+            topology,
+            node_args,
+            mutant,
+            ignore_traces: _,
+        } = self.clone();
+
+        let info = RunInfo {
+            read_consistency: read_consistency.to_string(),
+            net: if is_links(&net) { None } else { name(net) },
+            isolation,
+            nemesis_interval: name(nemesis_interval),
+            quiet: name(quiet),
+            quorum: name(quorum),
+            disk: name(disk),
+            availability: name(availability),
+            keys,
+            node_args,
+            mutant,
+            ..RunInfo::default()
+        };
+        let others = RecordedOptions {
+            setting,
+            clients,
+            accept_missing,
+            latency: name(latency),
+            latency_dist: name(latency_dist),
+            topology: name(topology),
+        };
+        (info, others)
+    }
+
+    fn of_record(Record { info, options, .. }: &Record) -> Result<Self, String> {
+        Ok(Self {
+            setting: options.setting.clone(),
+            clients: options.clients.clone(),
+            read_consistency: parse(&info.read_consistency)?,
+            net: optional(info.net.as_deref())?,
+            isolation: info.isolation.clone(),
+            accept_missing: options.accept_missing.clone(),
+            nemesis_interval: optional(info.nemesis_interval.as_deref())?,
+            quiet: optional(info.quiet.as_deref())?,
+            quorum: optional(info.quorum.as_deref())?,
+            disk: optional(info.disk.as_deref())?,
+            availability: optional(info.availability.as_deref())?,
+            keys: info.keys.clone(),
+            latency: optional(options.latency.as_deref())?,
+            latency_dist: optional(options.latency_dist.as_deref())?,
+            topology: optional(options.topology.as_deref())?,
+            node_args: info.node_args.clone(),
+            mutant: info.mutant.clone(),
+            ignore_traces: false,
+        })
+    }
+}
+
+fn name<T>(option: Option<Named<T>>) -> Option<String> {
+    option.map(|value| value.to_string())
+}
+
+fn parse<T: FromStr<Err: Display>>(name: &str) -> Result<T, String> {
+    T::from_str(name).map_err(|error| error.to_string())
+}
+
+fn optional<T: FromStr<Err: Display>>(name: Option<&str>) -> Result<Option<T>, String> {
+    name.map(parse).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Command, FromArgMatches};
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::plan::arguments::tests::plan_of;
+
+    const ALL_OPTIONS: &str = "run --setting=late --clients=n1 --read-consistency=local --net=switch \
+        --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
+        --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
+        --topology=line --node-arg=-v --mutant=B1";
+
+    fn repeated(written: Value) -> Plan {
+        Plan::of_run(&serde_json::from_value(written).unwrap(), &RunPaths::new("run")).unwrap()
+    }
+
+    #[test]
+    fn record_is_read_back_as_the_same_plan() {
+        let plan = crate::shrink::tests::plan();
+        assert_eq!(repeated(json!(plan.to_record())), plan);
+    }
+
+    #[test]
+    fn every_option_is_recorded_under_its_name_and_read_back() {
+        let matches = Options::augment_args(Command::new("run")).get_matches_from(ALL_OPTIONS.split(' '));
+        let typed = Options::from_arg_matches(&matches).unwrap();
+
+        let (info, options) = typed.to_record();
+        let written = json!(Record { info, options, ..Record::default() });
+        for (key, value) in json!(typed).as_object().unwrap() {
+            assert_eq!(written.get(key), Some(value), "{key}");
+        }
+
+        assert_eq!(Options::of_record(&serde_json::from_value(written).unwrap()), Ok(typed));
+    }
+
+    #[test]
+    fn empty_entries_are_not_written() {
+        assert_eq!(json!(Record::default()), json!(RunInfo::default()));
+    }
+
+    #[test]
+    fn record_without_later_entries_is_repeated_without_an_extension() {
+        let plan = plan_of("--workload=register --nemesis=none").unwrap();
+        let old = RunInfo { extend_ms: None, ..plan.to_record().info };
+
+        assert_eq!(repeated(json!(old)), Plan { extend_ms: 0, ..plan });
+    }
+}

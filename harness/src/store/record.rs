@@ -1,0 +1,158 @@
+//! `run.json`: what was asked of a run, what was tested, and what the verdict needs besides the events.
+//!
+//! Entries are only added, and an empty one is not written. So the record of an earlier version is translated
+//! by the defaults of these types: the default of a new entry must mean what runs did before it existed.
+//! Old events are translated in [`history::legacy`].
+
+use std::collections::BTreeMap;
+use std::ops::Not;
+use std::path::PathBuf;
+
+use history::{Caveat, MissingFault, RunInfo, RunPaths};
+use reports::Origin;
+use serde::{Deserialize, Serialize};
+use workloads::own::Definition;
+
+use super::fault_name::is_accepted;
+use super::system_files::SystemFiles;
+use super::{read_json, write_json};
+
+/// The contents of `run.json`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Record {
+    /// What all crates read.
+    #[serde(flatten)]
+    pub(crate) info: RunInfo,
+
+    /// What reports show besides.
+    #[serde(flatten)]
+    pub(crate) origin: Origin,
+
+    #[serde(flatten)]
+    pub(crate) options: RecordedOptions,
+
+    /// The digests of [`Self::files`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) target_files: BTreeMap<PathBuf, String>,
+
+    /// Whether the executable of a system is not the one that its description names.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) has_binary: bool,
+
+    /// The values of the placeholders `{value.NAME}`, with those of the setting.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) values: BTreeMap<String, String>,
+
+    /// What all keys of the run begin with. Only runs on an existing cluster have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) key_prefix: Option<String>,
+
+    /// The workload, if the description defines it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) own_workload: Option<Definition>,
+
+    /// Functions of the workload that the target does not offer.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unused_functions: Vec<String>,
+
+    /// Whether the run can be valid only if the leader changed.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) needs_failover: bool,
+
+    /// Runs of earlier versions lack it. They are not searched for gaps, and so keep their verdicts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) evidence: Option<Evidence>,
+
+    /// The faults that the plan left out, because the machine cannot apply them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) left_out: Vec<MissingFault>,
+
+    /// What the run itself could not test.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) caveats: Vec<Caveat>,
+
+    /// Whether one of them is a lack of disk space on the test machine. A campaign repeats such a run.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) lacked_space: bool,
+
+    /// How long the search for forbidden log lines took.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) log_search_ms: Option<u64>,
+}
+
+/// The options of `shakedown run` that [`RunInfo`] lacks, as they were typed.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RecordedOptions {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) setting: Option<String>,
+
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) clients: Vec<String>,
+
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) accept_missing: Vec<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) latency: Option<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) latency_dist: Option<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) topology: Option<String>,
+}
+
+/// What is known before a run about the gaps in its evidence.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Evidence {
+    /// Functions of the workload that the client of the description lacks.
+    pub(crate) unsent: Vec<String>,
+}
+
+impl Record {
+    /// Reads the record of a run of this or an earlier version.
+    pub(crate) fn read(paths: &RunPaths) -> anyhow::Result<Self> {
+        read_json(&paths.run())
+    }
+
+    pub(crate) fn write(&self, paths: &RunPaths) -> anyhow::Result<()> {
+        write_json(&paths.run(), self)
+    }
+
+    /// Changes the stored record of a run.
+    pub(crate) fn update(paths: &RunPaths, change: impl FnOnce(&mut Self)) -> anyhow::Result<()> {
+        let mut record = Self::read(paths)?;
+        change(&mut record);
+        record.write(paths)
+    }
+
+    /// The caveats of the plan and of the run. Missing faults that the user has accepted are not required.
+    pub(crate) fn all_caveats(&self) -> Vec<Caveat> {
+        let mut all: Vec<Caveat> = self.left_out.iter().cloned().map(Caveat::MissingFault).collect();
+        all.extend_from_slice(&self.caveats);
+
+        for caveat in &mut all {
+            if let Caveat::MissingFault(missing) = caveat {
+                missing.required &= !is_accepted(&self.options.accept_missing, &missing.fault);
+            }
+        }
+        all
+    }
+
+    pub(crate) fn missing_faults(&self) -> Vec<MissingFault> {
+        self.all_caveats().iter().filter_map(Caveat::missing_fault).cloned().collect()
+    }
+
+    /// The files of a system that is described by one.
+    pub(crate) fn files(&self) -> Option<SystemFiles> {
+        let target_file = PathBuf::from(self.origin.target_file.as_ref()?);
+        Some(SystemFiles { target_file, target_files: self.target_files.clone() })
+    }
+
+    pub(crate) fn set_files(&mut self, files: SystemFiles) {
+        self.origin.target_file = Some(files.target_file.display().to_string());
+        self.target_files = files.target_files;
+    }
+}

@@ -1,0 +1,55 @@
+//! The entries of `run.json` that reports show besides [`history::RunInfo`]. The harness writes them with the
+//! same types.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::campaign::CampaignLink;
+
+/// Which build a run tested, and what it belongs to. Older runs lack these entries.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Origin {
+    /// `commit`, `branch`, `job` and what `--about` adds.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub about: BTreeMap<String, String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub campaign: Option<CampaignLink>,
+
+    /// The SHA-256 digest of all files that the command of a node names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub build_digest: Option<String>,
+
+    /// The path of the report as the CI system knows it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub report: Option<String>,
+
+    /// The file that describes the system.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target_file: Option<String>,
+
+    /// The time in which the system notices a failed leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub election_timeout_ms: Option<u64>,
+
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "promise_if_valid")]
+    pub promise: Option<Promise>,
+}
+
+/// The promise of the system that the run tested, as its description states it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Promise {
+    pub text: String,
+
+    /// Where the system documents it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub source: String,
+}
+
+/// A promise is only shown, so a malformed one does not make the run unreadable.
+fn promise_if_valid<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Promise>, D::Error> {
+    let entry = serde_json::Value::deserialize(from)?;
+    Ok(Promise::deserialize(entry).ok())
+}
