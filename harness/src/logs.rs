@@ -12,9 +12,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use history::{NodeId, RunPaths};
+use internal::output;
 use internal::text::shortened;
 use memchr::memchr_iter;
-use nemesis::output;
 
 pub(crate) use self::escapes::{plain, without_escapes};
 

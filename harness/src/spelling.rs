@@ -2,7 +2,7 @@
 
 use checker::Claim;
 use history::Format;
-pub(crate) use targets::spelling::{instead, unknown};
+pub(crate) use internal::spelling::{instead, unknown};
 use workloads::Workload;
 
 pub(crate) fn workload(name: &str) -> Result<Box<dyn Workload>, String> {

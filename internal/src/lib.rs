@@ -4,5 +4,8 @@
 //! Code that only one crate needs stays in that crate.
 
 pub mod cluster;
+pub mod exit_status;
 pub mod lists;
+pub mod output;
+pub mod spelling;
 pub mod text;

@@ -4,6 +4,9 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
+/// Shorter secrets are not removed from texts, because they occur by chance.
+pub const LEAST_SECRET_CHARS: usize = 4;
+
 /// How much of a line is quoted.
 const QUOTED_CHARS: usize = 160;
 /// How much of a log counts as its end.

@@ -53,6 +53,6 @@ pub use network::links;
 pub use process::logs::{FindLogs, KeptLog};
 pub use process::registry::Registry;
 pub use process::server::ServerLocation;
-pub use process::{ProcessError, Processes, output, procfs};
+pub use process::{ProcessError, Processes, procfs};
 pub use recovery::heal_everything;
 pub use trigger::{Event, OpenOperation, OpenOperations, Trigger};

@@ -16,7 +16,6 @@ pub mod raft;
 pub mod search;
 pub mod shipped;
 mod sized;
-pub mod spelling;
 pub mod system;
 pub mod target;
 mod template;

@@ -87,8 +87,8 @@ fn log_files(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Ve
     all.retain(|path| path.is_file());
 
     let exits = |log: &Path| match log.extension() {
-        Some(extension) if extension == "gz" => nemesis::output::lines_at_exits(&log.with_extension("")),
-        _ => nemesis::output::lines_at_exits(log),
+        Some(extension) if extension == "gz" => internal::output::lines_at_exits(&log.with_extension("")),
+        _ => internal::output::lines_at_exits(log),
     };
     all.into_iter().map(|path| LogFile { node: node.clone(), exits: exits(&path), path }).collect()
 }

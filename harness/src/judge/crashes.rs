@@ -2,6 +2,7 @@
 
 use checker::run_health;
 use history::{NodeId, RunEvent, RunPaths};
+use internal::exit_status;
 
 use crate::logs::{self, Quote, cause};
 
@@ -25,7 +26,7 @@ fn last_cause(paths: &RunPaths, events: &[RunEvent], node: &NodeId) -> Option<Ru
     let find = |find| logs::first_found(paths, &logs, Some(process), find);
 
     // A program that ends itself often says why in its last line. One that a signal ends does not.
-    let last_line = || find(last_error_or_line).filter(|_| status.starts_with("exit "));
+    let last_line = || find(last_error_or_line).filter(|_| exit_status::code(status).is_some());
     let Quote { file, line, text } = find(cause::cause).or_else(last_line)?;
     Some(RunEvent::ForbiddenLog { time, node: node.clone(), file, line, text })
 }
@@ -39,7 +40,7 @@ fn last_error_or_line(lines: &[String]) -> Option<(usize, String)> {
 #[cfg(test)]
 mod tests {
     use history::Nanos;
-    use nemesis::output;
+    use internal::output;
 
     use super::*;
 

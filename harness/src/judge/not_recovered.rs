@@ -47,7 +47,7 @@ fn running_process(events: &[RunEvent], node: &NodeId) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use history::Nanos;
-    use nemesis::output;
+    use internal::output;
 
     use super::*;
 

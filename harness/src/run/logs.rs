@@ -164,7 +164,7 @@ mod tests {
         let log = paths.node(&node).join("stderr.log");
         for written in ["FATAL: tolerated\n", "FATAL: tolerated\nbad option\n"] {
             std::fs::write(&log, written).unwrap();
-            nemesis::output::mark_exit(&log).unwrap();
+            internal::output::mark_exit(&log).unwrap();
         }
 
         assert!(last_words(&paths, &node, None).ends_with("bad option"));

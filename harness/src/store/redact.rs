@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 use internal::lists::distinct;
+use internal::text::LEAST_SECRET_CHARS;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use targets::system::LEAST_SECRET_CHARS;
 
 use crate::any_of::AnyOf;
 use crate::{files, print};

@@ -114,7 +114,7 @@ impl From<NodeSignal> for rustix::process::Signal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExitStatus {
-    #[display("exit status {_0}")]
+    #[display("{}{_0}", internal::exit_status::CODE_PREFIX)]
     Code(i32),
     #[display("signal {_0}")]
     Signal(i32),

@@ -11,7 +11,6 @@ pub(crate) mod grace;
 pub(crate) mod kill;
 pub(crate) mod limit;
 pub(crate) mod logs;
-pub mod output;
 pub(crate) mod pause;
 pub mod procfs;
 pub(crate) mod registry;

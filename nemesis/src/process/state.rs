@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use history::{Caveat, Nanos, NodeId, RunEvent};
+use internal::output;
 use tokio::sync::{Mutex, mpsc, watch};
 
+use super::Processes;
 use super::grace::Grace;
 use super::logs::NodeLogs;
 use super::procfs::Identity;
 use super::tolerated::Downgrade;
-use super::{Processes, output};
 use crate::clock::NodeClock;
 use crate::disk::{Disk, UNSUPPORTED_CALLS, unsupported};
 use crate::guardian::{ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};

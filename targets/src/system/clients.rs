@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use internal::text::LEAST_SECRET_CHARS;
 use parking_lot::Mutex;
 use workloads::Prefixed;
 
+use super::System;
 use super::file::{Client, TextError, Words};
 use super::template::Values;
-use super::{LEAST_SECRET_CHARS, System};
 use crate::declared::Table;
 use crate::program::{ClientPrograms, Offer, ProgramCommand, greeting};
 use crate::template::RUN;

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use checker::{Claim, Isolation};
+use internal::spelling;
 use jiff::SignedDuration;
 use reqwest::Url;
 use serde::de::value::{MapDeserializer, SeqAccessDeserializer};
@@ -19,7 +20,6 @@ use super::running::{FaultTable, Nodes};
 use super::template::Template;
 use crate::StopSignal;
 use crate::declared::{Protocol, Table};
-use crate::spelling;
 
 /// The words of a command.
 pub(super) type Words = Vec<Spanned<Template>>;

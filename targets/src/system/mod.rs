@@ -40,8 +40,6 @@ use crate::program::Offer;
 use crate::template::{RUN, Secrets, own_value, variable};
 use crate::{Configuration, IsolationLevel, Ports};
 
-/// Shorter secrets are not removed from texts, because they occur by chance.
-pub const LEAST_SECRET_CHARS: usize = 4;
 /// The most bytes of the file, and of each template.
 const FILE_LIMIT_BYTES: u64 = 1 << 20;
 

@@ -1,8 +1,10 @@
 //! Settings: other values and options of a run, which the description of a system names.
 
+use internal::spelling;
+
 use super::System;
 use super::file::Setting;
-use crate::{Configuration, spelling};
+use crate::Configuration;
 
 pub(super) const NODE_ARG: &str = "--node-arg";
 

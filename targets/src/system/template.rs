@@ -74,7 +74,7 @@ impl TryFrom<String> for Template {
     fn try_from(text: String) -> Result<Self, String> {
         let template = Self(text.into());
         let Some(name) = template.0.names().find(|name| !is_known(name)) else { return Ok(template) };
-        Err(match crate::spelling::closest(name, &PLACES.concat()) {
+        Err(match internal::spelling::closest(name, &PLACES.concat()) {
             Some(closest) => format!("unknown placeholder `{{{name}}}`; did you mean `{{{closest}}}`?"),
             None => format!(
                 "unknown placeholder `{{{name}}}`; there are {}; write `{{{{{name}}}}}` for this text itself",

@@ -1,6 +1,7 @@
 //! The workloads that a description defines: `docs/own-workloads.md`.
 
 use internal::lists::distinct;
+use internal::spelling::unknown;
 use toml::Spanned;
 use workloads::Feature;
 use workloads::own::{Definition, JudgedBy};
@@ -12,7 +13,6 @@ use super::template::Template;
 use crate::Configuration;
 use crate::declared::{FUNCTIONS, Table};
 use crate::program::ProgramError;
-use crate::spelling::unknown;
 use crate::template::variable;
 
 impl System {
