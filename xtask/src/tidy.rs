@@ -1,6 +1,8 @@
 //! House rules that a compiler does not check: layers, module documentation, long files, unfinished marks,
 //! broken links.
 
+mod harness;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
@@ -47,6 +49,8 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         let shown = file.strip_prefix(root).unwrap_or(file);
         complaints.extend(source(shown, &text));
     }
+
+    complaints.extend(harness::check(root, &files)?);
 
     let pages = pages(root)?;
     complaints.extend(crate::links::broken(root, &pages)?);

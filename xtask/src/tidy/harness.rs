@@ -1,0 +1,173 @@
+//! House rules inside `harness`: its modules depend on each other in one direction, and only one file knows
+//! the kinds of targets. Tests are exempt.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+use proc_macro2::{Delimiter, TokenStream, TokenTree};
+
+/// The upper modules, and which of them each may use. All other modules, such as `store`, are below them and
+/// may use none, so that no rule can be bypassed through a third module.
+const UPPER_MODULES: [(&str, &[&str]); 5] = [
+    ("plan", &[]),
+    ("judge", &[]),
+    ("run", &["plan", "judge"]),
+    ("shrink", &["plan"]),
+    ("campaign", &["plan", "judge", "run"]),
+];
+/// The command line may use all of them.
+const CLI: &str = "cli";
+
+/// The crates that start and control nodes, and the modules that may use them.
+const NODE_CRATES: [&str; 2] = ["nemesis", "targets"];
+const NODE_MODULES: [&str; 5] = ["plan", "run", "shrink", "campaign", CLI];
+
+/// The file that builds targets.
+const TARGET_BUILDER: &str = "plan/named.rs";
+
+/// Checks those of the workspace's source files that belong to `harness`.
+pub(super) fn check(root: &Path, files: &[PathBuf]) -> anyhow::Result<Vec<String>> {
+    let mut target_types = Vec::new();
+    for file in files.iter().filter(|file| file.starts_with(root.join("targets/src"))) {
+        target_types.extend(implementors(&crate::files::read(file)?));
+    }
+
+    let mut all = Vec::new();
+    for file in files.iter().filter(|file| !file.ends_with("tests.rs")) {
+        let Ok(name) = file.strip_prefix(root.join("harness/src")) else { continue };
+
+        let name = name.to_string_lossy();
+        for complaint in complaints(&name, &crate::files::read(file)?, &target_types)? {
+            all.push(format!("harness/src/{name}: {complaint} (see ARCHITECTURE.md)"));
+        }
+    }
+    Ok(all)
+}
+
+/// The types for which a source file implements `Target`.
+fn implementors(text: &str) -> impl Iterator<Item = String> {
+    let headers = text.lines().filter_map(|line| line.strip_prefix("impl Target for "));
+    headers.filter_map(|header| header.split([' ', '<']).next()).map(str::to_owned)
+}
+
+/// `file` is relative to `harness/src`.
+fn complaints(file: &str, text: &str, target_types: &[String]) -> anyhow::Result<BTreeSet<String>> {
+    let modules: Vec<&str> = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+    let module = modules[0];
+    let tokens = text.parse().map_err(|error| anyhow!("harness/src/{file}: {error}"))?;
+
+    let mut complaints = BTreeSet::new();
+    for path in paths(tokens, &[]) {
+        if let Some(used) = top_module(&path, modules.len()).filter(|used| !may_use(module, used)) {
+            complaints.insert(format!("{module} may not use {used}"));
+        }
+
+        if NODE_CRATES.contains(&path[0].as_str()) && !NODE_MODULES.contains(&module) {
+            complaints.insert(format!("{module} may not use the crate {}", path[0]));
+        }
+
+        // Later segments are variants or functions, as in `Command::Maelstrom`.
+        let named_type = path.iter().find(|segment| segment.starts_with(char::is_uppercase));
+        if let Some(name) = named_type.filter(|name| target_types.contains(name) && file != TARGET_BUILDER) {
+            complaints.insert(format!("only {TARGET_BUILDER} may name the target type {name}"));
+        }
+    }
+    Ok(complaints)
+}
+
+fn may_use(module: &str, used: &str) -> bool {
+    let is_upper = UPPER_MODULES.iter().any(|(name, _)| *name == used);
+    let is_allowed = UPPER_MODULES.iter().any(|(name, allowed)| *name == module && allowed.contains(&used));
+    !is_upper || is_allowed || module == used || module == CLI
+}
+
+/// The module below the crate's root that a path leads to, from a module at this depth.
+fn top_module(path: &[String], depth: usize) -> Option<&String> {
+    if path[0] == "crate" {
+        return path.get(1);
+    }
+
+    let steps_up = path.iter().take_while(|segment| *segment == "super").count();
+    path.get(depth).filter(|_| steps_up == depth)
+}
+
+/// The paths with at least two segments, outside of tests. `a::{b, c}` gives `a::b` and `a::c`.
+///
+/// Tokens include the arguments of macros, which a syntax tree would leave unparsed.
+fn paths(tokens: TokenStream, prefix: &[String]) -> Vec<Vec<String>> {
+    let mut found: Vec<Vec<String>> = Vec::new();
+    let mut path = Vec::new();
+    let mut colons = 0;
+
+    let mut tokens = tokens.into_iter();
+    while let Some(token) = tokens.next() {
+        if is_punct(&token, ':') {
+            colons += 1;
+            continue;
+        }
+        if std::mem::take(&mut colons) != 2 {
+            found.push(std::mem::replace(&mut path, prefix.to_vec()));
+        }
+
+        match token {
+            TokenTree::Ident(segment) => path.push(segment.to_string()),
+            TokenTree::Group(group) if group.to_string().replace(' ', "") == "[cfg(test)]" => {
+                let _end = tokens.find(ends_item);
+            }
+            TokenTree::Group(group) => found.extend(paths(group.stream(), &path)),
+            TokenTree::Punct(_) | TokenTree::Literal(_) => {}
+        }
+    }
+
+    found.push(path);
+    found.retain(|path| path.len() > 1);
+    found
+}
+
+fn is_punct(token: &TokenTree, wanted: char) -> bool {
+    matches!(token, TokenTree::Punct(punct) if punct.as_char() == wanted)
+}
+
+fn ends_item(token: &TokenTree) -> bool {
+    is_punct(token, ';') || matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(file: &str, text: &str) -> Vec<String> {
+        let types: Vec<String> = implementors("impl Target for Raft {").collect();
+        complaints(file, text, &types).unwrap().into_iter().collect()
+    }
+
+    #[test]
+    fn use_against_the_direction_is_seen() {
+        for (file, text, complaint) in [
+            ("judge.rs", "use crate::plan::Plan;", "judge may not use plan"),
+            ("judge/a.rs", "use crate::{exit, run::{self, logs}};", "judge may not use run"),
+            ("plan/a.rs", "fn f() { print!(\"{}\", super::super::judge::A) }", "plan may not use judge"),
+            ("store/mod.rs", "#[cfg(test)] mod tests; use super::plan;", "store may not use plan"),
+            ("judge.rs", "use nemesis::Kind;", "judge may not use the crate nemesis"),
+            ("logs.rs", "fn f(a: targets::Node) {}", "logs may not use the crate targets"),
+            ("run/a.rs", "use targets::raft::Raft as R;", "only plan/named.rs may name the target type Raft"),
+        ] {
+            assert_eq!(found(file, text), [complaint], "{text}");
+        }
+    }
+
+    #[test]
+    fn allowed_uses_tests_and_prose_pass() {
+        for (file, text) in [
+            ("run/mod.rs", "use crate::{judge, plan, store}; use nemesis::Kind;"),
+            ("judge/a.rs", "use super::run; fn f(nemesis: A) {}"),
+            ("judge.rs", "/// [`crate::plan`]\nconst A: &str = \"crate::run\";"),
+            ("store.rs", "#[cfg(test)] mod tests { use crate::plan; use targets::raft::Raft; }"),
+            ("plan/named.rs", "use targets::raft::Raft;"),
+            ("cli/mod.rs", "const A: Command = Command::Raft;"),
+        ] {
+            assert_eq!(found(file, text), [""; 0], "{text}");
+        }
+    }
+}
