@@ -8,8 +8,8 @@ use workloads::Promised;
 
 use crate::durations::duration;
 
-/// The longest time without service and, behind a slash, the longest time until service after a fault was healed; or the share of
-/// operations that have to succeed, where `total` means all.
+/// The longest time without service and, behind a slash, the longest time until service after a fault was
+/// healed; or the share of operations that have to succeed, where `total` means all.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Limits(pub(crate) Promised);
 

@@ -14,9 +14,10 @@ use nemesis::Kind;
 use reports::merged::read_anomalies;
 use serde_json::Value;
 
+use super::Cli;
 use super::list::{self, Rows};
-use super::{Cli, recording};
 use crate::plan::target_of_file;
+use crate::run::log_sources;
 use crate::store::read_json;
 use crate::{exit, files};
 
@@ -157,7 +158,7 @@ fn anomalies() -> Rows {
 }
 
 fn nodes() -> Rows {
-    named_run().iter().flat_map(recording::nodes).map(|node| (node.0, String::new())).collect()
+    named_run().iter().flat_map(log_sources::nodes).map(|node| (node.0, String::new())).collect()
 }
 
 /// Run directories, the newest first, and other paths.

@@ -17,7 +17,7 @@ mod new;
 mod node;
 mod output;
 mod prune;
-pub(crate) mod recording;
+mod recording;
 mod report;
 mod reproduce;
 mod rerun;

@@ -9,14 +9,13 @@ use anyhow::ensure;
 use checker::Budget;
 use history::RunPaths;
 use reports::HistoryInfo;
-use targets::Target;
 
 use super::check;
 use crate::exit::{self, usage};
 use crate::judge::{self, CheckReport, check_progress};
-use crate::plan::Named;
 use crate::progress::Progress;
-use crate::store::{self, Record, redact};
+use crate::run::log_sources;
+use crate::store::{self, redact};
 
 /// The text that identifies a report of a history, near its beginning.
 const MARK: &str = "<meta name=\"generator\" content=\"shakedown report\">";
@@ -70,7 +69,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         let (checked, recorded) = checked.map_err(usage)?;
         check::tell_remarks(&checked);
         // A run that was killed still has its secrets.
-        let target = described(paths).map_err(|error| {
+        let target = log_sources::described(paths).map_err(|error| {
             usage(format!("the report must not contain secrets, but they cannot be determined: {error}"))
         })?;
         let secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
@@ -79,17 +78,11 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         history = secrets.is_empty().then_some(recorded);
         eprintln!("{:>12} the run did not finish; its history was checked now", "note:");
     }
-    for problem in super::recording::render(paths, history).map_err(usage)? {
+    for problem in log_sources::render(paths, history).map_err(usage)? {
         eprintln!("{:>12} {problem}", "note:");
     }
     println!("{:>12} {}", "report:", paths.report().display());
     Ok(exit::VALID)
-}
-
-/// The system of a run, if a file describes it.
-pub(super) fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
-    let files = Record::read(paths).ok().as_ref().and_then(Record::files);
-    files.map(|files| files.again(&paths.dir).to_string_lossy().parse()).transpose()
 }
 
 fn of_history(path: &Path, args: &Args) -> anyhow::Result<u8> {

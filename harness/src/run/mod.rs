@@ -13,7 +13,8 @@ mod home;
 mod load;
 mod load_extension;
 mod load_progress;
-pub(crate) mod logs;
+pub(crate) mod log_sources;
+mod logs;
 pub(crate) mod machine;
 pub(crate) mod overhead;
 mod phase;
@@ -187,7 +188,7 @@ fn report(
     }
 
     judge::write_verdict(&open.paths, verdict)?;
-    match crate::cli::recording::render(&open.paths, recorded) {
+    match log_sources::render(&open.paths, recorded) {
         Ok(problems) => remarks.extend(problems),
         Err(error) => remarks.push(format!("cannot write the report: {error}")),
     }

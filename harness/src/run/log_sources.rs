@@ -1,0 +1,75 @@
+//! Finds the logs and secrets of a stored run, for its report, `logs` and `export --format trace`.
+
+use std::path::Path;
+
+use history::{NodeId, RunPaths};
+use internal::lists::distinct;
+use reports::merged::{LogFile, Sources};
+use targets::{Server, Target};
+
+use super::logs;
+use crate::exit::usage;
+use crate::logs::without_escapes;
+use crate::plan::Named;
+use crate::store::{PARTIAL, Record, redact};
+use crate::{files, judge, print};
+
+/// Writes the report of a run that has a verdict, with these logs. Returns its problems.
+pub(crate) fn render(paths: &RunPaths, history: Option<judge::Recorded>) -> anyhow::Result<Vec<String>> {
+    let paths = RunPaths::new(paths.dir.canonicalize()?);
+    Ok(reports::render_with(&paths, history, sources(&paths)?)?)
+}
+
+pub(crate) fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
+    let is_redacted = paths.verdict().exists() || !paths.dir.to_string_lossy().ends_with(PARTIAL);
+    let target = match described(paths) {
+        Ok(target) => target,
+        Err(error) if is_redacted => {
+            print::notice("note:", &format!("log files that the server writes itself are left out: {error}"));
+            None
+        }
+        Err(error) => {
+            let reason = "the run did not finish and may contain secrets, but they cannot be determined";
+            return Err(usage(format!("{reason}: {error}")));
+        }
+    };
+
+    let secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
+    let names = nodes(paths);
+    let planned = target.as_ref().and_then(|target| target.nodes(Some(names.len())).ok()).unwrap_or_default();
+    let server = |name: &NodeId| planned.iter().find(|node| node.id == *name)?.server.as_deref();
+
+    Ok(Sources {
+        logs: names.iter().flat_map(|node| log_files(paths, node, server(node))).collect(),
+        decode: |line| String::from_utf8_lossy(&without_escapes(line)).into_owned(),
+        redact: Box::new(redact::in_place(&secrets)),
+    })
+}
+
+/// The nodes that have a directory.
+pub(crate) fn nodes(paths: &RunPaths) -> Vec<NodeId> {
+    let folders = files::entries(&paths.nodes());
+    distinct(folders.iter().filter_map(|folder| Some(NodeId(folder.file_name()?.to_str()?.to_owned()))))
+}
+
+fn log_files(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<LogFile> {
+    let mut all = distinct(files::entries(&paths.dir.join(logs::KEPT_LOGS).join(&node.0)));
+    all.extend(logs::of_node(paths, node, server));
+
+    // Stored runs are often compressed to save space.
+    let missing = crate::logs::output(paths, node).into_iter().filter(|log| !log.exists());
+    all.extend(missing.map(|log| log.with_extension("log.gz")));
+    all.retain(|path| path.is_file());
+
+    let exits = |log: &Path| match log.extension() {
+        Some(extension) if extension == "gz" => internal::output::lines_at_exits(&log.with_extension("")),
+        _ => internal::output::lines_at_exits(log),
+    };
+    all.into_iter().map(|path| LogFile { node: node.clone(), exits: exits(&path), path }).collect()
+}
+
+/// The system of a run, if a file describes it.
+pub(crate) fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
+    let files = Record::read(paths).ok().as_ref().and_then(Record::files);
+    files.map(|files| files.again(&paths.dir).to_string_lossy().parse()).transpose()
+}
