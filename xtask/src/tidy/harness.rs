@@ -9,19 +9,20 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// The upper modules, and which of them each may use. All other modules, such as `store`, are below them and
 /// may use none, so that no rule can be bypassed through a third module.
-const UPPER_MODULES: [(&str, &[&str]); 5] = [
+const UPPER_MODULES: [(&str, &[&str]); 6] = [
+    ("interrupts", &[]),
     ("plan", &[]),
     ("judge", &[]),
-    ("run", &["plan", "judge"]),
+    ("run", &["interrupts", "plan", "judge"]),
     ("shrink", &["plan"]),
-    ("campaign", &["plan", "judge", "run"]),
+    ("campaign", &["interrupts", "plan", "judge", "run"]),
 ];
 /// The command line may use all of them.
 const CLI: &str = "cli";
 
 /// The crates that start and control nodes, and the modules that may use them.
 const NODE_CRATES: [&str; 2] = ["nemesis", "targets"];
-const NODE_MODULES: [&str; 5] = ["plan", "run", "shrink", "campaign", CLI];
+const NODE_MODULES: [&str; 6] = ["interrupts", "plan", "run", "shrink", "campaign", CLI];
 
 /// The file that builds targets.
 const TARGET_BUILDER: &str = "plan/named.rs";
