@@ -90,8 +90,7 @@ impl Fault for HalfOpen {
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
         let halved = self.links.grown(cluster, |stats| stats.halved);
         let lost = self.links.grown(cluster, |stats| stats.bytes_lost);
-        (halved > 0)
-            .then(|| format!("{} lost an end, and {lost} bytes", count(halved as usize, "connection")))
+        (halved > 0).then(|| format!("{} lost an end, and {lost} bytes", count(halved, "connection")))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

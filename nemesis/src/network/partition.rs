@@ -153,7 +153,7 @@ impl Fault for Partition {
         // Programs that send each other nothing are separated all the same.
         (bytes + waited + resets > 0 || links.are_routed()).then(|| {
             let outcome = if links.lose_what_is_held() { "held or dropped" } else { "held" };
-            let waited = count(waited as usize, "new connection");
+            let waited = count(waited, "new connection");
             let were = if resets == 1 { "connection was" } else { "connections were" };
             format!("{bytes} bytes were {outcome}, {waited} had to wait, {resets} {were} reset")
         })

@@ -173,7 +173,7 @@ impl Fault for Kill {
             return Some(format!("the disks: {}", self.lost));
         }
         let ended = ended_connections(cluster, &self.victims.nodes) - self.ended_before;
-        (ended > 0).then(|| format!("{} of {nodes} broke", count(ended as usize, "connection")))
+        (ended > 0).then(|| format!("{} of {nodes} broke", count(ended, "connection")))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

@@ -190,7 +190,7 @@ impl Planned {
 
     fn scored(&self, paths: &RunPaths, result: &RunResult) -> anyhow::Result<Scored> {
         let verdict: Verdict = read_json(&paths.verdict())?;
-        let run = Record::read(&paths)?;
+        let run = Record::read(paths)?;
         let failed = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
         let mut checks: Vec<String> = failed.map(|check| check.name.clone()).collect();
         checks.dedup();
