@@ -349,7 +349,7 @@ mod tests {
     fn results_add_up_until_the_server_has_another_version() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir(root.path().join("bench")).unwrap();
-        let system = System { name: "kv".to_owned(), ..toml::from_str("").unwrap() };
+        let system = toml::from_str::<System>("").unwrap().in_folder("kv", false);
         let after = |seed, status, outcome: &str, version: &str| {
             let (outcome, target_version) = (outcome.to_owned(), version.to_owned());
             let result = Some(Ended { outcome, target_version, reason: String::new(), directory: None });
