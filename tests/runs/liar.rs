@@ -210,7 +210,8 @@ impl Clients {
     /// Performs the operations of a worker. An opening or final one is repeated until it succeeds and has nothing more to return.
     async fn work(self, worker: u32, templates: Vec<Template>, is_final: bool) {
         let liar = targets::find("liar").unwrap();
-        let (mut process, mut client) = (worker, liar.clients(&Routes::default()).client(&self.options));
+        let mut process = worker;
+        let mut client = liar.clients(&Routes::default()).client(&self.options);
         let mut observed = Observed::default();
         let record = |process, event| {
             let (time, node) = (self.clock.now(), Some(self.options.home.clone()));

@@ -33,7 +33,8 @@ pub(crate) struct Options {
 
 /// Runs everything, and fails at the first step that fails.
 pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
-    let (budget, seed) = (options.budget, options.seed.unwrap_or_else(crate::time::day));
+    let budget = options.budget;
+    let seed = options.seed.unwrap_or_else(crate::time::day);
     println!("== budget {} min, --seed {seed}", budget.as_secs() / 60);
     step("tests of a build without mutants", || cargo::run("test --workspace --release"))?;
     step("tests without privileges", unprivileged::run)?;

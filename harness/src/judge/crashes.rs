@@ -57,7 +57,8 @@ mod tests {
     fn explanation(paths: &RunPaths, node: &NodeId, crashed: usize, status: &str) -> Option<(u64, String)> {
         let time = Nanos(1);
         let exited = |process| {
-            let (node, status) = (node.clone(), status.to_owned());
+            let node = node.clone();
+            let status = status.to_owned();
             RunEvent::Exited { time, node, pid: 7, status, licensed: process != crashed }
         };
         let mut events = vec![RunEvent::FirstAcknowledged { time }];

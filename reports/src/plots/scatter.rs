@@ -158,7 +158,8 @@ fn sample(points: &[Point], end: Nanos, columns: u64) -> Vec<Point> {
     let rows_per_decade = columns as f64 / 32.0;
     let row = |point: &Point| ((point.latency.0.max(1) as f64).log10() * rows_per_decade) as u64;
     let cell = |point: &Point, row: u64| (point.time.0 / width, row, point.outcome, point.is_completed);
-    let (mut cells, mut slowest) = (BTreeMap::new(), BTreeMap::new());
+    let mut cells = BTreeMap::new();
+    let mut slowest = BTreeMap::new();
     for point in points {
         let kept = cells.entry(cell(point, row(point))).or_insert(*point);
         *kept = min_by_key(*kept, *point, hash);

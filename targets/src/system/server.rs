@@ -92,7 +92,8 @@ impl System {
         for (name, left_out) in [("peers", None), ("others", Some(&launch.node))] {
             let nodes: Vec<_> =
                 launch.members().filter(|(node, _)| Some(*node) != left_out).map(one).collect();
-            let (list, text) = (format!("{name}..."), nodes.join(&peers.join));
+            let list = format!("{name}...");
+            let text = nodes.join(&peers.join);
             values = values.with(name, &text).with(&list, &text);
             values.lists.push((list, nodes));
         }

@@ -32,7 +32,8 @@ fn node(number: usize, applied: u64) -> (Peer, Receiver<String>) {
 #[tokio::test]
 async fn members_are_accepted_only_from_a_node_that_is_up_to_date() {
     let nodes = [node(1, 7).0, node(2, 7).0, node(3, 6).0];
-    let (probe, membership) = (Raft.status_probe(&Routes::default()), Raft.membership().unwrap());
+    let probe = Raft.status_probe(&Routes::default());
+    let membership = Raft.membership().unwrap();
     for (node, leads) in nodes.iter().zip([true, false]) {
         let leadership = eventually(async || probe.leadership(node.client).await).await;
         assert_eq!(leadership, Some(Leadership { leads, term: 3 }));

@@ -94,7 +94,8 @@ mod tests {
     #[test]
     fn text_of_an_earlier_process_does_not_count() {
         let dir = tempfile::tempdir().unwrap();
-        let (log, logs) = ([dir.path().join("stdout.log")], ReadyLogs::default());
+        let log = [dir.path().join("stdout.log")];
+        let logs = ReadyLogs::default();
         let found = |pid| is_ready(&logs, pid, &log);
         assert!(!found(1));
         fs::write(&log[0], "starting\nlistening on 80\n").unwrap();
