@@ -19,6 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// A client that sends each request at most once, and only to the address of the request.
 pub fn client(timeout: Duration) -> Client {
     Client::builder()
+        .tls_certs_only([])
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
