@@ -152,6 +152,10 @@ impl Plan {
         self.nodes.iter().map(|node| node.id.clone()).collect()
     }
 
+    pub(crate) fn roles(&self) -> history::Roles {
+        self.target.roles(&self.nodes)
+    }
+
     /// Whether the run starts any node, and so controls a process, its disk and its network.
     pub(crate) fn starts_nodes(&self) -> bool {
         self.nodes.iter().any(|node| node.server.is_some())

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use history::{Caveat, Clock, Nanos, NodeId, RunEntry, RunEvent};
+use history::{Caveat, Clock, Nanos, NodeId, Roles, RunEntry, RunEvent};
 use internal::cluster::Reply;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -72,6 +72,10 @@ pub type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 #[async_trait]
 pub trait Cluster: Send + Sync + 'static {
     fn processes(&self) -> &Processes;
+
+    fn roles(&self) -> Roles {
+        Roles::uniform(self.processes().nodes())
+    }
 
     /// The links between nodes, and between clients and nodes.
     fn links(&self) -> &Links;

@@ -11,6 +11,9 @@ use crate::campaign::CampaignLink;
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Origin {
+    /// The roles of the nodes; empty if the system names none.
+    #[serde(default, skip_serializing_if = "history::Roles::is_uniform")]
+    pub roles: history::Roles,
     /// `commit`, `branch`, `job` and what `--about` adds.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub about: BTreeMap<String, String>,

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checker::{AvailabilityLimits, Claim, Isolation};
-use history::Framing;
+use history::{Framing, Roles};
 use serde::Serialize;
 use workloads::{Feature, Workload};
 
@@ -266,6 +266,11 @@ pub trait Target: Send + Sync {
             return Err(format!("{subject} can have between 1 and {most}"));
         }
         provider.nodes(count).map_err(|fixed| format!("{subject} {fixed}"))
+    }
+
+    /// The roles of the nodes that [`Self::nodes`] has returned.
+    fn roles(&self, nodes: &[Node]) -> Roles {
+        Roles::uniform(nodes.iter().map(|node| node.id.clone()).collect())
     }
 
     /// Whether a cluster can have more than one node.

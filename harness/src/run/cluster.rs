@@ -21,7 +21,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use history::{NodeId, RunPaths};
+use history::{NodeId, Roles, RunPaths};
 use nemesis::links::{Latency, Messaging};
 use nemesis::{EventSink, Kind, Links, Processes, Upgrade};
 use parking_lot::Mutex;
@@ -54,6 +54,7 @@ pub(crate) struct RunCluster {
     /// The addresses for clients, through the links.
     pub(crate) endpoints: BTreeMap<NodeId, SocketAddr>,
     pub(crate) nodes: Vec<NodeId>,
+    pub(crate) roles: Roles,
     planned: BTreeMap<NodeId, Node>,
     /// The addresses for the harness, which bypass the links.
     direct: BTreeMap<NodeId, SocketAddr>,
@@ -119,6 +120,7 @@ impl RunCluster {
             ready_logs: ReadyLogs::default(),
             endpoints: network.endpoints,
             nodes,
+            roles: plan.roles(),
             planned: plan.nodes.iter().map(|node| (node.id.clone(), node.clone())).collect(),
             direct: network.direct,
             leader: watch::Sender::new(None),

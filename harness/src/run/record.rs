@@ -42,6 +42,7 @@ pub(super) async fn begin(
     let final_dir = store.join(&open.run_id);
 
     let mut record = plan.to_record();
+    record.origin.roles = plan.roles();
     if let Some(files) = files {
         files.keep(&open.paths.dir)?;
         record.set_files(files);

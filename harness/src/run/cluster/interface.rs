@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use history::NodeId;
+use history::{NodeId, Roles};
 use internal::cluster::Reply;
 use nemesis::{Cluster, CustomFault, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
 use targets::{Launch, Membership, Peer};
@@ -43,6 +43,10 @@ impl RunCluster {
 
 #[async_trait]
 impl Cluster for RunCluster {
+    fn roles(&self) -> Roles {
+        self.roles.clone()
+    }
+
     fn processes(&self) -> &Processes {
         &self.processes
     }
