@@ -137,7 +137,7 @@ pub fn descendants(pid: i32) -> BTreeSet<Identity> {
     with_descendants(children(pid))
 }
 
-fn with_descendants(mut open: Vec<i32>) -> BTreeSet<Identity> {
+pub(super) fn with_descendants(mut open: Vec<i32>) -> BTreeSet<Identity> {
     let mut found = BTreeSet::new();
     while let Some(pid) = open.pop() {
         if let Some(identity) = identity(pid)

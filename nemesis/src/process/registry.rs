@@ -43,6 +43,19 @@ impl Registry {
         self.sockets().find(|(socket, _)| *socket == inode).map(|(_, node)| node)
     }
 
+    /// Whether a program that the harness started itself holds a socket, such as `init` or a client program.
+    /// It cannot be a node that has yet to be registered, because nodes descend from the guardian.
+    pub(crate) fn is_of_own_program(&self, inode: u64) -> bool {
+        let mut children = procfs::children(procfs::own_pid());
+
+        // Without a guardian, nodes are among the children.
+        let Some(guardian) = children.iter().position(|pid| *pid == self.guardian) else { return false };
+        children.swap_remove(guardian);
+
+        let programs = procfs::with_descendants(children);
+        programs.iter().any(|program| procfs::sockets(program.pid).contains(&inode))
+    }
+
     /// All sockets of all nodes, by inode.
     pub fn owners(&self) -> HashMap<u64, NodeId> {
         self.sockets().collect()
@@ -59,7 +72,29 @@ impl Registry {
 
 #[cfg(test)]
 mod tests {
+    use std::os::fd::OwnedFd;
+    use std::os::unix::net::UnixStream;
+    use std::process::{Command, Stdio};
+
     use super::*;
+
+    #[test]
+    fn socket_of_a_child_is_recognized_while_the_guardian_lives() {
+        let (connection, socket) = UnixStream::pair().unwrap();
+        let inode = rustix::fs::fstat(&socket).unwrap().st_ino;
+        let mut program = Command::new("cat").stdin(OwnedFd::from(socket)).spawn().unwrap();
+        let mut guardian = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+
+        let registry = Registry::below(guardian.id().cast_signed());
+        assert!(registry.is_of_own_program(inode));
+        assert!(!registry.is_of_own_program(u64::MAX));
+
+        guardian.wait().unwrap();
+        assert!(!registry.is_of_own_program(inode), "it may be an orphan of the guardian");
+
+        drop(connection);
+        program.wait().unwrap();
+    }
 
     #[test]
     fn socket_of_a_registered_process_has_an_owner() {

@@ -151,6 +151,9 @@ impl Proxy {
             if let Some(node) = self.registry.owner(inode) {
                 return Ok(Some(node.into()));
             }
+            if is_client && self.registry.is_of_own_program(inode) {
+                return Ok(Some(Endpoint::Clients));
+            }
             if self.inode(accepted, peer).ok().flatten() != Some(inode) {
                 return Ok(None);
             }
