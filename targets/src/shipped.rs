@@ -42,7 +42,12 @@ impl Shipped {
         let text = self.files.iter().find(|(name, _)| *name == self.file_name());
         let text = text.map(|(_, text)| String::from_utf8_lossy(text)).unwrap_or_default();
         let table: toml::Table = toml::from_str(&text).unwrap_or_default();
-        table.get("description").and_then(toml::Value::as_str).unwrap_or_default().to_owned()
+
+        let description = table.get("description").and_then(toml::Value::as_str).unwrap_or_default();
+        match table.get("never_run").and_then(toml::Value::as_bool) {
+            Some(true) => format!("{description} (never run against its real server)"),
+            _ => description.to_owned(),
+        }
     }
 
     /// Writes its folder to the cache, unless it is there; returns the path of the description.

@@ -95,6 +95,8 @@ pub struct Properties<'a> {
     pub has_late_messages: bool,
     /// Whether it responds only to the requests of one workload, which the user has to name.
     pub serves_one_workload: bool,
+    /// Whether its description was never run against the real server.
+    pub is_never_run: bool,
     /// Whether a run with faults is at best `unknown` without a leader change.
     pub needs_failover: bool,
     pub clients: ClientProperties,
@@ -117,6 +119,7 @@ impl Properties<'static> {
         has_local_reads: false,
         has_late_messages: false,
         serves_one_workload: false,
+        is_never_run: false,
         needs_failover: false,
         clients: ClientProperties { declares_functions: false, is_concurrent: false, shares_set: false },
     };

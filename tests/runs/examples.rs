@@ -45,6 +45,22 @@ fn fixed_primary_does_not_test_a_promise_about_failovers() {
 }
 
 #[test]
+fn description_that_never_ran_is_marked_in_the_list_at_the_start_and_in_the_report() {
+    let mark = "never run against its real server";
+    let dir = Folder::in_memory();
+    dir.bash(0, &format!("cp '{ROOT}'/examples/python-kv/{{mykv.py,async.toml}} ."));
+    dir.write("async.toml", &format!("never_run = true\n{}", dir.read("async.toml")));
+
+    let listed = dir.run(0, "list targets");
+    let marked = listed.lines().filter(|line| line.contains(mark)).filter_map(|line| line.split(' ').next());
+    assert_eq!(marked.collect::<Vec<_>>(), ["cockroachdb", "redpanda", "scylladb", "tidb"]);
+
+    let output = dir.run(1, &format!("run ./async.toml --seed {SEED} --time-limit {LOAD} --nemesis none"));
+    assert!(output.lines().any(|line| line.contains("Warning") && line.contains(mark)), "{output}");
+    assert!(dir.read("store/latest/report.html").contains(mark));
+}
+
+#[test]
 fn asynchronous_copies_give_stale_reads_and_lose_writes() {
     let dir = Folder::in_memory();
     run(&dir, Violation, "$ROOT/examples/python-kv/async.toml", "none");

@@ -56,6 +56,8 @@ struct System {
     #[serde(default)]
     description: String,
     #[serde(default)]
+    never_run: bool,
+    #[serde(default)]
     settings: BTreeMap<String, Setting>,
 }
 
@@ -106,6 +108,12 @@ pub(crate) fn sample(root: &Path, shakedown: &Path, work: &Path) -> anyhow::Resu
 pub(crate) fn check_page(root: &Path) -> anyhow::Result<()> {
     let is_current = fs::read_to_string(root.join(PAGE))? == page(root)?;
     ensure!(is_current, "{} is out of date: `cargo xtask systems NAME` writes it", PAGE);
+
+    let results = results(root)?;
+    for System { name, never_run, .. } in systems(root)? {
+        let has_run = results.contains_key(&name);
+        ensure!(never_run != has_run, "{name}: `never_run` must be {}, according to {RESULTS}", !has_run);
+    }
     Ok(())
 }
 
@@ -249,7 +257,7 @@ or the driver is missing, a run prints the commands that install it. [etcd and P
 
 A system marked **never run** has not been tested with its real server, which is in no package registry that this
 project uses. Its *twin* is another server with the same protocol. A twin tests the client and the description, and
-says nothing about the system itself.
+says nothing about the system itself. `list targets`, the start of a run and its report show the mark, too.
 
 | system | default configuration | tested version | valid runs |
 |---|---|---|---|

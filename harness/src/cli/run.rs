@@ -64,6 +64,9 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     let load =
         format!("{} and the workload {}", count(plan.concurrency as usize, "client"), plan.workload.name());
     line("Would run", &format!("{cluster}, {load} for {seconds} s"));
+    if let Some(warning) = plan.never_run_warning() {
+        line("Warning", &warning);
+    }
     line("Faults", &faults(plan));
     for group in MissingFault::grouped(&plan.left_out) {
         line("Left out", &group);

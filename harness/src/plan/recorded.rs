@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use anyhow::{Context, anyhow};
-use history::{RunInfo, RunPaths};
+use history::{Caveat, RunInfo, RunPaths};
 use reports::{Origin, Promise};
 use targets::Target;
 use workloads::{Feature, evidence};
@@ -63,8 +63,20 @@ impl Plan {
             needs_failover: target.properties().needs_failover && self.nodes.len() > 1,
             evidence: Some(self.evidence()),
             left_out: self.left_out.clone(),
+            caveats: self.never_run_warning().map(|detail| Caveat::Remark { detail }).into_iter().collect(),
             ..Record::default()
         }
+    }
+
+    /// What the user has to know about a description with `never_run`, before the run and in its verdict.
+    pub(crate) fn never_run_warning(&self) -> Option<String> {
+        self.target.properties().is_never_run.then(|| {
+            format!(
+                "The description of {} was never run against its real server by its authors, so a failure \
+                 can be a mistake in the description or its client.",
+                self.target
+            )
+        })
     }
 
     /// The plan of a recorded run, with the same schedule.

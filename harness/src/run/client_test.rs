@@ -73,6 +73,9 @@ async fn with_cluster(
     mut interrupted: watch::Receiver<bool>,
 ) -> anyhow::Result<u8> {
     eprintln!("{:>12} {} ({})", "Starting", plan.target.name(), count(plan.nodes.len(), "node"));
+    if let Some(warning) = plan.never_run_warning() {
+        eprintln!("{:>12} {warning}", "Warning");
+    }
     if let Some(addresses) = addresses::joined(plan) {
         eprintln!("{:>12} {addresses} with a few hundred operations", "Loading");
     }

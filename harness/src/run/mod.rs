@@ -78,6 +78,10 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
 
 /// Checks that this machine has what the plan needs.
 fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
+    if let Some(warning) = plan.never_run_warning() {
+        progress.line("Warning", &warning);
+    }
+
     let binaries = Binaries::find(plan)?;
     plan::missing::check(plan)?;
 

@@ -137,6 +137,7 @@ pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextErr
     all.extend(description.env.values().map(|value| (slice::from_ref(value), OF_NODE)));
     all.extend([
         (slice::from_ref(&peers.each), OF_PEER),
+        (&description.path, &[]),
         (server.as_slice(), &[]),
         (install.as_slice(), &[]),
     ]);

@@ -56,6 +56,9 @@ pub(super) struct Description {
     /// The templates of files, by the path in the directory of a node.
     #[serde(default)]
     pub(super) files: BTreeMap<Spanned<String>, Spanned<String>>,
+    /// Patterns of folders that come first in the search path of a node.
+    #[serde(default)]
+    pub(super) path: Words,
     /// Further files that client program and scripts need.
     #[serde(default)]
     pub(super) keep: Vec<Spanned<String>>,
@@ -87,6 +90,9 @@ pub(super) struct Description {
     pub(super) promise: Option<String>,
     /// Where its documentation says so.
     pub(super) promise_source: Option<Source>,
+    /// Whether the file follows the documentation only, and was never run against the real server.
+    #[serde(default)]
+    pub(super) never_run: bool,
     /// The faults of a run that names none.
     pub(super) faults: Option<Vec<String>>,
     /// Whether a run with faults tests the promise only if another node becomes the leader.

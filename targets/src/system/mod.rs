@@ -14,6 +14,7 @@ mod file;
 mod installed;
 mod installers;
 mod running;
+mod search_path;
 mod server;
 mod setting;
 mod status;

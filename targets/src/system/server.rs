@@ -34,6 +34,7 @@ impl Server for System {
         let args = self.words(self.description.command.get_ref(), &values).into_iter().skip(1).chain(further);
         let env =
             self.description.env.iter().map(|(name, value)| (name.clone(), values.fill(value.get_ref())));
+        let env = self.search_path().into_iter().chain(env);
         let files = self.files.iter().map(|(path, template)| (path.clone(), values.fill(template)));
         NodeCommand { args: args.collect(), env: env.collect(), files: files.collect() }
     }

@@ -29,6 +29,7 @@ impl Target for System {
             election_timeout: self.description.election_timeout,
             request_timeout: self.description.request_timeout,
             claim: self.description.claim,
+            is_never_run: self.description.never_run,
             offers: &self.features,
             isolation_levels: self.isolation.as_slice(),
             needs_failover: self.description.needs_failover,
