@@ -1,5 +1,6 @@
 cluster_name: shakedown
 listen_address: {ip}
+broadcast_address: {advertised}
 rpc_address: {ip}
 native_transport_port: {port}
 seed_provider:

@@ -3,3 +3,5 @@ default_topic_replications: 3
 write_caching_default: "false"
 auto_create_topics_enabled: false
 storage_min_free_bytes: 10485760
+# By default each replica reserves 32 MiB, which is 6 GiB for the topics of a run.
+segment_fallocation_step: 32768

@@ -1,6 +1,7 @@
 cluster_name: shakedown
 workdir: {data}
 listen_address: {ip}
+broadcast_address: {advertised}
 rpc_address: {ip}
 native_transport_port: {port}
 api_address: {ip}

@@ -41,6 +41,7 @@ def scylla(configuration: dict[str, Any]) -> dict[str, Any]:
     seeds = configuration["seed_provider"][0]["parameters"][0]["seeds"]
     return {
         "ip": configuration["listen_address"],
+        "advertised": configuration["broadcast_address"],
         "port": configuration["native_transport_port"],
         "data": configuration["workdir"],
         "peers": seeds.split(","),
