@@ -178,6 +178,16 @@ pub trait Target: Send + Sync {
     /// What can be asked or ordered.
     fn control(&self) -> &dyn Control;
 
+    /// One of its named roles, as a system of its own.
+    fn part(&self, _role: &str) -> Option<&dyn Target> {
+        None
+    }
+
+    /// What can be asked or ordered of one role. [`Self::control`] is that of the role that serves clients.
+    fn control_of(&self, role: &str) -> &dyn Control {
+        self.part(role).map_or_else(|| self.control(), Target::control)
+    }
+
     fn configuration(&self) -> &dyn Configuration {
         &configuration::Empty
     }
@@ -348,6 +358,7 @@ pub(crate) mod tests {
             client_listen: address(2),
             peer_listen: address(2),
             peers: (1..=3).map(|n| (NodeId::numbered(n), address(50 + n))).collect(),
+            cluster: [].into(),
             mutant: None,
             joins: None,
             loses_power: false,

@@ -226,7 +226,7 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
 /// Whether nothing is between the nodes, because their ports for peers are unknown.
 pub(super) fn lacks_peer_links(plan: &Plan) -> bool {
     let mut ports = plan.nodes.iter().filter_map(Node::fixed_ports);
-    plan.net() != Net::Switch && ports.any(|ports| ports.peers.is_empty())
+    plan.net() != Net::Switch && ports.any(|ports| ports.lack_proxies)
 }
 
 /// Faults after which the run waits for a node to catch up.

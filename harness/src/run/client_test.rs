@@ -109,8 +109,7 @@ async fn test(
     let Some(object) = Object::all_of(offered).next() else {
         return without_faults(target, cluster, output).await.map(|()| 0);
     };
-    let deadline = Instant::now() + plan.target.start_timeout();
-    cluster.initialize(deadline).await?;
+    let deadline = cluster.initialize().await?;
 
     let mut clients = Clients::start(cluster, object, deadline, output).await?;
     functions::call_all(offered, &mut clients, output).await?;

@@ -3,6 +3,7 @@
 //! This is the only place that combines what the target knows (arguments, leader, requests) with what the nemesis knows
 //! (processes, links).
 
+mod controls;
 mod interface;
 mod launcher;
 mod leader;
@@ -13,6 +14,7 @@ pub(super) mod reach;
 mod ready;
 mod ready_logs;
 mod replicas;
+mod startup;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -20,18 +22,17 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use history::{NodeId, Roles, RunPaths};
 use nemesis::links::{Latency, Messaging};
 use nemesis::{EventSink, Kind, Links, Processes, Upgrade};
 use parking_lot::Mutex;
 use targets::maelstrom::services::services;
-use targets::{
-    Clients, Launch, Membership, NODE_LIMIT, Node, Operator, Routes, Server, StatusProbe, Target, maelstrom,
-};
+use targets::{Clients, Launch, NODE_LIMIT, Node, Routes, Server, Target, maelstrom};
 use tokio::sync::watch;
 use workloads::Request;
 
+use self::controls::RoleControl;
 use self::launcher::{Launcher, RUN_VARIABLE};
 use self::leader::Claims;
 use self::network::{AddressBlock, ListenAddresses, Network};
@@ -58,7 +59,7 @@ pub(crate) struct RunCluster {
     planned: BTreeMap<NodeId, Node>,
     /// The addresses for the harness, which bypass the links.
     direct: BTreeMap<NodeId, SocketAddr>,
-    probe: Arc<dyn StatusProbe>,
+    controls: BTreeMap<String, RoleControl>,
     pub(crate) logs: RunLogs,
     ready_logs: ReadyLogs,
     pub(crate) clients: Arc<dyn Clients>,
@@ -66,8 +67,6 @@ pub(crate) struct RunCluster {
     leader: watch::Sender<Option<NodeId>>,
     claims: Mutex<Claims>,
     upgrade: Option<Upgrade>,
-    operator: Option<Box<dyn Operator>>,
-    membership: Option<Box<dyn Membership>>,
     launches: BTreeMap<NodeId, Launch>,
     launcher: Launcher,
     /// The requests of the harness: one that reads, and then one that writes if there is one.
@@ -80,7 +79,7 @@ pub(crate) struct RunCluster {
 }
 
 impl RunCluster {
-    /// Starts the guardian, the links and every node. The nodes may not be ready yet.
+    /// Starts the guardian and the links. The nodes start with [`Self::initialize`].
     pub(crate) async fn start(
         plan: &Plan,
         binaries: &Binaries,
@@ -107,9 +106,7 @@ impl RunCluster {
 
         let cluster = Self {
             clients: target.clients(&routes(&network.endpoints)),
-            probe: target.control().status_probe(&routes(&network.direct)).into(),
-            operator: target.control().operator(),
-            membership: target.control().membership(),
+            controls: controls::open(&*target, &plan.roles(), &routes(&network.direct)),
             upgrade: launcher.upgrade(binaries).await?,
             launches: launches(plan, &network, paths),
             launcher,
@@ -130,19 +127,10 @@ impl RunCluster {
             paths: paths.clone(),
             addresses,
         };
-        cluster.launch_all(plan).await?;
+        for launch in cluster.launches.values() {
+            cluster.launcher.register(plan, launch)?;
+        }
         Ok(Arc::new(cluster))
-    }
-
-    async fn launch_all(&self, plan: &Plan) -> anyhow::Result<()> {
-        for launch in self.launches.values() {
-            self.launcher.register(plan, launch)?;
-        }
-        for node in self.nodes.iter().filter(|node| self.server(node).is_some()) {
-            self.logs.keep(&self.processes, node).await?;
-            self.processes.launch(node).await.with_context(|| format!("cannot start node {node}"))?;
-        }
-        Ok(())
     }
 
     fn server(&self, node: &NodeId) -> Option<&dyn Server> {
@@ -198,11 +186,14 @@ impl RunCluster {
         if let Some(mistake) = self.links.first_mistake() {
             bail!("node {mistake}");
         }
-        let Some(node) = self.nodes.iter().find(|node| !self.processes.is_running(node)) else {
+        ensure!(!self.processes.guardian_died(), "the guardian ended before the test began");
+
+        // A node that waits for another role does not run either, but has not ended.
+        let mut down = self.nodes.iter().filter(|node| !self.processes.is_running(node));
+        let Some((node, (_, status))) = down.find_map(|node| Some((node, self.processes.last_end(node)?)))
+        else {
             return Ok(());
         };
-        let status =
-            self.processes.last_end(node).map_or("no status".into(), |(_, status)| status.to_string());
         bail!(
             "node {node} did not start: it ended with {status} before the test began. {}{}",
             self.advice_after_exit(node),
@@ -264,17 +255,22 @@ fn messaging(plan: &Plan, paths: &RunPaths) -> Messaging {
 
 fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId, Launch> {
     let loses_power = plan.needs_disks();
+    let roles = plan.roles();
     let launch = |(node, listens): (&NodeId, &ListenAddresses)| {
+        let role = roles.of(node).expect("invariant: every node has a role");
+        let cluster = &network.peers[node];
+
         let launch = Launch {
             node: node.clone(),
             data: paths.node(node).join("data"),
             trace: paths.trace_plain(node),
             client_listen: listens.clients,
             peer_listen: listens.peers,
-            peers: network.peers[node].clone(),
+            peers: role.nodes.iter().map(|peer| (peer.clone(), cluster[peer])).collect(),
+            cluster: cluster.clone(),
             mutant: plan.options.mutant.clone(),
             joins: None,
-            loses_power,
+            loses_power: loses_power && role.keeps_data,
         };
         (node.clone(), launch)
     };

@@ -103,7 +103,8 @@ pub(super) fn ports(description: &Description, mut values: Values) -> Result<Por
     if clients.contains(&0) {
         return Err("port: must be between 1 and 65535".to_owned().into());
     }
-    Ok(Ports { clients, peers: description.peer_ports.clone(), status })
+    let peers = description.peer_ports.clone();
+    Ok(Ports { clients, lack_proxies: peers.is_empty(), peers, status })
 }
 
 /// All commands of a description, each with the placeholders of its place.

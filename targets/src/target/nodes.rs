@@ -19,6 +19,10 @@ const PROGRAM_LIMIT: usize = 50;
 #[derive(Clone, derive_more::Debug)]
 pub struct Node {
     pub id: NodeId,
+    /// The name of its role; empty if the system names none.
+    pub role: String,
+    /// The roles that have to be ready before its first start.
+    pub after: Vec<String>,
     /// How its process is launched; `None` if shakedown does not control it.
     #[debug(skip)]
     pub server: Option<Arc<dyn Server>>,
@@ -75,11 +79,14 @@ pub enum Peering {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ports {
     /// Those for clients; the first is that of [`ClientOptions::endpoints`](crate::ClientOptions::endpoints).
+    /// The node of a role may have none.
     pub clients: Vec<u16>,
     /// Those between nodes, as far as links can intercept them. With a switch they are not needed.
     pub peers: Vec<u16>,
     /// Those for status requests, beside the ones for clients.
     pub status: Vec<u16>,
+    /// Whether other nodes connect to ports that are unknown, so that only a switch can be between them.
+    pub lack_proxies: bool,
 }
 
 /// What a run waits for after the start of a node.
@@ -158,12 +165,16 @@ impl Provider {
         match &self.0 {
             Source::Started { server, transport, readiness } => Node {
                 id: NodeId::numbered(position + 1),
+                role: String::new(),
+                after: Vec::new(),
                 server: Some(server.clone()),
                 transport: transport.clone(),
                 readiness: readiness.clone(),
             },
             Source::Existing { addresses, .. } => Node {
                 id: NodeId::numbered(position + 1),
+                role: String::new(),
+                after: Vec::new(),
                 server: None,
                 transport: Transport::Address(addresses[position].clone()),
                 readiness: Readiness::Response,
@@ -171,6 +182,8 @@ impl Provider {
             // Maelstrom counts from 0, and its programs rely on that.
             Source::Messages(server) => Node {
                 id: NodeId::numbered(position),
+                role: String::new(),
+                after: Vec::new(),
                 server: Some(server.clone()),
                 transport: Transport::Stdio,
                 readiness: Readiness::Response,

@@ -26,6 +26,11 @@ pub trait Server: Send + Sync {
         None
     }
 
+    /// The command that runs once after that, when all nodes are ready: to load a schema, for example.
+    fn preparation(&self, _launch: &Launch) -> Option<Vec<String>> {
+        None
+    }
+
     /// Strings that must not occur in its logs, such as the beginnings of panics and failed assertions.
     fn forbidden_log(&self) -> Vec<&str>;
 
@@ -93,8 +98,11 @@ pub struct Launch {
     pub client_listen: SocketAddr,
     /// The address on which it listens for peers.
     pub peer_listen: SocketAddr,
-    /// The address by which it reaches each node, including itself. Under [`Advertised`](super::Peering::Advertised) it is the same for all nodes.
+    /// The address by which it reaches each node of its role, including itself. Under
+    /// [`Advertised`](super::Peering::Advertised) it is the same for all nodes.
     pub peers: BTreeMap<NodeId, SocketAddr>,
+    /// The same for the nodes of all roles.
+    pub cluster: BTreeMap<NodeId, SocketAddr>,
     /// The mutant to run, for targets that have mutants.
     pub mutant: Option<String>,
     /// The members, including this node, when it joins an existing cluster with an empty data directory; `None` when it starts a

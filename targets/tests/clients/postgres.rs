@@ -70,6 +70,7 @@ impl Server {
             client_listen: self.address,
             peer_listen: self.address,
             peers: BTreeMap::new(),
+            cluster: BTreeMap::new(),
             mutant: None,
             joins: None,
             loses_power: false,

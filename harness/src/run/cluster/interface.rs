@@ -21,14 +21,14 @@ impl RunCluster {
         Ok(Peer { client, address: self.launches[node].peers[node], node: node.clone() })
     }
 
-    fn membership(&self) -> Result<&dyn Membership, &'static str> {
-        self.membership.as_deref().ok_or("this target offers no membership changes")
+    fn membership(&self, node: &NodeId) -> Result<&dyn Membership, &'static str> {
+        self.membership_of(node).ok_or("this target offers no membership changes")
     }
 
     /// Waits until a node has applied so much; returns how much it has.
     async fn applies(&self, node: &NodeId, wanted: u64, deadline: Instant) -> Result<u64, String> {
         loop {
-            let replica = self.probe.replica(self.direct[node]).await;
+            let replica = self.probe_of(node).replica(self.direct[node]).await;
             if let Some(replica) = replica.filter(|replica| replica.applied >= wanted) {
                 return Ok(replica.applied);
             }
@@ -68,18 +68,18 @@ impl Cluster for RunCluster {
     }
 
     fn custom_fault(&self, name: &str, node: &NodeId) -> Option<CustomFault> {
-        self.target.control().fault_commands(name, node, self.address(node)?)
+        self.control_of(node).fault_commands(name, node, self.address(node)?)
     }
 
     async fn operate(&self, operation: &Operation, node: &NodeId) -> Reply<String> {
-        let operator = self.operator.as_ref().ok_or("this target offers no operations");
+        let operator = self.operator_of(node).ok_or("this target offers no operations");
         let asked = &self.peer(node)?;
         match operation {
             Operation::Transfer(to) => operator?.transfer(asked.client, &self.peer(to)?).await,
             Operation::Named(name) => operator?.operate(name, asked.client).await,
-            Operation::Add(node) => self.membership()?.add(asked, &self.peer(node)?).await,
-            Operation::Remove(node) => self.membership()?.remove(asked, &self.peer(node)?).await,
-            Operation::Promote(node) => self.membership()?.promote(asked, &self.peer(node)?).await,
+            Operation::Add(node) => self.membership(&asked.node)?.add(asked, &self.peer(node)?).await,
+            Operation::Remove(node) => self.membership(&asked.node)?.remove(asked, &self.peer(node)?).await,
+            Operation::Promote(node) => self.membership(&asked.node)?.promote(asked, &self.peer(node)?).await,
         }
     }
 
@@ -98,22 +98,24 @@ impl Cluster for RunCluster {
 
     async fn is_whole(&self, node: &NodeId) -> bool {
         match self.direct.get(node) {
-            Some(address) => self.probe.is_intact(*address).await,
+            Some(address) => self.probe_of(node).is_intact(*address).await,
             None => false,
         }
     }
 
     fn offers_membership(&self) -> bool {
-        self.membership.is_some()
+        self.nodes.iter().any(|node| self.membership_of(node).is_some())
     }
 
     async fn members(&self, asked: &NodeId) -> Reply<BTreeSet<NodeId>> {
-        let nodes = self.nodes.iter().map(|node| self.peer(node)).collect::<Result<Vec<_>, _>>()?;
-        self.membership()?.members(&self.peer(asked)?, &nodes).await
+        let nodes =
+            self.role_of(asked).nodes.iter().map(|node| self.peer(node)).collect::<Result<Vec<_>, _>>()?;
+        self.membership(asked)?.members(&self.peer(asked)?, &nodes).await
     }
 
     fn lists_linearizably(&self) -> bool {
-        self.membership().is_ok_and(Membership::lists_linearizably)
+        let mut offered = self.nodes.iter().filter_map(|node| self.membership_of(node));
+        self.offers_membership() && offered.all(Membership::lists_linearizably)
     }
 
     fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
@@ -157,12 +159,12 @@ impl Cluster for RunCluster {
     async fn status(&self, node: &NodeId) -> Option<NodeStatus> {
         let address = *self.direct.get(node)?;
         let leads = self.leadership_of(node).await?.leads;
-        Some(NodeStatus { leads, uncommitted: self.probe.uncommitted(address).await })
+        Some(NodeStatus { leads, uncommitted: self.probe_of(node).uncommitted(address).await })
     }
 
     async fn wait_ready(&self, node: &NodeId, limit: Duration) -> Result<(), String> {
         let address = self.peer(node)?.client;
-        let mut patience = Patience::new(limit.max(self.target.start_timeout()));
+        let mut patience = Patience::new(limit.max(self.part_of(node).start_timeout()));
         while !self.is_ready(node).await {
             if !self.processes.is_running(node) {
                 return Err(format!("it has ended. {}", self.last_words(node)));

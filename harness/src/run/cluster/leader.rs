@@ -40,7 +40,7 @@ impl Claims {
 impl RunCluster {
     /// Asks one node whether it leads.
     pub(super) fn leadership_of(&self, node: &NodeId) -> impl Future<Output = Option<Leadership>> + use<> {
-        let probe = self.probe.clone();
+        let probe = self.probe_of(node).clone();
         let address = self.direct[node];
         async move { probe.leadership(address).await }
     }

@@ -23,6 +23,8 @@ use targets::{Node, Peering, Ports, Transport};
 const CLAIM_PORT: u16 = 20_001;
 const CLIENT_PORT: u16 = 20_010;
 const PEER_PORT: u16 = 20_011;
+/// The port in the addresses of a node that has none for clients.
+pub(super) const NO_PORT: u16 = 0;
 /// The maximum number of blocks that are tried.
 const ATTEMPTS: u32 = 1000;
 
@@ -147,7 +149,7 @@ impl Host<'_> {
 
     async fn with_fixed_ports(&self, ports: &Ports) -> anyhow::Result<NodeAddresses> {
         let Self { node, links, .. } = self;
-        let client_port = ports.clients[0];
+        let client_port = ports.clients.first().copied().unwrap_or(NO_PORT);
         let peer_port = ports.peers.first().copied().unwrap_or(client_port);
         let mut addresses = NodeAddresses {
             listens: ListenAddresses { clients: self.own(client_port), peers: self.own(peer_port) },
@@ -171,7 +173,7 @@ impl Host<'_> {
                 opened.with_context(|| taken(port))?;
             }
             addresses.direct = self.at(Side::Harness, client_port);
-        } else if ports.peers.is_empty() {
+        } else if ports.lack_proxies {
             links.exclude_nodes();
         } else {
             // The command that initializes the cluster connects here too, as a client.

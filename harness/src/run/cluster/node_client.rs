@@ -121,7 +121,7 @@ impl RunCluster {
         node: &NodeId,
         endpoints: &BTreeMap<NodeId, SocketAddr>,
     ) -> anyhow::Result<NodeClient> {
-        let advertised = self.launches[node].peers.clone();
+        let advertised = self.launches[node].cluster.clone();
         let clients = target.clients(&Routes {
             endpoints: endpoints.clone(),
             advertised,

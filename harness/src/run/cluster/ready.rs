@@ -12,15 +12,15 @@ use targets::search::located;
 use targets::{ProbeFailure, Readiness, Situation, Start};
 
 use super::launcher::Program;
+use super::network::NO_PORT;
 use super::{RunCluster, WRITE_PAUSE};
 use crate::plan::typed_with_setting;
 use crate::run::logs;
 
 impl RunCluster {
-    /// Waits until a write was committed.
+    /// Starts the nodes, and waits until a write was committed.
     pub(crate) async fn ready(&self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + self.target.start_timeout();
-        self.initialize(deadline).await?;
+        let deadline = self.initialize().await?;
 
         for node in self.nodes.iter().cycle() {
             let Err(failure) = self.write_through(node).await else { return Ok(()) };
@@ -50,27 +50,8 @@ impl RunCluster {
         )
     }
 
-    /// Waits for all nodes to listen, runs the command that initializes the cluster, and waits for all nodes to be ready.
-    pub(crate) async fn initialize(&self, deadline: Instant) -> anyhow::Result<()> {
-        let first = &self.nodes[0];
-        if let Some(words) =
-            self.server(first).and_then(|server| server.initialization(&self.launches[first]))
-        {
-            for node in &self.nodes {
-                let is_listening = async || self.listens(node);
-                self.until(node, deadline, is_listening).await?;
-            }
-            self.run_once(&words, deadline).await?;
-        }
-
-        for node in self.nodes.iter().filter(|node| self.planned[node].readiness != Readiness::FirstWrite) {
-            self.until(node, deadline, async || self.is_ready(node).await).await?;
-        }
-        Ok(())
-    }
-
     /// Waits for a condition of a node that is part of being ready.
-    async fn until(
+    pub(super) async fn until(
         &self,
         node: &NodeId,
         deadline: Instant,
@@ -79,7 +60,7 @@ impl RunCluster {
         while !condition().await {
             self.all_alive()?;
             if Instant::now() > deadline {
-                let limit = self.target.start_timeout().as_secs();
+                let limit = self.part_of(node).start_timeout().as_secs();
                 let why = self.why_not_ready(node);
                 let option =
                     self.target.hint(Situation::SlowStart).map(|key| format!(" ({key})")).unwrap_or_default();
@@ -91,15 +72,25 @@ impl RunCluster {
         Ok(())
     }
 
-    /// Runs the command that initializes the cluster, on the network of the nodes and with their environment.
-    async fn run_once(&self, words: &[String], deadline: Instant) -> anyhow::Result<()> {
+    /// Runs the command that initializes a role, on the network of the nodes and with the environment of one.
+    pub(super) async fn run_once(
+        &self,
+        node: &NodeId,
+        words: &[String],
+        deadline: Instant,
+    ) -> anyhow::Result<()> {
+        let (key, log_name) = match self.planned[node].role.as_str() {
+            "" => ("init".to_owned(), "init.log".to_owned()),
+            role => (format!("role.{role}.init"), format!("init-{role}.log")),
+        };
+
         let name = &words[0];
-        let program = located(name).with_context(|| format!("init: there is no program {name}"))?;
+        let program = located(name).with_context(|| format!("{key}: there is no program {name}"))?;
         let program = Program::of(Start::ByPath, &program);
-        let log = self.paths.dir.join("init.log");
+        let log = self.paths.dir.join(&log_name);
         let arguments = [&program.words, &words[1..]].concat();
         let command = SpawnCommand {
-            environment: self.launcher.environment(&self.launches[&self.nodes[0]]),
+            environment: self.launcher.environment(&self.launches[node]),
             directory: self.paths.dir.clone(),
             stdout: log.clone(),
             stderr: log.clone(),
@@ -109,13 +100,13 @@ impl RunCluster {
         let limit = deadline.saturating_duration_since(Instant::now());
         // With a switch this is the host of the clients, which reaches every port of the nodes.
         let host = NodeId(nemesis::Endpoint::Clients.to_string());
-        let seconds = self.target.start_timeout().as_secs();
+        let seconds = self.part_of(node).start_timeout().as_secs();
         let ended = match self.processes.execute(&host, command, limit).await? {
             Some(ExitStatus::Code(0)) => return Ok(()),
             Some(status) => format!("ended with {status}"),
             None => format!("took longer than `start_timeout` allows ({seconds} s)"),
         };
-        bail!("init: {name} {ended}. init.log:\n{}", logs::both_ends(&log))
+        bail!("{key}: {name} {ended}. {log_name}:\n{}", logs::both_ends(&log))
     }
 
     /// Whether a node serves requests.
@@ -128,7 +119,7 @@ impl RunCluster {
         self.processes.is_running(node)
             && (!has_to_listen || self.listens(node))
             && self.missing_text(node).is_none()
-            && self.probe.is_ready(self.direct[node]).await
+            && self.probe_of(node).is_ready(self.direct[node]).await
     }
 
     /// The text that a node has to write to a log before it is ready, until it has.
@@ -191,11 +182,12 @@ impl RunCluster {
         occupied.unwrap_or_default()
     }
 
-    /// Whether a node listens on its port for clients.
-    fn listens(&self, node: &NodeId) -> bool {
+    /// Whether a node listens on its port for clients. One without such a port only has to run.
+    pub(super) fn listens(&self, node: &NodeId) -> bool {
+        let address = self.launches[node].client_listen;
         self.processes.is_external(node)
             || self.processes.identity(node).is_some()
-                && self.links.is_listening(self.launches[node].client_listen)
+                && (address.port() == NO_PORT || self.links.is_listening(address))
     }
 
     /// The leader, or why no node counts as one. It waits until every node was asked, and for an election.
@@ -206,10 +198,10 @@ impl RunCluster {
                 return Ok(leader);
             }
             let why = |(node, address): (_, &SocketAddr)| {
-                Some(format!("{node}: {}", self.probe.why_no_leader(*address)?))
+                Some(format!("{node}: {}", self.probe_of(node).why_no_leader(*address)?))
             };
             let reasons: Vec<String> = self.direct.iter().filter_map(why).collect();
-            let are_asked = !self.probe.has_reasons() || reasons.len() == self.nodes.len();
+            let are_asked = !self.probe_of(&self.nodes[0]).has_reasons() || reasons.len() == self.nodes.len();
             if are_asked && Instant::now() > elected {
                 return Err(reasons.join("\n"));
             }

@@ -31,7 +31,7 @@ impl RunCluster {
         while Instant::now() < deadline {
             let before = self.leadership().await;
             if let Some((leader, _)) = &before
-                && let Some(replica) = self.probe.replica(self.direct[leader]).await
+                && let Some(replica) = self.probe_of(leader).replica(self.direct[leader]).await
                 && self.write_through(leader).await.is_ok()
                 && self.leadership().await == before
             {
@@ -53,7 +53,7 @@ impl RunCluster {
             let voters: Vec<&NodeId> = self.nodes.iter().filter(|node| self.processes.votes(node)).collect();
             let mut replicas = Vec::new();
             for node in &voters {
-                let replica = self.probe.replica(self.direct[*node]).await;
+                let replica = self.probe_of(node).replica(self.direct[*node]).await;
                 replicas.extend(replica.map(|replica| ((*node).clone(), replica)));
             }
             let is_level = if self.target.control().reports().digest {
@@ -76,7 +76,7 @@ impl RunCluster {
         let common = replicas.iter().map(|(_, replica)| replica.applied).min().unwrap_or(0);
         let mut earlier = Vec::new();
         for (node, _) in replicas.iter().filter(|(_, replica)| replica.applied > common) {
-            let replica = self.probe.replica_at(self.direct[node], common).await;
+            let replica = self.probe_of(node).replica_at(self.direct[node], common).await;
             earlier.extend(replica.map(|replica| (node.clone(), replica)));
         }
         earlier
@@ -95,7 +95,7 @@ impl RunCluster {
             let is_over = start.elapsed().saturating_sub(stalls.length() - stalled) > PATIENCE.into();
             let mut left = Vec::new();
             for (node, before) in behind {
-                let now = self.probe.replica(self.direct[&node]).await;
+                let now = self.probe_of(&node).replica(self.direct[&node]).await;
                 // A node that does not answer may answer later, but is not reported.
                 if now.as_ref().map_or(!is_over, |now| now.applied == before.applied) {
                     left.push((node, now.unwrap_or(before)));

@@ -1,0 +1,56 @@
+//! The clients for status and administration. Each role has its own, because it runs its own program.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use history::{NodeId, Role, Roles};
+use targets::{Control, Membership, Operator, Routes, StatusProbe, Target};
+
+use super::RunCluster;
+
+pub(super) struct RoleControl {
+    probe: Arc<dyn StatusProbe>,
+    operator: Option<Box<dyn Operator>>,
+    membership: Option<Box<dyn Membership>>,
+}
+
+/// The clients of each role, by its name. The routes bypass the links.
+pub(super) fn open(target: &dyn Target, roles: &Roles, routes: &Routes) -> BTreeMap<String, RoleControl> {
+    let of_role = |role: &Role| {
+        let control = target.control_of(&role.name);
+        let clients = RoleControl {
+            probe: control.status_probe(routes).into(),
+            operator: control.operator(),
+            membership: control.membership(),
+        };
+        (role.name.clone(), clients)
+    };
+    roles.all().iter().map(of_role).collect()
+}
+
+impl RunCluster {
+    pub(crate) fn role_of(&self, node: &NodeId) -> &Role {
+        self.roles.of(node).expect("invariant: every node has a role")
+    }
+
+    /// The role of a node as a system of its own, which has its own time limits.
+    pub(crate) fn part_of(&self, node: &NodeId) -> &dyn Target {
+        self.target.part(&self.planned[node].role).unwrap_or(&*self.target)
+    }
+
+    pub(crate) fn control_of(&self, node: &NodeId) -> &dyn Control {
+        self.part_of(node).control()
+    }
+
+    pub(crate) fn probe_of(&self, node: &NodeId) -> &Arc<dyn StatusProbe> {
+        &self.controls[&self.planned[node].role].probe
+    }
+
+    pub(super) fn operator_of(&self, node: &NodeId) -> Option<&dyn Operator> {
+        self.controls[&self.planned[node].role].operator.as_deref()
+    }
+
+    pub(super) fn membership_of(&self, node: &NodeId) -> Option<&dyn Membership> {
+        self.controls[&self.planned[node].role].membership.as_deref()
+    }
+}

@@ -1,0 +1,78 @@
+//! The first start of the nodes. A role starts when those of its `after` are ready, and independent roles
+//! start at the same time: they may wait for each other in ways that the description does not tell.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use anyhow::Context;
+use futures_util::future::try_join_all;
+use history::{NodeId, Role};
+use targets::Readiness;
+use tokio::sync::watch;
+
+use super::RunCluster;
+
+impl RunCluster {
+    /// Starts all roles, and waits until they are ready. Returns the time by which the cluster has to serve.
+    pub(crate) async fn initialize(&self) -> anyhow::Result<Instant> {
+        let ready = watch::Sender::new(BTreeSet::new());
+
+        let starts = self.roles.all().iter().map(|role| self.start_in_turn(role, &ready));
+        let deadlines = try_join_all(starts).await?;
+        Ok(deadlines.into_iter().max().expect("invariant: there is a role"))
+    }
+
+    /// `ready` has the names of the roles that are ready. Returns the end of the role's `start_timeout`.
+    async fn start_in_turn(
+        &self,
+        role: &Role,
+        ready: &watch::Sender<BTreeSet<String>>,
+    ) -> anyhow::Result<Instant> {
+        let first = &role.nodes[0];
+        let after = &self.planned[first].after;
+        ready.subscribe().wait_for(|ready| after.iter().all(|name| ready.contains(name))).await?;
+
+        let deadline = self.launch_role(role).await?;
+        self.initialize_role(role, deadline).await?;
+
+        ready.send_modify(|ready| _ = ready.insert(role.name.clone()));
+        Ok(deadline)
+    }
+
+    /// Starts the processes of a role. Returns the time by which they have to be ready.
+    async fn launch_role(&self, role: &Role) -> anyhow::Result<Instant> {
+        for node in role.nodes.iter().filter(|node| self.server(node).is_some()) {
+            self.launch_node(node).await?;
+        }
+        Ok(Instant::now() + self.part_of(&role.nodes[0]).start_timeout())
+    }
+
+    pub(super) async fn launch_node(&self, node: &NodeId) -> anyhow::Result<()> {
+        self.logs.keep(&self.processes, node).await?;
+        self.processes.launch(node).await.with_context(|| format!("cannot start node {node}"))?;
+        Ok(())
+    }
+
+    /// Waits for all nodes to listen, runs the command that initializes them, and waits for them to be ready.
+    async fn initialize_role(&self, role: &Role, deadline: Instant) -> anyhow::Result<()> {
+        let first = &role.nodes[0];
+        let server = self.server(first);
+        let launch = &self.launches[first];
+
+        if let Some(words) = server.and_then(|server| server.initialization(launch)) {
+            for node in &role.nodes {
+                self.until(node, deadline, async || self.listens(node)).await?;
+            }
+            self.run_once(first, &words, deadline).await?;
+        }
+
+        for node in role.nodes.iter().filter(|node| self.planned[node].readiness != Readiness::FirstWrite) {
+            self.until(node, deadline, async || self.is_ready(node).await).await?;
+        }
+
+        if let Some(words) = server.and_then(|server| server.preparation(launch)) {
+            self.run_once(first, &words, deadline).await?;
+        }
+        Ok(())
+    }
+}
