@@ -16,6 +16,7 @@ mod journal;
 mod not_recovered;
 mod questions;
 mod reading;
+mod roles;
 mod untested;
 
 use std::path::{Path, PathBuf};
@@ -26,8 +27,8 @@ use checker::raft_trace::raft_trace;
 use checker::{Budget, Claim, Finding, Verdict, decide_with_caveats};
 use history::import::{Choices, EventReader, ReadOptions};
 use history::{
-    Caveat, History, MissingFault, Operation, RunEvent, RunInfo, RunPaths, Truncation, legacy, read_history,
-    read_run_events,
+    Caveat, History, MissingFault, Operation, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, legacy,
+    read_history, read_run_entries,
 };
 pub(crate) use reports::raft_traces as traces;
 use reports::{HistoryInfo, KnownKinds, Proof, StoredVerdict};
@@ -182,7 +183,8 @@ pub(crate) fn run_as(
 
     let (mut history, truncation) = read_history(&paths.history())?;
     let mut remarks = truncation_remark(&paths.history(), truncation.as_ref());
-    let (mut events, events_truncation) = read_run_events(&paths.nemesis())?;
+    let (entries, events_truncation) = read_run_entries(&paths.nemesis())?;
+    let mut events = RunEntry::events(&entries);
     remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));
     caveats.extend(legacy::full_disk(&events));
 
@@ -230,8 +232,10 @@ pub(crate) fn run_as(
     if let Ok(findings) = &mut findings {
         journal::add_facts(&paths.messages(), &history.operations, findings);
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
+        findings.extend(roles::other_replicas(&origin.roles, &entries));
     }
 
+    let info = roles::with_serving_nodes(info, &origin.roles);
     let mut verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
     if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
         check.duration_ms = record.log_search_ms.unwrap_or_default();

@@ -162,7 +162,7 @@ impl Plan {
     }
 
     pub(crate) fn client_nodes(&self) -> Vec<NodeId> {
-        let mut nodes = self.node_ids();
+        let mut nodes = self.roles().serving_nodes();
         let clients = &self.options.clients;
         nodes.retain(|node| clients.is_empty() || clients.contains(&node.0));
         nodes

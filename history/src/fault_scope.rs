@@ -16,17 +16,34 @@ pub struct RunEntry {
     /// Set when a fault is injected or skipped instead after its choice, and for the steps of a scenario.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<FaultScope>,
+    /// The role that a leader or a replica belongs to, unless it is the *followed* role: the one nearest to the
+    /// clients that reports a leader. Terms and log indexes of different roles cannot be compared, so a list of
+    /// [`RunEvent`]s has those of one role only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_role: Option<String>,
+    /// For an exit that a restart policy excuses: the position of the fault in the schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub excused_by: Option<u32>,
 }
 
 impl RunEntry {
     /// An event with its scope.
     pub fn new(event: RunEvent, scope: Option<FaultScope>) -> Self {
-        Self { event, scope }
+        Self { event, scope, other_role: None, excused_by: None }
     }
 
-    /// Copies the events of some entries.
+    /// Copies the events of some entries, with the leaders and replicas of the followed role.
     pub fn events(entries: &[Self]) -> Vec<RunEvent> {
-        entries.iter().map(|entry| entry.event.clone()).collect()
+        Self::events_of(entries, None)
+    }
+
+    /// The same with the leaders and replicas that have this [`Self::other_role`].
+    pub fn events_of(entries: &[Self], other_role: Option<&str>) -> Vec<RunEvent> {
+        let is_wanted = |entry: &&Self| match entry.event {
+            RunEvent::Leader { .. } | RunEvent::Replica { .. } => entry.other_role.as_deref() == other_role,
+            _ => true,
+        };
+        entries.iter().filter(is_wanted).map(|entry| entry.event.clone()).collect()
     }
 }
 

@@ -228,12 +228,13 @@ pub fn read_history(path: &Path) -> Result<(History, Option<Truncation>), ReadEr
     read().map_err(cause)
 }
 
-/// Reads `nemesis.jsonl`.
+/// Reads `nemesis.jsonl`, without the events that have an [`RunEntry::other_role`].
 ///
 /// # Errors
 /// When the file cannot be read or a complete line is not a run event.
 pub fn read_run_events(path: &Path) -> Result<(Vec<RunEvent>, Option<Truncation>), ReadError> {
-    read_event_lines(path)
+    let (entries, truncation) = read_event_lines(path)?;
+    Ok((RunEntry::events(&entries), truncation))
 }
 
 /// Reads `nemesis.jsonl` with the scopes of its faults, also for runs of earlier versions.
@@ -246,9 +247,7 @@ pub fn read_run_entries(path: &Path) -> Result<(Vec<RunEntry>, Option<Truncation
     Ok((entries, truncation))
 }
 
-fn read_event_lines<T: serde::de::DeserializeOwned>(
-    path: &Path,
-) -> Result<(Vec<T>, Option<Truncation>), ReadError> {
+fn read_event_lines(path: &Path) -> Result<(Vec<RunEntry>, Option<Truncation>), ReadError> {
     let mut lines = Lines::new(open_input(path)?);
     let mut events = Vec::new();
     let mut truncation = None;

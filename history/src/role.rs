@@ -3,6 +3,8 @@
 //! Every node has exactly one role. A system whose description names none has one role without a name, so
 //! that rules about leaders, majorities and clients are written once for both.
 
+use std::collections::VecDeque;
+
 use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
@@ -21,6 +23,9 @@ pub struct Role {
     /// The roles that its nodes use, or wait for at their first start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<String>,
+    /// Those of them that must be ready before its nodes start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<String>,
     /// Whether clients send their requests to its nodes.
     pub serves_clients: bool,
     /// Whether its nodes store data. Disk faults skip the others.
@@ -35,9 +40,20 @@ impl Role {
             nodes,
             min_up: None,
             needs: Vec::new(),
+            after: Vec::new(),
             serves_clients: true,
             keeps_data: true,
         }
+    }
+
+    /// How many of its nodes must be up while it has this number of members.
+    pub fn quorum(&self, members: usize) -> usize {
+        self.min_up.unwrap_or(members / 2 + 1)
+    }
+
+    /// How many of its nodes may be down.
+    pub fn spare(&self) -> usize {
+        self.nodes.len().saturating_sub(self.quorum(self.nodes.len()))
     }
 }
 
@@ -75,6 +91,29 @@ impl Roles {
     /// The role of a node.
     pub fn of(&self, node: &NodeId) -> Option<&Role> {
         self.0.iter().find(|role| role.nodes.contains(node))
+    }
+
+    /// The position of a node's role in the order of starts.
+    pub fn position_of(&self, node: &NodeId) -> Option<usize> {
+        self.0.iter().position(|role| role.nodes.contains(node))
+    }
+
+    /// The role that serves clients.
+    pub fn main(&self) -> Option<&Role> {
+        self.0.iter().find(|role| role.serves_clients)
+    }
+
+    /// The other roles that a role needs, directly or through others; the direct ones come first.
+    pub fn needed_by(&self, role: &Role) -> Vec<&Role> {
+        let mut needed = Vec::new();
+        let mut names = VecDeque::from_iter(&role.needs);
+
+        while let Some(name) = names.pop_front() {
+            let next = self.named(name).filter(|next| next.name != role.name && !needed.contains(next));
+            names.extend(next.into_iter().flat_map(|next| &next.needs));
+            needed.extend(next);
+        }
+        needed
     }
 
     /// The nodes that clients send requests to.

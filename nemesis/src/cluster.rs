@@ -113,6 +113,11 @@ pub trait Cluster: Send + Sync + 'static {
 
     fn offers_membership(&self) -> bool;
 
+    /// Whether the role of a node offers membership changes.
+    fn can_remove(&self, _node: &NodeId) -> bool {
+        self.offers_membership()
+    }
+
     /// The members, by a linearizable read from `asked` without the links: every change that was committed before is
     /// included.
     ///
@@ -153,8 +158,15 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// The leader, as reported by the nodes; `None` when there is none or it is unknown. Called several times a second,
-    /// so it should return the last result of a monitor.
+    /// so it should return the last result of a monitor. Of several roles that report a leader, the one nearest
+    /// to the clients counts.
     async fn leader(&self) -> Option<NodeId>;
+
+    /// The same for the role with this name.
+    async fn leader_of(&self, role: &str) -> Option<NodeId> {
+        let leader = self.leader().await?;
+        self.roles().named(role)?.nodes.contains(&leader).then_some(leader)
+    }
 
     /// The current status of a node, asked without the links; `None` when it does not answer.
     async fn status(&self, node: &NodeId) -> Option<NodeStatus>;
@@ -202,7 +214,7 @@ impl EventSink {
         self.record_entry(event.into())
     }
 
-    pub(crate) fn record_entry(&self, entry: RunEntry) -> Answer<'_, ()> {
+    pub fn record_entry(&self, entry: RunEntry) -> Answer<'_, ()> {
         Box::pin(async { _ = self.events.send(entry).await })
     }
 }

@@ -1,8 +1,10 @@
-//! Whether a majority of the members is up and connected. A removed node is not a member.
+//! Whether every role has its *quorum*: `min_up` of its nodes, or else a connected majority of its members.
+//! A removed node is not a member, and a node counts only while it reaches the roles that it needs.
 //!
-//! The answers follow from the state of processes and links. The system under test is not asked.
+//! The answers follow from the state of processes and links. The system under test is not asked. Where that
+//! leaves a doubt there is no quorum, because the verdict demands service of a system that has one.
 
-use history::NodeId;
+use history::{NodeId, Role, Roles};
 
 use crate::links::Rule;
 use crate::{Cluster, Endpoint, Link};
@@ -16,66 +18,181 @@ pub(crate) fn minority(nodes: usize) -> usize {
     nodes.saturating_sub(1) / 2
 }
 
-/// Whether some running node is connected in both directions with enough others for a majority, as a leader must be.
-pub(crate) fn quorum_is_left(
-    nodes: &[NodeId],
-    is_up: impl Fn(&NodeId) -> bool,
-    is_cut: impl Fn(&Link) -> bool,
-) -> bool {
-    let talks = |one: &NodeId, other: &NodeId| one == other || !Link::both(one, other).iter().any(&is_cut);
-    let up: Vec<&NodeId> = nodes.iter().filter(|node| is_up(node)).collect();
-    up.iter().any(|one| up.iter().filter(|other| talks(one, other)).count() >= majority(nodes.len()))
+/// A real or planned state of nodes and links.
+struct Topology<'a> {
+    /// With their members only.
+    roles: &'a Roles,
+    is_up: &'a dyn Fn(&NodeId) -> bool,
+    is_cut: &'a dyn Fn(&Link) -> bool,
 }
 
-/// The same for the current cluster without the nodes `gone` and the links `cut`.
+impl<'a> Topology<'a> {
+    fn talks(&self, one: &NodeId, other: &NodeId) -> bool {
+        one == other || !Link::both(one, other).iter().any(self.is_cut)
+    }
+
+    /// Those `working` nodes of a role that have its quorum with them, as a leader must.
+    fn quorate<'r>(&self, role: &'r Role, working: &[&NodeId]) -> Vec<&'r NodeId> {
+        let own = || role.nodes.iter().filter(|node| working.contains(node));
+        let has_quorum = |node: &&NodeId| {
+            let counted = own().filter(|other| role.min_up.is_some() || self.talks(node, other));
+            counted.count() >= role.quorum(role.nodes.len())
+        };
+        own().filter(has_quorum).collect()
+    }
+
+    fn reaches(&self, node: &NodeId, role: &Role, working: &[&NodeId]) -> bool {
+        let quorate = self.quorate(role, working);
+        let reached = quorate.iter().filter(|other| self.talks(node, other)).count();
+
+        match role.min_up {
+            Some(0) => true,
+            Some(least) if !role.keeps_data => reached >= least,
+            // Any of them may be the leader, and has no reason to step down.
+            _ => reached > 0 && reached == quorate.len(),
+        }
+    }
+
+    fn up(&self) -> Vec<&'a NodeId> {
+        self.roles.all().iter().flat_map(|role| &role.nodes).filter(|node| (self.is_up)(node)).collect()
+    }
+
+    /// The nodes that are up, and reach the roles that they need. Roles may need each other.
+    fn working(&self) -> Vec<&'a NodeId> {
+        let mut working = self.up();
+        loop {
+            let lacks_role = |node: &&NodeId| {
+                let needs = self.roles.of(node).into_iter().flat_map(|role| &role.needs);
+                needs
+                    .filter_map(|name| self.roles.named(name))
+                    .any(|role| !self.reaches(node, role, &working))
+            };
+            let Some(position) = working.iter().position(lacks_role) else { return working };
+            working.remove(position);
+        }
+    }
+}
+
+/// Whether every role has its quorum, and clients reach a working node.
+pub(crate) fn serves(roles: &Roles, is_up: &dyn Fn(&NodeId) -> bool, is_cut: &dyn Fn(&Link) -> bool) -> bool {
+    let topology = Topology { roles, is_up, is_cut };
+    let working = topology.working();
+
+    let has_quorum = |role: &Role| role.min_up == Some(0) || !topology.quorate(role, &working).is_empty();
+    let is_reached =
+        |node: &NodeId| working.contains(&node) && !Link::both(node, Endpoint::Clients).iter().any(is_cut);
+    roles.all().iter().all(has_quorum) && roles.serving_nodes().iter().any(is_reached)
+}
+
+/// The roles without their removed nodes.
+fn members(cluster: &dyn Cluster) -> Roles {
+    let mut roles = cluster.roles().all().to_vec();
+    for role in &mut roles {
+        role.nodes.retain(|node| !cluster.processes().is_away(node));
+    }
+    Roles::new(roles)
+}
+
+/// Asks a question about the present state of a cluster.
+fn at_present<T>(cluster: &dyn Cluster, question: impl FnOnce(&Topology<'_>) -> T) -> T {
+    question(&Topology {
+        roles: &members(cluster),
+        is_up: &|node| cluster.processes().is_active(node),
+        is_cut: &|link| cluster.links().rule(link).held,
+    })
+}
+
+/// Whether the current cluster [`serves`] without the nodes `gone` and the links `cut`.
 pub(crate) fn quorum_is_left_after(cluster: &dyn Cluster, gone: &[NodeId], cut: &[Link]) -> bool {
-    let processes = cluster.processes();
-    let links = cluster.links();
-    quorum_is_left(
-        &processes.members(),
-        |node| processes.is_active(node) && !gone.contains(node),
-        |link| links.rule(link).held || cut.contains(link),
-    )
+    // A cluster that is kept idle can still elect leaders and change its members.
+    let ignores_clients = is_idle(cluster);
+    let is_held =
+        |link: &Link| cluster.links().rule(link).held && (link.is_between_nodes() || !ignores_clients);
+
+    let is_up = |node: &NodeId| cluster.processes().is_active(node) && !gone.contains(node);
+    serves(&members(cluster), &is_up, &|link| is_held(link) || cut.contains(link))
 }
 
-/// Whether a running node is connected in both directions with enough running nodes for a majority.
+/// Whether a running node has the quorum of its role with it, and reaches the roles that it needs.
 pub(crate) fn reaches_majority(cluster: &dyn Cluster, node: &NodeId) -> bool {
-    let processes = cluster.processes();
-    let links = cluster.links();
-    let nodes = processes.members();
-
-    let is_open = |other: &NodeId| !Link::both(node, other).iter().any(|link| links.rule(link).held);
-    let reached =
-        nodes.iter().filter(|other| processes.is_active(other) && (*other == node || is_open(other)));
-    nodes.contains(node) && processes.is_active(node) && reached.count() >= majority(nodes.len())
+    at_present(cluster, |now| {
+        now.roles.of(node).is_some_and(|role| now.quorate(role, &now.working()).contains(&node))
+    })
 }
 
-/// Whether clients are cut off from all members.
+/// All nodes of the role of a node, also itself and removed ones.
+pub(crate) fn peers_of(cluster: &dyn Cluster, node: &NodeId) -> Vec<NodeId> {
+    cluster.roles().of(node).map(|role| role.nodes.clone()).unwrap_or_default()
+}
+
+/// The same without the removed ones.
+pub(crate) fn members_beside(cluster: &dyn Cluster, node: &NodeId) -> Vec<NodeId> {
+    peers_of(cluster, node).into_iter().filter(|peer| !cluster.processes().is_away(peer)).collect()
+}
+
+/// The leader of the role of a node.
+pub(crate) async fn leader_beside(cluster: &dyn Cluster, node: &NodeId) -> Option<NodeId> {
+    cluster.leader_of(&cluster.roles().of(node)?.name).await
+}
+
+/// The known leaders of all roles.
+pub(crate) async fn leaders(cluster: &dyn Cluster) -> Vec<NodeId> {
+    let mut leaders = Vec::new();
+    for role in cluster.roles().all() {
+        leaders.extend(cluster.leader_of(&role.name).await);
+    }
+    leaders
+}
+
+/// The leaders that a fault of these nodes can depose: those of their roles, and of roles that need these.
+pub(crate) async fn leaders_near(cluster: &dyn Cluster, nodes: &[NodeId]) -> Vec<NodeId> {
+    let roles = cluster.roles();
+    let is_hit = |role: &Role| nodes.is_empty() || role.nodes.iter().any(|node| nodes.contains(node));
+    let is_near = |role: &Role| is_hit(role) || roles.needed_by(role).into_iter().any(is_hit);
+
+    let mut leaders = leaders(cluster).await;
+    leaders.retain(|leader| roles.of(leader).is_some_and(is_near));
+    leaders
+}
+
+/// Whether clients are cut off from all members that serve them.
 pub(crate) fn is_idle(cluster: &dyn Cluster) -> bool {
     let is_held = |link: &Link| cluster.links().rule(link).held;
     let is_cut_off = |node: &NodeId| Link::both(node, Endpoint::Clients).iter().any(is_held);
-    cluster.processes().members().iter().all(is_cut_off)
+    members(cluster).serving_nodes().iter().all(is_cut_off)
 }
 
-/// Whether clients can expect answers: their own links and those of a running majority are undisturbed.
+/// Whether clients can expect answers: their own links and those of every quorum are undisturbed.
 pub(crate) fn is_undisturbed(cluster: &dyn Cluster) -> bool {
-    let processes = cluster.processes();
-    let links = cluster.links();
-    let is_disturbed = |link: &Link| links.rule(link) != Rule::OPEN;
-
-    let members = processes.members();
+    let roles = members(cluster);
+    let is_disturbed = |link: &Link| cluster.links().rule(link) != Rule::OPEN;
     let reaches_clients = |node: &NodeId| !Link::both(node, Endpoint::Clients).iter().any(is_disturbed);
 
-    members.iter().all(reaches_clients)
-        && quorum_is_left(&members, |node| processes.is_active(node), is_disturbed)
+    roles.serving_nodes().iter().all(reaches_clients)
+        && serves(&roles, &|node| cluster.processes().is_active(node), &is_disturbed)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn nodes(count: usize) -> Vec<NodeId> {
-        (1..=count).map(NodeId::numbered).collect()
+    fn role(name: &str, count: usize, min_up: Option<usize>, needs: &[&str]) -> Role {
+        let mut role = Role::new(name, (1..=count).map(|index| NodeId(format!("{name}{index}"))).collect());
+        role.min_up = min_up;
+        role.keeps_data = min_up.is_none();
+        role.serves_clients = ["n", "api"].contains(&name);
+        role.needs = needs.iter().map(ToString::to_string).collect();
+        role
+    }
+
+    /// Each state names the nodes that are down and the links that are cut.
+    fn assert_serves(roles: Vec<Role>, serving: &[&str], not_serving: &[&str]) {
+        let roles = Roles::new(roles);
+        for state in serving.iter().chain(not_serving) {
+            let has = |name: String| state.split(' ').any(|word| word == name);
+            let found = serves(&roles, &|node| !has(node.to_string()), &|link| has(link.to_string()));
+            assert_eq!(found, serving.contains(state), "{state}");
+        }
     }
 
     #[test]
@@ -87,17 +204,45 @@ mod tests {
     }
 
     #[test]
-    fn quorum_is_lost_with_the_majority_only() {
-        let all = nodes(3);
-        assert!(quorum_is_left(&all, |node| *node != all[0], |_| false));
-        assert!(!quorum_is_left(&all, |node| *node == all[0], |_| false));
+    fn cluster_without_roles_needs_a_majority_that_is_connected_both_ways() {
+        let serving = ["n1", "n2→n1 n3→n1", "n1→n3", "clients→n1"];
+        assert_serves(vec![role("n", 3, None, &[])], &serving, &["n2 n3", "n2 n3→n1"]);
     }
 
     #[test]
-    fn one_cut_direction_is_enough_to_separate_two_nodes() {
-        let all = nodes(3);
-        let into_first = |link: &Link| link.destination == (&all[0]).into();
-        assert!(quorum_is_left(&all, |_| true, into_first), "the other two are whole");
-        assert!(!quorum_is_left(&all, |node| *node != all[1], into_first));
+    fn every_role_needs_its_own_quorum() {
+        let roles = vec![
+            role("db", 1, None, &[]),
+            role("cache", 1, Some(0), &[]),
+            role("api", 3, Some(1), &["db", "cache"]),
+            role("worker", 2, Some(1), &["db"]),
+        ];
+        let serving = ["api1 api2 cache1 worker1", "api1→db1", "api1 api2→api3", "api1 api2 api3→cache1"];
+        let not_serving = [
+            "db1",
+            "api1 api2 api3",
+            "worker1 worker2",
+            "api1 api2→db1 db1→api3",
+            "api1 api2→db1 clients→api3",
+        ];
+        assert_serves(roles, &serving, &not_serving);
+    }
+
+    #[test]
+    fn node_counts_only_while_it_reaches_every_possible_leader_of_a_needed_role() {
+        let roles = vec![
+            role("etcd", 1, None, &[]),
+            role("db", 3, None, &["etcd"]),
+            role("api", 1, Some(1), &["db"]),
+        ];
+        let serving = ["db1", "db1→etcd1", "db1→db2 db1→db3 db1→api1"];
+        assert_serves(roles, &serving, &["etcd1", "db1→etcd1 db2", "api1→db1"]);
+    }
+
+    #[test]
+    fn roles_may_need_each_other() {
+        let roles = vec![role("api", 1, Some(1), &["hook"]), role("hook", 2, Some(1), &["api"])];
+        assert_eq!(Roles::new(roles.clone()).needed_by(&roles[0]), [&roles[1]]);
+        assert_serves(roles, &["", "api1→hook1"], &["hook2 api1→hook1"]);
     }
 }

@@ -100,7 +100,8 @@ fn exited(events: &[RunEvent], at: Nanos) -> String {
 
 /// Whether a run of several nodes was over without a report of what they had applied. Programs that exchange messages have no log.
 fn reports_no_progress(events: &[RunEvent]) -> bool {
-    let is_second = |event: &RunEvent| matches!(event, RunEvent::Started { node, .. } if node.0 == "n2");
+    let is_second =
+        |event: &RunEvent| matches!(event, RunEvent::Started { node, .. } if node.0.ends_with('2'));
     let is_replica = |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::Messages { .. });
     events.iter().any(is_second) && RunPhase::End.began(events).is_some() && !events.iter().any(is_replica)
 }

@@ -236,6 +236,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     applicable::features(&*args.target, &*workload)?;
 
     let nodes = args.target.nodes(args.nodes).map_err(usage)?;
+    let serving = args.target.roles(&nodes).serving_nodes().len();
     let usual_workers = if args.target.is_replicated() { "3n" } else { "15n" };
     if args.options.net.is_none() {
         args.options.net = network(&nodes)?;
@@ -254,7 +255,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     Ok(Plan {
         nemesis: faults::named(&args.nemesis, &*args.target)?,
         left_out: Vec::new(),
-        concurrency: concurrency(args.concurrency.as_deref().unwrap_or(usual_workers), nodes.len())?,
+        concurrency: concurrency(args.concurrency.as_deref().unwrap_or(usual_workers), serving)?,
         nodes,
         rate,
         time_limit_ms: milliseconds("--time-limit", args.time_limit)?,

@@ -29,12 +29,11 @@ use nemesis::{EventSink, Kind, Links, Processes, Upgrade};
 use parking_lot::Mutex;
 use targets::maelstrom::services::services;
 use targets::{Clients, Launch, NODE_LIMIT, Node, Routes, Server, Target, maelstrom};
-use tokio::sync::watch;
 use workloads::Request;
 
 use self::controls::RoleControl;
 use self::launcher::{Launcher, RUN_VARIABLE};
-use self::leader::Claims;
+use self::leader::KnownLeader;
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::own_requests::own_requests;
 use self::ready_logs::ReadyLogs;
@@ -55,6 +54,8 @@ pub(crate) struct RunCluster {
     /// The addresses for clients, through the links.
     pub(crate) endpoints: BTreeMap<NodeId, SocketAddr>,
     pub(crate) nodes: Vec<NodeId>,
+    /// Those that clients send requests to.
+    pub(crate) serving: Vec<NodeId>,
     pub(crate) roles: Roles,
     planned: BTreeMap<NodeId, Node>,
     /// The addresses for the harness, which bypass the links.
@@ -63,9 +64,8 @@ pub(crate) struct RunCluster {
     pub(crate) logs: RunLogs,
     ready_logs: ReadyLogs,
     pub(crate) clients: Arc<dyn Clients>,
-    /// The last known leader.
-    leader: watch::Sender<Option<NodeId>>,
-    claims: Mutex<Claims>,
+    /// By the name of the role.
+    leaders: Mutex<BTreeMap<String, KnownLeader>>,
     upgrade: Option<Upgrade>,
     launches: BTreeMap<NodeId, Launch>,
     launcher: Launcher,
@@ -117,11 +117,11 @@ impl RunCluster {
             ready_logs: ReadyLogs::default(),
             endpoints: network.endpoints,
             nodes,
+            serving: plan.roles().serving_nodes(),
             roles: plan.roles(),
             planned: plan.nodes.iter().map(|node| (node.id.clone(), node.clone())).collect(),
             direct: network.direct,
-            leader: watch::Sender::new(None),
-            claims: Mutex::default(),
+            leaders: Mutex::default(),
             own_requests: own_requests(plan),
             attempts: AtomicU64::new(0),
             paths: paths.clone(),
@@ -139,8 +139,8 @@ impl RunCluster {
 
     /// Prepares the clients of all workers, so that their first requests are not slower than later ones.
     pub(crate) async fn prepare_clients(&self, workers: u32) -> anyhow::Result<()> {
-        let each = (workers as usize).div_ceil(self.nodes.len());
-        for node in &self.nodes {
+        let each = (workers as usize).div_ceil(self.serving.len());
+        for node in &self.serving {
             self.clients.prepare(node, each).await.map_err(anyhow::Error::msg)?;
         }
         Ok(())
@@ -167,14 +167,14 @@ impl RunCluster {
         let mut at = 0;
         for request in &self.own_requests {
             let mut errors = BTreeMap::new();
-            while let Err(error) = self.attempt(&self.nodes[at], request).await {
+            while let Err(error) = self.attempt(&self.serving[at], request).await {
                 errors.insert(at, error.message);
-                if patience.is_over() && errors.len() >= self.nodes.len().min(NODE_LIMIT) {
+                if patience.is_over() && errors.len() >= self.serving.len().min(NODE_LIMIT) {
                     let errors: Vec<&str> =
                         errors.values().filter_map(|error| error.lines().next()).take(NODE_LIMIT).collect();
                     return Err(format!("`{}` failed through {}", request.function(), errors.join("; ")));
                 }
-                at = (at + 1) % self.nodes.len();
+                at = (at + 1) % self.serving.len();
                 tokio::time::sleep(WRITE_PAUSE).await;
             }
         }

@@ -139,14 +139,14 @@ impl Run<'_> {
 
         let load = Load::new(self.plan, cluster, self.recorder);
         let properties = load.workload.properties();
-        let needs_every_node = properties.is_eventual || properties.replicas || self.plan.nodes.len() == 1;
+        let needs_every_node = properties.is_eventual || properties.replicas || cluster.serving.len() == 1;
         let refusals = if needs_every_node { Vec::new() } else { follower_refusals(&load, cluster).await };
         if !refusals.is_empty() {
             let election_timeout = load.election_timeout.into();
             self.sink.caveat(Caveat::OnlyLeaderServes { refusals: refusals.clone(), election_timeout });
         }
 
-        load.open(&cluster.nodes, &refusals).await?;
+        load.open(&cluster.serving, &refusals).await?;
         Ok(refusals)
     }
 

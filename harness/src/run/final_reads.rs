@@ -82,7 +82,7 @@ impl Round {
             let read = read.clone();
             async move { (read.perform(&mut *client).await, start.elapsed()) }
         };
-        let requests: JoinSet<_> = cluster.nodes.iter().map(ask).collect();
+        let requests: JoinSet<_> = cluster.serving.iter().map(ask).collect();
 
         let mut round = Self::default();
         for (completion, duration) in requests.join_all().await {

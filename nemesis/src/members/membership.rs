@@ -19,7 +19,7 @@ use crate::Cluster;
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list, retry};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::{Change, Member};
-use crate::quorum::minority;
+use crate::quorum::{leaders, minority};
 use crate::selection::Victims;
 
 pub(crate) const MEMBERSHIP: Description = Description {
@@ -112,9 +112,11 @@ impl ChangeMembers {
             return Err(request.unknown_selector());
         }
         let is_follower = chosen.selector == "follower";
-        let leader = if is_follower { cluster.leader().await } else { None };
+        let spared = if is_follower { leaders(cluster).await } else { Vec::new() };
         let selector = if is_follower { "one" } else { chosen.selector };
-        let eligible = |node: &NodeId| cluster.processes().is_active(node) && leader.as_ref() != Some(node);
+        let eligible = |node: &NodeId| {
+            cluster.processes().is_active(node) && cluster.can_remove(node) && !spared.contains(node)
+        };
         let victims = Victims::choose(&Request { selector, ..*request }, cluster, &eligible).await?;
         let scope = Scope::of_nodes(&chosen, cluster, &victims.nodes, &victims.nodes);
         if !scope.leaves_quorum {

@@ -187,8 +187,10 @@ impl Member<'_> {
     fn askable(self, at: Option<&NodeId>) -> Vec<NodeId> {
         let processes = self.cluster.processes();
         let wanted = |asked: &NodeId| asked != self.node && at.is_none_or(|at| at == asked);
-        let (away, members): (Vec<NodeId>, Vec<NodeId>) =
-            processes.nodes().into_iter().filter(wanted).partition(|asked| processes.is_away(asked));
+        let (away, members): (Vec<NodeId>, Vec<NodeId>) = quorum::peers_of(self.cluster, self.node)
+            .into_iter()
+            .filter(wanted)
+            .partition(|asked| processes.is_away(asked));
         let members = members.into_iter().filter(|asked| quorum::reaches_majority(self.cluster, asked));
         members.chain(away.into_iter().filter(|asked| processes.is_active(asked))).collect()
     }
@@ -205,7 +207,8 @@ impl Member<'_> {
     /// Verifies that the node and a majority list every node that is not removed. Its answer to a linearizable read also
     /// shows that it has caught up.
     async fn majority_lists(self) -> Reply<String> {
-        let (node, wanted) = (self.node, self.cluster.processes().members());
+        let node = self.node;
+        let wanted = quorum::members_beside(self.cluster, node);
         let (mut agree, mut reason) = (Vec::new(), String::new());
         for asked in &wanted {
             match self.listed_by(asked, &wanted).await {

@@ -33,7 +33,7 @@ use crate::members::membership::{PATIENCE_UNITS, all_are_settled};
 use crate::process::kill::End;
 use crate::process::restart::bring_up;
 use crate::process::state::Place;
-use crate::quorum::minority;
+use crate::quorum::{minority, peers_of};
 use crate::selection::Victims;
 use crate::{Cluster, Link};
 
@@ -67,7 +67,7 @@ impl Fault for Wipe {
         let node = &self.node;
         let member = Member { cluster, node };
         let ended = End::Killed.apply(cluster, node).await?;
-        let removal = if cluster.offers_membership() {
+        let removal = if cluster.can_remove(node) {
             Some(member.leave(None).await?)
         } else {
             make_dispensable(cluster, node).await?;
@@ -91,7 +91,7 @@ impl Fault for Wipe {
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let node = &self.node;
-        if cluster.offers_membership() {
+        if cluster.can_remove(node) {
             return Member { cluster, node }.rejoin(None).await;
         }
         let identity = bring_up(cluster, node).await?;
@@ -106,8 +106,12 @@ impl Wipe {
         all_are_settled(cluster).await?;
         let victims = Victims::active(request, cluster).await?;
         let node = victims.only_one()?;
+        if minority(peers_of(cluster, &node).len()) == 0 {
+            return Err(Skip(format!("no majority of its role has the data of {node}")));
+        }
+
         let mut scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
-        let how = if cluster.offers_membership() {
+        let how = if cluster.can_remove(&node) {
             if !scope.leaves_quorum {
                 return Err(Skip(format!("no majority would be left without {node}")));
             }
@@ -115,7 +119,7 @@ impl Wipe {
         } else {
             others_are_whole(cluster, &node)?;
             // The leader is restarted meanwhile.
-            scope.leaves_quorum &= minority(cluster.processes().nodes().len()) > 1;
+            scope.leaves_quorum &= minority(peers_of(cluster, &node).len()) > 1;
             "comes back in place"
         };
         Ok((scope.with(how), Box::new(Self { _victims: victims, node, lost: Contents::default() })))
@@ -151,5 +155,5 @@ fn others_are_whole(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Skip> {
 }
 
 fn others(cluster: &dyn Cluster, node: &NodeId) -> Vec<NodeId> {
-    cluster.processes().nodes().into_iter().filter(|other| other != node).collect()
+    peers_of(cluster, node).into_iter().filter(|other| other != node).collect()
 }

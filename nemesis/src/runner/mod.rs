@@ -27,7 +27,7 @@ use crate::links::FaultId;
 use crate::links::audit::audit_until;
 use crate::process::grace;
 use crate::process::state::Removal;
-use crate::quorum::{is_idle, is_undisturbed, quorum_is_left_after};
+use crate::quorum::{is_idle, is_undisturbed, leader_beside, leaders_near, quorum_is_left_after};
 use crate::recovery::heal_everything;
 use crate::schedule::Quorum;
 use crate::trigger::Trap;
@@ -271,7 +271,7 @@ impl Record<'_> {
         let choice = Some(scope.choice);
         let chosen = format!("{}, {}", self.nemesis, scope.detail);
 
-        let mut leader = if self.has_own_effect() { None } else { cluster.leader().await };
+        let mut leaders = if self.has_own_effect() { Vec::new() } else { leaders_near(cluster, nodes).await };
         if self.runner.is_stopped() {
             let detail = format!("{chosen}: {LOAD_IS_OVER}");
             return self.record(FaultPhase::Skipped, &[], None, choice, detail).await;
@@ -297,12 +297,12 @@ impl Record<'_> {
         match verified {
             Ok(evidence) => {
                 self.record(FaultPhase::Verified, nodes, None, fault.last_step(), evidence + &at_line).await;
-                self.keep_active(&mut *fault, nodes, &mut leader, until, early_heal.as_ref()).await;
+                self.keep_active(&mut *fault, nodes, &mut leaders, until, early_heal.as_ref()).await;
             }
             Err(error) if error.is_lost_precondition() => {
                 self.held(caught.as_ref(), nodes).await;
                 self.step(FaultPhase::Skipped, nodes, format!("{chosen}: {error}")).await;
-                return self.heal(fault, nodes, None).await;
+                return self.heal(fault, nodes, Vec::new()).await;
             }
             Err(error) => self.failed(nodes, error).await,
         }
@@ -315,7 +315,7 @@ impl Record<'_> {
         if let Some(rest) = fault.unfinished() {
             self.step(FaultPhase::Skipped, nodes, rest).await;
         }
-        self.heal(fault, nodes, leader).await;
+        self.heal(fault, nodes, leaders).await;
     }
 
     /// A script is over when its steps are, and its steps alone decide whether it was effective.
@@ -338,7 +338,7 @@ impl Record<'_> {
         &self,
         fault: &mut dyn Fault,
         nodes: &[NodeId],
-        leader: &mut Option<NodeId>,
+        leaders: &mut Vec<NodeId>,
         until: Instant,
         early_heal: Option<&watch::Receiver<()>>,
     ) {
@@ -351,7 +351,7 @@ impl Record<'_> {
                     is_stopped = self.runner.stopped_before(Instant::now() + LEADER_INTERVAL) => if is_stopped { break },
                     () = async { _ = is_over.wait_for(|over| *over).await } => break,
                 }
-                self.check_leader(nodes, leader).await;
+                self.check_leaders(nodes, leaders).await;
             }
             over.send_replace(true);
         };
@@ -377,21 +377,24 @@ impl Record<'_> {
         }
     }
 
-    /// Records the first change of the leader as an effect, and forgets the leader then.
-    async fn check_leader(&self, nodes: &[NodeId], leader: &mut Option<NodeId>) {
-        let Some(before) = leader else { return };
-        if let Some(now) = self.cluster.leader().await.filter(|now| now != before) {
-            self.step(FaultPhase::Effect, nodes, format!("{now} leads after {before}")).await;
-            *leader = None;
+    /// Records the first change of each of these leaders as an effect, and forgets that leader then.
+    async fn check_leaders(&self, nodes: &[NodeId], leaders: &mut Vec<NodeId>) {
+        for before in std::mem::take(leaders) {
+            match leader_beside(self.cluster, &before).await.filter(|now| *now != before) {
+                Some(now) => {
+                    self.step(FaultPhase::Effect, nodes, format!("{now} leads after {before}")).await
+                }
+                None => leaders.push(before),
+            }
         }
     }
 
     /// Heals the fault, and checks the leader once more. It keeps its locks until the result is recorded.
-    async fn heal(&self, mut fault: Box<dyn Fault>, nodes: &[NodeId], mut leader: Option<NodeId>) {
+    async fn heal(&self, mut fault: Box<dyn Fault>, nodes: &[NodeId], mut leaders: Vec<NodeId>) {
         self.step(FaultPhase::Healing, nodes, String::new()).await;
         let healed = fault.heal(self.cluster).await;
         nodes.iter().for_each(|node| self.watch_late_exit(node));
-        self.check_leader(nodes, &mut leader).await;
+        self.check_leaders(nodes, &mut leaders).await;
         match healed {
             Ok(evidence) => self.step(FaultPhase::Healed, nodes, evidence).await,
             // It must answer when all faults are healed.

@@ -87,8 +87,12 @@ impl Cluster for RunCluster {
         // Taking an element from a queue changes it.
         let takes = |request: &&Request| matches!(request, Request::Dequeue { .. } | Request::Deliver(_));
         let read = self.own_requests.first().filter(|request| !takes(request));
-        if let Some(read) = read {
-            let _refused = self.attempt(node, read).await;
+        let Some(read) = read else { return };
+
+        // Another role gets requests only from the nodes that serve.
+        let is_serving = self.serving.contains(node);
+        for asked in self.serving.iter().filter(|asked| !is_serving || *asked == node) {
+            let _refused = self.attempt(asked, read).await;
         }
     }
 
@@ -105,6 +109,10 @@ impl Cluster for RunCluster {
 
     fn offers_membership(&self) -> bool {
         self.nodes.iter().any(|node| self.membership_of(node).is_some())
+    }
+
+    fn can_remove(&self, node: &NodeId) -> bool {
+        self.membership_of(node).is_some()
     }
 
     async fn members(&self, asked: &NodeId) -> Reply<BTreeSet<NodeId>> {
@@ -126,16 +134,16 @@ impl Cluster for RunCluster {
         self.launches[node].data.clone()
     }
 
-    /// Waits until each of some nodes has applied what the furthest of all has when a write of the harness's own was
+    /// Waits until each of some nodes has applied what the furthest of their role has when a write of the harness's own was
     /// acknowledged.
     async fn settle(&self, nodes: &[NodeId], limit: Duration) -> Result<(), String> {
         let deadline = Instant::now() + limit;
         self.recovery(limit).await.map_err(|error| format!("requests were not answered: {error}"))?;
-        if !self.reports_progress() {
-            return Ok(());
-        }
+        let role = nodes.first().map(|node| self.role_of(node));
+        let Some(role) = role.filter(|role| self.reports_of(role).progress) else { return Ok(()) };
+
         let mut furthest = 0;
-        for node in self.nodes.iter().filter(|node| self.processes.is_active(node)) {
+        for node in role.nodes.iter().filter(|node| self.processes.is_active(node)) {
             furthest = furthest.max(self.applies(node, 0, deadline).await?);
         }
         for node in nodes {
@@ -153,7 +161,11 @@ impl Cluster for RunCluster {
     }
 
     async fn leader(&self) -> Option<NodeId> {
-        self.leader.borrow().clone()
+        self.known_leader(&self.followed_role().name)
+    }
+
+    async fn leader_of(&self, role: &str) -> Option<NodeId> {
+        self.known_leader(role)
     }
 
     async fn status(&self, node: &NodeId) -> Option<NodeStatus> {

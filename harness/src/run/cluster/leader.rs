@@ -1,11 +1,12 @@
-//! Which node leads, by the status of the nodes or by the client program.
+//! Which node of each role leads, by the status of the nodes or by the client program.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::{NodeId, RunEvent};
+use futures_util::future::join_all;
+use history::{NodeId, Role, RunEntry, RunEvent};
 use nemesis::EventSink;
-use targets::Leadership;
+use targets::{Leadership, StatusFields};
 
 use super::RunCluster;
 
@@ -13,9 +14,16 @@ use super::RunCluster;
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
 const LEADER_PERIOD: Duration = Duration::from_millis(50);
 
+#[derive(Debug, Default)]
+pub(super) struct KnownLeader {
+    /// The one that was recorded last.
+    node: Option<NodeId>,
+    claims: Claims,
+}
+
 /// The nodes that say that they lead, in the order in which they began to.
 #[derive(Debug, Default)]
-pub(super) struct Claims(Vec<NodeId>);
+struct Claims(Vec<NodeId>);
 
 impl Claims {
     /// The leader among the nodes that have responded: that of the highest term. Without terms it is the one that began
@@ -45,9 +53,31 @@ impl RunCluster {
         async move { probe.leadership(address).await }
     }
 
-    /// Asks all nodes concurrently for the leader.
-    pub(crate) async fn leadership(&self) -> Option<(NodeId, Leadership)> {
-        let active = self.direct.keys().filter(|node| self.processes.is_active(node));
+    pub(crate) fn reports_of(&self, role: &Role) -> StatusFields {
+        self.target.control_of(&role.name).reports()
+    }
+
+    /// The role whose leader is meant where no role is named: the one nearest to the clients that reports one.
+    pub(crate) fn followed_role(&self) -> &Role {
+        let main = self.role_of(&self.serving[0]);
+        let mut nearest = [main].into_iter().chain(self.roles.needed_by(main)).chain(self.roles.all());
+        nearest.find(|role| self.reports_of(role).leader).unwrap_or(main)
+    }
+
+    /// The record of a leader or a replica of a role.
+    pub(crate) fn entry_of(&self, role: &Role, event: RunEvent) -> RunEntry {
+        let mut entry = RunEntry::from(event);
+        entry.other_role = (role != self.followed_role()).then(|| role.name.clone());
+        entry
+    }
+
+    pub(super) fn known_leader(&self, role: &str) -> Option<NodeId> {
+        self.leaders.lock().get(role)?.node.clone()
+    }
+
+    /// Asks all nodes of a role concurrently for their leader.
+    pub(crate) async fn leadership(&self, role: &Role) -> Option<(NodeId, Leadership)> {
+        let active = role.nodes.iter().filter(|node| self.processes.is_active(node));
         let asked: Vec<_> =
             active.map(|node| (node.clone(), tokio::spawn(self.leadership_of(node)))).collect();
 
@@ -58,18 +88,26 @@ impl RunCluster {
                 responses.push((node, response));
             }
         }
-        self.claims.lock().leader(responses)
+        self.leaders.lock().entry(role.name.clone()).or_default().claims.leader(responses)
     }
 
-    /// Records every leader change, and keeps the present leader for the nemesis, until it is aborted.
+    /// Records every leader change, and keeps the present leaders for the nemesis, until it is aborted.
     pub(crate) async fn watch_leader(self: Arc<Self>, sink: EventSink) {
+        let is_watched = |role: &&Role| *role == self.followed_role() || self.reports_of(role).leader;
+        let watched = self.roles.all().iter().filter(is_watched);
+        let watchers = Vec::from_iter(watched.map(|role| self.watch_leader_of(role, &sink)));
+        join_all(watchers).await;
+    }
+
+    async fn watch_leader_of(&self, role: &Role, sink: &EventSink) {
         let mut last = None;
         loop {
-            let leader = self.leadership().await.map(|(node, answer)| (node, answer.term));
+            let leader = self.leadership(role).await.map(|(node, answer)| (node, answer.term));
             if leader != last {
                 let (node, term) = leader.clone().map_or((None, 0), |(node, term)| (Some(node), term));
-                self.leader.send_replace(node.clone());
-                sink.record(RunEvent::Leader { time: sink.now(), node, term }).await;
+                self.leaders.lock().entry(role.name.clone()).or_default().node.clone_from(&node);
+                sink.record_entry(self.entry_of(role, RunEvent::Leader { time: sink.now(), node, term }))
+                    .await;
                 last = leader;
             }
             tokio::time::sleep(LEADER_PERIOD).await;

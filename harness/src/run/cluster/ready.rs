@@ -22,7 +22,7 @@ impl RunCluster {
     pub(crate) async fn ready(&self) -> anyhow::Result<()> {
         let deadline = self.initialize().await?;
 
-        for node in self.nodes.iter().cycle() {
+        for node in self.serving.iter().cycle() {
             let Err(failure) = self.write_through(node).await else { return Ok(()) };
             self.all_alive()?;
 
@@ -192,16 +192,18 @@ impl RunCluster {
 
     /// The leader, or why no node counts as one. It waits until every node was asked, and for an election.
     pub(crate) async fn find_leader(&self) -> Result<NodeId, String> {
+        let role = self.followed_role();
         let elected = Instant::now() + 2 * self.target.election_timeout();
         loop {
-            if let Some((leader, _)) = self.leadership().await {
+            if let Some((leader, _)) = self.leadership(role).await {
                 return Ok(leader);
             }
             let why = |(node, address): (_, &SocketAddr)| {
                 Some(format!("{node}: {}", self.probe_of(node).why_no_leader(*address)?))
             };
-            let reasons: Vec<String> = self.direct.iter().filter_map(why).collect();
-            let are_asked = !self.probe_of(&self.nodes[0]).has_reasons() || reasons.len() == self.nodes.len();
+            let reasons: Vec<String> =
+                role.nodes.iter().map(|node| (node, &self.direct[node])).filter_map(why).collect();
+            let are_asked = !self.probe_of(&role.nodes[0]).has_reasons() || reasons.len() == role.nodes.len();
             if are_asked && Instant::now() > elected {
                 return Err(reasons.join("\n"));
             }

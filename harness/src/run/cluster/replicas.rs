@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use checker::run_health::PATIENCE;
-use history::NodeId;
+use history::{NodeId, Role};
 use targets::Replica;
 
 use super::{RunCluster, WRITE_PAUSE};
@@ -15,25 +15,28 @@ const REPLICA_LIMIT: Duration = Duration::from_secs(5);
 const BEHIND_PERIOD: Duration = Duration::from_millis(200);
 
 impl RunCluster {
-    /// Whether nodes report how much of the log they have applied.
-    pub(super) fn reports_progress(&self) -> bool {
-        self.target.control().reports().progress
+    /// Whether a write is acknowledged through a leader or, if that serves no clients, through any node.
+    async fn writes_under(&self, leader: &NodeId) -> bool {
+        if self.serving.contains(leader) {
+            return self.write_through(leader).await.is_ok();
+        }
+        self.recovery(Duration::ZERO).await.is_ok()
     }
 
     /// The replica of the leader before a write that was acknowledged while it led. All voting members must get there: an index
     /// that is not confirmed by a later write may belong to entries that are lost with the leader.
-    pub(crate) async fn leading_replica(&self) -> Option<(NodeId, Replica)> {
+    pub(crate) async fn leading_replica(&self, role: &Role) -> Option<(NodeId, Replica)> {
         let can_write = self.own_requests.len() > 1;
-        if !self.reports_progress() || !can_write || !self.target.control().reports().leader {
+        if !self.reports_of(role).progress || !can_write || !self.reports_of(role).leader {
             return None;
         }
         let deadline = Instant::now() + REPLICA_LIMIT;
         while Instant::now() < deadline {
-            let before = self.leadership().await;
+            let before = self.leadership(role).await;
             if let Some((leader, _)) = &before
                 && let Some(replica) = self.probe_of(leader).replica(self.direct[leader]).await
-                && self.write_through(leader).await.is_ok()
-                && self.leadership().await == before
+                && self.writes_under(leader).await
+                && self.leadership(role).await == before
             {
                 return Some((leader.clone(), replica));
             }
@@ -44,19 +47,19 @@ impl RunCluster {
 
     /// The replicas of the voting members when all are at the same index or, if they cannot be compared, at least at `wanted`; at
     /// the time limit their last known states.
-    pub(crate) async fn replicas(&self, wanted: u64) -> Vec<(NodeId, Replica)> {
-        if !self.reports_progress() {
+    pub(crate) async fn replicas(&self, role: &Role, wanted: u64) -> Vec<(NodeId, Replica)> {
+        if !self.reports_of(role).progress {
             return Vec::new();
         }
         let deadline = Instant::now() + REPLICA_LIMIT;
         loop {
-            let voters: Vec<&NodeId> = self.nodes.iter().filter(|node| self.processes.votes(node)).collect();
+            let voters: Vec<&NodeId> = role.nodes.iter().filter(|node| self.processes.votes(node)).collect();
             let mut replicas = Vec::new();
             for node in &voters {
                 let replica = self.probe_of(node).replica(self.direct[*node]).await;
                 replicas.extend(replica.map(|replica| ((*node).clone(), replica)));
             }
-            let is_level = if self.target.control().reports().digest {
+            let is_level = if self.reports_of(role).digest {
                 replicas.windows(2).all(|pair| pair[0].1.applied == pair[1].1.applied)
             } else {
                 replicas.iter().all(|(_, replica)| replica.applied >= wanted)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::{Caveat, NodeId, RunEvent, RunPhase};
+use history::{Caveat, NodeId, Role, RunEvent, RunPhase};
 use targets::Replica;
 use tokio::time::timeout;
 use workloads::Feature;
@@ -52,7 +52,7 @@ impl Run<'_> {
             let history = self.paths.history_plain();
             let services = self.cluster.links.has_used_services();
             let converged =
-                convergence::wait(load, &self.cluster.nodes, &history, services, self.stop.clone());
+                convergence::wait(load, &self.cluster.serving, &history, services, self.stop.clone());
             self.phases.run("Waiting", "until every node has everything", converged).await??;
         }
         Ok(has_recovered)
@@ -63,7 +63,7 @@ impl Run<'_> {
         RECOVERY_LIMIT.max(self.cluster.target.start_timeout() / 2)
     }
 
-    /// Reads everything through every node.
+    /// Reads everything through every node that serves clients.
     pub(super) async fn final_reads(
         &self,
         load: &Arc<Load>,
@@ -72,7 +72,7 @@ impl Run<'_> {
         has_recovered: bool,
     ) -> anyhow::Result<()> {
         let cluster = &self.cluster;
-        let nodes = self.plan.node_ids();
+        let nodes = cluster.serving.clone();
         let history = self.paths.history_plain();
         let properties = load.workload.properties();
         let limit = self.recovery_limit();
@@ -116,27 +116,44 @@ impl Run<'_> {
         if self.plan.sought_kind.as_deref().is_some_and(|kind| !REPLICA_KINDS.contains(&kind)) {
             return Ok(());
         }
-        self.phases.run("Waiting", "for every replica to catch up", self.observe_replicas(stalls)).await
+
+        let of_all_roles = async {
+            for role in self.cluster.roles.all() {
+                self.observe_replicas(role, stalls).await;
+            }
+        };
+        self.phases.run("Waiting", "for every replica to catch up", of_all_roles).await
     }
 
-    async fn observe_replicas(&self, stalls: &StallDetector) {
+    async fn observe_replicas(&self, role: &Role, stalls: &StallDetector) {
         let cluster = &self.cluster;
-        let leading = cluster.leading_replica().await;
+        let leading = cluster.leading_replica(role).await;
         let wanted = leading.as_ref().map_or(0, |(_, replica)| replica.applied);
         self.record_replicas(leading.as_slice()).await;
 
-        let replicas = cluster.replicas(wanted).await;
+        let replicas = cluster.replicas(role, wanted).await;
         self.record_replicas(&replicas).await;
         self.record_replicas(&cluster.replicas_at_common_index(&replicas).await).await;
 
         let behind: Vec<_> = replicas.into_iter().filter(|(_, replica)| replica.applied < wanted).collect();
-        self.record_replicas(&cluster.stuck(behind, stalls).await).await;
+        let stuck = cluster.stuck(behind, stalls).await;
+
+        // Writes need not pass through a role without clients, so its index may have been lost with its leader.
+        if !stuck.is_empty() && !role.serves_clients {
+            let leader = cluster.leadership(role).await.map(|(node, _)| node);
+            if leader != leading.map(|(node, _)| node) {
+                return;
+            }
+        }
+        self.record_replicas(&stuck).await;
     }
 
     async fn record_replicas(&self, replicas: &[(NodeId, Replica)]) {
         for (node, Replica { applied, digest }) in replicas.iter().cloned() {
             let time = self.recorder.clock.now();
-            self.recorder.run_event(RunEvent::Replica { time, node, applied, digest }).await;
+            let role = self.cluster.role_of(&node);
+            let event = RunEvent::Replica { time, node, applied, digest };
+            self.recorder.run_event(self.cluster.entry_of(role, event)).await;
         }
     }
 }

@@ -39,7 +39,8 @@ pub(super) struct Storage {
 impl Storage {
     pub(super) fn of(cluster: &RunCluster, since: SystemTime) -> Self {
         let mut storage = Self::default();
-        cluster.nodes.iter().for_each(|node| storage.add(cluster, node, since));
+        let storing = cluster.nodes.iter().filter(|node| cluster.role_of(node).keeps_data);
+        storing.for_each(|node| storage.add(cluster, node, since));
         storage
     }
 
