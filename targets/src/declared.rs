@@ -10,14 +10,13 @@ mod ambiguous;
 mod http;
 mod redis;
 mod resp;
+mod values;
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::de::{DeserializeSeed, Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -26,13 +25,11 @@ use workloads::own::interned;
 use workloads::{Client, Feature, Request};
 
 use self::ambiguous::AmbiguousResponses;
-use self::http::{Headers, HttpCall, HttpClient};
+use self::http::{CommonHeaders, Headers, HttpCall, HttpClient, LeaderHint};
 use self::redis::{Command, RedisClient};
+use self::values::{Values, is_constant, names, part};
 use crate::sized;
-use crate::template::{RUN, Secrets, Template, missing, own_value, variable};
-
-/// The suffix of placeholders whose value is encoded.
-const IN_BASE64: &str = ".base64";
+use crate::template::{Secrets, missing};
 
 /// The protocol of a table. It reads the table, as a seed of serde.
 #[derive(Debug, Clone, Copy, Default)]
@@ -52,6 +49,8 @@ pub struct Table {
     texts: bool,
     /// HTTP: the headers of all requests.
     headers: Headers,
+    /// HTTP: where a refusal names the node that serves.
+    leader_hint: Option<LeaderHint>,
     /// Redis: commands that are sent first on every connection.
     setup: Vec<Command>,
     /// Redis: beginnings of further errors that mean that the command was not executed.
@@ -79,7 +78,7 @@ pub(crate) enum Call {
 }
 
 impl Call {
-    /// The names of its placeholders.
+    /// The names of the placeholders in what it sends.
     pub(crate) fn names(&self) -> Vec<&str> {
         match self {
             Self::Http(call) => call.templates().flat_map(names).collect(),
@@ -87,16 +86,40 @@ impl Call {
         }
     }
 
-    /// Those whose values belong to a request.
+    /// The names of the placeholders in what it says about responses.
+    pub(crate) fn response_names(&self) -> Vec<&str> {
+        match self {
+            Self::Http(call) => call.response_templates().flat_map(names).collect(),
+            Self::Redis(_) => Vec::new(),
+        }
+    }
+
+    fn all_names(&self) -> Vec<&str> {
+        [self.names(), self.response_names()].concat()
+    }
+
+    /// The placeholders that tell one operation from another. A read may get all keys, and select one.
     pub(crate) fn arguments(&self) -> Vec<&str> {
-        self.names().into_iter().filter(|name| !is_constant(name)).collect()
+        let mut used = self.names();
+        if let Self::Http(call) = self {
+            used.extend(call.value_templates().flat_map(names));
+        }
+        used.retain(|name| !is_constant(name));
+        used
+    }
+
+    /// The paths of its placeholders `{arg.PATH}`.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &str> {
+        self.all_names().into_iter().filter_map(part)
     }
 }
 
 impl Table {
     /// The features that its functions make up.
     pub fn features(&self) -> Vec<Feature> {
-        let has_all = |needed: &[&str]| needed.iter().all(|name| self.entry(name).is_some());
+        // The arguments of built-in workloads have no parts.
+        let has = |name: &&str| self.entry(name).is_some_and(|entry| entry.call.parts().next().is_none());
+        let has_all = |needed: &[&str]| needed.iter().all(has);
         FEATURES.iter().filter(|(_, needed)| has_all(needed)).map(|(feature, _)| *feature).collect()
     }
 
@@ -105,13 +128,28 @@ impl Table {
     /// # Errors
     /// When one is missing, or cannot be sent in a header.
     pub fn set_variables(&mut self, environment: &dyn Fn(&str) -> Option<String>) -> Result<(), String> {
-        let settings = self.headers.0.values().chain(self.setup.iter().flat_map(|command| &command.0));
-        let used = settings.flat_map(names).chain(self.entries.iter().flat_map(|entry| entry.call.names()));
+        let settings = self.headers.templates().chain(self.setup.iter().flat_map(|command| &command.0));
+        let used =
+            settings.flat_map(names).chain(self.entries.iter().flat_map(|entry| entry.call.all_names()));
         for name in used.filter(|name| is_constant(name)) {
             let value = environment(name).ok_or_else(|| missing(name))?;
             self.constants.0.insert(name.to_owned(), value);
         }
-        self.headers.map(&self.constants).map(drop)
+
+        let values = Values { constants: &self.constants, arguments: Vec::new() };
+        let of_calls = self.entries.iter().filter_map(|entry| match &entry.call {
+            Call::Http(call) => Some(&call.headers),
+            Call::Redis(_) => None,
+        });
+        for headers in of_calls.chain([&self.headers]) {
+            headers.map(&values).map_err(|error| error.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// See [`Clients::name_in_hints`](crate::Clients::name_in_hints).
+    pub(crate) fn name_in_hints(&self, position: usize) -> Option<String> {
+        self.leader_hint.as_ref()?.name(position)
     }
 
     /// The client of a process, which sends its requests to one address. It does not connect yet.
@@ -136,13 +174,12 @@ impl Table {
             other => (other.function(), argument),
         };
         let Entry { function, call, .. } = self.entry(name)?;
-        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let mut arguments = match (name, argument.as_array().map(Vec::as_slice)) {
-            ("cas", Some([expected, new])) => vec![("expected", text(expected)), ("new", text(new))],
-            ("grant-lease" | "renew-lease", _) => vec![("seconds", text(&argument))],
-            _ => vec![("value", text(&argument))],
+            ("cas", Some([expected, new])) => vec![("expected", expected.clone()), ("new", new.clone())],
+            ("grant-lease" | "renew-lease", _) => vec![("seconds", argument)],
+            _ => vec![("value", argument)],
         };
-        arguments.extend(request.key().map(|key| ("key", key.to_owned())));
+        arguments.extend(request.key().map(|key| ("key", Value::from(key))));
         Some((*function, call, Values { constants: &self.constants, arguments }))
     }
 }
@@ -167,7 +204,8 @@ impl<'de> Visitor<'de> for Protocol {
         while let Some(key) = keys.next_key::<Spanned<String>>()? {
             match (self, key.get_ref().as_str()) {
                 (_, "texts") => table.texts = keys.next_value()?,
-                (Self::Http, "headers") => table.headers = keys.next_value()?,
+                (Self::Http, "headers") => table.headers = keys.next_value::<CommonHeaders>()?.0,
+                (Self::Http, "leader_hint") => table.leader_hint = Some(keys.next_value()?),
                 (Self::Redis, "setup") => table.setup = keys.next_value()?,
                 (Self::Redis, "fail") => table.fail = keys.next_value()?,
                 (_, name) => {
@@ -193,43 +231,12 @@ impl<'de> DeserializeSeed<'de> for CallOf {
             Protocol::Http => Call::Http(Box::deserialize(from)?),
             Protocol::Redis => Call::Redis(Command::deserialize(from)?),
         };
-        function.check(&call.arguments()).map_err(D::Error::custom)?;
+        function.check(&call).map_err(D::Error::custom)?;
         if let Call::Http(call) = &call {
             call.check(function).map_err(D::Error::custom)?;
         }
         Ok(call)
     }
-}
-
-/// The values of one request.
-struct Values<'a> {
-    constants: &'a Secrets,
-    arguments: Vec<(&'static str, String)>,
-}
-
-impl Values<'_> {
-    /// A text with these values, which pass through `escape`.
-    fn fill(&self, template: &Template, escape: fn(&str) -> String) -> String {
-        template.fill(|placeholder| {
-            let name = without_suffix(placeholder);
-            let argument = || self.arguments.iter().find(|(known, _)| *known == name).map(|(_, value)| value);
-            let value = self.constants.0.get(name).or_else(argument)?;
-            Some(if name == placeholder { escape(value) } else { escape(&BASE64.encode(value)) })
-        })
-    }
-}
-
-/// The names of the placeholders in a text, without their suffix.
-fn names(template: &Template) -> impl Iterator<Item = &str> {
-    template.names().map(without_suffix)
-}
-
-fn without_suffix(placeholder: &str) -> &str {
-    placeholder.strip_suffix(IN_BASE64).unwrap_or(placeholder)
-}
-
-fn is_constant(name: &str) -> bool {
-    name == RUN || variable(name).or(own_value(name)).is_some()
 }
 
 /// A function of a client.
@@ -297,10 +304,15 @@ impl Function {
 
     /// Checks that a request uses all placeholders of the function, and no others. Those of a user's function depend on its
     /// workload.
-    fn check(self, used: &[&str]) -> Result<(), String> {
+    fn check(self, call: &Call) -> Result<(), String> {
         let Self { name, placeholders: needed, returns } = self;
-        if let Some(unknown) = used.iter().find(|used| !needed.contains(used)) {
-            let known: String = needed.iter().map(|name| format!("{{{name}}}, ")).collect();
+        let whole = |name| if part(name).is_some() { "value" } else { name };
+        let used: Vec<&str> = call.arguments().into_iter().map(whole).collect();
+
+        let mut all = call.all_names().into_iter();
+        if let Some(unknown) = all.find(|&name| !is_constant(name) && !needed.contains(&whole(name))) {
+            let parts = (returns == Returns::Anything).then_some(&"arg.NAME");
+            let known: String = needed.iter().chain(parts).map(|name| format!("{{{name}}}, ")).collect();
             return Err(format!(
                 "unknown placeholder {{{unknown}}}; `{name}` has {known}{{env.NAME}}, {{value.NAME}}, {{run}}, and {{{{{unknown}}}}} is the literal text"
             ));

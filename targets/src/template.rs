@@ -16,7 +16,7 @@ static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// A text with placeholders.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(from = "String")]
 pub(crate) struct Template(Vec<Part>);
 
@@ -64,18 +64,31 @@ impl Template {
         if let [Part::Name(name)] = &self.0[..] { Some(name) } else { None }
     }
 
-    /// Whether it begins with one of these characters.
+    /// Whether its first part is a placeholder, and whether its last part is one.
+    pub(crate) fn placeholders_at_ends(&self) -> [bool; 2] {
+        [self.0.first(), self.0.last()].map(|part| matches!(part, Some(Part::Name(_))))
+    }
+
+    /// Whether it begins with one of these characters, after any white space.
     pub(crate) fn starts_with(&self, characters: &[char]) -> bool {
-        matches!(self.0.first(), Some(Part::Text(first)) if first.starts_with(characters))
+        matches!(self.0.first(), Some(Part::Text(first)) if first.trim_start().starts_with(characters))
     }
 
     /// The text with these values. A placeholder without a value keeps its name.
     pub(crate) fn fill(&self, value: impl Fn(&str) -> Option<String>) -> String {
-        let part = |part: &Part| match part {
-            Part::Text(text) => text.clone(),
-            Part::Name(name) => value(name).unwrap_or_else(|| format!("{{{name}}}")),
-        };
-        self.0.iter().map(part).collect()
+        self.fill_in_context(|_, name| value(name))
+    }
+
+    /// The same for values that depend on the text before them, which is the first argument of `value`.
+    pub(crate) fn fill_in_context(&self, value: impl Fn(&str, &str) -> Option<String>) -> String {
+        let mut filled = String::new();
+        for part in &self.0 {
+            match part {
+                Part::Text(text) => filled += text,
+                Part::Name(name) => filled += &value(&filled, name).unwrap_or_else(|| format!("{{{name}}}")),
+            }
+        }
+        filled
     }
 }
 

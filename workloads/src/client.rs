@@ -88,6 +88,16 @@ pub trait Client: Send {
     fn transcript(&self, _request: &Request) -> Transcript {
         Transcript::default()
     }
+
+    /// Why the response to the last request, which was `request`, has its outcome, if a description decides that.
+    fn explanation(&self, _request: &Request) -> Option<String> {
+        None
+    }
+
+    /// The name, index or address by which the last response refers to another node.
+    fn leader_hint(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The result of one of the requests of an operation. If it does not succeed, the operation ends with its completion.

@@ -106,11 +106,29 @@ impl Operation {
         matches!(example, Some(Value::Array(parts)) if parts.len() == 2)
     }
 
+    /// Whether its argument certainly has no [part](part_of) with this path.
+    pub fn lacks_part(&self, path: &str) -> bool {
+        // What `{last.F}` is, only a run shows. A description has no `null`, so that can stand for it.
+        let Some(example) = self.argument.value(OUTSIDE, |_, _| Some(Value::Null)) else { return false };
+        let mut outer_parts = path.match_indices('.').filter_map(|(end, _)| part_of(&example, &path[..end]));
+        let is_unknown = example.is_null() || outer_parts.any(Value::is_null);
+
+        !self.has_argument() || !is_unknown && part_of(&example, path).is_none()
+    }
+
     /// The request; `None` if its argument depends on an operation that the worker has not performed.
     fn request(&self, key: Option<&str>, draw: Draw, last: &LastResults) -> Option<Request> {
         let value = self.argument.value(draw, |name, part| last.get(name, key, part))?;
         Some(Request::Own { function: self.function(), key: key.map(str::to_owned), value })
     }
+}
+
+/// The part of an argument at a path of fields and positions, such as `items.0.price`.
+pub fn part_of<'a>(argument: &'a Value, path: &str) -> Option<&'a Value> {
+    path.split('.').try_fold(argument, |value, step| match value {
+        Value::Array(items) => items.get(step.parse::<usize>().ok()?),
+        other => other.get(step),
+    })
 }
 
 /// The program that decides what the results mean, with its arguments.

@@ -52,6 +52,14 @@ impl Client for Prefixed {
     fn transcript(&self, request: &Request) -> Transcript {
         self.client.transcript(&self.sent(request))
     }
+
+    fn explanation(&self, request: &Request) -> Option<String> {
+        self.client.explanation(&self.sent(request))
+    }
+
+    fn leader_hint(&self) -> Option<String> {
+        self.client.leader_hint()
+    }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use workloads::outcome::{Exchange, completion};
 use workloads::{Client, Completion, Request, Transcript};
 
 use super::resp::{self, Reply};
-use super::{Call, Function, Returns, Table, Values};
+use super::{Call, Function, Returns, Table, Values, names};
 use crate::template::Template;
 
 /// Codes of errors that Redis returns before it executes a command, and within scripts only before their first write.
@@ -76,8 +76,12 @@ impl Client for RedisClient {
             let Some((function, Call::Redis(command), values)) = self.table.call(request) else {
                 unreachable!("invariant: the feature is offered")
             };
-            let command = command.words(&values);
             self.reply = None;
+            if let Err(reason) = values.check_parts(command.0.iter().flat_map(names)) {
+                return reason.into();
+            }
+
+            let command = command.words(&values);
             let reply = match self.exchange(&command).await {
                 Ok(reply) => self.reply.insert(reply),
                 Err(exchange) => return completion(function.is_read(), exchange),
@@ -254,6 +258,14 @@ mod tests {
         for (function, reply, expected) in table {
             assert_eq!(observed(Function::named(function), &reply), expected, "{function} {reply}");
         }
+    }
+
+    #[test]
+    fn part_of_an_argument_is_one_word() {
+        let command = Command::try_from("HSET o:{arg.order} {arg.items.0}".to_owned()).unwrap();
+        let argument = serde_json::json!({"order": 7, "items": ["a 'b'\r\n"]});
+        let values = Values { constants: &Table::default().constants, arguments: vec![("value", argument)] };
+        assert_eq!(command.words(&values), ["HSET", "o:7", "a 'b'\r\n"]);
     }
 
     #[test]

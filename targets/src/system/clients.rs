@@ -35,6 +35,10 @@ impl Clients for TableClients {
         separated(client, self.key_prefix.clone())
     }
 
+    fn name_in_hints(&self, position: usize) -> Option<String> {
+        self.table.name_in_hints(position)
+    }
+
     fn take_findings(&self) -> Vec<ClientFinding> {
         self.table.ambiguous.take().into_iter().map(ClientFinding::AmbiguousResponse).collect()
     }

@@ -310,6 +310,9 @@ fn mistakes_in_workloads_are_reported_with_their_place() {
         ("reserve = ", "resrve = "),
         ("POST /{key}/{value}", "POST /{key}"),
         ("keys = 5\n", ""),
+        ("POST /{key}/{value}", "POST /{key}/{arg.order}"),
+        ("owner = { ", "owner = { ok = 'is {value}', "),
+        ("owner = { ", "add = { send = 'PUT /{arg.id}' }\nowner = { "),
     ];
     expect_file!["snapshots/workloads.txt"].assert_eq(&mistakes(&with_workload(), &replaced));
 }

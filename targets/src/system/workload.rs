@@ -64,15 +64,30 @@ fn check_table(table: &Table, workloads: &[Definition], own: &[&'static str]) ->
     if let Some(entry) = table.entries.iter().find(|entry| !known.contains(&entry.function.name)) {
         return Err(TextError::at(entry.place.clone(), unknown("key", entry.function.name, &known, None)));
     }
+    for entry in table.entries.iter().filter(|entry| !own.contains(&entry.function.name)) {
+        if let Some(path) = entry.call.parts().next() {
+            let reason = format!("{{arg.{path}}} needs a workload in this file that calls the function");
+            return Err(TextError::at(entry.place.clone(), reason));
+        }
+    }
     for Definition { name, keys, operations, .. } in workloads {
         for operation in operations {
             let Some(entry) = table.entry(operation.function()) else { continue };
+            if let Some(path) = entry.call.parts().find(|path| operation.lacks_part(path)) {
+                let reason = format!(
+                    "it uses {{arg.{path}}}, but the value of the operation in the workload `{name}` has no `{path}`"
+                );
+                return Err(TextError::at(entry.place.clone(), reason));
+            }
+
             let used = entry.call.arguments();
+            let in_responses = entry.call.response_names();
             for (placeholder, is_used, has) in [
                 ("key", used.contains(&"key"), keys.is_some()),
                 ("value", used.iter().any(|name| *name != "key"), operation.has_argument()),
             ] {
                 let (uses, has) = match (is_used, has) {
+                    (false, false) if in_responses.contains(&placeholder) => ("uses", "has none"),
                     (true, false) => ("uses", "has none"),
                     (false, true) => ("does not use", "has one"),
                     _ => continue,

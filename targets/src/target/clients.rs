@@ -26,6 +26,11 @@ pub trait Clients: Send + Sync {
         ProbeFailure::NotServing
     }
 
+    /// What [hints](Client::leader_hint) call the serving node at this position, if the system has its own names.
+    fn name_in_hints(&self, _position: usize) -> Option<String> {
+        None
+    }
+
     /// What the clients have found since the last call, beside the operations of the history.
     fn take_findings(&self) -> Vec<ClientFinding> {
         Vec::new()

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 
 use history::EventKind::{Fail, Info};
-use serde_json::Value;
+use serde_json::{Value, json};
 use targets::declared::Protocol;
-use workloads::{Client, Completion};
+use workloads::{Client, Completion, Request};
 
 use crate::servers::{self, answer, serve};
 use crate::{LONG, SHORT, assert_all_functions_work, assert_registers_work, documented, read, table, write};
@@ -88,6 +88,38 @@ async fn request_is_sent_as_the_table_describes_it() {
     let request = requests.recv_timeout(LONG).expect("a request");
     let request = request.replace(&address.to_string(), "ADDRESS").replace("\r\n", "\n");
     expect_test::expect_file!["snapshots/request.txt"].assert_eq(&request);
+}
+
+const PAY: &str = r#"
+    headers = { idempotency-key = "none", Content-Type = "application/x-www-form-urlencoded" }
+    pay = { send = "POST /{arg.to}", body = "to={arg.to}", headers = { Idempotency-Key = "{arg.order}" } }
+"#;
+
+fn pay(value: Value) -> Request {
+    Request::Own { function: "pay", key: None, value }
+}
+
+#[tokio::test]
+async fn parts_of_an_argument_fill_the_path_the_headers_and_a_form() {
+    let (address, requests) = serve(|_| answer(200, ""));
+    let mut client = table(Protocol::Http, PAY).expect("a table").client(address, LONG);
+    assert!(client.invoke(&pay(json!({"order": 7, "to": "a/b&c"}))).await.is_ok());
+
+    let request = requests.recv_timeout(LONG).expect("a request");
+    assert!(request.starts_with("POST /a%2Fb%26c ") && request.ends_with("\nto=a%2Fb%26c"), "{request}");
+    assert!(request.contains("idempotency-key: 7\r") && !request.contains("none"), "{request}");
+}
+
+#[tokio::test]
+async fn argument_that_would_change_the_request_is_not_sent() {
+    let (address, requests) = serve(|_| answer(200, ""));
+    for argument in
+        [json!({"order": "7\r\nA: b", "to": 1}), json!({"order": 7, "to": ".."}), json!({"to": 1})]
+    {
+        let outcome = client(PAY, address).invoke(&pay(argument)).await;
+        assert!(matches!(&outcome, Completion::Fail(why) if why.starts_with("not sent")), "{outcome:?}");
+    }
+    assert_eq!(requests.try_iter().count(), 0);
 }
 
 #[test]

@@ -31,6 +31,14 @@ fn error_in_a_table_names_the_line_and_the_cause() {
         "cas = { send = 'PUT /{key}/{expected}/{new}' }",
         "headers = { 'a b' = 'c' }",
         "headers = { a = '{key}' }",
+        "read = { send = 'GET /{key}', value = '/{kay}' }",
+        "read = { send = 'GET /{key}', previous = '/old' }",
+        "cas = { send = 'PUT /{key}/{new}', ok = 'was {expected}', mismatch = 200 }",
+        "pay = { send = 'PUT /', headers = { a = '{order}' } }",
+        "leader_hint = true",
+        "leader_hint = {}",
+        "leader_hint = { after = 'ask {name}' }",
+        "leader_hint = { value = '/leader', names = 'node' }",
     ];
     let redis = [
         "read = 'GET \"{key}'",

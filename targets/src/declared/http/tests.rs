@@ -1,6 +1,11 @@
 //! What tables make of responses.
 
+use reqwest::header::CONTENT_LENGTH;
+use serde_json::{Value, json};
+use workloads::Completion;
+
 use super::*;
+use crate::declared::Values;
 
 fn answer(status: u16, body: &str) -> Answer {
     let headers = [(CONTENT_LENGTH, body.len().into())].into_iter().collect();
@@ -9,8 +14,22 @@ fn answer(status: u16, body: &str) -> Answer {
 
 /// What a table makes of an answer: `ok` with the result, `fail` or `info`.
 fn outcome(table: &str, function: &str, answer: &Answer) -> String {
+    outcome_with(Vec::new(), table, function, answer)
+}
+
+fn outcome_with(
+    arguments: Vec<(&'static str, Value)>,
+    table: &str,
+    function: &str,
+    answer: &Answer,
+) -> String {
     let call: HttpCall = toml::from_str(&format!("send = 'POST /'\n{table}")).expect(table);
-    match call.completion(Function::named(function), answer, &AmbiguousResponses::default()) {
+    let table = Table { leader_hint: toml::from_str("after = 'leader is'").ok(), ..Table::default() };
+    let values = Values { constants: &table.constants, arguments };
+
+    let response =
+        Response { table: &table, call: &call, function: Function::named(function), values, answer };
+    match response.completion() {
         Completion::Ok(value) => format!("ok {value}"),
         other => other.kind().to_string(),
     }
@@ -126,4 +145,62 @@ fn results_are_found_in_texts_and_json() {
 fn empty_answer_that_may_have_been_cut_off_is_no_absent_key() {
     assert_eq!(outcome("", "read", &Answer::new(200, "")), "fail");
     assert_eq!(outcome("", "read", &Answer::new(204, "")), "ok null");
+}
+
+#[test]
+fn write_with_a_hint_is_indefinite_unless_fail_names_the_response() {
+    for status in [307, 400, 421, 503] {
+        let refusal = answer(status, "the leader is n2");
+        assert_eq!(outcome("", "write", &refusal), "info");
+        assert_eq!(outcome("", "read", &refusal), "fail");
+        assert_eq!(outcome(&format!("fail = {status}"), "write", &refusal), "fail");
+    }
+    assert_eq!(outcome("mismatch = 'kept'", "cas", &answer(421, "kept, the leader is n2")), "info");
+}
+
+#[test]
+fn placeholders_in_responses_match_whole_values() {
+    let by_prefix = "ok = 'was {expected}'\nmismatch = 'was'";
+    let by_suffix = "ok = '{expected} before'\nmismatch = 200";
+    for (table, function, body, expected) in [
+        (by_prefix, "cas", "was 1.", "ok true"),
+        (by_prefix, "cas", "was 12", "ok false"),
+        (by_suffix, "cas", "1 before", "ok true"),
+        (by_suffix, "cas", "21 before, -1 before", "ok false"),
+        ("value = '/{key}'", "read", r#"{"a/~\"*?": "7"}"#, "ok 7"),
+        ("value = '/{key}'", "read", "{}", "fail"),
+        ("value = '/{key}?'", "read", r#"{"other": 7}"#, "ok null"),
+        ("absent = 'no {key}'", "read", r#"no a/~"*?"#, "ok null"),
+        ("absent = 'no {key}'", "read", r#"["no a/~\"*?"]"#, "ok null"),
+        ("absent = '{{nil}}'", "read", "{nil}", "ok null"),
+    ] {
+        let arguments = vec![("key", json!("a/~\"*?")), ("expected", json!(1))];
+        assert_eq!(outcome_with(arguments, table, function, &answer(200, body)), expected, "{table} {body}");
+    }
+}
+
+#[test]
+fn previous_value_decides_whether_a_cas_matched() {
+    let table = "previous = '/old'\nfail = 'follower'\nmismatch = 'missing'";
+    let long = crate::sized::text(1);
+    for (expected, body, result) in [
+        (json!(1), json!({"old": 1}), "ok true"),
+        (json!(1), json!({"old": "MQ=="}), "ok true"),
+        (json!(long), json!({"old": long}), "ok true"),
+        (json!(1), json!({"old": "12"}), "ok false"),
+        (json!(0), json!({"old": ""}), "ok false"),
+        (json!(0), json!({"old": 0, "key": "missing"}), "ok false"),
+        (json!(1), json!({"old": "", "role": "follower"}), "fail"),
+        (json!(1), json!({"old": "timeout"}), "info"),
+        (json!(1), json!({}), "info"),
+        (json!("red"), json!({"old": "red"}), "ok true"),
+        (json!("red"), json!({"old": "green"}), "ok false"),
+    ] {
+        let arguments = vec![("expected", expected), ("new", json!(2))];
+        assert_eq!(outcome_with(arguments, table, "cas", &answer(200, &body.to_string())), result, "{body}");
+    }
+
+    for (body, result) in [(r#"{"old": null}"#, "ok true"), (r#"{"old": 2}"#, "ok false"), ("", "info")] {
+        assert_eq!(outcome_with(vec![("value", json!(2))], table, "create", &answer(200, body)), result);
+    }
 }

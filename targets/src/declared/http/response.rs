@@ -1,0 +1,251 @@
+//! What a table makes of a response: its outcome, its result, and the reason for both.
+
+use std::ops::Range;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use reqwest::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
+use serde_json::Value;
+use workloads::Completion;
+use workloads::outcome::{Exchange, completion};
+
+use super::HttpCall;
+use super::patterns::{Answers, occurrences};
+use super::place::{Place, integer};
+use crate::declared::values::{Values, as_text};
+use crate::declared::{Function, Returns, Table};
+use crate::http::{Answer, unreadable};
+
+/// The statuses of success unless the table names others. 202 is none of them: the operation may not have taken effect yet.
+const SUCCESS: [u16; 3] = [200, 201, 204];
+/// Statuses of a request that was not served: redirects, timeouts, the wrong node, overload. The body of such
+/// a response may have the fields of a result with their default values.
+const NOT_SERVED: [u16; 10] = [301, 302, 307, 308, 408, 421, 429, 502, 503, 504];
+
+/// What the table says about an answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+pub(super) enum Meaning {
+    /// The key is absent, or the queue is empty.
+    #[display("`absent`")]
+    Absent,
+    /// The condition did not hold.
+    #[display("`mismatch`")]
+    Mismatch,
+    #[display("`fail`")]
+    Fail,
+    #[display("`info`")]
+    Info,
+    #[display("`ok`")]
+    Ok,
+    #[display("an error status")]
+    Unlisted,
+}
+
+impl Meaning {
+    fn is_result(self) -> bool {
+        matches!(self, Self::Absent | Self::Mismatch | Self::Ok)
+    }
+}
+
+/// The rule that decides about a response.
+#[derive(derive_more::Display)]
+enum Rule {
+    #[display("{_0} names `{_1}`")]
+    Text(Meaning, String),
+    #[display("the status {_1} means {_0}")]
+    Status(Meaning, u16),
+    #[display("it matches both {result} and {error}")]
+    Contradiction { result: Meaning, error: Meaning },
+    #[display("it has a hint, and `fail` does not name it")]
+    UnlistedHint,
+    #[display("the table does not name this response")]
+    Unlisted,
+}
+
+impl Rule {
+    fn meaning(&self) -> Meaning {
+        match self {
+            // Of the results only `ok` says that something changed. A node may also append a write, lose its
+            // leadership, and then name its successor.
+            Self::Contradiction { result: Meaning::Ok, .. } | Self::UnlistedHint => Meaning::Info,
+            Self::Contradiction { error, .. } => *error,
+            Self::Text(meaning, _) | Self::Status(meaning, _) => *meaning,
+            Self::Unlisted => Meaning::Unlisted,
+        }
+    }
+}
+
+/// A response, with all that is needed to understand it.
+pub(super) struct Response<'a> {
+    pub(super) table: &'a Table,
+    pub(super) call: &'a HttpCall,
+    pub(super) function: Function,
+    pub(super) values: Values<'a>,
+    pub(super) answer: &'a Answer,
+}
+
+impl Response<'_> {
+    pub(super) fn completion(&self) -> Completion {
+        let Self { function, answer, .. } = self;
+        let is_read = function.is_read();
+
+        let rule = self.rule();
+        if let Rule::Contradiction { result, error } = &rule {
+            self.table.ambiguous.add(function.name, format!("{result} and {error}"), &answer.text());
+        }
+
+        match rule.meaning() {
+            Meaning::Mismatch => Completion::Ok(false.into()),
+            Meaning::Absent => Completion::Ok(Value::Null),
+            Meaning::Info if !is_read => Completion::Info(answer.rejected().to_string()),
+            Meaning::Fail | Meaning::Info => Completion::Fail(answer.rejected().to_string()),
+            Meaning::Unlisted => completion(is_read, answer.rejected()),
+            Meaning::Ok => {
+                self.result().map_or_else(|exchange| completion(is_read, exchange), Completion::Ok)
+            }
+        }
+    }
+
+    /// The reason for its completion, for people.
+    pub(super) fn explanation(&self) -> String {
+        let rule = self.rule();
+        let place = self.place().filter(|_| rule.meaning() == Meaning::Ok);
+        let Some(place) = place else { return rule.to_string() };
+
+        let name = place.name(&self.values);
+        match (place.find(&self.answer.body, &self.values), self.result()) {
+            (_, Err(Exchange::CutOff)) => format!("{rule}, but its empty body has no Content-Length"),
+            (None, _) => format!("{rule}, but {name} is not in the response"),
+            (Some(found), Ok(_)) => format!("{rule}, and {name} is {found}"),
+            (Some(found), Err(_)) if self.function.returns == Returns::Elements => {
+                format!("{rule}, but {name} is not a list of integers: {found}")
+            }
+            (Some(found), Err(_)) if self.function.returns == Returns::Anything => {
+                format!("{rule}, but an item of {name} lacks the field: {found}")
+            }
+            (Some(found), Err(_)) => format!("{rule}, but {name} is not an integer: {found}"),
+        }
+    }
+
+    fn rule(&self) -> Rule {
+        let status = self.answer.status;
+        let texts = self.found_texts();
+        let by_text: Vec<Meaning> = texts.iter().map(|(meaning, _)| *meaning).collect();
+        let has_hint =
+            || self.table.leader_hint.as_ref().is_some_and(|hint| hint.find(self.answer).is_some());
+
+        match (self.call.contradiction(&by_text, status), texts.into_iter().next()) {
+            (Some((result, Meaning::Unlisted)), _) if has_hint() => {
+                Rule::Contradiction { result, error: Meaning::Info }
+            }
+            (Some((result, error)), _) => Rule::Contradiction { result, error },
+            // A text in the body says more than a status: some servers answer 200 to everything.
+            (None, Some((meaning, text))) => Rule::Text(meaning, text),
+            (None, None) => match self.call.meaning_of_status(status) {
+                Meaning::Unlisted if has_hint() => Rule::UnlistedHint,
+                Meaning::Unlisted => Rule::Unlisted,
+                meaning => Rule::Status(meaning, status),
+            },
+        }
+    }
+
+    /// The texts of the table that are in the body. A text does not count where it is part of a longer one:
+    /// `stored` in `not stored`.
+    fn found_texts(&self) -> Vec<(Meaning, String)> {
+        let body = String::from_utf8_lossy(&self.answer.body);
+        let mut found = Vec::new();
+        for (meaning, answers) in self.call.answers() {
+            found.extend(answers.texts.iter().map(|text| (meaning, occurrences(text, &self.values, &body))));
+        }
+
+        let is_whole = |inner: &&Range<usize>| {
+            let mut all = found.iter().flat_map(|(_, places)| places);
+            !all.any(|outer| outer != *inner && outer.start <= inner.start && inner.end <= outer.end)
+        };
+        let whole =
+            found.iter().filter_map(|(meaning, places)| Some((meaning, places.iter().find(is_whole)?)));
+        whole.map(|(meaning, place)| (*meaning, body[place.clone()].to_owned())).collect()
+    }
+
+    /// Where a success has its result; `None` if the success is all there is to know.
+    fn place(&self) -> Option<Place> {
+        match self.function.returns {
+            Returns::Nothing => None,
+            Returns::Condition => self.call.previous.clone(),
+            Returns::Anything => self.call.value.clone(),
+            Returns::Integer | Returns::Elements => Some(self.call.value.clone().unwrap_or_default()),
+        }
+    }
+
+    /// The result in a response that means success.
+    fn result(&self) -> Result<Value, Exchange> {
+        let Self { answer, values, .. } = self;
+        let Some(place) = self.place() else {
+            return Ok(if self.call.mismatch.is_empty() { Value::Null } else { true.into() });
+        };
+        if answer.body.is_empty() && !has_known_end(answer) {
+            return Err(Exchange::CutOff);
+        }
+
+        let found = match self.function.returns {
+            Returns::Condition => self.has_matched(&place).map(Value::from),
+            Returns::Elements => place.elements(&answer.body, values),
+            Returns::Integer => place.find(&answer.body, values).as_ref().and_then(integer),
+            Returns::Anything | Returns::Nothing => place.result(&answer.body, values),
+        };
+        found.ok_or_else(|| unreadable(&answer.body))
+    }
+
+    /// Whether the previous value is the expected one; `None` if the response does not have it.
+    fn has_matched(&self, place: &Place) -> Option<bool> {
+        let Self { answer, values, .. } = self;
+        if answer.body.trim_ascii().is_empty() && place.is_required_field() {
+            return None;
+        }
+
+        let previous = place.find(&answer.body, values)?;
+        // `create` expects an absent key.
+        let expected = values.argument("expected").unwrap_or(&Value::Null);
+        let new = values.argument("new").or_else(|| values.argument("value"))?;
+
+        match (integer(expected), integer(&previous)) {
+            (Some(expected), Some(previous)) => Some(expected == previous),
+            // Among integers, anything else is an error message and not another value.
+            (Some(_), None) if integer(new).is_some() => None,
+            _ => {
+                let expected = as_text(expected);
+                Some([BASE64.encode(&expected), expected].contains(&as_text(&previous)))
+            }
+        }
+    }
+}
+
+impl HttpCall {
+    fn meaning_of_status(&self, status: u16) -> Meaning {
+        match self.answers().find(|(_, answers)| answers.statuses.contains(&status)) {
+            Some((meaning, _)) => meaning,
+            None if self.ok.is_none() && SUCCESS.contains(&status) => Meaning::Ok,
+            None => Meaning::Unlisted,
+        }
+    }
+
+    /// A result and an error that a response means at once.
+    fn contradiction(&self, by_text: &[Meaning], status: u16) -> Option<(Meaning, Meaning)> {
+        let result = by_text.iter().copied().find(|meaning| meaning.is_result())?;
+        let by_status = NOT_SERVED.contains(&status).then(|| self.meaning_of_status(status));
+        let error = by_text.iter().copied().chain(by_status).find(|meaning| !meaning.is_result())?;
+        Some((result, error))
+    }
+
+    pub(super) fn answers(&self) -> impl Iterator<Item = (Meaning, &Answers)> {
+        let negative = [(Meaning::Absent, &self.absent), (Meaning::Mismatch, &self.mismatch)];
+        let others = [(Meaning::Fail, &self.fail), (Meaning::Info, &self.info)];
+        negative.into_iter().chain(others).chain(self.ok.iter().map(|ok| (Meaning::Ok, ok)))
+    }
+}
+
+/// Whether an answer that was cut off would have been noticed. Without a length, the end of the connection ends the body.
+fn has_known_end(answer: &Answer) -> bool {
+    answer.status == 204
+        || [CONTENT_LENGTH, TRANSFER_ENCODING].iter().any(|name| answer.headers.contains_key(name))
+}
