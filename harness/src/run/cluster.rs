@@ -9,6 +9,7 @@ mod launcher;
 mod leader;
 mod network;
 pub(super) mod node_client;
+pub(super) mod node_names;
 mod own_requests;
 pub(super) mod reach;
 mod ready;

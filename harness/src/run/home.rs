@@ -4,6 +4,8 @@
 //! always as a new process: the guarantees of a session hold on one node only. Clients that ignore hints about the leader stay
 //! longer, because a node that does not know its successor yet may still answer them.
 //!
+//! A refusal that names another node, as the `leader_hint` of a description finds it, sends the client there at once.
+//!
 //! Later a client tries its own node again. Otherwise a node that has lost its clients would not be tested any more, not even
 //! when it starts to serve as a cluster of its own.
 
@@ -17,6 +19,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 /// The refusals in a row after which a client leaves its node.
 const REFUSALS: u32 = 2;
+/// The hints in a row that a client follows. Outdated ones can form a cycle.
+const MOST_HINTS: u32 = 3;
 /// How long a client that ignores hints about the leader stays with a node that served it, in election timeouts.
 const LOYAL_TIMEOUTS: u32 = 3;
 /// How long a client stays away from its own node at first, in election timeouts. It doubles after a visit in vain.
@@ -40,6 +44,9 @@ pub(super) struct Home {
     /// How often it has left its own node since that served it, and when it returns.
     departures: u32,
     returns_at: Nanos,
+    /// The hints that it has followed without success, and the position at which it got the first one.
+    hints: u32,
+    hinted_from: Option<usize>,
 }
 
 impl Home {
@@ -69,6 +76,8 @@ impl Home {
             refusals_here: 0,
             departures: 0,
             returns_at: now,
+            hints: 0,
+            hinted_from: None,
         }
     }
 
@@ -79,6 +88,8 @@ impl Home {
     /// An operation succeeded. Returns whether the client goes back to its own node.
     pub(super) fn served(&mut self, now: Nanos) -> bool {
         (self.stays_until, self.refusals, self.refusals_here) = (now + self.loyalty.into(), 0, 0);
+        self.hints = 0;
+        self.hinted_from = None;
         if self.at == 0 {
             self.departures = 0;
         }
@@ -93,19 +104,50 @@ impl Home {
 
     /// An operation did not succeed. Returns the pause, and whether the client leaves its node.
     pub(super) fn refused(&mut self, now: Nanos) -> (Duration, bool) {
+        let pause = self.count_refusal();
+        let leaves = self.nodes.len() > 1 && self.refusals_here >= REFUSALS && now >= self.stays_until;
+        if leaves {
+            // Hints that led nowhere are a detour, so that every node is still tried.
+            let last_in_order = self.hinted_from.take().unwrap_or(self.at);
+            self.hints = 0;
+            self.move_to((last_in_order + 1) % self.nodes.len(), now);
+        }
+        (pause, leaves)
+    }
+
+    /// The same for a refusal that names a node.
+    pub(super) fn redirected(&mut self, node: &NodeId, now: Nanos) -> (Duration, bool) {
+        let position = self.nodes.iter().position(|known| known == node);
+        let Some(position) = position.filter(|position| *position != self.at && self.hints < MOST_HINTS)
+        else {
+            return self.refused(now);
+        };
+
+        let pause = self.count_refusal();
+        self.hints += 1;
+        self.hinted_from.get_or_insert(self.at);
+        self.stays_until = now;
+        self.move_to(position, now);
+
+        (if self.refusals == 1 { Duration::ZERO } else { pause }, true)
+    }
+
+    /// Returns the pause after it.
+    fn count_refusal(&mut self) -> Duration {
         let pause = FIRST_PAUSE.saturating_mul(1 << self.refusals.min(u32::BITS / 2)).min(LONGEST_PAUSE);
         self.refusals += 1;
         self.refusals_here += 1;
-        let leaves = self.nodes.len() > 1 && self.refusals_here >= REFUSALS && now >= self.stays_until;
-        if leaves && self.at == 0 {
+        pause
+    }
+
+    fn move_to(&mut self, position: usize, now: Nanos) {
+        if self.at == 0 {
             let timeouts = ABSENT_TIMEOUTS << self.departures.min(MOST_DOUBLINGS);
             self.returns_at = now + (timeouts * self.election_timeout).into();
             self.departures += 1;
         }
-        if leaves {
-            (self.at, self.refusals_here) = ((self.at + 1) % self.nodes.len(), 0);
-        }
-        (pause, leaves)
+        self.at = position;
+        self.refusals_here = 0;
     }
 }
 
@@ -181,6 +223,31 @@ mod tests {
         };
         let of_first: BTreeSet<NodeId> = (0..60).step_by(5).map(next).collect();
         assert_eq!(of_first.len(), 4, "{of_first:?}");
+    }
+
+    #[test]
+    fn client_follows_a_hint_at_once_but_only_to_one_of_its_nodes() {
+        let nodes = nodes();
+        let mut home = Home::new(&nodes[..3], 1, 0, false, TIMEOUT, millis(0));
+        assert_eq!(home.redirected(&nodes[2], millis(1)), (Duration::ZERO, true));
+        assert!(!home.served(millis(2)));
+
+        assert_eq!(home.redirected(&nodes[4], millis(3)), (FIRST_PAUSE, false));
+        assert_eq!(home.node(), &nodes[2]);
+    }
+
+    #[test]
+    fn outdated_hints_do_not_keep_a_client_from_the_leader() {
+        let nodes = nodes();
+        for worker in 0..20 {
+            let mut home = Home::new(&nodes, 1, worker, true, TIMEOUT, millis(0));
+            let arrives = (0..40).any(|now| {
+                let named = if *home.node() == nodes[0] { &nodes[1] } else { &nodes[0] };
+                home.redirected(named, millis(now));
+                *home.node() == nodes[4]
+            });
+            assert!(arrives, "{worker}");
+        }
     }
 
     #[test]

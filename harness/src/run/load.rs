@@ -28,6 +28,7 @@ use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Invocation, Template, Workload};
 
 use super::cluster::RunCluster;
+use super::cluster::node_names::NodeNames;
 use super::home::Home;
 use super::recorder::Recorder;
 use super::stall::Patience;
@@ -60,6 +61,7 @@ pub(crate) struct Load {
     /// What clients do, for faults that wait for an acknowledgement.
     pub(crate) operations: OpenOperations,
     pub(crate) client_nodes: Vec<NodeId>,
+    pub(crate) node_names: NodeNames,
     pub(crate) election_timeout: Duration,
     pub(crate) seed: u64,
     pub(crate) workers: u32,
@@ -105,6 +107,7 @@ impl Load {
             recorder: recorder.clone(),
             operations: cluster.links.operations().clone(),
             client_nodes: plan.client_nodes(),
+            node_names: cluster.node_names(),
             election_timeout: plan.target.election_timeout(),
             seed: plan.seed,
             workers: plan.concurrency,
@@ -169,7 +172,11 @@ impl Load {
                 }
                 continue;
             }
-            let (pause, leaves) = home.refused(now);
+            let hinted = session.leader_hint.take().and_then(|hint| self.node_names.find(&hint));
+            let (pause, leaves) = match hinted {
+                Some(node) => home.redirected(&node, now),
+                None => home.refused(now),
+            };
             if leaves {
                 session.go_to(home.node().clone());
             }
@@ -236,12 +243,14 @@ pub(super) struct Session {
     follow_hints: bool,
     client: Box<dyn Client>,
     observed: Observed,
+    /// That in the response to the last operation that did not succeed.
+    leader_hint: Option<String>,
 }
 
 impl Session {
     pub(super) fn open(load: Arc<Load>, process: u32, home: NodeId, follow_hints: bool) -> Self {
         let client = (load.connect)(&home, follow_hints);
-        Self { load, process, home, follow_hints, client, observed: Observed::default() }
+        Self { load, process, home, follow_hints, client, observed: Observed::default(), leader_hint: None }
     }
 
     /// See [`Client::has_nothing_for`].
@@ -275,6 +284,8 @@ impl Session {
             Completion::Fail(_) => {}
             Completion::Info(_) => self.process += self.load.process_stride,
         }
+        self.leader_hint = self.client.leader_hint();
+
         // The old connection may be in any state.
         self.client = (self.load.connect)(&self.home, self.follow_hints);
         completion

@@ -23,6 +23,7 @@ use workloads::register::Register;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Request, Workload};
 
+use super::cluster::node_names::NodeNames;
 use super::execute::recording::header;
 use super::load::{Load, workers};
 use super::recorder::{Ending, Recorder};
@@ -118,6 +119,7 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         offers: vec![Feature::Registers, Feature::CompareAndSet],
         recorder,
         operations: OpenOperations::default(),
+        node_names: NodeNames::default(),
         client_nodes: vec![NodeId::numbered(1)],
         election_timeout: Duration::ZERO,
         seed: SEED,
