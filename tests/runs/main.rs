@@ -8,6 +8,7 @@ mod client_test;
 mod clock;
 mod events;
 mod examples;
+mod hints;
 mod known;
 mod liar;
 mod logs;

@@ -11,6 +11,7 @@ mod nodes;
 pub(super) mod object;
 mod observers;
 mod output;
+mod own_functions;
 mod serving;
 
 use std::path::Path;
@@ -118,7 +119,8 @@ async fn test(
         let mut other = cluster.unlinked(&plan.target.for_new_run().shared(), &clients.home()).await?;
         functions::test_separation(offered, &mut clients.tested, &mut other, output).await;
     }
-    nodes::call_each(&cluster.nodes, object, &mut clients.observers, output).await;
+    nodes::call_each(cluster, object, &mut clients.observers, output).await;
+    own_functions::call_each(cluster, output).await?;
 
     further(target, cluster, output).await;
     for (i, (functions, workloads)) in functions::missing(target).into_iter().enumerate() {
@@ -156,8 +158,8 @@ async fn without_faults(
     );
     cluster.ready().await?;
     // Followers may refuse operations.
-    let mut home = &cluster.nodes[0];
-    for node in &cluster.nodes {
+    let mut home = &cluster.serving[0];
+    for node in &cluster.serving {
         if cluster.write_through(node).await.is_ok() {
             home = node;
             break;
@@ -165,6 +167,7 @@ async fn without_faults(
     }
     let mut tested = cluster.linked(home).await?;
     functions::call_own(target, &mut tested, output).await;
+    own_functions::call_each(cluster, output).await?;
     further(target, cluster, output).await;
     output.line("Not tested", "faults: they need `read` and `write`, which show what an operation did");
     Ok(())

@@ -97,6 +97,18 @@ impl Client for RedisClient {
         };
         Transcript { sent, received: self.reply.as_ref().map(Reply::to_string).unwrap_or_default() }
     }
+
+    fn explanation(&self, request: &Request) -> Option<String> {
+        let (function, ..) = self.table.call(request)?;
+        let reason = match self.reply.as_ref()? {
+            Reply::Error(why) if is_definite(why, &self.table.fail) => "the command was not executed",
+            Reply::Error(_) => "`fail` does not name this error",
+            reply if begins_like_error(reply, &self.table.fail) => "`fail` names it, but it is not an error",
+            reply if observed(function, reply).is_none() => "the function cannot have this reply",
+            _ => "the reply is a result",
+        };
+        Some(reason.to_owned())
+    }
 }
 
 impl RedisClient {
@@ -143,15 +155,11 @@ async fn in_time<T>(deadline: Instant, answer: impl Future<Output = io::Result<T
 }
 
 fn outcome(table: &Table, function: Function, reply: &Reply) -> Completion {
-    let text: &[u8] = match reply {
-        Reply::Error(why) => return failed(function, why.clone(), &table.fail),
-        Reply::Simple(text) => text.as_bytes(),
-        Reply::Bulk(bytes) => bytes,
-        _ => &[],
-    };
+    if let Reply::Error(why) = reply {
+        return failed(function, why.clone(), &table.fail);
+    }
 
-    // Some servers and scripts refuse with an ordinary string, whose type means success.
-    if table.fail.iter().any(|fail| !fail.is_empty() && text.starts_with(fail.as_bytes())) {
+    if begins_like_error(reply, &table.fail) {
         let why = reply.to_string();
         table.ambiguous.add(function.name, "the type of a result and `fail`".to_owned(), &why);
         return if function.is_read() { Completion::Fail(why) } else { Completion::Info(why) };
@@ -165,9 +173,22 @@ fn outcome(table: &Table, function: Function, reply: &Reply) -> Completion {
 
 /// The outcome of a command after this error. `fail` has the beginnings of further errors that are definite.
 fn failed(function: Function, why: String, fail: &[String]) -> Completion {
-    let code = why.split(' ').next().unwrap_or_default();
-    let is_definite = NOT_EXECUTED.contains(&code) || fail.iter().any(|fail| why.starts_with(fail));
-    if is_definite || function.is_read() { Completion::Fail(why) } else { Completion::Info(why) }
+    if is_definite(&why, fail) || function.is_read() { Completion::Fail(why) } else { Completion::Info(why) }
+}
+
+fn is_definite(error: &str, fail: &[String]) -> bool {
+    let code = error.split(' ').next().unwrap_or_default();
+    NOT_EXECUTED.contains(&code) || fail.iter().any(|fail| error.starts_with(fail))
+}
+
+/// Some servers and scripts refuse with an ordinary string, whose type means success.
+fn begins_like_error(reply: &Reply, fail: &[String]) -> bool {
+    let text: &[u8] = match reply {
+        Reply::Simple(text) => text.as_bytes(),
+        Reply::Bulk(bytes) => bytes,
+        _ => &[],
+    };
+    fail.iter().any(|fail| !fail.is_empty() && text.starts_with(fail.as_bytes()))
 }
 
 /// The result in a reply; `None` if it cannot be the reply of this function.

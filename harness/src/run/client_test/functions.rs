@@ -18,6 +18,7 @@ use workloads::{Completion, Feature, Guard, Invocation, Request, Step, Workload}
 
 use super::object::Object;
 use super::output::{Bug, Output};
+use super::own_functions;
 use super::serving::Clients;
 use crate::plan::own_workload;
 use crate::run::cluster::node_client::{Exchange, NodeClient, PAUSE, REPEAT_LIMIT};
@@ -28,8 +29,8 @@ const LEASE_SECONDS: i64 = 600;
 const VALUE: i64 = 7;
 /// The operations of a workload that are tried, at least and at most.
 const FEWEST: u64 = 30;
-const MOST: u64 = 500;
-const SEED: u64 = 1;
+pub(super) const MOST: u64 = 500;
+pub(super) const SEED: u64 = 1;
 /// The beginning of keys that no other test of the client uses.
 const KEYS: &str = "k9000";
 
@@ -70,6 +71,8 @@ async fn call_until_expected(
     let is_idempotent =
         request.is_read() || matches!(request, Request::Write { .. } | Request::Delete { .. });
 
+    // A write whose response was misunderstood did have an effect, so later responses would mislead.
+    let mut first_response = None;
     let mut deadline = Instant::now() + REPEAT_LIMIT;
     loop {
         let exchange = clients.tested.invoke(request).await;
@@ -84,8 +87,12 @@ async fn call_until_expected(
                 return Ok(None);
             }
             deadline = Instant::now() + REPEAT_LIMIT;
-        } else if is_last || Instant::now() > deadline {
+        } else if is_last {
             return Ok(Some(exchange));
+        } else if Instant::now() > deadline {
+            return Ok(Some(first_response.unwrap_or(exchange)));
+        } else if !request.is_read() && !exchange.transcript.received.is_empty() {
+            first_response.get_or_insert(exchange);
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -304,8 +311,13 @@ async fn judge(definition: &Definition, workload: OwnWorkload, history: History,
 }
 
 fn show(workload: &dyn Workload, exchanges: &BTreeMap<&'static str, Exchange>, output: &Output<'_>) {
+    let final_requests = own_functions::final_requests(workload);
     for function in workload.needs().iter().map(|feature| feature.name()) {
         let Some(exchange) = exchanges.get(function) else {
+            // These are called through every node afterwards.
+            if final_requests.iter().any(|request| request.function() == function) {
+                continue;
+            }
             let why = "its weight is 0, or no earlier operation gave what its `{last.…}` stands for";
             output.line("Warning", &format!("`{function}` was never called: {why}"));
             continue;

@@ -1,17 +1,17 @@
-//! Without faults: a write, a read, and a read of an absent key through every node.
+//! Without faults: a write, a read, a read of an absent key and a compare-and-set through every serving node.
 //!
 //! Followers often respond differently from the leader, and a run sends requests to all of them. A refusal is
 //! correct. What could also be a property of the system, such as a stale read, is a warning and not a bug.
 
 use std::time::{Duration, Instant};
 
-use history::NodeId;
-use workloads::Completion;
+use workloads::{Completion, Feature, Request};
 
 use super::FIRST_NUMBER;
 use super::object::Object;
 use super::observers::Observers;
 use super::output::{Bug, Output};
+use crate::run::cluster::RunCluster;
 use crate::run::cluster::node_client::{Exchange, NodeClient, PAUSE};
 
 /// The key and value of the write through the first node. Other tests use numbers below it, or above
@@ -25,12 +25,12 @@ const IF_REFUSAL: &str = "If this response is a refusal, it must count as `fail`
 
 /// Prints the exchanges with each node, and their outcomes.
 pub(super) async fn call_each(
-    nodes: &[NodeId],
+    cluster: &RunCluster,
     object: Object,
     observers: &mut Observers,
     output: &Output<'_>,
 ) {
-    for (number, node) in (FIRST_WRITTEN..).zip(nodes) {
+    for (number, node) in (FIRST_WRITTEN..).zip(&cluster.serving) {
         let key = object.key(number);
         let write = observers.of(node).invoke(&object.write(&key, number)).await;
         output.outcome(&format!("{node} write"), &write);
@@ -56,6 +56,20 @@ pub(super) async fn call_each(
         if object.is_overwritten() {
             read_absent_key(observers.of(node), object, serves_reads, output).await;
         }
+        if object == Object::Register && cluster.target.offers().contains(&Feature::CompareAndSet) {
+            compare_and_set(observers.of(node), output).await;
+        }
+    }
+}
+
+/// Replaces the first value with itself. A refusal that counts as a mismatch would cause false violations.
+async fn compare_and_set(client: &mut NodeClient, output: &Output<'_>) {
+    let key = Object::Register.key(FIRST_NUMBER);
+    let cas = client.invoke(&Request::Cas { key, expected: FIRST_NUMBER, new: FIRST_NUMBER }).await;
+
+    output.outcome(&format!("{} cas", client.options.home), &cas);
+    if cas.completion == Completion::Ok(false.into()) {
+        output.line("Warning", &format!("the key has the expected value. {IF_REFUSAL}"));
     }
 }
 

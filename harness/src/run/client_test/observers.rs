@@ -40,7 +40,7 @@ pub(super) enum Effects {
 impl Observers {
     pub(super) async fn start(cluster: &RunCluster, object: Object) -> anyhow::Result<Self> {
         let mut clients = Vec::new();
-        for node in &cluster.nodes {
+        for node in &cluster.serving {
             clients.push(cluster.unlinked(&cluster.target, node).await?);
         }
         Ok(Self { object, clients, left_out: Vec::new(), taken: Vec::new() })

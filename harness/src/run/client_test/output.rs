@@ -77,18 +77,17 @@ impl Output<'_> {
         reports::printable(&redact::text(text, &self.secrets))
     }
 
-    /// An exchange without a fault.
+    /// An exchange without a fault. A client program states its outcome in its response.
     pub(super) fn exchange(&self, word: &str, exchange: &Exchange) {
-        self.line(word, &lines(exchange));
+        match exchange.explanation {
+            Some(_) => self.outcome(word, exchange),
+            None => self.line(word, &lines(exchange)),
+        }
     }
 
     /// The same, and what a history would record of it.
     pub(super) fn outcome(&self, word: &str, exchange: &Exchange) {
-        let recorded = match &exchange.completion {
-            Completion::Ok(result) => format!("`ok` with {}", clipped(&result.to_string())),
-            other => format!("`{}`", other.kind()),
-        };
-        self.line(word, &format!("{}\ncounts as {recorded}", lines(exchange)));
+        self.line(word, &format!("{}\n{}", lines(exchange), understood(exchange)));
     }
 
     /// An answer under a fault that is no bug.
@@ -103,7 +102,10 @@ impl Output<'_> {
 
     /// A bug with the exchange that shows it, and what else was seen.
     pub(super) fn bug(&self, word: &str, bug: Bug, exchange: &Exchange, seen: &str) {
-        let what = format!("the client {}\n{} after {}", bug.summary, lines(exchange), seconds(exchange));
+        let mut what = format!("the client {}\n{} after {}", bug.summary, lines(exchange), seconds(exchange));
+        if exchange.explanation.is_some() {
+            what = format!("{what}\n{}", understood(exchange));
+        }
         self.report(word, &if seen.is_empty() { what } else { format!("{what}\n{seen}") }, bug.advice);
     }
 
@@ -125,6 +127,25 @@ fn lines(exchange: &Exchange) -> String {
         _ => "nothing".to_owned(),
     };
     format!("→ {}\n← {received}", clipped(sent))
+}
+
+/// What a history would record of an exchange and why, and where the next operation would go.
+fn understood(exchange: &Exchange) -> String {
+    let recorded = match &exchange.completion {
+        Completion::Ok(result) => format!("`ok` with {}", clipped(&result.to_string())),
+        other => format!("`{}`", other.kind()),
+    };
+    let reason = exchange.explanation.as_ref().map(|why| format!(": {}", clipped(why))).unwrap_or_default();
+
+    let hint = match &exchange.leader_hint {
+        Some((hint, Some(node))) => format!("\nthe hint `{}` names {node}", clipped(hint)),
+        Some((hint, None)) => format!(
+            "\nthe hint `{}` names no single node, and is ignored; see `names` of `leader_hint`",
+            clipped(hint)
+        ),
+        None => String::new(),
+    };
+    format!("counts as {recorded}{reason}{hint}")
 }
 
 /// The beginning of a text, in one line.

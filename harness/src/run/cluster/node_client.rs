@@ -14,6 +14,7 @@ use workloads::{Client, Completion, Request, Transcript};
 
 use super::RunCluster;
 use super::network::Side;
+use super::node_names::NodeNames;
 
 /// How long a request is repeated: elections take time, and reads may be stale.
 pub(crate) const REPEAT_LIMIT: Duration = Duration::from_secs(5);
@@ -23,6 +24,10 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct Exchange {
     pub(crate) completion: Completion,
     pub(crate) transcript: Transcript,
+    /// See [`Client::explanation`].
+    pub(crate) explanation: Option<String>,
+    /// The hint in a refusal, and the node that it names.
+    pub(crate) leader_hint: Option<(String, Option<NodeId>)>,
     pub(crate) took: Duration,
     /// What was wrong with the client program itself.
     pub(crate) problem: Option<String>,
@@ -41,6 +46,7 @@ pub(crate) struct NodeClient {
     pub(crate) options: ClientOptions,
     clients: Arc<dyn Clients>,
     client: Option<Box<dyn Client>>,
+    node_names: NodeNames,
 }
 
 impl NodeClient {
@@ -53,9 +59,15 @@ impl NodeClient {
         let took = start.elapsed();
 
         let transcript = client.transcript(request);
+        let explanation = client.explanation(request);
+        let leader_hint = client.leader_hint().filter(|_| !completion.is_ok()).map(|hint| {
+            let node = self.node_names.find(&hint);
+            (hint, node)
+        });
+
         let problem = self.clients.problems().into_iter().find(|problem| !known.contains(problem));
         self.client = completion.is_ok().then_some(client);
-        Exchange { completion, transcript, took, problem }
+        Exchange { completion, transcript, explanation, leader_hint, took, problem }
     }
 
     /// Repeats a request until its exchange `is_done`, or for too long; returns the last exchange.
@@ -131,6 +143,12 @@ impl RunCluster {
 
         let endpoints = BTreeMap::from([(node.clone(), endpoints[node])]);
         let options = ClientOptions { endpoints, follow_hints: false, ..self.own_options(node) };
-        Ok(NodeClient { target: target.clone(), options, clients, client: None })
+        Ok(NodeClient {
+            target: target.clone(),
+            options,
+            clients,
+            client: None,
+            node_names: self.node_names(),
+        })
     }
 }
