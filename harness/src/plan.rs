@@ -12,6 +12,7 @@ mod faults;
 mod machine;
 pub(crate) mod missing;
 mod named;
+mod nodes;
 mod options;
 pub(crate) mod own_workload;
 mod recorded;
@@ -39,6 +40,7 @@ pub(crate) use applicable::SHARED_SET;
 pub(crate) use faults::{Missing, events, parse_nemeses, separated};
 pub(crate) use machine::guardian;
 pub(crate) use named::{Named, is_target_file, target_of_file};
+pub(crate) use nodes::NodeCounts;
 pub(crate) use options::Options;
 
 /// The most workers of a run.
@@ -85,7 +87,7 @@ pub(crate) struct Plan {
     /// The faults that would be in `nemesis` if the machine could apply them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) left_out: Vec<MissingFault>,
-    /// Each with its own launch. The identity of a plan needs only their number.
+    /// Each with its own launch. The identity of a plan needs only their number, or with roles their names.
     #[serde(serialize_with = "serialize_count")]
     pub(crate) nodes: Vec<Node>,
     pub(crate) concurrency: u32,
@@ -154,6 +156,12 @@ impl Plan {
 
     pub(crate) fn roles(&self) -> history::Roles {
         self.target.roles(&self.nodes)
+    }
+
+    /// The first node of the role that serves clients.
+    pub(crate) fn main_node(&self) -> &Node {
+        let serving = self.roles().serving_nodes();
+        self.nodes.iter().find(|node| serving.contains(&node.id)).expect("invariant: a role serves clients")
     }
 
     /// Whether the run starts any node, and so controls a process, its disk and its network.
@@ -279,7 +287,8 @@ impl Plan {
         let Self { rate, concurrency, seed, .. } = self;
         let workload = self.target.typed_workload(self.workload.name());
         let mut command = format!("shakedown run {} --workload {workload}", quoted(&target));
-        command += &format!(" --nemesis {} --nodes {}", quoted(&nemesis), self.nodes.len());
+        let nodes = NodeCounts::of(&self.roles(), self.nodes.len());
+        command += &format!(" --nemesis {} --nodes {nodes}", quoted(&nemesis));
         command += &format!(" --time-limit {} --rate {rate}", typed_time(self.time_limit_ms));
         command += &format!(" --concurrency {concurrency} --seed {seed}{}", self.options.command_line());
         for (option, path) in [("--binary", binary), ("--upgrade-to", self.upgrade_to.as_deref())] {
@@ -305,7 +314,10 @@ impl Plan {
 }
 
 fn serialize_count<S: Serializer>(nodes: &[Node], to: S) -> Result<S::Ok, S::Error> {
-    nodes.len().serialize(to)
+    if nodes.iter().all(|node| node.role.is_empty()) {
+        return nodes.len().serialize(to);
+    }
+    to.collect_seq(nodes.iter().map(|node| &node.id))
 }
 
 /// The faults of a run without the restart after the load, which every run adds.

@@ -39,9 +39,7 @@ impl Shipped {
 
     /// The line for `list targets`.
     pub fn description(&self) -> String {
-        let text = self.files.iter().find(|(name, _)| *name == self.file_name());
-        let text = text.map(|(_, text)| String::from_utf8_lossy(text)).unwrap_or_default();
-        let table: toml::Table = toml::from_str(&text).unwrap_or_default();
+        let table: toml::Table = toml::from_str(self.text()).unwrap_or_default();
 
         let description = table.get("description").and_then(toml::Value::as_str).unwrap_or_default();
         match table.get("never_run").and_then(toml::Value::as_bool) {
@@ -71,6 +69,12 @@ impl Shipped {
             }
         }
         Ok(path)
+    }
+
+    /// The text of its description.
+    pub(crate) fn text(&self) -> &'static str {
+        let file = self.files.iter().find(|(name, _)| *name == self.file_name());
+        file.and_then(|(_, bytes)| str::from_utf8(bytes).ok()).unwrap_or_default()
     }
 
     fn file_name(&self) -> String {

@@ -11,6 +11,7 @@ mod executable;
 mod nodes;
 mod server;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -178,8 +179,17 @@ pub trait Target: Send + Sync {
     /// What can be asked or ordered.
     fn control(&self) -> &dyn Control;
 
-    /// One of its named roles, as a system of its own.
-    fn part(&self, _role: &str) -> Option<&dyn Target> {
+    /// Its named roles, each as a system of its own. The first is the main role, which serves the clients.
+    fn parts(&self) -> Vec<(&str, &dyn Target)> {
+        Vec::new()
+    }
+
+    fn part(&self, role: &str) -> Option<&dyn Target> {
+        self.parts().into_iter().find(|(name, _)| *name == role).map(|(_, part)| part)
+    }
+
+    /// The nodes of all roles, with other numbers for some of them; `None` if it names no roles.
+    fn nodes_of_roles(&self, _counts: &BTreeMap<String, usize>) -> Option<Result<Vec<Node>, String>> {
         None
     }
 
@@ -267,13 +277,18 @@ pub trait Target: Send + Sync {
         self.properties().name
     }
 
-    /// So many nodes, or the usual number. The error is a message about `--nodes`.
+    /// All nodes, with so many of the main role or the usual number. The error is a message about `--nodes`.
     fn nodes(&self, count: Option<usize>) -> Result<Vec<Node>, String> {
         let provider = self.provider();
         let usual = self.properties().default_nodes.max(1);
         let most = if self.is_replicated() { provider.node_limit() } else { 1 };
 
         let count = count.unwrap_or(usual);
+        let of_main_role = self.parts().first().map(|(role, _)| ((*role).to_owned(), count));
+        if let Some(nodes) = self.nodes_of_roles(&of_main_role.into_iter().collect()) {
+            return nodes.map_err(|reason| format!("--nodes {count}: {reason}"));
+        }
+
         let subject = format!("--nodes {count}: `{}`", self.name());
         if !(1..=most).contains(&count) {
             return Err(format!("{subject} can have between 1 and {most}"));

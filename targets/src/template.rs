@@ -92,6 +92,14 @@ impl Template {
     }
 }
 
+/// Replaces some placeholders of a text that is read as a template later, and so keeps its double braces.
+pub(crate) fn replace(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
+    let replaced = |found: &regex_lite::Captures<'_>| {
+        found.get(2).and_then(|name| value(name.as_str())).unwrap_or_else(|| found[0].to_owned())
+    };
+    PLACEHOLDER.replace_all(text, replaced).into_owned()
+}
+
 /// The placeholder for the name of the run, in the names that a client gives to data of its own.
 pub(crate) const RUN: &str = "run";
 

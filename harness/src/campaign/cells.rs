@@ -200,7 +200,7 @@ fn common(campaign: &Campaign, block: &Block, target: &str) -> anyhow::Result<Ve
         && !block.options.contains_key("net")
         // A file with mistakes is reported with the cells.
         && let Ok(described) = target.parse::<Named<dyn Target>>()
-        && let Some(net) = network(&described.nodes(Some(1)).unwrap_or_default()).context("cannot choose a network")?
+        && let Some(net) = network(&described.nodes(None).unwrap_or_default()).context("cannot choose a network")?
     {
         arguments.push(format!("--net={net}"));
     }

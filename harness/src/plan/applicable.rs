@@ -210,7 +210,7 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
         bail!("--disk: only faults of disks use it; add one to --nemesis, such as `power`");
     }
     // The fault and the executable come together, where nodes execute it without a launcher.
-    let has_launcher = plan.nodes.iter().any(|node| matches!(node.process().start, Start::Launcher(_)));
+    let has_launcher = matches!(plan.main_node().process().start, Start::Launcher(_));
     match (plan.has_faults(|kind| kind == Kind::Upgrade), &plan.upgrade_to) {
         (true, _) if has_launcher => {
             bail!("--nemesis upgrade: a build of `{}` cannot replace another", plan.target.name())

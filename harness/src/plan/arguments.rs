@@ -20,6 +20,7 @@ use super::about::Labels;
 use super::faults::{self, every_fault, wants_all};
 use super::machine::Mechanism;
 use super::missing::{self, Origin};
+use super::nodes::{NodeCounts, client_names};
 use super::{
     CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, own_workload,
     prefers_switch, separated,
@@ -55,9 +56,10 @@ pub(crate) struct Arguments {
     /// Whether `nemesis` comes from the `options` of a description.
     #[arg(skip)]
     is_nemesis_described: bool,
-    /// The number of nodes [default: 5; 1 for systems without replication]
+    /// The number of nodes. With roles, that of the role that serves clients, or of each: `db=3,api=2`
+    /// [default: 5; 1 for systems without replication]
     #[arg(long)]
-    nodes: Option<usize>,
+    nodes: Option<NodeCounts>,
     /// How long the load lasts, such as 20s, 500ms or 2m
     #[arg(long, default_value = "30s", value_parser = duration, value_name = "TIME")]
     time_limit: Duration,
@@ -235,8 +237,12 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     };
     applicable::features(&*args.target, &*workload)?;
 
-    let nodes = args.target.nodes(args.nodes).map_err(usage)?;
-    let serving = args.target.roles(&nodes).serving_nodes().len();
+    let counted = args.nodes.map(|counts| counts.nodes(&*args.target));
+    let nodes = counted.unwrap_or_else(|| args.target.nodes(None)).map_err(usage)?;
+    let roles = args.target.roles(&nodes);
+    let clients = client_names(separated(&args.options.clients), &roles).map_err(usage)?;
+
+    let serving = roles.serving_nodes().len();
     let usual_workers = if args.target.is_replicated() { "3n" } else { "15n" };
     if args.options.net.is_none() {
         args.options.net = network(&nodes)?;
@@ -265,7 +271,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         options: Options {
             accept_missing: separated(&args.options.accept_missing),
             keys: separated(&args.options.keys),
-            clients: separated(&args.options.clients),
+            clients,
             availability: args.options.availability.or(promised),
             ..args.options
         },

@@ -50,11 +50,11 @@ impl Binaries {
         let mut of_nodes = BTreeMap::new();
         for node in &plan.nodes {
             let Some(own) = node.server.as_ref().map(|server| server.executable()) else { continue };
-            let path = if own == executable { target.clone() } else { locate(&own)? };
+            let path = if own.is_same_program(&executable) { target.clone() } else { locate(&own)? };
             of_nodes.insert(node.id.clone(), path);
         }
 
-        let may_be_script = plan.nodes.iter().any(|node| node.process().start == Start::ByPath);
+        let may_be_script = plan.main_node().process().start == Start::ByPath;
         if let Some(upgrade) = upgrade.as_ref().filter(|_| may_be_script) {
             let is_server = |server: &PathBuf| server.canonicalize().ok() == target.canonicalize().ok();
             ensure!(

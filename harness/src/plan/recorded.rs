@@ -12,7 +12,7 @@ use workloads::{Feature, evidence};
 
 use super::about::{self, Labels};
 use super::options::is_links;
-use super::{Named, Options, Plan, of_the_load, parse_nemeses};
+use super::{Named, NodeCounts, Options, Plan, of_the_load, parse_nemeses};
 use crate::exit::usage;
 use crate::store::{Evidence, Record, RecordedOptions};
 
@@ -91,7 +91,7 @@ impl Plan {
 
         Ok(Self {
             workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
-            nodes: target.nodes(Some(info.nodes.len())).map_err(usage)?,
+            nodes: NodeCounts::of(&record.origin.roles, info.nodes.len()).nodes(&*target).map_err(usage)?,
             target,
             nemesis: parse_nemeses(&info.nemesis).with_context(|| paths.run().display().to_string())?,
             left_out: record.left_out.clone(),

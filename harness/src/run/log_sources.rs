@@ -10,7 +10,7 @@ use targets::{Server, Target};
 use super::logs;
 use crate::exit::usage;
 use crate::logs::without_escapes;
-use crate::plan::Named;
+use crate::plan::{Named, NodeCounts};
 use crate::store::{PARTIAL, Record, redact};
 use crate::{files, judge, print};
 
@@ -36,7 +36,9 @@ pub(crate) fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
 
     let secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
     let names = nodes(paths);
-    let planned = target.as_ref().and_then(|target| target.nodes(Some(names.len())).ok()).unwrap_or_default();
+    let roles = Record::read(paths).map(|record| record.origin.roles).unwrap_or_default();
+    let counts = NodeCounts::of(&roles, names.len());
+    let planned = target.as_ref().and_then(|target| counts.nodes(&**target).ok()).unwrap_or_default();
     let server = |name: &NodeId| planned.iter().find(|node| node.id == *name)?.server.as_deref();
 
     Ok(Sources {

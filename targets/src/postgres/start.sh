@@ -16,13 +16,22 @@ if [ ! -e "$directory/database" ]; then
   if [ "$LOSES_POWER" = false ] && "$0" -D made -C recovery_init_sync_method >/dev/null 2>&1; then
     echo 'recovery_init_sync_method = syncfs' >> made/postgresql.conf
   fi
-  "$0" --single -F -D made postgres <<'END'
+  if [ "${SERVES_APPLICATION:-}" = true ]; then
+    # An application has tables of its own, and needs a template to create a database.
+    "$0" --single -F -D made postgres <<'END'
+update pg_database set datistemplate = false where datname = 'template0';
+drop database template0;
+create role postgres superuser login;
+END
+  else
+    "$0" --single -F -D made postgres <<'END'
 update pg_database set datistemplate = false;
 drop database template0;
 drop database template1;
 create table objects (key text primary key, value bigint, elements bigint[]);
 create table members (element bigint primary key);
 END
+  fi
   mv made "$directory/unfinished"
   # There are hundreds of files, so they are synced only if the disk can lose unsynced data.
   if [ "$LOSES_POWER" = true ]; then find "$directory/unfinished" -exec sync {} +; fi

@@ -16,14 +16,25 @@ const NAME_LIMIT: usize = 40;
 /// The placeholders of every place.
 const EVERYWHERE: &[&str] = &["port", "here", "server", "packages", "python"];
 /// Those of a node's command, environment and files.
-const OF_NODE: &[&str] =
-    &["index", "name", "ip", "advertised", "data", "dir", "peers", "peers...", "others", "others..."];
+const OF_NODE: &[&str] = &[
+    "index",
+    "name",
+    "ip",
+    "advertised",
+    "data",
+    "dir",
+    "peers",
+    "peers...",
+    "others",
+    "others...",
+    "nodes",
+];
 /// Those of log files.
 const OF_LOG: &[&str] = &["index", "name", "data", "dir"];
 /// Those of one peer.
 const OF_PEER: &[&str] = &["peer.ip", "peer.name", "peer.index"];
 /// Those of the command that initializes the cluster.
-const OF_CLUSTER: &[&str] = &["ip", "peers", "peers..."];
+const OF_CLUSTER: &[&str] = &["ip", "peers", "peers...", "nodes"];
 /// Those of a client program.
 const OF_CLIENT: &[&str] = &["index", "name", "ip", "addresses", "timeout_ms", RUN];
 /// Those of questions about a node.
@@ -96,21 +107,31 @@ pub(super) fn ports(description: &Description, mut values: Values) -> Result<Por
         };
         status.push(status::address(&values.fill(url)).map_err(wrong)?.port());
     }
-    let mut clients = vec![description.port()];
+    let has_port = description.port.is_some() || !description.role.is_named();
+    let mut clients = Vec::from_iter(has_port.then(|| description.port()));
     clients.extend(description.ports.iter().filter(|port| **port != description.port()));
     status.retain(|port| !clients.contains(port));
     status.dedup();
     if clients.contains(&0) {
         return Err("port: must be between 1 and 65535".to_owned().into());
     }
-    let peers = description.peer_ports.clone();
-    Ok(Ports { clients, lack_proxies: peers.is_empty(), peers, status })
+
+    let role = &description.role;
+    let mut peers = description.peer_ports.clone();
+    let lack_proxies = peers.is_empty() && (!role.is_named() || role.has_peers());
+    if role.is_named() {
+        // Other roles use it as clients do.
+        let unlisted = |port: &u16| !description.peer_ports.contains(port);
+        peers.extend(clients.iter().chain(&status).copied().filter(unlisted));
+    }
+    Ok(Ports { clients, peers, status, lack_proxies })
 }
 
 /// All commands of a description, each with the placeholders of its place.
 pub(super) fn commands(description: &Description) -> Vec<(&[Spanned<Template>], &'static [&'static str])> {
     let Description { command, init, version, .. } = description;
     let mut all = vec![(&command.get_ref()[..], OF_NODE), (init, OF_CLUSTER), (version, &[])];
+    all.push((&description.role.preparation, OF_CLUSTER));
     if let Client::Program(words) = &description.client {
         all.push((words, OF_CLIENT));
     }
@@ -142,6 +163,7 @@ pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextErr
         (server.as_slice(), &[]),
         (install.as_slice(), &[]),
     ]);
+    all.extend(description.role.lists.values().map(|list| (slice::from_ref(&list.each), OF_PEER)));
     let mut secrets = Secrets::default();
     for (words, allowed) in all {
         for word in words {
@@ -161,11 +183,14 @@ fn placeholders_of(
     secrets: &mut Secrets,
 ) -> Result<(), String> {
     let known = [allowed, EVERYWHERE].concat();
+    let has_addresses = allowed.contains(&"peers") || allowed == OF_CLIENT;
     for name in text.0.names() {
         if let Some(variable) = variable(name) {
             secrets.0.insert(name.to_owned(), std::env::var(variable).map_err(|_| missing(name))?);
         } else if let Some(own) = own_value(name) {
             description.values.get(own).ok_or_else(|| missing(name))?;
+        } else if let Some(checked) = description.role.check_reference(text, name, has_addresses) {
+            checked?;
         } else if name == "server" && description.server.is_none() {
             return Err("`{server}` needs the key `server`".to_owned());
         } else if !known.contains(&name) {

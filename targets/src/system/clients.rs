@@ -100,6 +100,7 @@ impl System {
         let mut commands = BTreeMap::new();
         for (node, address) in &routes.endpoints {
             let values = self.common().of(node).at(*address).with("addresses", addresses.join(","));
+            let values = self.with_references(values, &routes.endpoints);
             let log = routes.logs.join(format!("clients-{node}.log"));
             commands.insert(node.clone(), self.program(words, values, log));
         }
@@ -123,7 +124,7 @@ impl System {
     pub(super) fn greeted(&self, words: &Words) -> Result<Offer, TextError> {
         let first = words.first().ok_or_else(|| "client: name the program and its arguments".to_owned())?;
         let values = self.common().of(&NodeId::numbered(1)).with("ip", "127.0.0.1").with("addresses", "");
-        let command = self.program(words, values, "/dev/null".into());
+        let command = self.program(words, self.with_loopback_references(values), "/dev/null".into());
         // The error has the command, and what the program has printed.
         let secrets =
             self.secrets().into_iter().filter(|secret| secret.chars().count() >= LEAST_SECRET_CHARS);

@@ -33,7 +33,10 @@ impl Configuration for System {
         let templates =
             description.files.values().chain(&description.keep).map(|name| name.get_ref().clone());
         let mut kept = vec![file];
-        for name in named.chain(templates).map(PathBuf::from).filter(|name| name.is_relative()) {
+        let of_roles = self.other_roles.iter().flat_map(Self::kept_files);
+        for name in
+            named.chain(templates).map(PathBuf::from).chain(of_roles).filter(|name| name.is_relative())
+        {
             if !kept.contains(&name) {
                 kept.push(name);
             }

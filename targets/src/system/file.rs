@@ -16,6 +16,7 @@ use toml::Spanned;
 use toml::de::DeTable;
 use workloads::own::Operation;
 
+use super::roles::RoleContext;
 use super::running::{FaultTable, Nodes};
 use super::template::Template;
 use crate::StopSignal;
@@ -117,6 +118,8 @@ pub(super) struct Description {
     #[serde(default)]
     pub(super) fault: BTreeMap<String, FaultTable>,
     pub(super) client: Client,
+    #[serde(skip)]
+    pub(super) role: RoleContext,
 }
 
 /// Other values and options, which `--setting` chooses.
@@ -353,6 +356,15 @@ impl TextError {
     pub(super) fn at(span: Range<usize>, reason: impl Into<String>) -> Self {
         Self { at: Some(span), reason: reason.into() }
     }
+
+    pub(super) fn of_toml(error: &toml::de::Error, other_keys: &[&str]) -> Self {
+        Self { at: error.span(), reason: suggested(error.message(), other_keys) }
+    }
+
+    /// The same error, at this place unless it has one.
+    pub(super) fn or_at(self, span: Range<usize>) -> Self {
+        Self { at: self.at.or(Some(span)), ..self }
+    }
 }
 
 /// An error without a place.
@@ -362,12 +374,17 @@ impl From<String> for TextError {
     }
 }
 
-pub(super) fn parse(text: &str) -> Result<Description, TextError> {
-    let wrong = |error: toml::de::Error, key| TextError {
-        at: error.span().or(key),
-        reason: suggested(error.message()),
+pub(super) fn parse(text: &str) -> Result<DeTable<'_>, TextError> {
+    Ok(DeTable::parse(text).map_err(|error| TextError::of_toml(&error, &[]))?.into_inner())
+}
+
+/// `other_keys` were taken from the table before, and may be what an unknown key means.
+pub(super) fn describe(table: DeTable<'_>, other_keys: &[&str]) -> Result<Description, TextError> {
+    let wrong = |error: toml::de::Error, key| match error.span() {
+        Some(_) => TextError::of_toml(&error, &[]),
+        None => TextError { at: key, ..TextError::of_toml(&error, other_keys) },
     };
-    let mut table = DeTable::parse(text).map_err(|error| wrong(error, None))?.into_inner().into_iter();
+    let mut table = table.into_iter();
     // With `toml::from_str`, the code for all keys would also be compiled for dates and for spans.
     let mut place = None;
     let entries = std::iter::from_fn(|| {
@@ -380,10 +397,13 @@ pub(super) fn parse(text: &str) -> Result<Description, TextError> {
 }
 
 /// An error of serde about an unknown key, with the closest known one instead of all of them.
-fn suggested(message: &str) -> String {
+fn suggested(message: &str, other_keys: &[&str]) -> String {
     let mut quoted = message.split('`').skip(1).step_by(2);
     match (message.strip_prefix("unknown field "), quoted.next()) {
-        (Some(_), Some(key)) => spelling::unknown("key", key, &quoted.collect::<Vec<_>>(), None),
+        (Some(_), Some(key)) => {
+            let known: Vec<&str> = quoted.chain(other_keys.iter().copied()).collect();
+            spelling::unknown("key", key, &known, None)
+        }
         _ => match message.strip_prefix("missing field ") {
             Some(key) => format!("the key {key} is missing"),
             None => message.lines().next().unwrap_or_default().to_owned(),
@@ -397,7 +417,14 @@ pub(super) fn place(text: &str, span: &Range<usize>) -> String {
     let line = before.matches('\n').count() + 1;
     let lines: Vec<&str> = text.lines().take(line).collect();
     let key = lines.into_iter().rev().enumerate().find_map(|(at, line)| {
-        let table = || line.trim().strip_prefix('[')?.strip_suffix(']').filter(|name| !name.starts_with('"'));
+        let table = || {
+            line.split('#')
+                .next()?
+                .trim()
+                .strip_prefix('[')?
+                .strip_suffix(']')
+                .filter(|name| !name.starts_with('"'))
+        };
         // `port 8001` and `port: 8001` do not continue the value of the key before them.
         let without_sign =
             || line.split_once([' ', ':']).filter(|_| at == 0 && line.starts_with(char::is_lowercase));

@@ -7,10 +7,10 @@ use super::System;
 use super::file::{Description, TextError, Words};
 use super::installers::{InstallStep, install_steps};
 use super::template::{self, Values};
-use crate::Configuration;
 use crate::program::Offer;
 use crate::search::{find_in_path, xdg_home};
 use crate::template::variable;
+use crate::{Configuration, Executable, Server};
 
 /// Where packages put servers. On Debian only root has these folders in its search path.
 const SYSTEM_FOLDERS: [&str; 2] = ["/usr/local/sbin", "/usr/sbin"];
@@ -46,7 +46,11 @@ fn environment(python: &[&str]) -> PathBuf {
 
 /// The interpreter for a client program with these packages.
 pub(super) fn interpreter(description: &Description) -> String {
-    match &names(description)[..] {
+    interpreter_with(&names(description))
+}
+
+pub(super) fn interpreter_with(python: &[impl AsRef<str>]) -> String {
+    match &python.iter().map(AsRef::as_ref).collect::<Vec<_>>()[..] {
         [] => "python3".to_owned(),
         names => environment(names).join("bin/python3").display().to_string(),
     }
@@ -74,35 +78,44 @@ fn normal(name: &str) -> String {
 }
 
 impl System {
-    /// What has to be installed first.
+    /// What has to be installed first, for all roles.
     pub(super) fn missing_packages(&self) -> Option<Missing> {
+        let of_parts = self.each_role().filter_map(|role| role.description.role.shipped.as_ref());
+        let of_parts = of_parts.map(|part| part.python.iter().map(String::as_str).collect());
+        let python = [names(&self.description)].into_iter().chain(of_parts);
+
+        let servers = self.each_role().filter_map(Self::missing_server);
         let mut what = Vec::new();
         let mut steps = Vec::new();
-
-        if self.lacks_server() {
-            what.push(self.server().unwrap_or_default());
-            if let Some(install) = &self.description.install {
-                steps.extend(install_steps(&self.shown().fill(install.get_ref())));
-            } else {
-                let advice = "get it from its maker, and name it with --binary PATH";
-                steps.push(InstallStep::Advice(advice.to_owned()));
+        for (name, its_steps) in servers.chain(python.filter_map(|python| missing_python(&python))) {
+            // Roles can share a server, or the command that installs theirs.
+            let new_steps: Vec<_> = its_steps.into_iter().filter(|step| !steps.contains(step)).collect();
+            steps.extend(new_steps);
+            if !what.contains(&name) {
+                what.push(name);
             }
-        }
-
-        if self.lacks_packages() {
-            let python = names(&self.description);
-            let environment = environment(&python);
-            let shown = environment.display();
-            what.push(format!("the Python packages {}", python.join(", ")));
-            if !creates_environments() {
-                steps.push(InstallStep::package("python3-venv"));
-            }
-            let line = format!("python3 -m venv {shown} && {shown}/bin/pip install {}", python.join(" "));
-            steps.push(InstallStep::Command(line));
         }
 
         let missing = Missing { what: format!("not found: {}", what.join(", ")), steps };
         (!what.is_empty()).then_some(missing)
+    }
+
+    /// The server of its role, if that is missing, and how to install it.
+    fn missing_server(&self) -> Option<(String, Vec<InstallStep>)> {
+        // That of the main role can still be replaced by --binary.
+        if self.description.role.is_background
+            && let executable @ Executable::InPath { name, .. } = self.executable()
+        {
+            return Some((name.to_owned(), executable.missing()?.steps));
+        }
+
+        let server = self.server().filter(|_| self.lacks_server())?;
+        let named_by = if self.description.role.is_background { "the key `server`" } else { "--binary PATH" };
+        let steps = match &self.description.install {
+            Some(install) => install_steps(&self.shown().fill(install.get_ref())),
+            None => vec![InstallStep::Advice(format!("get it from its maker, and name it with {named_by}"))],
+        };
+        Some((server, steps))
     }
 
     /// What the client program offers; nothing if it has yet to be installed. It may be part of the server, or be built with it.
@@ -132,7 +145,8 @@ impl System {
         let name = self.basic().fill(named.get_ref());
         let server = self.located(&name);
         let is_elsewhere = name.contains('/') || find_in_path(&name).is_some();
-        let own = packages().join(self.description.name.get_ref()).join("bin");
+        let part = self.description.role.shipped.as_ref().map(|part| part.name);
+        let own = packages().join(part.unwrap_or(self.description.name.get_ref())).join("bin");
         let folders = [own].into_iter().chain(SYSTEM_FOLDERS.map(PathBuf::from));
         let found = folders.map(|folder| folder.join(&name)).find(|path| !is_elsewhere && path.exists());
         Some(found.unwrap_or(server).display().to_string())
@@ -158,6 +172,23 @@ impl System {
             .with("packages", packages().display())
             .with("python", interpreter(&self.description))
     }
+}
+
+/// The Python packages, unless they are installed, and how to install them.
+fn missing_python(python: &[&str]) -> Option<(String, Vec<InstallStep>)> {
+    let environment = environment(python);
+    if has_packages(&environment, python) {
+        return None;
+    }
+
+    let shown = environment.display();
+    let mut steps = Vec::new();
+    if !creates_environments() {
+        steps.push(InstallStep::package("python3-venv"));
+    }
+    let line = format!("python3 -m venv {shown} && {shown}/bin/pip install {}", python.join(" "));
+    steps.push(InstallStep::Command(line));
+    Some((format!("the Python packages {}", python.join(", ")), steps))
 }
 
 /// Whether Python can create virtual environments; Debian has that in a package of its own.

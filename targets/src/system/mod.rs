@@ -13,6 +13,7 @@ mod control;
 mod file;
 mod installed;
 mod installers;
+mod roles;
 mod running;
 mod search_path;
 mod server;
@@ -29,6 +30,7 @@ pub use self::setting::over;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use toml::Spanned;
 use workloads::Feature;
@@ -71,6 +73,19 @@ pub struct System {
     choice: Choice,
     /// The name of the run that clients work for. No other run has it.
     run: String,
+    /// Only the main role has them.
+    other_roles: Vec<System>,
+    part_control: Option<Arc<roles::PartControl>>,
+}
+
+/// A file that is being read, and what the run has chosen of it.
+#[derive(Clone)]
+struct DescriptionFile<'a> {
+    path: &'a Path,
+    here: PathBuf,
+    text: &'a str,
+    supervisor: Option<PathBuf>,
+    choice: Choice,
 }
 
 impl System {
@@ -100,17 +115,20 @@ impl System {
             Some(span) => format!("{shown}:{}: {}", file::place(&text, &span), wrong.reason),
             None => format!("{shown}: {}", wrong.reason),
         };
-        Self::checked(path, here, &text, supervisor, choice).map_err(wrong)
+        Self::checked(&DescriptionFile { path, here, text: &text, supervisor, choice }).map_err(wrong)
     }
 
-    fn checked(
-        path: &Path,
-        here: PathBuf,
-        text: &str,
-        supervisor: Option<PathBuf>,
-        choice: Choice,
-    ) -> Result<Self, TextError> {
-        let description = file::parse(text)?;
+    fn checked(source: &DescriptionFile<'_>) -> Result<Self, TextError> {
+        let table = file::parse(source.text)?;
+        if table.contains_key("role") {
+            return Self::with_roles(source, &table);
+        }
+        Self::described(source, file::describe(table, &["role"])?)
+    }
+
+    /// The system of a file without roles, or of one role.
+    fn described(source: &DescriptionFile<'_>, description: Description) -> Result<Self, TextError> {
+        let DescriptionFile { path, here, text, supervisor, choice } = source.clone();
         check_name(description.name.get_ref())
             .map_err(|reason| TextError::at(description.name.span(), reason))?;
         description.check_nodes()?;
@@ -125,6 +143,7 @@ impl System {
         for (name, template) in &description.files {
             let wrong = |reason| TextError::at(template.span(), format!("{}: {reason}", template.get_ref()));
             let text = limited(&here.join(template.get_ref())).map_err(wrong)?;
+            let text = roles::template(description.role.shipped.as_ref(), template.get_ref(), text);
             // Other programs read these files: what is no known placeholder is text.
             let text = Template(text.into());
             secrets.add_set_variables(&text.0);
@@ -148,9 +167,15 @@ impl System {
             description,
             choice,
             run: NO_RUN.to_owned(),
+            other_roles: Vec::new(),
+            part_control: None,
         };
         system.check_settings()?;
         system.ports = check::ports(&system.description, system.basic())?;
+        if system.description.role.is_background {
+            return Ok(system);
+        }
+
         system.fill_table().map_err(|reason| format!("client: {reason}"))?;
         match &system.description.client {
             Client::Table(table) => system.features = table.features(),

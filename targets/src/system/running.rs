@@ -98,7 +98,10 @@ impl Description {
     /// Checks that it says either how nodes start or where they run, and that nothing contradicts that.
     pub(super) fn check_nodes(&self) -> Result<(), String> {
         if let Nodes::Started(_) = self.nodes {
-            let missing = [("command", self.lacks_command()), ("port", self.port.is_none())];
+            let missing = [
+                ("command", self.lacks_command()),
+                ("port", self.port.is_none() && !self.role.is_background),
+            ];
             if let Some((key, _)) = missing.iter().find(|(_, is_missing)| *is_missing) {
                 return Err(format!("the key `{key}` is missing"));
             }

@@ -6,24 +6,31 @@ use std::path::{Path, PathBuf};
 use history::NodeId;
 
 use super::System;
+use super::roles::BuiltIn;
 use super::template::{Values, index};
 use crate::{Configuration, Executable, Launch, NodeCommand, ProcessOptions, Server, Start};
 
 impl Server for System {
     fn executable(&self) -> Executable {
-        match self.command_words().first() {
-            Some(program) => Executable::Named { program: self.located(program), place: self.place.clone() },
+        let program = match (self.built_in(), self.server()) {
+            (Some(built_in), None) => return built_in.executable(),
+            (Some(_), server) => server,
+            (None, _) => self.command_words().into_iter().next(),
+        };
+        match program {
+            Some(program) => Executable::Named { program: self.located(&program), place: self.place.clone() },
             None => Executable::Running(self.path.clone()),
         }
     }
 
     fn process(&self) -> ProcessOptions {
+        let built_in = self.built_in().map(Server::process);
         ProcessOptions {
-            start: Start::ByPath,
+            start: built_in.map_or(Start::ByPath, |options| options.start),
             stop_signal: self.description.stop_signal,
             refuses_root: self.description.refuses_root,
             needs_short_path: true,
-            downgrade_refusals: &[],
+            downgrade_refusals: built_in.unwrap_or_default().downgrade_refusals,
         }
     }
 
@@ -36,7 +43,12 @@ impl Server for System {
             self.description.env.iter().map(|(name, value)| (name.clone(), values.fill(value.get_ref())));
         let env = self.search_path().into_iter().chain(env);
         let files = self.files.iter().map(|(path, template)| (path.clone(), values.fill(template)));
-        NodeCommand { args: args.collect(), env: env.collect(), files: files.collect() }
+        let command = NodeCommand { args: args.collect(), env: env.collect(), files: files.collect() };
+
+        match self.description.role.built_in {
+            Some(built_in) => built_in.command(launch, command),
+            None => command,
+        }
     }
 
     fn initialization(&self, launch: &Launch) -> Option<Vec<String>> {
@@ -44,8 +56,14 @@ impl Server for System {
             .filter(|words| !words.is_empty())
     }
 
+    fn preparation(&self, launch: &Launch) -> Option<Vec<String>> {
+        Some(self.command_line(&self.description.role.preparation, &self.of_node(launch)))
+            .filter(|words| !words.is_empty())
+    }
+
     fn forbidden_log(&self) -> Vec<&str> {
-        self.description.forbidden_log.iter().map(String::as_str).collect()
+        let built_in = self.built_in().map(Server::forbidden_log).unwrap_or_default();
+        self.description.forbidden_log.iter().map(String::as_str).chain(built_in).collect()
     }
 
     fn allowed_log(&self) -> Vec<&str> {
@@ -85,19 +103,22 @@ impl System {
             .with("data", launch.data.display())
             .with("dir", directory.display());
         let peers = &self.description.peers;
-        let one = |(node, address): (&NodeId, &SocketAddr)| {
-            let values = self.common().with("peer.ip", address.ip()).with("peer.name", node);
-            values.with("peer.index", index(node)).fill(peers.each.get_ref())
-        };
-        // Each list of nodes is there as one text and as several words.
+        let one =
+            |(node, address): (&NodeId, &SocketAddr)| self.of_peer(node, *address).fill(peers.each.get_ref());
         for (name, left_out) in [("peers", None), ("others", Some(&launch.node))] {
-            let nodes: Vec<_> =
-                launch.members().filter(|(node, _)| Some(*node) != left_out).map(one).collect();
-            let list = format!("{name}...");
-            let text = nodes.join(&peers.join);
-            values = values.with(name, &text).with(&list, &text);
-            values.lists.push((list, nodes));
+            let nodes = launch.members().filter(|(node, _)| Some(*node) != left_out).map(one).collect();
+            values = values.with_list(name, nodes, &peers.join);
         }
-        values
+        self.with_references(values.with("nodes", launch.peers.len()), &launch.cluster)
+    }
+
+    /// The values of one entry in a list of nodes.
+    pub(super) fn of_peer(&self, node: &NodeId, address: SocketAddr) -> Values {
+        self.common().with("peer.ip", address.ip()).with("peer.name", node).with("peer.index", index(node))
+    }
+
+    /// The built-in server that `from` names.
+    fn built_in(&self) -> Option<&'static dyn Server> {
+        self.description.role.built_in.map(BuiltIn::server)
     }
 }

@@ -215,7 +215,8 @@ impl StatusProbe for Arc<Probe> {
                 Ok(address) => accepts(address).await,
                 Err(_) => false,
             },
-            Some(Ready::Log(_)) | None => accepts(node).await,
+            // A role may have no port.
+            Some(Ready::Log(_)) | None => node.port() == 0 || accepts(node).await,
         }
     }
 }

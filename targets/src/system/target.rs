@@ -1,8 +1,10 @@
 //! The target that a file describes.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use history::Roles;
 use toml::Spanned;
 
 use super::file::{Client, Ready};
@@ -12,8 +14,8 @@ use super::{Missing, System, is_path};
 use crate::shipped::Shipped;
 use crate::template::RUN;
 use crate::{
-    ClientProperties, Clients, Configuration, Control, DefaultFaults, FaultPolicy, IsolationLevel, Promise,
-    Properties, Provider, Routes, Situation, Target,
+    ClientProperties, Clients, Configuration, Control, DefaultFaults, FaultPolicy, IsolationLevel, Node,
+    Promise, Properties, Provider, Routes, Situation, Target,
 };
 
 impl Target for System {
@@ -22,11 +24,16 @@ impl Target for System {
             name: self.description.name.get_ref(),
             description: &self.description.description,
             default_nodes: match &self.description.nodes {
-                Nodes::Started(count) => *count,
+                Nodes::Started(count) => self.nodes_of_role().unwrap_or(*count),
                 Nodes::Running(addresses) => addresses.len(),
             },
             start_timeout: self.description.start_timeout,
-            election_timeout: self.description.election_timeout,
+            // Faults have to outlast the failover of every role.
+            election_timeout: self
+                .each_role()
+                .map(|role| role.description.election_timeout)
+                .max()
+                .unwrap_or_default(),
             request_timeout: self.description.request_timeout,
             claim: self.description.claim,
             is_never_run: self.description.never_run,
@@ -59,7 +66,23 @@ impl Target for System {
     }
 
     fn control(&self) -> &dyn Control {
-        self
+        match &self.part_control {
+            Some(control) => &**control,
+            None => self,
+        }
+    }
+
+    fn parts(&self) -> Vec<(&str, &dyn Target)> {
+        let named = self.each_role().filter(|role| role.description.role.is_named());
+        named.map(|role| (role.role_name(), role as &dyn Target)).collect()
+    }
+
+    fn nodes_of_roles(&self, counts: &BTreeMap<String, usize>) -> Option<Result<Vec<Node>, String>> {
+        self.description.role.is_named().then(|| self.role_nodes(counts))
+    }
+
+    fn roles(&self, nodes: &[Node]) -> Roles {
+        self.roles_of(nodes)
     }
 
     fn configuration(&self) -> &dyn Configuration {
@@ -153,6 +176,10 @@ impl Target for System {
 
     fn version_command(&self, executable: &Path) -> Option<Vec<String>> {
         let (command, version) = (self.description.command.get_ref(), &self.description.version);
+        if let Some(built_in) = self.description.role.built_in.filter(|_| version.is_empty()) {
+            return built_in.target().version_command(executable);
+        }
+
         let mut words = self.command_line(version, &self.common());
         let [own, asked] = [command, version].map(|words| words.first()?.get_ref().0.as_text());
         if own.is_some() && own == asked {

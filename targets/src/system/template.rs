@@ -1,6 +1,6 @@
 //! The texts with placeholders of a system's description.
 //!
-//! The names are those of [`PLACES`], and others are mistakes.
+//! The names are those of [`PLACES`] and of roles, and others are mistakes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,6 +11,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::check::PLACES;
+use super::roles;
 use crate::template::{self, own_value, variable};
 
 /// A text with known placeholders.
@@ -30,6 +31,15 @@ impl Values {
     pub(super) fn with(mut self, name: &str, value: impl ToString) -> Self {
         self.texts.insert(name.to_owned(), value.to_string());
         self
+    }
+
+    /// Adds a list as one text, and as several words under the name with three dots.
+    pub(super) fn with_list(mut self, name: &str, entries: Vec<String>, join: &str) -> Self {
+        let several = format!("{name}...");
+        let text = entries.join(join);
+
+        self.lists.push((several.clone(), entries));
+        self.with(name, &text).with(&several, &text)
     }
 
     /// Adds the name of a node, and its number.
@@ -65,7 +75,7 @@ pub(super) fn names(words: &[Spanned<Template>]) -> impl Iterator<Item = &str> {
 
 /// The number in the name of a node.
 pub(super) fn index(node: &NodeId) -> &str {
-    node.0.trim_start_matches(|c: char| !c.is_ascii_digit())
+    node.0.rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default()
 }
 
 impl TryFrom<String> for Template {
@@ -74,11 +84,15 @@ impl TryFrom<String> for Template {
     fn try_from(text: String) -> Result<Self, String> {
         let template = Self(text.into());
         let Some(name) = template.0.names().find(|name| !is_known(name)) else { return Ok(template) };
-        Err(match internal::spelling::closest(name, &PLACES.concat()) {
+
+        let of_roles = roles::declared_placeholders();
+        let mut known = PLACES.concat();
+        known.extend(of_roles.iter().map(String::as_str));
+        Err(match internal::spelling::closest(name, &known) {
             Some(closest) => format!("unknown placeholder `{{{name}}}`; did you mean `{{{closest}}}`?"),
             None => format!(
                 "unknown placeholder `{{{name}}}`; there are {}; write `{{{{{name}}}}}` for this text itself",
-                distinct(PLACES.concat()).join(", ")
+                distinct(known).join(", ")
             ),
         })
     }
@@ -86,6 +100,7 @@ impl TryFrom<String> for Template {
 
 fn is_known(name: &str) -> bool {
     PLACES.iter().any(|names| names.contains(&name))
+        || roles::is_declared(name)
         || [variable(name), own_value(name)].into_iter().flatten().any(|rest| !rest.is_empty())
 }
 

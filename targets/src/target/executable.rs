@@ -59,6 +59,14 @@ impl Executable {
         *self == Self::This
     }
 
+    /// Whether both are one program, even if different places of a file name it.
+    pub fn is_same_program(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Named { program, .. }, Self::Named { program: other, .. }) => program == other,
+            _ => self == other,
+        }
+    }
+
     /// The path that was typed in place of the target's name.
     pub fn given(self) -> Option<PathBuf> {
         if let Self::Given(program) = self { program } else { None }

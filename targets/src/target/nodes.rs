@@ -11,7 +11,7 @@ use history::NodeId;
 use super::{Executable, ProcessOptions, Server};
 
 /// The most nodes of a cluster; links grow with the square of it.
-pub const NODE_LIMIT: usize = 9;
+pub const NODE_LIMIT: usize = 16;
 /// The same for message programs, which need only an address each.
 const PROGRAM_LIMIT: usize = 50;
 
@@ -21,8 +21,6 @@ pub struct Node {
     pub id: NodeId,
     /// The name of its role; empty if the system names none.
     pub role: String,
-    /// The roles that have to be ready before its first start.
-    pub after: Vec<String>,
     /// How its process is launched; `None` if shakedown does not control it.
     #[debug(skip)]
     pub server: Option<Arc<dyn Server>>,
@@ -166,7 +164,6 @@ impl Provider {
             Source::Started { server, transport, readiness } => Node {
                 id: NodeId::numbered(position + 1),
                 role: String::new(),
-                after: Vec::new(),
                 server: Some(server.clone()),
                 transport: transport.clone(),
                 readiness: readiness.clone(),
@@ -174,7 +171,6 @@ impl Provider {
             Source::Existing { addresses, .. } => Node {
                 id: NodeId::numbered(position + 1),
                 role: String::new(),
-                after: Vec::new(),
                 server: None,
                 transport: Transport::Address(addresses[position].clone()),
                 readiness: Readiness::Response,
@@ -183,7 +179,6 @@ impl Provider {
             Source::Messages(server) => Node {
                 id: NodeId::numbered(position),
                 role: String::new(),
-                after: Vec::new(),
                 server: Some(server.clone()),
                 transport: Transport::Stdio,
                 readiness: Readiness::Response,

@@ -113,9 +113,11 @@ pub struct Launch {
 }
 
 impl Launch {
-    /// The peers that are members.
+    /// The peers that are members, by their number: `n10` comes after `n2`.
     pub(crate) fn members(&self) -> impl Iterator<Item = (&NodeId, &SocketAddr)> {
-        self.peers.iter().filter(|(node, _)| self.joins.as_ref().is_none_or(|members| members.contains(node)))
+        let mut peers: Vec<_> = self.peers.iter().collect();
+        peers.sort_by_key(|(node, _)| node.0.len());
+        peers.into_iter().filter(|(node, _)| self.joins.as_ref().is_none_or(|members| members.contains(node)))
     }
 }
 

@@ -27,6 +27,8 @@ pub(super) struct Launcher {
     nodes: BTreeMap<NodeId, StartedNode>,
     /// Those of `--node-arg`, with their secrets.
     extra_args: Vec<String>,
+    /// The nodes that get them.
+    main_nodes: Vec<NodeId>,
     paths: RunPaths,
     short_path: ShortPath,
 }
@@ -67,6 +69,7 @@ impl Launcher {
             processes: processes.clone(),
             nodes,
             extra_args: plan.options.node_args.iter().map(|word| configuration.with_secrets(word)).collect(),
+            main_nodes: plan.roles().serving_nodes(),
             paths: paths.clone(),
             short_path: if needs_short_path { ShortPath::to(paths) } else { ShortPath::unchanged(paths) },
         })
@@ -134,7 +137,8 @@ impl Launcher {
 
     /// All arguments of a started node, beginning with the program name.
     pub(super) fn arguments(&self, launch: &Launch) -> Vec<String> {
-        [&self.nodes[&launch.node].words[..], &self.command(launch).args, &self.extra_args].concat()
+        let extra_args = if self.main_nodes.contains(&launch.node) { &self.extra_args[..] } else { &[] };
+        [&self.nodes[&launch.node].words[..], &self.command(launch).args, extra_args].concat()
     }
 
     /// Its environment: minimal, and the same on every machine, unless the server adds to it.

@@ -28,9 +28,7 @@ impl RunCluster {
         role: &Role,
         ready: &watch::Sender<BTreeSet<String>>,
     ) -> anyhow::Result<Instant> {
-        let first = &role.nodes[0];
-        let after = &self.planned[first].after;
-        ready.subscribe().wait_for(|ready| after.iter().all(|name| ready.contains(name))).await?;
+        ready.subscribe().wait_for(|ready| role.after.iter().all(|name| ready.contains(name))).await?;
 
         let deadline = self.launch_role(role).await?;
         self.initialize_role(role, deadline).await?;

@@ -1,0 +1,169 @@
+//! Descriptions with tables `[role.NAME]`: `docs/roles.md`.
+//!
+//! Each role becomes a [`System`] of its own, from its table and the top level of the file. So every key of
+//! a node has the same meaning and the same code with and without roles. The target is the system of the
+//! *main role*, which serves the clients, and it holds the others.
+//!
+//! Start reading at [`System::with_roles`], then `draft`.
+
+mod built_in;
+mod draft;
+mod names;
+mod order;
+mod part;
+mod references;
+mod sizes;
+mod table;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use toml::Spanned;
+use toml::de::DeTable;
+
+pub(super) use self::built_in::{BuiltIn, PartControl};
+use self::draft::Draft;
+pub(super) use self::part::template;
+pub(super) use self::references::{declared_placeholders, is_declared};
+use super::file::{self, Description, Peers, TextError, Words};
+use super::setting::Choice;
+use super::{DescriptionFile, System};
+
+/// The keys that concern the whole system, and so cannot be in a role.
+const SYSTEM_KEYS: &[&str] = &[
+    "name",
+    "description",
+    "role",
+    "clients",
+    "client",
+    "client_access",
+    "existing",
+    "workload",
+    "python",
+    "options",
+    "settings",
+    "claim",
+    "isolation",
+    "promise",
+    "promise_source",
+    "faults",
+    "needs_failover",
+    "request_timeout",
+    "settle",
+    "never_run",
+];
+
+/// What all roles know about one of them.
+#[derive(Debug, Clone)]
+pub(super) struct Outline {
+    name: String,
+    /// The number of its nodes, unless the command line has another.
+    nodes: usize,
+    port: Option<u16>,
+    after: Vec<String>,
+    needs: Vec<String>,
+    min_up: Option<usize>,
+    keeps_data: bool,
+    /// The placeholders in its keys and files.
+    placeholders: Vec<String>,
+}
+
+/// What the description of a role has beside the keys of a file. The default is that of a file without roles.
+#[derive(Debug, Clone, Default)]
+pub(super) struct RoleContext {
+    pub(super) name: String,
+    /// All roles, in the order in which they start.
+    all: Arc<[Outline]>,
+    /// Whether another role serves the clients. This one then has no client.
+    pub(super) is_background: bool,
+    /// How this role writes the list of another.
+    pub(super) lists: BTreeMap<Spanned<String>, Peers>,
+    /// The `init` beside `from`.
+    pub(super) preparation: Words,
+    pub(super) built_in: Option<BuiltIn>,
+    pub(super) shipped: Option<part::ShippedPart>,
+}
+
+impl RoleContext {
+    pub(super) fn is_named(&self) -> bool {
+        !self.name.is_empty()
+    }
+
+    /// Whether its nodes know each other's addresses, and so may connect to any port.
+    pub(super) fn has_peers(&self) -> bool {
+        let own = self.all.iter().filter(|role| role.name == self.name);
+        let mut used = own.flat_map(|role| &role.placeholders);
+        used.any(|name| ["peers", "others", "first.ip"].contains(&name.trim_end_matches("...")))
+    }
+}
+
+impl System {
+    /// The system of a file that has the key `role`.
+    pub(super) fn with_roles(source: &DescriptionFile<'_>, top: &DeTable<'_>) -> Result<Self, TextError> {
+        let drafts = order::by_start(Draft::all(source, top)?)?;
+        let main = order::main_role(top, &drafts)?;
+        let all = sizes::outlines(top, &drafts, main)?;
+
+        let mut systems = Vec::new();
+        for (position, draft) in drafts.iter().enumerate() {
+            // --binary replaces the server of the main role, also where other roles run it.
+            let server = source.choice.server.clone().filter(|_| draft.server() == drafts[main].server());
+            let choice = Choice { server, ..source.choice.clone() };
+
+            let description = references::declaring(&all, || describe(draft, top, &all, position != main))?;
+            let system = Self::described(&DescriptionFile { choice, ..source.clone() }, description);
+            systems.push(system.map_err(|error| error.or_at(draft.name.span()))?.with_part_control());
+        }
+
+        let mut system = systems.remove(main);
+        for other in &systems {
+            system.secrets.0.extend(other.secrets.0.clone());
+        }
+        system.other_roles = systems;
+        Ok(system)
+    }
+
+    /// The name of its role; empty without roles.
+    pub fn role_name(&self) -> &str {
+        &self.description.role.name
+    }
+
+    /// The names of all roles, in the order in which they start; empty without roles.
+    pub fn role_names(&self) -> Vec<&str> {
+        self.description.role.all.iter().map(|role| role.name.as_str()).collect()
+    }
+
+    /// This system, and those of the other roles if it is the main one.
+    pub(super) fn each_role(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.other_roles)
+    }
+
+    pub(super) fn of_role(&self, name: &str) -> Option<&Self> {
+        self.each_role().find(|role| !name.is_empty() && role.role_name() == name)
+    }
+}
+
+fn describe(
+    draft: &Draft<'_>,
+    top: &DeTable<'_>,
+    all: &Arc<[Outline]>,
+    is_background: bool,
+) -> Result<Description, TextError> {
+    let mut table = draft.as_file(top, is_background);
+    let role = RoleContext {
+        name: draft.name.get_ref().clone(),
+        all: all.clone(),
+        is_background,
+        lists: table::take(&mut table, "lists")?.unwrap_or_default(),
+        preparation: draft.preparation.clone().map(table::read).transpose()?.unwrap_or_default(),
+        built_in: draft.built_in,
+        shipped: draft.shipped.clone(),
+    };
+
+    let known: Vec<&str> = all.iter().map(|role| role.name.as_str()).collect();
+    role.lists.keys().try_for_each(|name| names::position(name, &known).map(drop))?;
+    Ok(Description { role, ..file::describe(table, draft::ROLE_KEYS)? })
+}
+
+#[cfg(test)]
+mod tests;

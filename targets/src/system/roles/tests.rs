@@ -1,0 +1,1 @@
+//! What roles mean, and what is said about mistakes in them.
