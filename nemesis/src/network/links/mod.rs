@@ -3,7 +3,7 @@
 //! A link is one *data direction* over all connections of a pair, whichever side opened them; the pair is two nodes, or
 //! a node and the clients. A rule holds the bytes of a link, adds latency, limits the bandwidth, delays the ends of
 //! streams, makes connections half-open, or loses, repeats and reorders single messages if their [`Framing`] is known.
-//! The connections of a pair can be reset and closed.
+//! The connections of a pair can be reset and closed, or be reset in place of a reply.
 //!
 //! Guarantees:
 //! * Rules apply at once, also to existing connections, in the middle of a stream.
@@ -27,6 +27,7 @@ pub(crate) mod netlink;
 mod probe;
 mod proxy;
 mod pump;
+mod replies;
 mod router;
 mod rule;
 mod series;
@@ -54,6 +55,7 @@ use table::Table;
 
 pub use probe::ProbeEnds;
 pub use proxy::Unattributed;
+pub use replies::ReplyProbe;
 pub use router::{Distribution, Latency, Messaging, Service};
 pub use rule::{FaultId, Noise, Odds, Rule};
 pub use series::SeriesProbe;

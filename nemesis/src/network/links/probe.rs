@@ -196,7 +196,7 @@ impl ProbeConnection {
 }
 
 /// Accepts the connection of this client. If the proxy got another one, probes would reach the receiver past the link.
-async fn accept_from(listener: &TcpListener, client: &TcpStream) -> io::Result<TcpStream> {
+pub(super) async fn accept_from(listener: &TcpListener, client: &TcpStream) -> io::Result<TcpStream> {
     loop {
         let (accepted, peer) = listener.accept().await?;
         if peer == client.local_addr()? {

@@ -311,8 +311,10 @@ impl Route {
         }
         let (from_client, to_client) = client.split();
         let (from_server, to_server) = server.split();
-        let forth = Pump::new(self.forth.clone(), self.framing, self.seed).run(from_client, to_server);
-        let back = Pump::new(self.back.clone(), None, !self.seed).run(from_server, to_client);
+        let requests = Pump::new(self.forth.clone(), self.framing, self.seed);
+        let replies = Pump::new(self.back.clone(), None, !self.seed).replying_to(&requests);
+        let forth = requests.run(from_client, to_server);
+        let back = replies.run(from_server, to_client);
         matches!(tokio::try_join!(forth, back), Ok((PumpEnd::Finished, PumpEnd::Finished)))
     }
 }

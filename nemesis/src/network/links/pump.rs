@@ -8,6 +8,8 @@
 use std::collections::VecDeque;
 use std::io;
 use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use history::Framing;
@@ -16,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until};
 
 use super::messages::Messages;
+use super::replies::Replies;
 use super::rule::Rule;
 use super::table::{LinkView, notified};
 use crate::rng::SeededRng;
@@ -69,6 +72,17 @@ pub(super) struct Pump {
     /// Set if the framing of the stream is known.
     messages: Option<Messages>,
     rng: SeededRng,
+    /// Whether this pump has delivered bytes since the other one last saw a reply.
+    has_delivered: Arc<AtomicBool>,
+    /// Set for the direction towards the side that opened the connection.
+    replying: Option<Replying>,
+}
+
+/// What the pump of the replies knows of the requests.
+struct Replying {
+    requests: LinkView,
+    is_asked: Arc<AtomicBool>,
+    replies: Replies,
 }
 
 /// The state of the first piece in the queue.
@@ -88,7 +102,25 @@ impl Pump {
             quantum: None,
             messages: framing.map(Messages::new),
             rng: SeededRng::new(seed),
+            has_delivered: Arc::default(),
+            replying: None,
         }
+    }
+
+    /// Makes this the pump of the replies to what another one delivers.
+    pub(super) fn replying_to(mut self, requests: &Self) -> Self {
+        self.replying = Some(Replying {
+            requests: requests.view.clone(),
+            is_asked: Arc::clone(&requests.has_delivered),
+            replies: Replies::new(self.rng.fraction(), self.view.tapped.is_none()),
+        });
+        self
+    }
+
+    /// Whether the bytes that were just read begin a reply that is lost.
+    fn loses_reply(&mut self) -> bool {
+        let Some(Replying { requests, is_asked, replies }) = &mut self.replying else { return false };
+        is_asked.swap(false, Ordering::Relaxed) && replies.loses_next(requests)
     }
 
     /// Moves bytes until the stream ends or breaks.
@@ -165,6 +197,10 @@ impl Pump {
     /// Queues received bytes.
     fn take(&mut self, bytes: &[u8], rule: Rule) {
         self.view.counters.lock().bytes_in += bytes.len();
+        if self.loses_reply() {
+            return self.end(Piece::Reset, rule);
+        }
+
         // A trigger that holds the link does so before these bytes are sent on. What a fault holds goes nowhere.
         if let Some(tapped) = self.view.tapped.as_mut().filter(|_| !rule.held) {
             tapped.received(bytes.len());
@@ -239,6 +275,7 @@ impl Pump {
                 self.quantum = self.quantum.and_then(|quantum| quantum.without(count_out));
                 self.queued_bytes -= count_out;
                 self.view.counters.lock().bytes_out += count_out;
+                self.has_delivered.store(true, Ordering::Relaxed);
                 if done {
                     self.queue.pop_front();
                 }

@@ -26,6 +26,8 @@ pub struct Rule {
     pub messages: Odds,
     /// The faults of single packets, with a switch.
     pub noise: Noise,
+    /// Each connection that the source has opened loses one of its next so many replies, and is reset.
+    pub loses_reply_within: Option<u16>,
 }
 
 impl Rule {
@@ -38,6 +40,7 @@ impl Rule {
         half_open: false,
         messages: Odds::NONE,
         noise: Noise::NONE,
+        loses_reply_within: None,
     };
     pub const HOLD: Self = Self { held: true, ..Self::OPEN };
     pub const HALF_OPEN: Self = Self { half_open: true, ..Self::OPEN };
@@ -45,6 +48,10 @@ impl Rule {
     /// Adds latency of `delay` and up to `jitter`.
     pub const fn late(delay: Duration, jitter: Duration) -> Self {
         Self { delay, jitter, ..Self::OPEN }
+    }
+
+    pub const fn losing_reply_within(replies: u16) -> Self {
+        Self { loses_reply_within: Some(replies), ..Self::OPEN }
     }
 
     /// Combines two rules: a link is held if either holds it, delays add up, and the lowest bandwidth and highest odds
@@ -59,6 +66,7 @@ impl Rule {
             half_open: self.half_open || other.half_open,
             messages: self.messages.and(other.messages),
             noise: self.noise.and(other.noise),
+            loses_reply_within: self.loses_reply_within.into_iter().chain(other.loses_reply_within).min(),
         }
     }
 
@@ -81,6 +89,7 @@ impl fmt::Display for Rule {
             (!self.end_delay.is_zero()).then(|| format!("ends of connections late by {:?}", self.end_delay)),
             self.rate.map(|rate| format!("{rate} bytes a second")),
             self.half_open.then(|| "half-open".to_owned()),
+            self.loses_reply_within.map(|_| "loses replies".to_owned()),
             odds(messages.lost, "lost"),
             odds(messages.repeated, "repeated"),
             odds(messages.swapped, "behind the next"),

@@ -54,6 +54,10 @@ pub struct LinkStats {
     pub messages: usize,
     /// Packets that were lost, duplicated, reordered, corrupted or delayed; 0 without a switch.
     pub packets_hit: usize,
+    /// Replies to requests of the source, in connections that it has opened.
+    pub replies: usize,
+    /// Those that were lost.
+    pub replies_lost: usize,
 }
 
 /// The shared state behind [`Links`].

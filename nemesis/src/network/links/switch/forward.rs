@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
+use super::conversations::Conversations;
 use super::frame;
 use crate::links::table::LinkView;
 use crate::links::{LinkStats, Noise, Rule};
@@ -105,6 +106,14 @@ impl Worker {
         let Some(path) = &mut self.ports[source].paths[destination] else {
             return self.send(destination, packet);
         };
+
+        if path.loses_reply(packet)
+            && let Some([onwards, back]) = frame::resets(packet)
+        {
+            self.send(destination, &onwards);
+            return self.send(source, &back);
+        }
+
         for delivery in path.admit(packet, Instant::now()) {
             match delivery {
                 None => self.deliver(source, destination, packet),
@@ -182,11 +191,26 @@ pub(super) struct Path {
     waiting: usize,
     /// The next sequence number of each connection, by its ports.
     sent: HashMap<[u8; 4], u32>,
+    conversations: Conversations,
 }
 
 impl Path {
-    pub(super) fn new(view: LinkView, seed: u64) -> Self {
-        Self { view, rng: SeededRng::new(seed), last_release: None, waiting: 0, sent: HashMap::new() }
+    /// `back` is the opposite direction.
+    pub(super) fn new((view, back): (LinkView, LinkView), seed: u64) -> Self {
+        let conversations = Conversations::new(back, !seed);
+        Self {
+            view,
+            rng: SeededRng::new(seed),
+            last_release: None,
+            waiting: 0,
+            sent: HashMap::new(),
+            conversations,
+        }
+    }
+
+    /// Nothing crosses a cut, not even a reset.
+    fn loses_reply(&mut self, packet: &[u8]) -> bool {
+        !self.view.is_held() && self.conversations.loses(packet)
     }
 
     /// Applies the rule to a received packet; returns the delivery time of each copy, `None` for at once.
@@ -280,7 +304,7 @@ mod tests {
     use super::*;
 
     fn path(rule: Rule) -> Path {
-        Path::new(LinkView::of_probe(rule), 7)
+        Path::new((LinkView::of_probe(rule), LinkView::of_probe(Rule::OPEN)), 7)
     }
 
     fn deliveries(rule: Rule, packets: usize) -> Vec<Vec<Option<Instant>>> {

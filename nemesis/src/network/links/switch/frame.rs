@@ -1,18 +1,23 @@
-//! Parses frames: Ethernet II with IPv4 (RFC 791).
+//! Parses frames, and builds those that reset a connection: Ethernet II with IPv4 (RFC 791).
 
 use std::net::Ipv4Addr;
 
 use crate::rng::SeededRng;
 
-/// The UDP port of probes, on every host.
+/// The port of probes, on every host.
 pub(super) const PROBE_PORT: u16 = 20_012;
 /// Destination, source and type of Ethernet; the IP header follows.
 const ETHERNET_BYTES: usize = 14;
 const PROTOCOL_AT: usize = ETHERNET_BYTES + 9;
+const SOURCE_AT: usize = ETHERNET_BYTES + 12;
 const DESTINATION_AT: usize = ETHERNET_BYTES + 16;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const UDP_HEADER_BYTES: usize = 8;
+/// Flags of TCP.
+const SYN: u8 = 2;
+const RST: u8 = 4;
+const ACK: u8 = 16;
 
 /// The destination of a frame; `None` when it is not IPv4.
 pub(super) fn destination(frame: &[u8]) -> Option<Ipv4Addr> {
@@ -22,8 +27,13 @@ pub(super) fn destination(frame: &[u8]) -> Option<Ipv4Addr> {
 }
 
 pub(super) fn is_probe(frame: &[u8]) -> bool {
-    let port_at = payload_at(frame) + 2;
-    frame.get(PROTOCOL_AT) == Some(&UDP) && frame.get(port_at..port_at + 2) == Some(&PROBE_PORT.to_be_bytes())
+    let has_port_at = |at: usize| frame.get(at..at + 2) == Some(&PROBE_PORT.to_be_bytes());
+    let ports_at = payload_at(frame);
+    match frame.get(PROTOCOL_AT) {
+        Some(&UDP) => has_port_at(ports_at + 2),
+        Some(&TCP) => has_port_at(ports_at) || has_port_at(ports_at + 2),
+        _ => false,
+    }
 }
 
 /// The payload of a program, in bytes: none for packets of the kernel such as acknowledgements.
@@ -47,17 +57,67 @@ pub(super) struct Segment {
     pub(super) sequence: u32,
     /// Whether it starts a connection with new sequence numbers.
     pub(super) is_first: bool,
+    pub(super) is_reset: bool,
+    /// The sequence number that its sender expects next.
+    pub(super) acknowledged: Option<u32>,
 }
 
 /// Parses the TCP header (RFC 9293), if there is one.
 pub(super) fn segment(frame: &[u8]) -> Option<Segment> {
-    const SYN: u8 = 2;
     let header = frame.get(payload_at(frame)..).filter(|_| frame.get(PROTOCOL_AT) == Some(&TCP))?;
+    let flags = header.get(13)?;
+    let acknowledged = u32::from_be_bytes(header.get(8..12)?.try_into().ok()?);
     Some(Segment {
         ports: header.get(..4)?.try_into().ok()?,
         sequence: u32::from_be_bytes(header.get(4..8)?.try_into().ok()?),
-        is_first: header.get(13)? & SYN != 0,
+        is_first: flags & SYN != 0,
+        is_reset: flags & RST != 0,
+        acknowledged: (flags & ACK != 0).then_some(acknowledged),
     })
+}
+
+/// The resets that take the place of a segment: one for its receiver, and one for its sender.
+///
+/// Each has the sequence number that its receiver expects unless more data is in flight. In that case the
+/// receiver goes on sending, and the other end answers with a reset of its own.
+pub(super) fn resets(frame: &[u8]) -> Option<[Vec<u8>; 2]> {
+    let Segment { mut ports, sequence, acknowledged, .. } = segment(frame)?;
+    let mut addresses: [u8; 8] = frame.get(SOURCE_AT..SOURCE_AT + 8)?.try_into().ok()?;
+
+    // All hosts have the same hardware address.
+    let ethernet = &frame[..ETHERNET_BYTES];
+    let onwards = reset(ethernet, addresses, ports, sequence);
+
+    addresses.rotate_left(4);
+    ports.rotate_left(2);
+    Some([onwards, reset(ethernet, addresses, ports, acknowledged?)])
+}
+
+fn reset(ethernet: &[u8], addresses: [u8; 8], ports: [u8; 4], sequence: u32) -> Vec<u8> {
+    // Both headers have no options, and so five words of four bytes.
+    const WORDS: u8 = 5;
+    const BYTES: u8 = WORDS * 4;
+    const TIME_TO_LIVE: u8 = 64;
+
+    let mut ip = vec![0x40 | WORDS, 0, 0, 2 * BYTES, 0, 0, 0, 0, TIME_TO_LIVE, TCP, 0, 0];
+    ip.extend(addresses);
+    let sum = checksum(&ip);
+    ip[10..12].copy_from_slice(&sum);
+
+    let mut tcp = [ports, sequence.to_be_bytes(), [0; 4], [WORDS << 4, RST, 0, 0], [0; 4]].concat();
+    let sum = checksum(&[&addresses[..], &[0, TCP, 0, BYTES], &tcp].concat());
+    tcp[16..18].copy_from_slice(&sum);
+
+    [ethernet, &ip, &tcp].concat()
+}
+
+/// The Internet checksum of an even number of bytes.
+fn checksum(bytes: &[u8]) -> [u8; 2] {
+    let add = |sum: u16, word: &[u8; 2]| {
+        let (sum, carries) = sum.overflowing_add(u16::from_be_bytes(*word));
+        sum + u16::from(carries)
+    };
+    (!bytes.as_chunks().0.iter().fold(0, add)).to_be_bytes()
 }
 
 /// Flips a bit after the IP header. The checksums of TCP and UDP detect every single bit there.

@@ -9,11 +9,12 @@
 //! connection; rules apply at once; the checksums of TCP and UDP detect a corrupted packet, so that it never reaches a
 //! program.
 //!
-//! It does not support IPv6, broadcast, multicast, other networks, or resets of connections.
+//! It does not support IPv6, broadcast, multicast or other networks. It resets a connection only in place of a reply.
 //!
 //! Probes are datagrams between sockets in the namespaces of nodes. They have no checksum (RFC 768), so that corrupted
 //! ones arrive too. Their payload repeats the label, so that a corruption is visible.
 
+mod conversations;
 mod forward;
 mod frame;
 
@@ -25,7 +26,7 @@ use std::sync::Arc;
 
 use history::NodeId;
 use parking_lot::Mutex;
-use tokio::net::{TcpSocket, TcpStream, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinSet;
 
@@ -57,6 +58,8 @@ pub(super) struct Switch {
     _receivers: JoinSet<()>,
     /// Open sockets of the clients' host that are not used yet.
     unused: AsyncMutex<Vec<OwnedFd>>,
+    /// Held by the probe that listens at the TCP port of probes.
+    pub(super) probe_port: AsyncMutex<()>,
     _forwarding: io::PipeWriter,
 }
 
@@ -93,7 +96,7 @@ impl Switch {
             receivers.spawn(receive(Arc::clone(&socket), Arc::clone(&open_series)));
             hosts.push(Host { node: node.clone(), address, diag: Arc::new(diag.into()), socket });
             let mut path =
-                |other: &NodeId| Path::new(table.views(&Link::new(node, other), false).0, rng.seed());
+                |other: &NodeId| Path::new(table.views(&Link::new(node, other), false), rng.seed());
             let paths = sorted.iter().map(|other| (other != node).then(|| path(other)));
             ports.push(Port { address, cable, paths: paths.chain([None]).collect() });
         }
@@ -102,7 +105,15 @@ impl Switch {
         ports.push(Port { address: address(CLIENTS), cable, paths: no_paths });
         let forwarding = forward::start(ports)?;
         let unused = AsyncMutex::default();
-        Ok(Self { processes, hosts, open_series, _receivers: receivers, unused, _forwarding: forwarding })
+        Ok(Self {
+            processes,
+            hosts,
+            open_series,
+            _receivers: receivers,
+            unused,
+            probe_port: AsyncMutex::default(),
+            _forwarding: forwarding,
+        })
     }
 
     pub(super) fn address(&self, node: &NodeId) -> Option<Ipv4Addr> {
@@ -126,6 +137,25 @@ impl Switch {
         TcpSocket::from_std_stream(StdTcpStream::from(socket)).connect(address).await
     }
 
+    /// A socket at the source of a link, and a listener for it at the destination.
+    pub(super) async fn probe_sockets(&self, link: &Link) -> io::Result<(TcpSocket, TcpListener)> {
+        let (from, to) = self.hosts_of(link)?;
+        let [near] = self.processes.guardian().sockets(&from.node).await?;
+        let [far] = self.processes.guardian().sockets(&to.node).await?;
+
+        let far = TcpSocket::from_std_stream(far.into());
+        far.set_reuseaddr(true)?;
+        far.set_reuseport(true)?;
+        far.bind((to.address, PROBE_PORT).into())?;
+        Ok((TcpSocket::from_std_stream(near.into()), far.listen(1)?))
+    }
+
+    fn hosts_of(&self, link: &Link) -> io::Result<(&Host, &Host)> {
+        let host = |end: &Endpoint| self.hosts.iter().find(|host| Some(&host.node) == end.node());
+        let unknown = || io::Error::other(format!("{link} is not a link of the switch"));
+        host(&link.source).zip(host(&link.destination)).ok_or_else(unknown)
+    }
+
     /// Sends the next probe of a series over a link between nodes.
     pub(super) async fn send_probe(
         &self,
@@ -135,9 +165,7 @@ impl Switch {
     ) -> io::Result<()> {
         self.open_series.lock().retain(|_, receiver| !receiver.0.is_closed());
         self.open_series.lock().insert(series.id, receiver.clone());
-        let host = |end: &Endpoint| self.hosts.iter().find(|host| Some(&host.node) == end.node());
-        let unknown = || io::Error::other(format!("{link} is not a link of the switch"));
-        let (from, to) = host(&link.source).zip(host(&link.destination)).ok_or_else(unknown)?;
+        let (from, to) = self.hosts_of(link)?;
         let number = series.next();
         from.socket.send_to(&series.label(number).repeat(LABELS), (to.address, PROBE_PORT)).await.map(drop)
     }
