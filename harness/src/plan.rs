@@ -4,6 +4,7 @@
 
 pub(crate) mod about;
 pub(crate) mod addresses;
+pub(crate) mod aims;
 mod applicable;
 pub(crate) mod arguments;
 pub(crate) mod binary;
@@ -215,7 +216,9 @@ impl Plan {
     /// The end of all processes after the load, if the run has such faults.
     pub(crate) fn last_restart(&self, load: Duration) -> Option<ScheduledFault> {
         let has = |kind: &Kind| {
-            self.nemesis.iter().any(|nemesis| nemesis.kind() == *kind && nemesis.argument().is_none())
+            // An aimed fault does not say that the other nodes survive it.
+            let mut unaimed = self.nemesis.iter().filter(|nemesis| nemesis.aim().is_none());
+            unaimed.any(|nemesis| nemesis.kind() == *kind && nemesis.argument().is_none())
         };
         let kind = [Kind::Power, Kind::Kill].into_iter().find(has)?;
         (self.fault_timing().quorum != Quorum::Never).then(|| ScheduledFault {

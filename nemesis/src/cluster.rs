@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use crate::guardian::OpenExecutable;
 use crate::process::procfs::Image;
 use crate::trigger::tap::Observation;
-use crate::{CustomFault, Links, Processes};
+use crate::{CustomFault, Hits, Links, Processes};
 
 /// Another executable for the nodes, which accepts the same arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -186,11 +186,16 @@ pub struct EventSink {
     pub(crate) clock: Clock,
     events: mpsc::Sender<RunEntry>,
     caveats: Arc<Mutex<Vec<Caveat>>>,
+    hits: Hits,
 }
 
 impl EventSink {
     pub fn new(clock: Clock, events: mpsc::Sender<RunEntry>) -> Self {
-        Self { clock, events, caveats: Arc::default() }
+        Self { clock, events, caveats: Arc::default(), hits: Hits::default() }
+    }
+
+    pub fn hits(&self) -> &Hits {
+        &self.hits
     }
 
     /// Records something that limits the meaning of the run. Repetitions are dropped.

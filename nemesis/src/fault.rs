@@ -10,12 +10,13 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use crate::hits::Touched;
 use crate::links::FaultId;
 use crate::network::affected_links::nodes_of;
 use crate::quorum;
 use crate::rng::SeededRng;
 use crate::schedule::Quorum;
-use crate::{Cluster, Kind, Link, ProcessError, RequestError};
+use crate::{Aim, Cluster, Kind, Link, ProcessError, RequestError};
 
 /// The time limit for evidence that a fault is active.
 pub(crate) const EVIDENCE_LIMIT: Duration = Duration::from_secs(10);
@@ -102,6 +103,8 @@ pub(crate) struct Request<'a> {
     /// The variant of the fault after [`Request::split_variant`], or nothing.
     pub(crate) variant: &'a str,
     pub(crate) selector: &'a str,
+    /// What the selector chooses among: the aim of the fault, or the place that the schedule lets it visit.
+    pub(crate) aim: Option<&'a Aim>,
     /// The seed of every choice that the selector leaves open.
     pub(crate) seed: u64,
     pub(crate) at_event: bool,
@@ -189,7 +192,8 @@ impl Scope {
             return Self { nodes, choice, detail: selector, leaves_quorum };
         }
 
-        let detail = format!("{selector}: {}", choice.selector().unwrap_or_default());
+        let aim = request.aim.map(|aim| format!(" of {aim}")).unwrap_or_default();
+        let detail = format!("{selector}{aim}: {}", choice.selector().unwrap_or_default());
         Self { nodes, choice, detail, leaves_quorum }
     }
 
@@ -228,6 +232,11 @@ pub(crate) trait Fault: Send {
 
     /// The step of its script that it performed last.
     fn last_step(&self) -> Option<FaultScope> {
+        None
+    }
+
+    /// What its steps have changed, if its scope does not say that.
+    fn touched(&self) -> Option<Touched> {
         None
     }
 

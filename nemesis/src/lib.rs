@@ -6,6 +6,7 @@
 //! | `process`, `network`, `disk`, `clock`, `members` | mechanisms, each with its faults beside it |
 //! | `fault`, `faults` | what all faults have in common, and their registry |
 //! | `selection`, `quorum`, `recovery` | chooses nodes, counts majorities, and heals everything at the end |
+//! | `aim`, `hits` | the nodes, roles and links that a fault names, and those that faults have hit |
 //! | `trigger` | lets a fault wait for an event, which is held until the fault is active |
 //! | [`schedule`] | plans faults from a seed |
 //! | [`runner`] | carries out a schedule, and records every step |
@@ -19,6 +20,7 @@
 //! The crate knows no system by name and makes no verdicts: it records [`history::RunEvent`]s. Start reading at
 //! [`Cluster`], then [`runner`], then a fault such as `process/pause.rs`.
 
+mod aim;
 mod clock;
 mod cluster;
 pub mod disk;
@@ -26,6 +28,7 @@ pub mod doctor;
 mod fault;
 mod faults;
 pub mod guardian;
+mod hits;
 mod members;
 mod nemesis;
 mod network;
@@ -38,12 +41,14 @@ pub mod schedule;
 mod selection;
 mod trigger;
 
+pub use aim::{Aim, names_in};
 pub use async_trait::async_trait;
 pub use clock::{Area, ClockFile, Movement, NodeClock, Reader, Skew};
 pub use cluster::{Answer, Cluster, EventSink, NodeStatus, Operation, Upgrade};
 pub use disk::{Disk, Promises};
 pub use fault::FaultError;
 pub use faults::{Kind, scenario};
+pub use hits::{HitCounts, Hits};
 pub use internal::cluster::{CustomFault, RequestError};
 pub use links::Links;
 pub use links::audit::Bypass;

@@ -1,4 +1,4 @@
-//! A fault as requested on the command line: its kind, its argument, and the event that it waits for.
+//! A fault as requested on the command line: its kind, its aim, its argument, and the event that it waits for.
 
 use std::fmt;
 use std::path::Path;
@@ -8,17 +8,63 @@ use regex_lite::Regex;
 
 use crate::fault::list;
 use crate::faults::description::Argument;
-use crate::{Kind, Trigger};
+use crate::{Aim, Kind, Trigger};
 
 /// A kind of fault with its argument or its trigger: `kill`, `command:./drain.sh`, `kill@acked:3`.
+///
+/// An aim stands before an argument, which may contain anything: `kill db`, `kill@acked db`, `kill db:REGEX`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Nemesis {
     kind: Kind,
     argument: Option<String>,
     trigger: Option<Trigger>,
+    aim: Option<Aim>,
 }
 
 impl Nemesis {
+    /// Parses a fault whose aim may have alternatives: `kill api|worker` is `kill api` and `kill worker`.
+    pub fn parse_each(text: &str) -> Result<Vec<Self>, UnknownNemesis> {
+        let kind = Kind::find(text).ok_or_else(|| UnknownNemesis::Kind(text.to_owned()))?;
+        let (rest, aim) = split_aim(kind, &text[kind.name().len()..]);
+        let nemesis = Self::with(kind, rest).map_err(UnknownNemesis::Invalid)?;
+        let Some(aim) = aim else { return Ok(vec![nemesis]) };
+
+        let aims = Aim::parse_each(aim).map_err(UnknownNemesis::Invalid)?;
+        aims.into_iter().map(|aim| nemesis.clone().aimed_at(aim).map_err(UnknownNemesis::Invalid)).collect()
+    }
+
+    fn aimed_at(self, aim: Aim) -> Result<Self, String> {
+        let kind = self.kind;
+        let why = match kind {
+            Kind::Hold => return Ok(Self { aim: Some(aim), ..self }),
+            Kind::Scenario => "its steps name the nodes",
+            Kind::Idle => "it affects all clients; use `partition clients <-> NODE`",
+            _ if aim.names_links() && !kind.affects_links() => "it affects nodes; name a node or a role",
+            _ if aim.concerns_clients() && !kind.affects_client_links() => "it works only between nodes",
+            _ => return Ok(Self { aim: Some(aim), ..self }),
+        };
+        Err(format!("`{kind}` cannot be aimed at `{aim}`: {why}"))
+    }
+
+    /// A fault of links without an aim is aimed at those of the clients. Any other stays as it is.
+    pub fn at_clients(self) -> Self {
+        let clients = self.kind.affects_client_links().then(Aim::clients);
+        Self { aim: self.aim.or(clients), ..self }
+    }
+
+    pub fn aim(&self) -> Option<&Aim> {
+        self.aim.as_ref()
+    }
+
+    pub fn without_aim(&self) -> Self {
+        Self { aim: None, ..self.clone() }
+    }
+
+    /// Whether it is aimed at links of the clients, and so needs no control of the nodes and their network.
+    pub fn concerns_only_clients(&self) -> bool {
+        self.aim().is_some_and(Aim::concerns_clients)
+    }
+
     /// A kind with the text after its name.
     fn with(kind: Kind, rest: &str) -> Result<Self, String> {
         if let Some(event) = rest.strip_prefix('@') {
@@ -32,7 +78,9 @@ impl Nemesis {
         match (rest.strip_prefix(':').filter(|argument| !argument.is_empty()), kind.description().argument) {
             (None, Argument::Required(_)) => Err(format!("`{kind}` needs an argument: {}", kind.usage())),
             (None, _) if kind.needs_event() => Err(format!("`{kind}` needs an event, as in `{kind}@acked`")),
-            (Some(text), Argument::None) => Err(format!("`{kind}` takes no argument, but got {text:?}")),
+            (Some(text), Argument::None) => Err(format!(
+                "`{kind}` takes no argument, but got {text:?}; a node, a role or a link follows after a space"
+            )),
             (Some(text), Argument::Pattern) if Regex::new(text).is_err() => Err(format!(
                 "{kind}:{text}: what comes after the colon must be a regular expression, in which `.` stands for a comma"
             )),
@@ -80,28 +128,46 @@ impl Nemesis {
 
     /// Whether the nodes must reach each other through proxies or a switch.
     pub fn needs_peer_addresses(&self) -> bool {
-        self.kind.needs_peer_addresses() || self.trigger.is_some_and(|trigger| trigger.event.needs_links())
+        let is_of_links = self.kind.needs_peer_addresses() || self.aim().is_some_and(Aim::names_links);
+        is_of_links && !self.concerns_only_clients()
+            || self.trigger.is_some_and(|trigger| trigger.event.needs_links())
     }
 
     /// Whether it needs proxies between the nodes, which a switch does not offer.
     pub fn needs_links(&self) -> bool {
-        self.kind.needs_links() || self.trigger.is_some_and(|trigger| trigger.event.needs_links())
+        self.kind.needs_links() && !self.concerns_only_clients()
+            || self.trigger.is_some_and(|trigger| trigger.event.needs_links())
+    }
+}
+
+/// Splits the text after the name of a kind into its argument or event, and its aim.
+fn split_aim(kind: Kind, text: &str) -> (&str, Option<&str>) {
+    if text.starts_with(' ') {
+        let (aim, rest) = text.split_at(text.find([':', '@']).unwrap_or(text.len()));
+        return (rest, Some(aim));
+    }
+
+    // Events and operations have no blanks, unlike patterns and files.
+    match text.split_once(' ') {
+        Some((rest, aim)) if text.starts_with('@') || kind == Kind::Operation => (rest, Some(aim)),
+        _ => (text, None),
     }
 }
 
 /// A kind without an argument.
 impl From<Kind> for Nemesis {
     fn from(kind: Kind) -> Self {
-        Self { kind, argument: None, trigger: None }
+        Self { kind, argument: None, trigger: None, aim: None }
     }
 }
 
 impl fmt::Display for Nemesis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let aim = self.aim().map(|aim| format!(" {aim}")).unwrap_or_default();
         match (&self.argument, self.trigger) {
-            (Some(argument), _) => write!(f, "{}:{argument}", self.kind),
-            (None, Some(trigger)) => write!(f, "{}@{trigger}", self.kind),
-            (None, None) => self.kind.fmt(f),
+            (Some(argument), _) => write!(f, "{}{aim}:{argument}", self.kind),
+            (None, Some(trigger)) => write!(f, "{}@{trigger}{aim}", self.kind),
+            (None, None) => write!(f, "{}{aim}", self.kind),
         }
     }
 }
@@ -120,8 +186,12 @@ impl FromStr for Nemesis {
     type Err = UnknownNemesis;
 
     fn from_str(text: &str) -> Result<Self, UnknownNemesis> {
-        let kind = Kind::find(text).ok_or_else(|| UnknownNemesis::Kind(text.to_owned()))?;
-        Self::with(kind, &text[kind.name().len()..]).map_err(UnknownNemesis::Invalid)
+        match &Self::parse_each(text)?[..] {
+            [nemesis] => Ok(nemesis.clone()),
+            _ => {
+                Err(UnknownNemesis::Invalid(format!("`{text}` stands for several faults; name one of them")))
+            }
+        }
     }
 }
 
@@ -152,7 +222,7 @@ mod tests {
         expect_test::expect![[r#"
             `command` needs an argument: command:FILE
             `command` needs an argument: command:FILE
-            `pause` takes no argument, but got "n1"
+            `pause` takes no argument, but got "n1"; a node, a role or a link follows after a space
             kill:a(b: what comes after the colon must be a regular expression, in which `.` stands for a comma
             kill@…: "died" is no event; possible are acked, sync, names, hub, answer, bulk, back, asked, each with a number such as `acked:3` for the third
             `clock` cannot wait for an event; possible are kill, pause, partition, black-hole, power, hold

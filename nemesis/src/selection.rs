@@ -1,13 +1,14 @@
 //! Chooses the nodes of a process fault: `one`, `leader`, `working-leader`, `minority`, `majority`, `all`, or `nodes n1
-//! n2`.
+//! n2`. Leaders and majorities are those of one role: the role of the aim, or else the main role.
 
 use history::NodeId;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::Cluster;
+use crate::aim::{Group, node_named};
 use crate::fault::{NODES_PREFIX, Request, Skip, retry};
 use crate::quorum::{majority, minority, reaches_majority};
 use crate::rng::SeededRng;
+use crate::{Aim, Cluster};
 
 /// How long to wait for a leader when none is known.
 const LEADER_LIMIT_UNITS: u32 = 1;
@@ -16,6 +17,32 @@ const SUCCESSOR_LIMIT_UNITS: u32 = 4;
 
 /// Whether a fault can be applied to a node.
 type Eligible<'a> = &'a (dyn Fn(&NodeId) -> bool + Sync);
+
+impl Request<'_> {
+    /// The nodes that the selector chooses among.
+    pub(crate) async fn pool(&self, cluster: &dyn Cluster) -> Result<Vec<NodeId>, Skip> {
+        let roles = cluster.roles();
+        let group = match self.aim {
+            // A resolved schedule hits the same nodes, whichever node leads.
+            _ if self.selector.starts_with(NODES_PREFIX) => Group::All,
+            Some(Aim::Nodes(name)) => Group::named(name, &roles).map_err(Skip)?,
+            _ if ["all", "any"].contains(&self.selector) => Group::All,
+            _ => roles.main().map_or(Group::All, Group::Role),
+        };
+        Ok(group.ends(cluster).await?.iter().filter_map(|end| end.node().cloned()).collect())
+    }
+
+    /// The name of the role whose leader the selector means.
+    pub(crate) fn role(&self, cluster: &dyn Cluster) -> String {
+        let roles = cluster.roles();
+        let role = self.aim.and_then(|aim| aim.role(&roles)).or(roles.main());
+        role.map(|role| role.name.clone()).unwrap_or_default()
+    }
+
+    pub(crate) async fn leader(&self, cluster: &dyn Cluster) -> Result<NodeId, Skip> {
+        leader_of(cluster, &self.role(cluster)).await
+    }
+}
 
 pub(crate) struct Victims {
     pub(crate) nodes: Vec<NodeId>,
@@ -68,7 +95,7 @@ pub(crate) async fn chosen(
     eligible: Eligible<'_>,
 ) -> Result<Vec<NodeId>, Skip> {
     let processes = cluster.processes();
-    let all = processes.nodes();
+    let all = request.pool(cluster).await?;
     let candidates: Vec<NodeId> =
         all.iter().filter(|node| !processes.is_away(node) && eligible(node)).cloned().collect();
 
@@ -77,16 +104,22 @@ pub(crate) async fn chosen(
         "minority" => minority(all.len()),
         "majority" => majority(all.len()),
         "all" => candidates.len(),
-        "working-leader" => return Ok(vec![working_leader(cluster, &candidates).await?]),
+        "working-leader" => {
+            return Ok(vec![working_leader(cluster, &request.role(cluster), &candidates).await?]);
+        }
         "leader" => {
-            let leader = leader(cluster).await?;
+            let leader = request.leader(cluster).await?;
+            if !all.contains(&leader) {
+                return Err(Skip(format!("{leader} leads, and the fault is aimed at another node")));
+            }
             let down = Skip(format!("the leader {leader} is down or paused"));
             return if candidates.contains(&leader) { Ok(vec![leader]) } else { Err(down) };
         }
         named => {
             let names =
                 named.strip_prefix(NODES_PREFIX).ok_or_else(|| request.unknown_selector())?.split(' ');
-            let find = |name| candidates.iter().find(|node| node.0 == name).cloned();
+            let roles = cluster.roles();
+            let find = |name| node_named(name, &roles).filter(|node| candidates.contains(node)).cloned();
             let down = |name| Skip(format!("{name} is not a node, or is down or paused"));
             return names.map(|name| find(name).ok_or_else(|| down(name))).collect();
         }
@@ -99,18 +132,18 @@ pub(crate) async fn chosen(
     }
 }
 
-/// The leader. A fault often comes during an election that an earlier one has caused, so this waits for the next
+/// The leader of a role. A fault often comes during an election that an earlier one has caused, so this waits for the next
 /// leader.
-pub(crate) async fn leader(cluster: &dyn Cluster) -> Result<NodeId, Skip> {
-    let known = || async { cluster.leader().await.ok_or_else(|| Skip("no leader is known".into())) };
+pub(crate) async fn leader_of(cluster: &dyn Cluster, role: &str) -> Result<NodeId, Skip> {
+    let known = || async { cluster.leader_of(role).await.ok_or_else(|| Skip("no leader is known".into())) };
     retry(cluster.election_timeout() * LEADER_LIMIT_UNITS, known).await
 }
 
 /// A leader that reaches a majority. When there is none, this waits for the successor.
-async fn working_leader(cluster: &dyn Cluster, candidates: &[NodeId]) -> Result<NodeId, Skip> {
+async fn working_leader(cluster: &dyn Cluster, role: &str, candidates: &[NodeId]) -> Result<NodeId, Skip> {
     let reaches_majority = |leader: &NodeId| candidates.contains(leader) && reaches_majority(cluster, leader);
     let working = || async {
-        let leader = cluster.leader().await.filter(reaches_majority);
+        let leader = cluster.leader_of(role).await.filter(reaches_majority);
         leader.ok_or_else(|| Skip("no leader that reaches a majority appeared".into()))
     };
     retry(cluster.election_timeout() * SUCCESSOR_LIMIT_UNITS, working).await

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use common::{FAULT, LIMIT, eventually, forth, n, within};
 use history::Framing;
-use nemesis::links::{ANY_PORT, LinkStats, Odds, ProbeEnds, Rule, Unattributed};
+use nemesis::links::{ANY_PORT, LinkStats, Odds, ProbeEnds, ReplyProbe, Rule, Unattributed};
 use nemesis::{Endpoint, Link, Links, Registry};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -509,4 +509,21 @@ async fn connection_closed_right_after_its_data_is_delivered() {
         client.shutdown().await.unwrap();
         assert_eq!(read_all(&mut pair.accept().await).await, b"all");
     }
+}
+
+#[tokio::test]
+async fn request_arrives_but_its_reply_is_replaced_by_a_reset() {
+    let (pair, mut client, mut server) = Pair::connected().await;
+    pair.links.impose(FAULT, &forth(), Rule::losing_reply_within(1));
+    pass(&mut server, &mut client, b"a greeting is no reply").await;
+    pass(&mut client, &mut server, b"commit").await;
+
+    server.write_all(b"done").await.unwrap();
+    for end in [&mut client, &mut server] {
+        assert_eq!(within(end.read_u8()).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    }
+
+    assert_eq!(pair.links.probe_reply(&forth(), LIMIT).await.unwrap(), ReplyProbe::ReplyLost);
+    assert_eq!(pair.links.probe_reply(&forth().reversed(), LIMIT).await.unwrap(), ReplyProbe::Answered);
+    assert_eq!(pair.stats().replies_lost, 1, "probes do not count");
 }

@@ -157,10 +157,22 @@ impl Fault {
         let name = fault_name(&self.kind);
         let injected = self.scope.as_ref().filter(|_| self.reached(FaultPhase::Injected));
         match partition_shape(&self.kind, injected) {
-            Some(shape) => format!("{name} {shape}"),
+            Some(shape) => format!("{} {shape}", without_aim(name)),
             None if self.nodes.is_empty() || name != self.kind => name.to_owned(),
-            None => format!("{name} {}", self.node_list()),
+            None => format!("{} {}", without_aim(name), self.node_list()),
         }
+    }
+}
+
+/// `kill` for `kill db`, and `kill:REGEX` for `kill db:REGEX`.
+fn without_aim(kind: &str) -> String {
+    // A blank after a colon belongs to an argument, but an event may have a number: `kill@acked:3 db`.
+    let is_name = |text: &str| text.split_once(':').is_none_or(|(name, _)| name.contains('@'));
+    match kind.split_once(' ') {
+        Some((name, rest)) if is_name(name) => {
+            format!("{name}{}", rest.find(':').map_or("", |at| &rest[at..]))
+        }
+        _ => kind.to_owned(),
     }
 }
 
@@ -246,7 +258,7 @@ type Cut<'a> = [(&'a str, &'a str)];
 /// The groups of a partition; `None` for other faults.
 pub fn partition_shape(kind: &str, scope: Option<&FaultScope>) -> Option<String> {
     let cut = links(scope?)?;
-    matches!(kind, "partition" | "black-hole").then(|| shape(&cut))
+    matches!(without_aim(kind).as_str(), "partition" | "black-hole").then(|| shape(&cut))
 }
 
 fn links(scope: &FaultScope) -> Option<Vec<(&str, &str)>> {

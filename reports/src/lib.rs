@@ -20,6 +20,7 @@ mod evidence;
 mod expect;
 mod faults;
 mod glossary;
+mod hits;
 mod junit;
 mod latency;
 mod load;
@@ -55,6 +56,7 @@ use crate::plots::Drawing;
 
 pub use evidence::traced::raft_traces;
 pub use faults::partition_shape;
+pub use hits::{HitRow, Hits};
 pub use load::StoredVerdict;
 pub use order::{KnownKinds, first_of_each_kind};
 pub use origin::{Origin, Promise};

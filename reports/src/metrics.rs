@@ -49,6 +49,8 @@ pub(crate) struct Metrics {
     pub(crate) availability: Availability,
     pub(crate) faults: Vec<FaultRow>,
     pub(crate) fault_kinds: Vec<KindRow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hits: Option<crate::Hits>,
     /// `null` for a system whose leader is not known.
     pub(crate) leader_changes: Option<u64>,
     /// Only for nodes that exchange messages over a router.
@@ -249,6 +251,7 @@ impl Metrics {
             acknowledged,
             with_waiting,
             leader_changes: leader_changes(run),
+            hits: run.origin.hits.clone(),
             traffic: Traffic::measure(run),
             stalls: stalls.len() as u64,
             stalled_ms: ms(checker::events::stalled(&stalls, Nanos(0), run.end)),

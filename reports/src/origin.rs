@@ -14,6 +14,10 @@ pub struct Origin {
     /// The roles of the nodes; empty if the system names none.
     #[serde(default, skip_serializing_if = "history::Roles::is_uniform")]
     pub roles: history::Roles,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hits: Option<crate::Hits>,
+
     /// `commit`, `branch`, `job` and what `--about` adds.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub about: BTreeMap<String, String>,

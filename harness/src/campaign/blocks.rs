@@ -19,6 +19,9 @@ use crate::files;
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Campaign {
+    /// The file that it was read from.
+    #[serde(skip)]
+    pub(crate) file: Option<std::path::PathBuf>,
     pub(crate) name: Option<String>,
     /// For blocks without their own number.
     pub(crate) seeds: Option<u32>,
@@ -101,6 +104,7 @@ impl Campaign {
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let wrong = |why: &dyn Display| usage(format!("{}: {why}", path.display()));
         let campaign: Self = toml::from_str(&files::read_input(path)?).map_err(|error| wrong(&error))?;
+        let campaign = Self { file: Some(path.to_owned()), ..campaign };
         if campaign.cells.is_empty() { Err(wrong(&"it has no [[cells]]")) } else { Ok(campaign) }
     }
 }

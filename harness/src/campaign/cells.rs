@@ -118,7 +118,7 @@ impl Cells {
             let is_possible = |axis: usize| {
                 tried.iter().any(|(other, reason)| reason.is_none() && other[axis] == names[axis])
             };
-            ensure!((0..names.len()).all(is_possible), usage(reason));
+            ensure!((0..names.len()).all(is_possible), usage(with_line(campaign, names, reason)));
             self.left_out.push(format!("{}: {reason}", names.join(" ").trim_end()));
         }
         Ok(())
@@ -143,6 +143,14 @@ impl Cells {
         }
         Ok(())
     }
+}
+
+/// The reason why a combination is impossible; if its faults name nodes, after their line in the file.
+fn with_line(campaign: &Campaign, [_, _, set, _]: &Names, reason: &str) -> String {
+    let mut parsed = faults(set).into_iter().flat_map(|text| Nemesis::parse_each(&text).unwrap_or_default());
+    let file = campaign.file.as_ref().filter(|_| parsed.any(|nemesis| nemesis.aim().is_some()));
+    let place = file.and_then(|file| crate::plan::aims::line_with(file, set));
+    place.map_or_else(|| reason.to_owned(), |place| format!("{place}: {reason}"))
 }
 
 /// All combinations of a block, with their arguments.

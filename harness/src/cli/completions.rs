@@ -13,6 +13,7 @@ use history::RunPaths;
 use nemesis::Kind;
 use reports::merged::read_anomalies;
 use serde_json::Value;
+use targets::Target;
 
 use super::Cli;
 use super::list::{self, Rows};
@@ -124,6 +125,10 @@ fn target(typed: &OsStr) -> Vec<CompletionCandidate> {
 fn fault(typed: &OsStr) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy();
     let (before, last) = typed.split_at(typed.rfind('+').map_or(0, |plus| plus + 1));
+    if last.contains(' ') {
+        return aim(&typed);
+    }
+
     let row = |kind: Kind| {
         // Some have no meaning without an argument or an event.
         let begins = |mark: &&str| kind.usage().starts_with(&format!("{kind}{mark}"));
@@ -136,15 +141,29 @@ fn fault(typed: &OsStr) -> Vec<CompletionCandidate> {
     beginning_with(last.as_ref(), all).into_iter().map(|fault| fault.add_prefix(before)).collect()
 }
 
-/// The settings of the system that the command line names.
+/// The roles and nodes with which a fault can go on: `kill ap`, `partition api -> d`.
+fn aim(typed: &str) -> Vec<CompletionCandidate> {
+    let (before, last) = typed.split_at(typed.rfind([' ', '|', '>']).map_or(0, |mark| mark + 1));
+    let target = named_system().or_else(|| targets::find("raft"));
+    let roles = target.and_then(|target| Some(target.roles(&target.nodes(None).ok()?))).unwrap_or_default();
+
+    let names = nemesis::names_in(&roles).into_iter().chain(["leader", "clients"]);
+    let rows = names.map(|name| (name.to_owned(), String::new()));
+    beginning_with(last.as_ref(), rows).into_iter().map(|name| name.add_prefix(before)).collect()
+}
+
 fn settings() -> Rows {
+    list::settings(named_system().as_deref()).unwrap_or_default()
+}
+
+/// The described system that the command line names.
+fn named_system() -> Option<Box<dyn Target>> {
     let described = |word: OsString| {
         let target = target_of_file(word.to_str()?)?.ok()?;
         // The first word is a program, and so a target.
         target.configuration().settings().is_some().then_some(target)
     };
-    let system = std::env::args_os().find_map(described);
-    list::settings(system.as_deref()).unwrap_or_default()
+    std::env::args_os().find_map(described)
 }
 
 /// The run that the command line names.

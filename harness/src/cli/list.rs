@@ -100,7 +100,15 @@ fn nemeses() -> Rows {
     let faults: Vec<&str> = faults.map(Kind::name).collect();
     let text = |event: Event| format!("when {} ({})", event.summary(), faults.join(", "));
     let events = Event::VARIANTS.iter().copied().map(|event| (format!("FAULT@{event}[:N]"), text(event)));
-    kinds.into_iter().chain(events).chain(scenarios()).collect()
+    let aims = [
+        ("FAULT NODE", "only this node, role or leader: `kill n3`, `pause api|worker`, `kill db.leader`"),
+        (
+            "FAULT A -> B",
+            "only these links: `partition api -> db`, `latency n1 <-> n2`, `lost-reply clients`",
+        ),
+    ];
+    let aims = aims.map(|(form, text)| (form.to_owned(), text.to_owned()));
+    kinds.into_iter().chain(aims).chain(events).chain(scenarios()).collect()
 }
 
 /// The scenarios that come with shakedown, as faults.

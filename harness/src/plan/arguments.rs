@@ -50,7 +50,7 @@ pub(crate) struct Arguments {
     #[arg(
         long,
         value_delimiter = ',',
-        help = "The faults, separated by commas (see `shakedown list nemeses`), `none`, or `all` that the target survives [default: kill,pause,partition,idle,black-hole,power@acked; fewer for small clusters and short runs; what the file of your own system says]"
+        help = "The faults, separated by commas (see `shakedown list nemeses`), `none`, or `all` that the target survives. A node, a role or a link may follow: 'kill n3,partition api -> db' [default: kill,pause,partition,idle,black-hole,power@acked; fewer for small clusters and short runs; what the file of your own system says]"
     )]
     nemesis: Vec<String>,
     /// Whether `nemesis` comes from the `options` of a description.
@@ -204,7 +204,13 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
         false => Origin::Typed,
     };
 
+    let written = match origin {
+        Origin::Defaults => args.target.faults().survived.unwrap_or_default(),
+        _ => args.nemesis.clone(),
+    };
+
     let mut plan = draft(args)?;
+    super::aims::check(&plan, &written, origin != Origin::Typed)?;
     if has_default {
         plan.nemesis = faults::default_faults(&plan)?;
     }
@@ -212,6 +218,9 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     let name = plan.workload.name();
     if plan.own_workload().is_some() && workloads::find(name).is_some() {
         eprintln!("{:>12} the workload `{name}` is the one of {}", "note:", plan.target.origin());
+    }
+    for hint in plan.nemesis.iter().filter_map(|nemesis| super::aims::hint(&plan, nemesis)) {
+        eprintln!("{:>12} {hint}", "note:");
     }
     if has_all {
         plan.nemesis = every_fault(&plan)?;

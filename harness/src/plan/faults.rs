@@ -15,9 +15,10 @@ use strum::VariantArray;
 use targets::{DefaultFaults, NODE_LIMIT, Target};
 
 use super::machine::Mechanism;
-use super::{HERE, Net, Plan, applicable, missing};
+use super::{HERE, Net, Plan, aims, applicable, missing};
 use crate::exit::usage;
 use crate::spelling;
+use crate::store::fault_name;
 
 /// A power failure when a write is acknowledged. Systems that survive power failures survive it too.
 const AT_PROMISE: &str = "power@acked";
@@ -37,18 +38,18 @@ pub(crate) fn separated(list: &[String]) -> Vec<String> {
 
 pub(crate) fn parse_nemeses(names: &[String]) -> anyhow::Result<Vec<Nemesis>> {
     let parse = |name: &String| {
-        name.parse().map_err(|error| match error {
+        Nemesis::parse_each(name).map_err(|error| match error {
             UnknownNemesis::Kind(name) if name == "none" => {
                 anyhow!("`none` means no faults and stands alone")
             }
             UnknownNemesis::Kind(name) => {
-                let kind = name.split([':', '@']).next().unwrap_or_default();
+                let kind = fault_name::kind(&name);
                 anyhow!(spelling::unknown("nemesis", kind, &Kind::ALL.map(Kind::name), Some("nemeses")))
             }
             error => anyhow!("{error} (see `shakedown list nemeses`)"),
         })
     };
-    names.iter().map(parse).collect()
+    Ok(names.iter().map(parse).collect::<anyhow::Result<Vec<_>>>()?.concat())
 }
 
 /// The names of faults, separated by commas.
@@ -63,22 +64,32 @@ pub(super) fn serialize<S: Serializer>(nemeses: &[Nemesis], to: S) -> Result<S::
 
 /// The faults that were named one by one.
 pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec<Nemesis>> {
+    if separated(typed).is_empty() && !typed.is_empty() {
+        return Err(usage("--nemesis: name a fault, or `none`"));
+    }
+    in_full(typed, target).map_err(|error| usage(format!("--nemesis: {error}")))
+}
+
+/// Parses faults with the short forms that a target allows.
+pub(super) fn in_full(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec<Nemesis>> {
     let configuration = target.configuration();
     let here = configuration.folder().map_or(HERE.into(), Path::to_string_lossy);
     let in_full = |name: &str| configuration.full_fault_name(&name.replace(HERE, &here));
 
     let names = match &separated(typed)[..] {
-        [] if !typed.is_empty() => return Err(usage("--nemesis: name a fault, or `none`")),
         [none] if none == "none" || none == "all" => Vec::new(),
         named => named.iter().map(|name| in_full(name)).collect(),
     };
-    parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))
+    parse_nemeses(&names)
 }
 
 pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     let mut names = vec!["kill", "pause"];
     if plan.nodes.len() > 1 {
         names.push("partition");
+    }
+    if !plan.roles().is_uniform() {
+        names.push(Kind::LostReply.name());
     }
 
     let defaults = plan.target.faults().defaults;
@@ -105,9 +116,12 @@ pub(super) fn wants_all(typed: &[String]) -> bool {
 /// Every fault that is possible with the other options and that the target promises to survive, also if
 /// this machine cannot apply it.
 pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
+    // Without roles `all` keeps the schedules that its seeds have always had.
+    let is_included =
+        |kind: &Kind| kind.is_survived() && (*kind != Kind::LostReply || !plan.roles().is_uniform());
     let mut candidates = match plan.target.faults().survived {
         Some(faults) => parse_nemeses(&faults).map_err(usage)?,
-        None => Kind::ALL.into_iter().filter(|kind| kind.is_survived()).map(Nemesis::from).collect(),
+        None => Kind::ALL.into_iter().filter(is_included).map(Nemesis::from).collect(),
     };
     let operations =
         plan.target.control().operations().iter().map(|name| format!("{}:{name}", Kind::Operation));
@@ -133,7 +147,7 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
 pub(super) fn add_late_acknowledgements(plan: &mut Plan) -> anyhow::Result<()> {
     let has_steps =
         [Kind::Latency, Kind::Partition].iter().all(|kind| plan.nemesis.contains(&(*kind).into()));
-    let has_old_leader = plan.nodes.len() > 2 && plan.target.control().reports().leader;
+    let has_old_leader = plan.roles().serving_nodes().len() > 2 && plan.target.control().reports().leader;
     if has_steps && has_old_leader && has_room(plan, LONG_LOAD_UNITS) {
         plan.nemesis.extend(parse_nemeses(&[LATE_ACKNOWLEDGEMENTS.to_owned()])?);
     }
@@ -194,6 +208,9 @@ impl Plan {
         if let Some(nemesis) = self.nemesis.iter().find(|nemesis| !setting.allows(nemesis)) {
             let spares = setting.timing.quorum == Quorum::Never;
             let quorum = if spares { " and --quorum never" } else { "" };
+            if nemesis.aim().is_some() || !setting.roles.is_uniform() {
+                return Err(usage(format!("--nemesis {nemesis}: {}", too_few_nodes(nemesis, &setting))));
+            }
             let allows = |&nodes: &usize| Setting { nodes, ..setting.clone() }.allows(nemesis);
             let enough = (self.nodes.len()..=NODE_LIMIT).find(allows);
             let needed =
@@ -226,12 +243,15 @@ impl Plan {
         )))
     }
 
-    fn setting(&self) -> anyhow::Result<Setting> {
+    pub(super) fn setting(&self) -> anyhow::Result<Setting> {
+        let roles = self.roles();
         Ok(Setting {
             seed: self.seed,
             time_limit: self.time_limit(),
             election_timeout: self.target.election_timeout(),
-            nodes: self.nodes.len(),
+            nodes: roles.main().map_or(0, |main| main.nodes.len()),
+            roles,
+            offers: aims::offers(self),
             has_leader: self.target.control().reports().leader,
             cuts_clients: !self.target.faults().spares_clients,
             timing: self.fault_timing(),
@@ -264,6 +284,20 @@ impl Plan {
         }
         let added = added.into_iter().map(|fault| ScheduledFault { at: fault.at + elapsed.into(), ..fault });
         Ok(self.schedule.iter().cloned().chain(added).collect())
+    }
+}
+
+/// Why a fault has no place although its names are right.
+fn too_few_nodes(nemesis: &Nemesis, setting: &Setting) -> &'static str {
+    let unrestricted = Setting { timing: Timing::default(), ..setting.clone() };
+    match nemesis.aim() {
+        _ if unrestricted.allows(nemesis) => "it would leave no quorum, which --quorum never forbids",
+        Some(_) => "this fault needs more nodes than that, or a larger cluster (--nodes)",
+        None if nemesis.kind() == Kind::Scenario => {
+            "the role that serves clients has too few nodes (--nodes)"
+        }
+        None if nemesis.needs_disks() => "no role keeps data and has enough nodes for this fault",
+        None => "no role offers this fault and has enough nodes for it",
     }
 }
 

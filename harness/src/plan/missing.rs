@@ -81,7 +81,7 @@ fn is_network_fault(nemesis: &Nemesis) -> bool {
 fn is_named_by_user(plan: &Plan, origin: Origin, nemesis: &Nemesis) -> bool {
     let policy = plan.target.faults();
     let mut listed = policy.survived.iter().flatten();
-    let is_listed = listed.any(|name| name.parse().is_ok_and(|one: Nemesis| one == *nemesis));
+    let is_listed = listed.any(|name| Nemesis::parse_each(name).is_ok_and(|each| each.contains(nemesis)));
     policy.is_users_choice && (origin == Origin::Options || is_listed)
 }
 

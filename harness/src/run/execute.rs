@@ -195,9 +195,10 @@ impl Run<'_> {
         let stopped = self.stop_nemesis(ended.nemesis).await;
         if stopped.is_err() && stop.has(Reason::Reproduced) {
             // An attempt of --shrink ends here, and the search needs the time of its load.
-            self.record_load(planned_part, self.plan.schedule.clone())?;
+            self.record_load(planned_part, self.plan.schedule.clone(), None)?;
         }
         let mut injected = stopped?;
+        let hits = self.report_hits();
         let lasted = if injected.was_extended { ended.lasted } else { planned_part };
 
         let rest = async {
@@ -218,7 +219,7 @@ impl Run<'_> {
         let can_be_valid = !stop.has_any(&[Reason::Violated, Reason::Reproduced, Reason::Broken]);
         reach.report(self.sink, can_be_valid);
 
-        self.record_load(lasted, injected.schedule)?;
+        self.record_load(lasted, injected.schedule, hits)?;
         if let Some(first) = injected.unhealed.first() {
             bail!("not everything could be healed: {first}");
         }

@@ -1,10 +1,11 @@
-//! Faults as stored runs name them: a kind, then an argument (`kill:REGEX`) or an event (`kill@acked`).
+//! Faults as stored runs name them: a kind, then an aim (`kill db`), an argument (`kill:REGEX`) or an event (`kill@acked`).
 
 pub(crate) fn kind(fault: &str) -> &str {
-    fault.split_once([':', '@']).map_or(fault, |(kind, _)| kind)
+    fault.split_once([':', '@', ' ']).map_or(fault, |(kind, _)| kind)
 }
 
 /// Whether `--accept-missing` names a fault. The name of a kind stands for all of its forms.
 pub(crate) fn is_accepted(accepted: &[String], fault: &str) -> bool {
-    accepted.iter().any(|name| name == fault || name == kind(fault))
+    let without_argument = fault.split(':').next().unwrap_or(fault);
+    accepted.iter().any(|name| [fault, without_argument, kind(fault)].contains(&name.as_str()))
 }

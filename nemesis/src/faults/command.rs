@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `SHAKEDOWN_NODES` | the chosen nodes, separated by blanks |
 //! | `SHAKEDOWN_ALL_NODES` | all nodes |
-//! | `SHAKEDOWN_LEADER` | the leader, if there is one |
+//! | `SHAKEDOWN_LEADER` | the leader of their role, if there is one |
 //! | `SHAKEDOWN_SEED` | a random number, as a seed for choices of the command |
 //! | `SHAKEDOWN_PID_n1` | the main process, for every running node |
 //! | `SHAKEDOWN_PIDS_n1` | all its processes, separated by blanks |
@@ -57,7 +57,8 @@ impl Fault for Command {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let file = request.argument.ok_or_else(|| Skip("it names no file".into()))?.to_owned();
         let nodes = Victims::active(request, cluster).await?.nodes;
-        let (name, leader) = (format!("command-{}", request.id.0), cluster.leader().await);
+        let name = format!("command-{}", request.id.0);
+        let leader = cluster.leader_of(&request.role(cluster)).await;
         let scope = Scope::of_nodes(request, cluster, &nodes, &[]);
         Ok((scope, Box::new(Self { nodes, file, name, seed: request.seed, leader, printed: String::new() })))
     }

@@ -13,7 +13,7 @@ pub mod scenario;
 use crate::clock::wrong_clock;
 use crate::disk::{damage, disk_fault, wrong_page};
 use crate::members::{membership, operation, wipe};
-use crate::network::{half_open, link_fault, message, partition};
+use crate::network::{half_open, link_fault, lost_reply, message, partition};
 use crate::process::{kill, limit, pause, rolling_restart, starve};
 use crate::{Area, trigger};
 use description::{Argument, Description, Need, Removes};
@@ -54,6 +54,7 @@ registry! {
     Upgrade => rolling_restart::UPGRADE,
     Starve => starve::STARVE,
     Reset => link_fault::RESET,
+    LostReply => lost_reply::LOST_REPLY,
     BlackHole => partition::BLACK_HOLE,
     Bandwidth => link_fault::BANDWIDTH,
     HalfOpen => half_open::HALF_OPEN,
@@ -81,9 +82,9 @@ registry! {
 }
 
 impl Kind {
-    /// Finds a fault by its name; an argument or an event may follow, as in `kill:REGEX` and `kill@acked`.
+    /// Finds a fault by its name; more may follow, as in `kill:REGEX`, `kill@acked` and `kill db`.
     pub fn find(text: &str) -> Option<Self> {
-        let name = text.split([':', '@']).next();
+        let name = text.split([':', '@', ' ']).next();
         Self::ALL.into_iter().find(|kind| Some(kind.name()) == name)
     }
 
@@ -169,6 +170,21 @@ impl Kind {
         let restarts = matches!(self, Self::RollingRestart | Self::Upgrade) || self.damages_data();
         let limits = matches!(self, Self::MemoryLimit | Self::DescriptorLimit);
         ends || restarts || limits || self.has(Need::Pausing) || self.clock().is_some()
+    }
+
+    /// Whether it works on links, and so can be aimed at one.
+    pub fn affects_links(self) -> bool {
+        let is_between_nodes = self.needs_peer_addresses() || self.needs_switch();
+        self == Self::LostReply || is_between_nodes && self != Self::Scenario
+    }
+
+    /// Whether it also works on the links of clients, which carry neither packets nor framed messages.
+    pub fn affects_client_links(self) -> bool {
+        self.affects_links() && !self.needs_switch() && !self.needs_framing()
+    }
+
+    pub(crate) fn cuts_links(self) -> bool {
+        matches!(self, Self::Partition | Self::BlackHole)
     }
 
     /// Whether it stops whole nodes for a while.

@@ -1,16 +1,17 @@
 //! Chooses the links of a fault: `all`, `some`, `one`, `leader`, `from-leader`, `to-leader`, or `links n1→n2 n2→n1`.
+//! A fault with an aim chooses among the links of the aim.
 
 use std::collections::BTreeMap;
 
-use history::NodeId;
+use history::{NodeId, Roles};
 use internal::lists::distinct;
 
+use crate::aim::node_named;
 use crate::fault::{FaultError, LINKS_PREFIX, Request, Skip};
 use crate::links::{FaultId, LinkStats, Rule};
 use crate::network::link_probes;
 use crate::rng::SeededRng;
-use crate::selection::leader;
-use crate::{Cluster, Link, Links};
+use crate::{Cluster, Endpoint, Link, Links};
 
 #[derive(Debug)]
 pub(crate) struct AffectedLinks {
@@ -58,8 +59,11 @@ impl AffectedLinks {
 }
 
 pub(crate) async fn by_selector(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec<Link>, Skip> {
-    let nodes = cluster.processes().nodes();
-    let all = all_links(&nodes);
+    if request.selector.starts_with(LINKS_PREFIX) {
+        return by_name(request, &cluster.roles());
+    }
+
+    let all = candidates(request, cluster).await?;
     match request.selector {
         "all" => Ok(all),
         "some" => {
@@ -70,23 +74,41 @@ pub(crate) async fn by_selector(request: &Request<'_>, cluster: &dyn Cluster) ->
         }
         "one" => Ok(SeededRng::new(request.seed).pick(&all).cloned().into_iter().collect()),
         side @ ("leader" | "from-leader" | "to-leader") => {
-            let leader = leader(cluster).await?.into();
+            let leader = request.leader(cluster).await?.into();
             let from = |link: &Link| side != "to-leader" && link.source == leader;
             let to = |link: &Link| side != "from-leader" && link.destination == leader;
             Ok(all.into_iter().filter(|link| from(link) || to(link)).collect())
         }
-        _ => by_name(request, &nodes),
+        _ => Err(request.unknown_selector()),
     }
 }
 
+/// The links that a selector chooses among.
+pub(crate) async fn candidates(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec<Link>, Skip> {
+    let Some(aim) = request.aim else { return Ok(all_links(&cluster.processes().nodes())) };
+    let mut links = aim.links(cluster).await?;
+
+    // Most pairs of a system with roles never talk, and a few random links would miss the others.
+    let busy = cluster.links().busy();
+    if request.selector != "all" && links.iter().any(|link| busy.contains(link)) {
+        links.retain(|link| busy.contains(link) || busy.contains(&link.reversed()));
+    }
+    Ok(links)
+}
+
 /// The links of a selector that names links.
-pub(crate) fn by_name(request: &Request<'_>, nodes: &[NodeId]) -> Result<Vec<Link>, Skip> {
-    let named = || {
-        let names = request.selector.strip_prefix(LINKS_PREFIX)?.split(' ');
-        let links: Vec<Link> = names.map(|name| name.parse().ok()).collect::<Option<_>>()?;
-        nodes_of(&links).iter().all(|node| nodes.contains(node)).then_some(links)
+pub(crate) fn by_name(request: &Request<'_>, roles: &Roles) -> Result<Vec<Link>, Skip> {
+    let end = |end: Endpoint| match end {
+        Endpoint::Node(name) => node_named(&name.0, roles).map(Endpoint::from),
+        Endpoint::Clients => Some(end),
     };
-    named().ok_or_else(|| request.unknown_selector())
+    let link = |name: &str| {
+        let Link { source, destination } = name.parse().ok()?;
+        Some(Link::new(end(source)?, end(destination)?))
+    };
+
+    let names = request.selector.strip_prefix(LINKS_PREFIX);
+    names.and_then(|names| names.split(' ').map(link).collect()).ok_or_else(|| request.unknown_selector())
 }
 
 /// All ordered pairs.

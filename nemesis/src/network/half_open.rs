@@ -8,13 +8,12 @@
 //! lost an end. Healed: new probes pass, and no old one is left.
 
 use async_trait::async_trait;
-use history::NodeId;
 use internal::text::count;
 
 use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::links::Rule;
-use crate::network::affected_links::{AffectedLinks, all_links, by_selector};
+use crate::network::affected_links::{AffectedLinks, by_selector, candidates};
 use crate::network::link_probes::{self, wait_while};
 use crate::rng::SeededRng;
 use crate::{Cluster, Link};
@@ -43,7 +42,10 @@ pub(crate) struct HalfOpen {
 impl Fault for HalfOpen {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let links = match request.selector {
-            "some" => some(&cluster.processes().nodes(), &mut SeededRng::new(request.seed)),
+            "some" => some(candidates(request, cluster).await?, &mut SeededRng::new(request.seed)),
+            "all" if request.aim.is_some() => {
+                one_way(&candidates(request, cluster).await?, &mut request.rng())
+            }
             // These have both directions, so no end would be left.
             "all" | "leader" => return Err(request.unknown_selector()),
             _ => by_selector(request, cluster).await?,
@@ -102,10 +104,17 @@ impl Fault for HalfOpen {
     }
 }
 
+/// The links, with only one direction of the pairs that have both.
+fn one_way(links: &[Link], rng: &mut SeededRng) -> Vec<Link> {
+    let ascends = rng.one_in(2);
+    let is_kept =
+        |link: &&Link| !links.contains(&link.reversed()) || (link.source < link.destination) == ascends;
+    links.iter().filter(is_kept).cloned().collect()
+}
+
 /// One direction of half of the pairs.
-fn some(nodes: &[NodeId], rng: &mut SeededRng) -> Vec<Link> {
-    let pairs: Vec<Link> =
-        all_links(nodes).into_iter().filter(|link| link.source < link.destination).collect();
+fn some(links: Vec<Link>, rng: &mut SeededRng) -> Vec<Link> {
+    let pairs: Vec<Link> = links.into_iter().filter(|link| link.source < link.destination).collect();
     let mut chosen = rng.shuffled(&pairs);
     chosen.truncate(pairs.len().div_ceil(2));
     chosen.iter().map(|link| if rng.one_in(2) { link.reversed() } else { link.clone() }).collect()
@@ -113,13 +122,16 @@ fn some(nodes: &[NodeId], rng: &mut SeededRng) -> Vec<Link> {
 
 #[cfg(test)]
 mod tests {
+    use history::NodeId;
+
     use super::*;
+    use crate::network::affected_links::all_links;
 
     #[test]
     fn half_of_the_pairs_lose_one_end_each() {
         let nodes: Vec<NodeId> = (1..=5).map(NodeId::numbered).collect();
         for seed in 0..50 {
-            let links = some(&nodes, &mut SeededRng::new(seed));
+            let links = some(all_links(&nodes), &mut SeededRng::new(seed));
             assert_eq!(links.len(), 5);
             assert!(links.iter().all(|link| !links.contains(&link.reversed())));
         }

@@ -9,5 +9,7 @@ pub(crate) mod half_open;
 pub(crate) mod link_fault;
 pub(crate) mod link_probes;
 pub mod links;
+pub(crate) mod lost_reply;
 pub(crate) mod message;
 pub(crate) mod partition;
+pub(crate) mod traffic;

@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use history::NodeId;
 use internal::text::count;
 
-use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip};
+use crate::fault::{Fault, FaultError, LINKS_PREFIX, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::links::Rule;
 use crate::network::affected_links::{AffectedLinks, by_name};
@@ -23,7 +23,6 @@ use crate::network::grudges::{self, Grudges};
 use crate::network::link_probes;
 use crate::quorum::minority;
 use crate::rng::SeededRng;
-use crate::selection::leader;
 use crate::{Cluster, Kind, Link};
 
 pub(crate) const PARTITION: Description = Description {
@@ -168,26 +167,36 @@ impl Fault for Partition {
     }
 }
 
+/// A single node is cut off from all `nodes`. The shapes with groups divide one role, and leave its links with
+/// the other roles open.
 async fn shape(request: &Request<'_>, cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<Grudges, Skip> {
-    let order = SeededRng::new(request.seed).shuffled(nodes);
+    if request.selector.starts_with(LINKS_PREFIX) {
+        return Ok(by_name(request, &cluster.roles())?.into_iter().collect());
+    }
+    if let Some(aim) = request.aim.filter(|aim| aim.names_links()) {
+        return Ok(aim.links(cluster).await?.into_iter().collect());
+    }
+
+    let pool = request.pool(cluster).await?;
+    let order = SeededRng::new(request.seed).shuffled(&pool);
     let one = order.first().ok_or_else(|| Skip("there are no nodes".into()))?;
     Ok(match request.selector {
-        "halves" => grudges::halves(nodes),
+        "halves" => grudges::halves(&pool),
         "random-halves" => grudges::halves(&order),
         "isolate-one" => grudges::isolate(one, nodes),
-        "isolate-leader" => grudges::isolate(&leader(cluster).await?, nodes),
-        "strand-leader" => grudges::strand(&leader(cluster).await?, nodes),
-        "follower-minority" => grudges::minority_without(&leader(cluster).await?, &order),
-        "leader-minority" => grudges::minority_of(&leader(cluster).await?, &order),
+        "isolate-leader" => grudges::isolate(&request.leader(cluster).await?, nodes),
+        "strand-leader" => grudges::strand(&request.leader(cluster).await?, nodes),
+        "follower-minority" => grudges::minority_without(&request.leader(cluster).await?, &order),
+        "leader-minority" => grudges::minority_of(&request.leader(cluster).await?, &order),
         "majorities-ring" => grudges::majorities_ring(&order),
         "bridge" => grudges::bridge(&order),
         "deaf-one" => grudges::deaf(one, nodes),
-        "deaf-leader" => grudges::deaf(&leader(cluster).await?, nodes),
+        "deaf-leader" => grudges::deaf(&request.leader(cluster).await?, nodes),
         "mute-one" => grudges::mute(one, nodes),
-        "mute-leader" => grudges::mute(&leader(cluster).await?, nodes),
+        "mute-leader" => grudges::mute(&request.leader(cluster).await?, nodes),
         "clients-one" => grudges::cut_clients(one),
-        "clients-leader" => grudges::cut_clients(&leader(cluster).await?),
-        ALL_CLIENTS => nodes.iter().flat_map(grudges::cut_clients).collect(),
-        _ => by_name(request, nodes)?.into_iter().collect(),
+        "clients-leader" => grudges::cut_clients(&request.leader(cluster).await?),
+        ALL_CLIENTS => pool.iter().flat_map(grudges::cut_clients).collect(),
+        _ => return Err(request.unknown_selector()),
     })
 }

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
 use crate::fault::{LINKS_PREFIX, NODES_PREFIX, POLL_INTERVAL, Scope, Skip, list, words};
 use crate::network::grudges;
+use crate::quorum::peers_of;
 use crate::rng::SeededRng;
 use crate::schedule::{DESTINATION, SOURCE};
 use crate::trigger::{Caught, Place, Powerless, Trap};
@@ -29,7 +30,7 @@ impl Record<'_> {
             true => (planned - planned / WAIT_SHARE, planned / WAIT_SHARE),
             false => (planned, planned),
         };
-        let trap = Trap::set(trigger, self.index, self.cluster);
+        let trap = Trap::set(trigger, self.index, self.cluster, &self.request(SOURCE).role(self.cluster));
         let mut searches =
             self.nemesis.kind() == Kind::Power && trigger == Trigger { event: Event::Acked, number: 1 };
         if searches {
@@ -57,6 +58,9 @@ impl Record<'_> {
         let is_power = self.nemesis.kind() == Kind::Power;
         let is_at_event = [SOURCE, DESTINATION].contains(&scheduled.selector.as_str());
         let aimed = if is_at_event { None } else { Some(self.aim().await?) };
+        if is_at_event && self.aim.is_some() {
+            trap.only_from(self.request(SOURCE).pool(*cluster).await?);
+        }
         let powerless = match &aimed {
             None if is_power => Powerless::Source,
             Some(Scope { nodes, .. }) if is_power => Powerless::These(nodes.clone()),
@@ -64,12 +68,13 @@ impl Record<'_> {
         };
         if let Some(Scope { nodes, .. }) = aimed.as_ref().filter(|_| searches) {
             // A leader may count its own copy too early.
-            let (leader, mut nodes) =
-                (cluster.leader().await, SeededRng::new(scheduled.seed).shuffled(nodes));
+            let role = self.request(&scheduled.selector).role(*cluster);
+            let leader = cluster.leader_of(&role).await;
+            let mut nodes = SeededRng::new(scheduled.seed).shuffled(nodes);
             if let Some(at) = nodes.iter().position(|node| Some(node) == leader.as_ref()) {
                 nodes[..=at].rotate_right(1);
             }
-            trap.search_unsaved(&nodes);
+            trap.search_unsaved(&nodes, nodes.first().map_or(0, |node| peers_of(*cluster, node).len()));
         }
         trap.aim(powerless, cluster.processes());
         let next = Instant::now() + cluster.election_timeout() / CHOICES_PER_TIMEOUT;

@@ -41,7 +41,7 @@ impl Record<'_> {
     async fn tails(&self) -> Result<Tails, Skip> {
         let _injection = self.runner.injection().await?;
         let nodes = match self.scheduled.selector.as_str() {
-            "any" => self.cluster.processes().nodes(),
+            "any" => self.request("any").pool(self.cluster).await?,
             // The node is locked again when the line has appeared.
             selector => self.allowed(self.choose(selector).await?)?.scope.nodes,
         };

@@ -23,15 +23,17 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use crate::fault::{Action, Activity, Fault, FaultError, Request, Scope, Skip};
+use crate::hits::Touched;
 use crate::links::FaultId;
 use crate::links::audit::audit_until;
+use crate::network::traffic;
 use crate::process::grace;
 use crate::process::state::Removal;
 use crate::quorum::{is_idle, is_undisturbed, leader_beside, leaders_near, quorum_is_left_after};
 use crate::recovery::heal_everything;
-use crate::schedule::Quorum;
+use crate::schedule::{Quorum, Visit};
 use crate::trigger::Trap;
-use crate::{Answer, Cluster, Event, EventSink, Kind, Nemesis};
+use crate::{Aim, Answer, Cluster, Event, EventSink, Kind, Nemesis};
 
 /// Faults are healed early after this time without a successful operation, in election timeouts.
 const SILENCE_TIMEOUTS: u32 = 3;
@@ -96,6 +98,7 @@ pub fn run<'a>(
     let runner = Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal });
     // The box compiles all faults in this crate and not in every program that awaits the result.
     Box::pin(async move {
+        runner.cluster.links().begin_load();
         let (audits, ended) = oneshot::channel();
         let audit = tokio::spawn(audit_until(ended, runner.cluster.links().clone(), runner.sink.clone()));
         let begin = Instant::now();
@@ -138,7 +141,9 @@ impl Runner {
             Ok(nemesis) => {
                 let cluster = &*self.cluster;
                 let forbidden = parking_lot::Mutex::default();
-                Record { runner: &self, cluster, index, nemesis, scheduled, forbidden }.live().await;
+                Record { runner: &self, cluster, index, nemesis, aim: None, scheduled, forbidden }
+                    .live()
+                    .await;
             }
             Err(error) => {
                 let (time, detail) = (self.sink.now(), format!("fault {index}: {error}"));
@@ -187,6 +192,8 @@ struct Record<'a> {
     cluster: &'a dyn Cluster,
     index: u32,
     nemesis: Nemesis,
+    /// That of the fault, or the place that it visits.
+    aim: Option<Aim>,
     scheduled: ScheduledFault,
     /// The last choice that the quorum option forbade. It is recorded if the fault is skipped.
     forbidden: parking_lot::Mutex<Option<FaultScope>>,
@@ -208,7 +215,11 @@ struct Ready<'a> {
 
 impl Record<'_> {
     /// Executes all steps of the fault, from the choice of its nodes to the heal.
-    async fn live(&self) {
+    async fn live(mut self) {
+        if let Err(skip) = self.take_aim().await {
+            return self.step(FaultPhase::Skipped, &[], self.not_tried(skip)).await;
+        }
+
         let ready = match (self.nemesis.trigger(), self.nemesis.argument()) {
             (Some(trigger), _) => self.catch(trigger).await.map_err(|skip| self.not_tried(skip)),
             (None, Some(pattern)) if self.nemesis.waits_for_a_line() => self.watch(pattern).await,
@@ -221,6 +232,24 @@ impl Record<'_> {
                 self.record(FaultPhase::Skipped, &[], None, choice, reason).await;
             }
         }
+    }
+
+    /// Sets the aim, and removes the visited place from the selector.
+    async fn take_aim(&mut self) -> Result<(), Skip> {
+        if self.is_script() {
+            return Ok(());
+        }
+
+        let (selector, visit) = Visit::split(&self.scheduled.selector);
+        self.aim = match visit {
+            None => self.nemesis.aim().cloned(),
+            Some(Visit::Role(name)) => Some(Aim::Nodes(name)),
+            Some(Visit::BusyLink(number)) => {
+                Some(traffic::visit(number, self.nemesis.kind(), self.scheduled.seed, self.cluster).await?)
+            }
+        };
+        self.scheduled.selector = selector.to_owned();
+        Ok(())
     }
 
     /// Chooses the nodes of a fault that waits for nothing but other faults.
@@ -244,6 +273,7 @@ impl Record<'_> {
             argument: self.nemesis.argument(),
             variant: "",
             selector,
+            aim: self.aim.as_ref(),
             seed: self.scheduled.seed,
             at_event: self.nemesis.trigger().is_some(),
             quorum: self.runner.rules.quorum,
@@ -262,12 +292,15 @@ impl Record<'_> {
     /// Describes why a fault was not tried.
     fn not_tried(&self, Skip(reason): Skip) -> String {
         let selector = if self.is_script() { String::new() } else { format!(" {}", self.scheduled.selector) };
-        format!("{}{selector}: {reason}", self.nemesis)
+        let aim = self.aim.as_ref().map(|aim| format!(" of {aim}")).unwrap_or_default();
+        format!("{}{selector}{aim}: {reason}", self.nemesis.without_aim())
     }
 
     async fn apply(&self, Ready { scope, mut fault, injection, trap, at_line, until }: Ready<'_>) {
         let cluster = self.cluster;
         let nodes = &scope.nodes;
+        let touched = Touched::of(&scope.choice);
+        let counters = cluster.links().stats();
         let choice = Some(scope.choice);
         let chosen = format!("{}, {}", self.nemesis, scope.detail);
 
@@ -298,6 +331,9 @@ impl Record<'_> {
             Ok(evidence) => {
                 self.record(FaultPhase::Verified, nodes, None, fault.last_step(), evidence + &at_line).await;
                 self.keep_active(&mut *fault, nodes, &mut leaders, until, early_heal.as_ref()).await;
+
+                let hit = fault.touched().unwrap_or(touched).disturbed_since(&counters, cluster.links());
+                self.runner.sink.hits().add(self.nemesis.without_aim().to_string(), hit);
             }
             Err(error) if error.is_lost_precondition() => {
                 self.held(caught.as_ref(), nodes).await;
@@ -327,7 +363,10 @@ impl Record<'_> {
     /// for an acknowledgement must show that it was one. A disk counts the calls that a fault has affected;
     /// without one, the change has another cause.
     fn has_own_effect(&self) -> bool {
-        let is_counted = matches!(self.nemesis.kind(), Kind::DiskError | Kind::DiskFull | Kind::SlowDisk);
+        let is_counted = matches!(
+            self.nemesis.kind(),
+            Kind::DiskError | Kind::DiskFull | Kind::SlowDisk | Kind::LostReply
+        );
         is_counted
             || self.is_script()
             || self.nemesis.trigger().is_some_and(|trigger| trigger.event == Event::Acked)

@@ -16,20 +16,26 @@
 //!   first entries of the new leader and its first reads take place under that fault;
 //! * if no fault kills nodes: two kinds at the same time.
 //!
-//! With many kinds, later rounds repeat the first four, which would otherwise be rare.
+//! With many kinds, later rounds repeat the first four, which would otherwise be rare. The rounds of a system with roles
+//! are in `visits`.
 //!
 //! Guarantees: at least one whole round, shortened if necessary; no fault at the beginning and at the end of the load.
 //! Selectors are resolved when the fault starts. With `timing` a user chooses other intervals, fault-free times and the
 //! effect on the quorum; nothing is shortened then.
 
+mod aims;
 mod resolved;
+#[cfg(test)]
+mod role_tests;
 #[cfg(test)]
 mod tests;
 mod timing;
+mod visits;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use history::{Nanos, ScheduledFault};
+use history::{Nanos, Roles, ScheduledFault};
 
 use crate::faults::description::Removes;
 use crate::faults::scenario::Scripts;
@@ -38,9 +44,11 @@ use crate::quorum::{majority, minority};
 use crate::rng::SeededRng;
 use crate::{Event, Kind, Nemesis};
 
+pub use aims::Offers;
 pub use resolved::resolved;
 pub(crate) use timing::length;
 pub use timing::{Interval, Quiet, Quorum, Timing};
+pub(crate) use visits::Visit;
 
 /// The fault-free time at the beginning, or a tenth of a short run.
 const QUIET_HEAD: Duration = Duration::from_secs(1);
@@ -92,7 +100,11 @@ pub struct Setting {
     /// The duration of the load.
     pub time_limit: Duration,
     pub election_timeout: Duration,
+    /// The number of nodes of the main role.
     pub nodes: usize,
+    pub roles: Roles,
+    /// For each role with a name.
+    pub offers: BTreeMap<String, Offers>,
     /// Whether the system reports its leader. Otherwise no fault chooses nodes by their role.
     pub has_leader: bool,
     /// Whether a partition may separate a node from its clients.
@@ -119,18 +131,22 @@ pub fn plan(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
     let mut draft = Draft {
         rng: SeededRng::new(setting.seed),
         election_timeout: election_timeout.as_secs_f64(),
-        setting,
+        setting: setting.clone(),
+        visit: None,
+        is_brief: false,
+        next_link: 0,
+        last_end: f64::MIN_POSITIVE,
         controls_due: 0,
         steps: 0,
         time: 0.0,
         faults: Vec::new(),
     };
-    draft.round(&possible);
+    let fitting = draft.round(&possible, setting, window);
     let timing = setting.timing;
     let is_free = timing.interval.is_none() && timing.quiet.is_none();
-    let shrink = if is_free { (window / draft.end()).min(1.0) } else { 1.0 };
+    let shrink = if is_free { fitting } else { 1.0 };
     while draft.time < window && draft.faults.len() < FAULTS_LIMIT {
-        draft.round(&possible);
+        draft.round(&possible, setting, window);
     }
     if let Some(quiet) = timing.quiet {
         draft.keep_quiet(quiet, head);
@@ -141,13 +157,25 @@ pub fn plan(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
 impl Setting {
     /// Whether the cluster is large enough for this kind, and the quorum option allows it.
     pub fn allows(&self, nemesis: &Nemesis) -> bool {
+        if !self.roles.is_uniform() && visits::visits(nemesis) {
+            return self.has_place_for(nemesis);
+        }
+
         // A scenario has no selectors.
         let Some(script) = self.scripts.get(nemesis) else { return !self.selectors(nemesis).is_empty() };
-        self.nodes >= script.nodes_needed && self.bears(script.harms(self.nodes))
+        let is_borne = match script.depends_on_names(&self.roles) {
+            true => self.timing.quorum != Quorum::Never || script.leaves_service(&self.roles, &[]),
+            false => self.bears(script.harms(self.nodes)),
+        };
+        self.nodes >= script.nodes_needed && is_borne
+    }
+
+    fn selectors(&self, nemesis: &Nemesis) -> Vec<&'static str> {
+        nemesis.aim().map_or_else(|| self.unaimed_selectors(nemesis), |aim| self.selectors_at(nemesis, aim))
     }
 
     /// The selectors of a kind that fit the cluster and the quorum option.
-    fn selectors(&self, nemesis: &Nemesis) -> Vec<&'static str> {
+    fn unaimed_selectors(&self, nemesis: &Nemesis) -> Vec<&'static str> {
         let kind = nemesis.kind();
         let takes = |selector: &&str| self.nodes - removed(kind, selector, self.nodes) < majority(self.nodes);
         let mut usual = kind.description().selectors.to_vec();
@@ -214,10 +242,18 @@ struct Drafted {
     seed: u64,
 }
 
-struct Draft<'a> {
+struct Draft {
     rng: SeededRng,
     election_timeout: f64,
-    setting: &'a Setting,
+    /// That of the visited role, if there is one.
+    setting: Setting,
+    visit: Option<Visit>,
+    /// Whether the visited place has no elections that a fault has to outlast.
+    is_brief: bool,
+    /// The number of the next busy link to visit.
+    next_link: usize,
+    /// The latest end of a fault so far.
+    last_end: f64,
     /// The number of steps, and the start of the next one.
     steps: usize,
     time: f64,
@@ -238,9 +274,27 @@ enum Step {
     Both(Nemesis, Nemesis),
 }
 
-impl Draft<'_> {
-    /// Every kind once, and the possible compositions, in random order.
-    fn round(&mut self, nemeses: &[Nemesis]) {
+impl Draft {
+    /// Adds a round in random order. Returns the factor for its times with which it fits into a window.
+    fn round(&mut self, nemeses: &[Nemesis], whole: &Setting, window: f64) -> f64 {
+        if !whole.roles.is_uniform() {
+            return self.round_of_roles(nemeses, whole, window);
+        }
+
+        let steps = self.steps_of(nemeses);
+        self.rng.shuffled(&steps).into_iter().for_each(|step| self.lay_out(step));
+        (window / self.last_end).min(1.0)
+    }
+
+    fn selectors(&self, nemesis: &Nemesis) -> Vec<&'static str> {
+        match &self.visit {
+            Some(visit) => self.setting.selectors_of_visit(nemesis, visit),
+            None => self.setting.selectors(nemesis),
+        }
+    }
+
+    /// Every kind once, and the possible compositions.
+    fn steps_of(&mut self, nemeses: &[Nemesis]) -> Vec<Step> {
         let (watches, others): (Vec<&Nemesis>, Vec<&Nemesis>) =
             nemeses.iter().partition(|nemesis| nemesis.waits_long());
         let mut steps: Vec<Step> = others.iter().copied().cloned().map(Step::Single).collect();
@@ -279,28 +333,29 @@ impl Draft<'_> {
                 self.setting.nodes == 1 && stops_chosen(first.kind()) && stops_chosen(second.kind());
             steps.extend((!collide).then(|| Step::Both(first.clone(), second.clone())));
         }
-        for step in self.rng.shuffled(&steps) {
-            let begin = self.time;
-            let at_event =
-                matches!(&step, Step::Single(first) | Step::Both(first, _) if first.trigger().is_some());
-            let after = if at_event { self.seconds(GAP_AFTER_EVENT_UNITS) } else { 0.0 };
-            let end = match step {
-                Step::Single(kind) => self.single(begin, kind),
-                Step::StaleMinority(kind, selector) => self.stale_minority(begin, kind, selector),
-                Step::UncommittedTail(selector) => self.uncommitted_tail(begin, selector),
-                Step::IdleSuccessor => self.idle_successor(begin),
-                Step::LostAppends => {
-                    self.add(begin, COMPOSED_UNITS, Kind::BlackHole.into(), "isolate-leader")
-                }
-                Step::KillDuringFault(fault) => self.kill_during_fault(begin, fault),
-                Step::Both(first, second) => self.both(begin, first, second),
-            };
-            self.steps += 1;
-            self.time = match self.setting.timing.interval {
-                Some(interval) => begin + interval.draw(&mut self.rng),
-                None => end + after + self.seconds(GAP_UNITS),
-            };
-        }
+        steps
+    }
+
+    /// Adds the faults of a step, and the gap after it.
+    fn lay_out(&mut self, step: Step) {
+        let begin = self.time;
+        let at_event =
+            matches!(&step, Step::Single(first) | Step::Both(first, _) if first.trigger().is_some());
+        let after = if at_event { self.seconds(GAP_AFTER_EVENT_UNITS) } else { 0.0 };
+        let end = match step {
+            Step::Single(kind) => self.single(begin, kind),
+            Step::StaleMinority(kind, selector) => self.stale_minority(begin, kind, selector),
+            Step::UncommittedTail(selector) => self.uncommitted_tail(begin, selector),
+            Step::IdleSuccessor => self.idle_successor(begin),
+            Step::LostAppends => self.add(begin, COMPOSED_UNITS, Kind::BlackHole.into(), "isolate-leader"),
+            Step::KillDuringFault(fault) => self.kill_during_fault(begin, fault),
+            Step::Both(first, second) => self.both(begin, first, second),
+        };
+        self.steps += 1;
+        self.time = match self.setting.timing.interval {
+            Some(interval) => begin + interval.draw(&mut self.rng),
+            None => end + after + self.seconds(GAP_UNITS),
+        };
     }
 
     fn single(&mut self, at: f64, nemesis: Nemesis) -> f64 {
@@ -310,17 +365,20 @@ impl Draft<'_> {
         }
         if nemesis.waits_for_a_line() {
             let mut watched = WATCHED.to_vec();
-            watched.retain(|node| self.setting.has_leader || !names_a_role(node));
+            let has_leader = self.setting.has_leader && nemesis.aim().is_none();
+            watched.retain(|node| has_leader || !names_a_role(node));
             let selector = self.pick(&watched);
             return self.add(at, WATCH_UNITS, nemesis, selector);
         }
         let is_control = nemesis.trigger().is_some() && self.is_control(&nemesis);
         let nemesis = if is_control { nemesis.control() } else { nemesis };
-        let selector = self.pick(&self.setting.selectors(&nemesis));
-        let nodes = self.setting.nodes as f64;
+        let selector = self.pick(&self.selectors(&nemesis));
+        let role = nemesis.aim().and_then(|aim| aim.role(&self.setting.roles));
+        let nodes = role.map_or(self.setting.nodes, |role| role.nodes.len()) as f64;
         let units = match nemesis.kind() {
             _ if nemesis.waits_long() => WATCH_UNITS,
             Kind::RollingRestart | Kind::Upgrade => (nodes * RESTART_UNITS.0, nodes * RESTART_UNITS.1),
+            kind if self.is_brief || kind == Kind::LostReply => visits::VISIT_UNITS,
             _ => DURATION_UNITS,
         };
         self.add(at, units, nemesis, selector)
@@ -382,7 +440,7 @@ impl Draft<'_> {
         let is_other = stops_chosen(kind)
             || kind.takes_argument()
             || matches!(kind, Kind::Partition | Kind::BlackHole | Kind::RollingRestart | Kind::Upgrade);
-        let mut selectors = if is_other { Vec::new() } else { self.setting.selectors(nemesis) };
+        let mut selectors = if is_other { Vec::new() } else { self.selectors(nemesis) };
         let nodes = self.setting.nodes;
         selectors.retain(|selector| removed(kind, selector, nodes) < minority(nodes));
         selectors
@@ -401,7 +459,9 @@ impl Draft<'_> {
     fn add(&mut self, at: f64, units: (f64, f64), nemesis: Nemesis, selector: &str) -> f64 {
         let duration = self.rng.log_even(units.0, units.1) * self.election_timeout;
         let seed = self.rng.seed();
-        let selector = selector.to_owned();
+        let selector =
+            self.visit.as_ref().map_or_else(|| selector.to_owned(), |visit| visit.appended_to(selector));
+        self.last_end = self.last_end.max(at + duration);
         self.faults.push(Drafted { step: self.steps, at, duration, nemesis, selector, seed });
         at + duration
     }
@@ -427,10 +487,6 @@ impl Draft<'_> {
                 fault.duration *= scale;
             }
         }
-    }
-
-    fn end(&self) -> f64 {
-        self.faults.iter().map(|fault| fault.at + fault.duration).fold(f64::MIN_POSITIVE, f64::max)
     }
 
     /// The steps that fit into the window, with all times multiplied by `shrink`.

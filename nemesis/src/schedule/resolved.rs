@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use history::{FaultPhase, FaultScope, Nanos, RunEntry, RunEvent, ScheduledFault};
 
-use super::{DESTINATION, SOURCE, in_order};
+use super::{DESTINATION, SOURCE, Visit, in_order};
 use crate::Nemesis;
 
 /// The injected faults of `schedule`, as recorded in `entries`: with the times at which they were injected and began to
@@ -29,7 +29,7 @@ pub fn resolved(schedule: &[ScheduledFault], entries: &[RunEntry], load: Nanos) 
         let mut fault = schedule.get(*index as usize)?.clone();
 
         // An event decides again which node it is.
-        let is_at_event = [SOURCE, DESTINATION].contains(&fault.selector.as_str());
+        let is_at_event = [SOURCE, DESTINATION].contains(&Visit::split(&fault.selector).0);
         if !is_at_event && let Some(selector) = scope.and_then(FaultScope::selector) {
             fault.selector = selector;
         }

@@ -19,10 +19,23 @@ fn plan(kinds: &[Kind], seed: u64, limit: Duration, unit: Duration, nodes: usize
     super::plan(&nemeses, &setting(seed, limit, unit, nodes))
 }
 
-fn setting(seed: u64, time_limit: Duration, election_timeout: Duration, nodes: usize) -> Setting {
+pub(super) fn setting(seed: u64, time_limit: Duration, election_timeout: Duration, nodes: usize) -> Setting {
     let (timing, scripts) = Default::default();
     let (has_leader, cuts_clients) = (true, true);
-    Setting { seed, time_limit, election_timeout, nodes, has_leader, cuts_clients, timing, scripts }
+    let roles = history::Roles::uniform((1..=nodes).map(history::NodeId::numbered).collect());
+    let offers = std::collections::BTreeMap::new();
+    Setting {
+        seed,
+        time_limit,
+        election_timeout,
+        nodes,
+        roles,
+        offers,
+        has_leader,
+        cuts_clients,
+        timing,
+        scripts,
+    }
 }
 
 fn count(faults: &[ScheduledFault], kind: Kind) -> usize {

@@ -53,6 +53,8 @@ struct State {
     detector: Detector,
     /// The number of events so far.
     seen: u32,
+    /// The nodes whose events count; `None` for all.
+    sources: Option<Vec<NodeId>>,
     /// What to do at the next event; `None` while none must be held.
     aim: Option<Powerless>,
     /// The event that is held, and the disks that are frozen for it.
@@ -84,8 +86,8 @@ pub(crate) struct Caught {
 }
 
 impl Trap {
-    /// Begins to look for the event. It is not held before [`Self::aim`].
-    pub(crate) fn set(trigger: Trigger, fault: u32, cluster: &dyn Cluster) -> Self {
+    /// Begins to look for the event. It is not held before [`Self::aim`]. Majorities are those of `role`.
+    pub(crate) fn set(trigger: Trigger, fault: u32, cluster: &dyn Cluster, role: &str) -> Self {
         let (id, links, processes) =
             (FaultId(fault | OWN_RULES), cluster.links().clone(), cluster.processes());
         links.operations().watch();
@@ -93,7 +95,7 @@ impl Trap {
         let setting = Setting {
             election_timeout: cluster.election_timeout(),
             begun: Instant::now(),
-            majority: majority(nodes.len()),
+            majority: majority(cluster.roles().named(role).map_or(nodes.len(), |role| role.nodes.len())),
             operations: links.operations().clone(),
         };
         let disk = |node: NodeId| Some((node.clone(), Arc::clone(&processes.disk(&node)?.failures)));
@@ -102,11 +104,16 @@ impl Trap {
             disk.show_to(links.tap(), node);
         }
         let detector = Detector::new(trigger.event, setting);
-        let state = Mutex::new(State { detector, seen: 0, aim: None, held: None });
+        let state = Mutex::new(State { detector, seen: 0, sources: None, aim: None, held: None });
         let shared = Arc::new(Shared { id, links, trigger, disks, state, holds: watch::Sender::new(false) });
         let seen_by = Arc::clone(&shared);
         shared.links.tap().open(id, Arc::new(move |sight: &Observation<'_>| seen_by.sees(sight)));
         Self(shared)
+    }
+
+    /// Ignores the events of other nodes.
+    pub(crate) fn only_from(&self, nodes: Vec<NodeId>) {
+        self.0.state.lock().sources = Some(nodes);
     }
 
     /// Whether the event has come.
@@ -114,10 +121,10 @@ impl Trap {
         self.0.state.lock().seen > 0
     }
 
-    /// Until [`Self::lower`] a majority of the cluster, taken from the first of these nodes, saves nothing, and an acknowledgement is
+    /// Until [`Self::lower`] a majority of `members`, taken from the first of these nodes, saves nothing, and an acknowledgement is
     /// only an event if they lack its write.
-    pub(crate) fn search_unsaved(&self, nodes: &[NodeId]) {
-        let Some(nodes) = nodes.get(..majority(self.0.disks.len())) else { return };
+    pub(crate) fn search_unsaved(&self, nodes: &[NodeId], members: usize) {
+        let Some(nodes) = nodes.get(..majority(members)) else { return };
         let mut state = self.0.state.lock();
         state.seen = 0;
         state.detector.search(Some(Unsaved::search(self.0.disks_of(&|node| nodes.contains(node)))));
@@ -194,13 +201,17 @@ impl Shared {
         if !state.detector.sees(sight) {
             return;
         }
-        state.seen += 1;
         let (node, to) = match *sight {
             Observation::Bytes(Burst { link, .. }) => (link.source.node(), Some(link.destination.clone())),
             Observation::Sync(node) | Observation::Names(node) | Observation::Asked(node) => {
                 (Some(node), None)
             }
         };
+        if state.sources.as_ref().zip(node).is_some_and(|(sources, node)| !sources.contains(node)) {
+            return;
+        }
+        state.seen += 1;
+
         // Messages of clients come from no node.
         let Some(node) = node.filter(|_| state.seen >= self.trigger.number) else { return };
         let Some(powerless) = state.aim.take() else { return };

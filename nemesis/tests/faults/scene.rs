@@ -499,8 +499,20 @@ pub(crate) fn for_ever(kind: impl ToString, selector: &str) -> ScheduledFault {
 pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing) -> Vec<ScheduledFault> {
     let (time_limit, election_timeout) = (Duration::from_secs(seconds), ELECTION_TIMEOUT);
     let (nodes, has_leader, cuts_clients, scripts) = (NODES, true, true, Scripts::default());
-    let setting =
-        Setting { seed, time_limit, election_timeout, nodes, has_leader, cuts_clients, timing, scripts };
+    let roles = history::Roles::uniform((1..=NODES).map(history::NodeId::numbered).collect());
+    let offers = std::collections::BTreeMap::new();
+    let setting = Setting {
+        seed,
+        time_limit,
+        election_timeout,
+        nodes,
+        roles,
+        offers,
+        has_leader,
+        cuts_clients,
+        timing,
+        scripts,
+    };
     schedule::plan(nemeses, &setting)
 }
 

@@ -91,7 +91,8 @@ impl<'a> Reader<'a> {
         };
 
         let faults = run.faults.iter().filter(|fault| fault.nodes.contains(&file.node));
-        let clock_faults = faults.filter(|fault| fault.kind.split([':', '@']).next() == Some(CLOCK_FAULT));
+        let clock_faults =
+            faults.filter(|fault| fault.kind.split([':', '@', ' ']).next() == Some(CLOCK_FAULT));
         Self {
             run,
             error: input.as_ref().err().cloned(),

@@ -87,7 +87,13 @@ impl Configuration for System {
 
     /// A fault that the description defines can be named without `custom:`.
     fn full_fault_name(&self, typed: &str) -> String {
-        if self.custom_faults().contains(&typed) { format!("custom:{typed}") } else { typed.to_owned() }
+        let is_custom = |name: &str| self.custom_faults().contains(&name);
+        let short = typed.strip_prefix("custom:").unwrap_or(typed);
+        match short.split_once(' ') {
+            _ if is_custom(short) => format!("custom:{short}"),
+            Some((name, aim)) if is_custom(name) => format!("custom {aim}:{name}"),
+            _ => typed.to_owned(),
+        }
     }
 
     fn own_workloads(&self) -> Vec<Definition> {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use history::{Caveat, NodeId, ScheduledFault};
-use nemesis::{Area, EventSink, Kind, Nemesis, ServerLocation, scenario};
+use nemesis::{Area, EventSink, Kind, Link, Nemesis, ServerLocation, scenario};
 
 use self::storage::Storage;
 use super::RunCluster;
@@ -28,6 +28,8 @@ struct Requested {
     affects_processes: bool,
     affects_data: bool,
     affects_peer_links: bool,
+    /// The links that it is aimed at.
+    named_links: Option<Vec<Link>>,
 }
 
 impl Requested {
@@ -40,7 +42,14 @@ impl Requested {
         // These two may only concern the links of clients.
         let needs_peers = !matches!(kind, Kind::Idle | Kind::Scenario)
             && (nemesis.needs_peer_addresses() || kind.needs_switch());
+
+        let roles = plan.roles();
+        let named_links = match nemesis.aim() {
+            Some(aim) if kind.affects_links() && needs_peers => Some(aim.possible_links(&roles)),
+            _ => script.and_then(|script| scenario::named_links(script, &roles)),
+        };
         Self {
+            named_links,
             nemesis: nemesis.clone(),
             affects_processes: kind.affects_processes() || script_does(scenario::affects_processes),
             affects_data: nemesis.needs_disks() || kind == Kind::Wipe || script_does(scenario::needs_disks),
@@ -116,6 +125,7 @@ impl Reach {
                 .or_else(|| self.unused_clock(fault.nemesis.kind().clock()?))
                 .or_else(|| storage.unreached_by(&fault.nemesis).filter(|_| fault.affects_data))
                 .or_else(|| self.unused_links(fault))
+                .or_else(|| self.silent_links(fault))
         };
         self.faults.iter().filter_map(|fault| Some((fault.nemesis.to_string(), reason(fault)?))).collect()
     }
@@ -142,6 +152,20 @@ impl Reach {
             cause: format!("no process that listens for clients read the simulated {area} during the load"),
             fix: "read the time through the C library or the vDSO, or leave out the fault",
         })
+    }
+
+    fn silent_links(&self, fault: &Requested) -> Option<Unreached> {
+        let named = fault.named_links.as_ref()?;
+        let links = &self.cluster.links;
+        let (used, cause) = match fault.nemesis.kind() {
+            Kind::LostReply => {
+                (links.answered(), "no request over its links was answered in the same TCP connection")
+            }
+            _ => (links.busy(), "nothing was sent over its links during the load"),
+        };
+
+        let is_used = used.iter().any(|link| named.contains(link) || named.contains(&link.reversed()));
+        (!is_used).then(|| Unreached { cause: cause.to_owned(), fix: "name a link that this workload uses" })
     }
 
     fn unused_links(&self, fault: &Requested) -> Option<Unreached> {

@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use history::{Caveat, RunEvent, ScheduledFault};
+use nemesis::HitCounts;
+use reports::{HitRow, Hits};
 use targets::ClientFinding;
 use tokio::task::block_in_place;
 
@@ -12,7 +14,12 @@ use crate::store::{Record, redact};
 
 impl Run<'_> {
     /// Records the actual load time and faults.
-    pub(super) fn record_load(&self, load: Duration, schedule: Vec<ScheduledFault>) -> anyhow::Result<()> {
+    pub(super) fn record_load(
+        &self,
+        load: Duration,
+        schedule: Vec<ScheduledFault>,
+        hits: Option<Hits>,
+    ) -> anyhow::Result<()> {
         let load_ms = u64::try_from(load.as_millis()).ok();
         if load > self.plan.load_time() {
             let load = load.as_secs_f64();
@@ -23,7 +30,28 @@ impl Run<'_> {
         let mut record = self.record.clone();
         record.info.load_ms = load_ms;
         record.info.schedule = schedule;
+        record.origin.hits = hits;
         record.write(self.paths)
+    }
+
+    /// What the faults have hit so far, if the run distinguishes its nodes at all. Prints what they have missed.
+    pub(super) fn report_hits(&self) -> Option<Hits> {
+        let faults = &self.plan.nemesis;
+        let has_aims = faults.iter().any(|nemesis| nemesis.aim().is_some());
+        if faults.is_empty() || self.cluster.roles.is_uniform() && !has_aims {
+            return None;
+        }
+
+        let rows =
+            |all: Vec<HitCounts>| all.into_iter().map(|(name, faults)| HitRow { name, faults }).collect();
+        let roles = rows(self.sink.hits().of_roles(&*self.cluster));
+        let links = rows(self.sink.hits().of_links(&*self.cluster));
+        let hits = Hits { roles, links };
+
+        if !has_aims && !hits.missed().is_empty() {
+            self.progress.line("Not hit", &hits.missed().join(", "));
+        }
+        Some(hits)
     }
 
     pub(super) async fn record_message_counts(&self) {

@@ -3,17 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use history::NodeId;
+use history::{NodeId, Role};
 use tokio::sync::OwnedMutexGuard;
 
-use super::script::{CLIENTS, LinkChange, MemberChange, ProcessChange, Step, Ways};
+use super::places::nodes_named;
+use super::script::{Line, LinkChange, MemberChange, ProcessChange, Step, Ways};
+use crate::aim::CLIENTS;
 use crate::cluster::operate;
 use crate::fault::FaultError::{self, NotApplicable};
 use crate::fault::{Activity, POLL_INTERVAL, list, words};
+use crate::hits::Touched;
 use crate::links::{FaultId, Rule};
 use crate::members::Member;
-use crate::network::grudges;
 use crate::network::link_probes::{self, Timed};
+use crate::network::{grudges, lost_reply};
 use crate::process::kill::End;
 use crate::process::procfs::Identity;
 use crate::process::restart::{all_stopped, bring_up, bring_up_all, resume, start};
@@ -31,8 +34,12 @@ type Observed = Result<String, FaultError>;
 #[derive(Default)]
 pub(super) struct State {
     pub(super) names: BTreeMap<String, Vec<NodeId>>,
-    /// The leader of the last wait.
-    leader: Option<NodeId>,
+    /// The nodes that the script calls by their own names.
+    reserved: Vec<NodeId>,
+    /// For each role, the leader of the last wait.
+    leaders: HashMap<String, NodeId>,
+    /// All that steps have changed, also if it is healed.
+    pub(super) touched: Touched,
     /// The changed links that are not healed yet.
     links: BTreeSet<Link>,
     nodes: HashMap<NodeId, ChangedNode>,
@@ -51,8 +58,8 @@ struct ChangedNode {
 }
 
 impl State {
-    pub(super) fn new(seed: u64) -> Self {
-        Self { rng: SeededRng::new(seed), ..Self::default() }
+    pub(super) fn new(seed: u64, reserved: Vec<NodeId>) -> Self {
+        Self { rng: SeededRng::new(seed), reserved, ..Self::default() }
     }
 
     /// The named nodes: `L is n3, R is n1 n2`.
@@ -75,24 +82,30 @@ pub(super) struct Execution<'a> {
 
 impl Execution<'_> {
     /// Performs a step. An event that a script has waited for is held until the next change is made.
-    pub(super) async fn perform(&mut self, step: &Step) -> Observed {
+    pub(super) async fn perform(&mut self, line: &Line) -> Observed {
+        let step = &line.step;
+        let roles = self.cluster.roles();
+        let role = line.role(&roles).ok_or_else(|| NotApplicable("there is no such role".into()))?;
+
         let held = self.state.held.take_if(|_| !step.is_instant()).filter(|_| step.changes());
-        let Some(held) = held else { return self.act(step).await };
-        let (seen, caught) = held.hold_while(self.cluster, self.act(step)).await;
+        let Some(held) = held else { return self.act(step, role).await };
+        let (seen, caught) = held.hold_while(self.cluster, self.act(step, role)).await;
         let held = caught.map(|caught| format!("; {caught} for {:.0?}", caught.lasted));
         Ok(seen? + &held.unwrap_or_default())
     }
 
-    async fn act(&mut self, step: &Step) -> Observed {
+    async fn act(&mut self, step: &Step, role: &Role) -> Observed {
         match step {
-            Step::WaitLeader { new, name } => self.wait_leader(*new, name).await,
+            Step::WaitLeader { new, name } => self.wait_leader(*new, name, role).await,
             Step::WaitLeads(name) => self.wait_leads(self.only(name)?).await,
             Step::WaitUncommitted(name) => self.wait_uncommitted(self.only(name)?).await,
-            Step::WaitEvent(trigger, name) => self.wait_event(*trigger, name).await,
-            Step::Pick(names) => self.pick(names, self.cluster.leader().await.as_ref()),
+            Step::WaitEvent(trigger, name) => self.wait_event(*trigger, name, role).await,
+            Step::Pick(names) => self.pick(names, role, self.cluster.leader_of(&role.name).await.as_ref()),
+            Step::PickAmong { place, name } => self.pick_among(place, name),
             Step::Others(name) => {
-                require(!self.unnamed().is_empty(), "every node has a name already")?;
-                self.state.names.insert(name.clone(), self.unnamed());
+                let others = self.unnamed(&role.nodes);
+                require(!others.is_empty(), "every node has a name already")?;
+                self.state.names.insert(name.clone(), others);
                 Ok(self.state.named_nodes())
             }
             Step::Links(change, ways) => self.change_links(*change, self.links(ways)).await,
@@ -113,12 +126,17 @@ impl Execution<'_> {
         }
     }
 
-    async fn wait_leader(&mut self, new: bool, name: &str) -> Observed {
+    async fn wait_leader(&mut self, new: bool, name: &str, role: &Role) -> Observed {
         loop {
-            let leader = self.cluster.leader().await.filter(|node| self.cluster.processes().is_active(node));
-            if let Some(leader) = leader.filter(|leader| !new || self.state.leader.as_ref() != Some(leader)) {
+            let last = self.state.leaders.get(&role.name);
+            let leader = self
+                .cluster
+                .leader_of(&role.name)
+                .await
+                .filter(|node| self.cluster.processes().is_active(node));
+            if let Some(leader) = leader.filter(|leader| !new || last != Some(leader)) {
                 self.state.names.insert(name.to_owned(), vec![leader.clone()]);
-                return Ok(format!("{} leads", self.state.leader.insert(leader)));
+                return Ok(self.remember_leader(&leader));
             }
             self.wait(if new { "there is no other leader" } else { "there is no leader" }).await?;
         }
@@ -128,7 +146,14 @@ impl Execution<'_> {
         while !self.cluster.status(&node).await.is_some_and(|status| status.leads) {
             self.wait(&format!("{node} does not lead")).await?;
         }
-        Ok(format!("{} leads", self.state.leader.insert(node)))
+        Ok(self.remember_leader(&node))
+    }
+
+    fn remember_leader(&mut self, leader: &NodeId) -> String {
+        if let Some(role) = self.cluster.roles().of(leader) {
+            self.state.leaders.insert(role.name.clone(), leader.clone());
+        }
+        format!("{leader} leads")
     }
 
     async fn wait_uncommitted(&self, node: NodeId) -> Observed {
@@ -141,8 +166,10 @@ impl Execution<'_> {
         }
     }
 
-    async fn wait_event(&mut self, trigger: Trigger, name: &str) -> Observed {
-        let (trap, processes) = (Trap::set(trigger, self.id.0, self.cluster), self.cluster.processes());
+    async fn wait_event(&mut self, trigger: Trigger, name: &str, role: &Role) -> Observed {
+        let processes = self.cluster.processes();
+        let trap = Trap::set(trigger, self.id.0, self.cluster, &role.name);
+        trap.only_from(role.nodes.clone());
         loop {
             // The next step may be a power failure of any nodes.
             trap.aim(Powerless::These(processes.nodes()), processes);
@@ -159,9 +186,21 @@ impl Execution<'_> {
         }
     }
 
-    fn pick(&mut self, names: &[String], leader: Option<&NodeId>) -> Observed {
-        let mut free = self.unnamed();
-        free.retain(|node| ![self.state.leader.as_ref(), leader].contains(&Some(node)));
+    fn pick_among(&mut self, place: &str, name: &str) -> Observed {
+        let mut nodes = nodes_named(place, &self.cluster.roles());
+        if nodes.len() > 1 {
+            nodes = self.unnamed(&nodes);
+        }
+
+        let node = self.state.rng.pick(&nodes);
+        let node = node.ok_or_else(|| NotApplicable(format!("every node of {place} has a name already")))?;
+        self.state.names.insert(name.to_owned(), vec![node.clone()]);
+        Ok(self.state.named_nodes())
+    }
+
+    fn pick(&mut self, names: &[String], role: &Role, leader: Option<&NodeId>) -> Observed {
+        let mut free = self.unnamed(&role.nodes);
+        free.retain(|node| ![self.state.leaders.get(&role.name), leader].contains(&Some(node)));
         let free = self.state.rng.shuffled(&free);
         let (needed, found) = (names.len(), free.len());
         require(needed <= found, &format!("{needed} followers are needed, but there are {found}"))?;
@@ -172,6 +211,7 @@ impl Execution<'_> {
     async fn change_links(&mut self, change: LinkChange, changed: BTreeSet<Link>) -> Observed {
         require(!changed.is_empty(), "there is no link between them")?;
         let (links, over) = (self.cluster.links(), Vec::from_iter(changed));
+        self.state.touched.links.extend(over.clone());
         let mut impose = |rule| {
             over.iter().for_each(|link| links.impose(self.id, link, rule));
             self.state.links.extend(over.clone());
@@ -185,6 +225,15 @@ impl Execution<'_> {
                 let delay = span.length(self.cluster.election_timeout(), self.state.rng.fraction());
                 impose(Rule::late(delay, Duration::ZERO));
                 Ok(link_probes::take_at_least(links, &over, Timed::Probe, delay).await?.to_string())
+            }
+            LinkChange::LoseReplies => {
+                let has_connections = !links.are_routed() || !over.iter().any(Link::is_between_nodes);
+                require(has_connections, "these nodes have no connections")?;
+                let is_reversed = lost_reply::of_requests(links, over.clone()) != over;
+                require(!is_reversed, "the requests go the other way; turn the arrow around")?;
+
+                impose(Rule::losing_reply_within(lost_reply::POSITION_LIMIT));
+                lost_reply::verify(links, &over).await
             }
             LinkChange::Heal => {
                 impose(Rule::OPEN);
@@ -214,6 +263,7 @@ impl Execution<'_> {
         for node in nodes {
             let _lock = self.lock(node).await?;
             seen.push(self.change_process(change, node).await?);
+            self.state.touched.nodes.push(node.clone());
         }
         Ok(list(seen))
     }
@@ -267,6 +317,7 @@ impl Execution<'_> {
             let lock = self.lock(&node).await?;
             require(self.cluster.processes().is_active(&node), &format!("{node} is not running"))?;
             self.state.node(&node).away = Some(lock);
+            self.state.touched.nodes.push(node.clone());
         }
         let member = Member { cluster: self.cluster, node: &node };
         match at.as_ref() {
@@ -333,32 +384,39 @@ impl Execution<'_> {
         Ok(list(healed))
     }
 
-    fn unnamed(&self) -> Vec<NodeId> {
+    fn unnamed(&self, among: &[NodeId]) -> Vec<NodeId> {
         let is_unnamed = |node: &NodeId| !self.state.names.values().any(|named| named.contains(node));
-        self.cluster.processes().nodes().into_iter().filter(is_unnamed).collect()
+        among.iter().filter(|node| is_unnamed(node) && !self.state.reserved.contains(node)).cloned().collect()
     }
 
     /// The node of a name that must name exactly one.
     fn only(&self, name: &str) -> Result<NodeId, FaultError> {
-        match self.state.names.get(name).map(Vec::as_slice) {
-            Some([node]) => Ok(node.clone()),
+        match &self.named(name)[..] {
+            [node] => Ok(node.clone()),
             _ => Err(NotApplicable(format!("{name} is not a single node"))),
         }
     }
 
+    /// The nodes of a name that a step gave, or of the role or node with this name.
+    fn named(&self, name: &str) -> Vec<NodeId> {
+        self.state.names.get(name).cloned().unwrap_or_else(|| nodes_named(name, &self.cluster.roles()))
+    }
+
     fn nodes(&self, names: &[String]) -> Vec<NodeId> {
-        let named: Vec<_> = names.iter().filter_map(|name| self.state.names.get(name)).flatten().collect();
-        self.cluster.processes().nodes().into_iter().filter(|node| named.contains(&node)).collect()
+        let named: Vec<_> = names.iter().flat_map(|name| self.named(name)).collect();
+        self.cluster.processes().nodes().into_iter().filter(|node| named.contains(node)).collect()
+    }
+
+    /// The ends on one side of an arrow.
+    fn side(&self, names: &[String]) -> Vec<Endpoint> {
+        let clients = names.iter().any(|name| name == CLIENTS).then_some(Endpoint::Clients);
+        self.nodes(names).into_iter().map(Endpoint::Node).chain(clients).collect()
     }
 
     fn links(&self, ways: &Ways) -> BTreeSet<Link> {
-        let ends = |side: &[String]| {
-            let clients = side.iter().any(|name| name == CLIENTS).then_some(Endpoint::Clients);
-            self.nodes(side).into_iter().map(Endpoint::Node).chain(clients)
-        };
         let mut links = BTreeSet::new();
-        for from in ends(&ways.from) {
-            for to in ends(&ways.to).filter(|to| *to != from) {
+        for from in self.side(&ways.from) {
+            for to in self.side(&ways.to).into_iter().filter(|to| *to != from) {
                 links.insert(Link::new(from.clone(), to.clone()));
                 links.extend(ways.and_back.then(|| Link::new(to, from.clone())));
             }

@@ -9,16 +9,18 @@
 //! without any completed scenario is `unknown`. A step that cannot be verified is a failure, as for any fault.
 
 mod execution;
+mod places;
 mod script;
 
 use std::collections::HashMap;
 
 use async_trait::async_trait;
-use history::{FaultScope, ScheduledFault};
+use history::{FaultScope, Roles, ScheduledFault};
 use tokio::time::Instant;
 
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Argument, Description, Need, resolve};
+use crate::hits::Touched;
 use crate::links::FaultId;
 use crate::network::affected_links::all_links;
 use crate::network::link_probes;
@@ -143,6 +145,12 @@ pub fn affects_processes(scheduled: &ScheduledFault) -> bool {
     has_step(scheduled, |step| matches!(step, Step::Process(..)))
 }
 
+/// The links of a scheduled scenario, if they do not depend on the nodes that it picks.
+pub fn named_links(scheduled: &ScheduledFault, roles: &Roles) -> Option<Vec<Link>> {
+    let is_scenario = Kind::find(&scheduled.kind) == Some(Kind::Scenario);
+    Script::parse("", &scheduled.selector).ok().filter(|_| is_scenario)?.named_links(roles)
+}
+
 fn has_step(scheduled: &ScheduledFault, such: fn(&Step) -> bool) -> bool {
     let is_scenario = Kind::find(&scheduled.kind) == Some(Kind::Scenario);
     is_scenario && Script::parse("", &scheduled.selector).is_ok_and(|script| script.has(such))
@@ -164,17 +172,26 @@ impl Fault for Scenario {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let name = request.argument.unwrap_or_default();
         let script = Script::parse(name, request.selector).map_err(Skip)?;
-        let (nodes, needed) = (cluster.processes().nodes(), script.nodes_needed);
-        if nodes.len() < needed {
-            return Err(Skip(format!("it needs {needed} nodes, and there are {}", nodes.len())));
+        let roles = cluster.roles();
+        script.check_places(&roles, &|_| true).map_err(|(_, why)| Skip(why))?;
+
+        let nodes = cluster.processes().nodes();
+        let found = roles.main().map_or(0, |main| main.nodes.len());
+        if found < script.nodes_needed {
+            return Err(Skip(format!("it needs {} nodes, and there are {found}", script.nodes_needed)));
         }
+
         // Those of other faults, and of an earlier round that is not over.
         let restarting = cluster.processes().restarting();
         let absent =
             nodes.iter().filter(|node| restarting.contains(node) || !reaches_majority(cluster, node));
-        let leaves_quorum = script.harms(nodes.len()) + absent.count() <= minority(nodes.len());
-        let mut fault =
-            Self { id: request.id, script, state: State::new(request.seed), done: 0, halted: None };
+        let leaves_quorum = match script.depends_on_names(&roles) {
+            true => script.leaves_service(&roles, &absent.cloned().collect::<Vec<_>>()),
+            false => script.harms(nodes.len()) + absent.count() <= minority(nodes.len()),
+        };
+
+        let state = State::new(request.seed, script.named_nodes(&roles));
+        let mut fault = Self { id: request.id, script, state, done: 0, halted: None };
         let opening = opening(cluster);
         while !fault.next().step.changes() {
             let done = fault.step(cluster, &opening).await;
@@ -219,6 +236,10 @@ impl Fault for Scenario {
         })
     }
 
+    fn touched(&self) -> Option<Touched> {
+        Some(self.state.touched.clone())
+    }
+
     fn unfinished(&self) -> Option<String> {
         let (reason, step) = (self.halted.as_ref()?, &self.next().text);
         Some(format!("step {} of {}, `{step}`: {reason}", self.done + 1, self.script.steps.len()))
@@ -241,9 +262,9 @@ impl Scenario {
 
     /// Performs the next step; returns a description of what was observed.
     async fn step(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<String, FaultError> {
-        let Line { step, text } = &self.script.steps[self.done];
+        let line @ Line { step, text, .. } = &self.script.steps[self.done];
         let begin = Instant::now();
-        let seen = Execution { id: self.id, state: &mut self.state, cluster, activity }.perform(step).await?;
+        let seen = Execution { id: self.id, state: &mut self.state, cluster, activity }.perform(line).await?;
         activity.extend(step.overrun(begin.elapsed()));
         self.done += 1;
         Ok(format!("{text}: {seen}"))

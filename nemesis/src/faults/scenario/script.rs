@@ -9,11 +9,13 @@
 //! wait acked as M                until a node M answers a client's write; the answer waits for the next change
 //! pick follower as F             a node without a name that does not lead
 //! pick 2 followers as A B
+//! pick api as A                  a node of a role that has no name yet; or a certain node
 //! others as R                    all nodes without a name
 //! cut L -> R                     from L to R; `<->` cuts both directions; `clients` can stand on either side
 //! isolate L                      from all other nodes
 //! slow E -> R by 80ms            or `by 0.5 units`
 //! reset L <-> R                  resets connections; bytes in flight are lost
+//! lose replies api -> db         until the link is healed; each connection is reset in place of a reply
 //! kill L · power L · term L · start L · try start L · pause L · resume L
 //! remove F · remove F at M       removes the member F, by a request to M or any node; its process may exit
 //! add F · add F at M             adds F again as a new member with empty data, and waits until it answers
@@ -22,7 +24,10 @@
 //! heal L -> R · heal links · heal
 //! ```
 //!
-//! Names begin with a capital letter. Errors have file and line. This module does not access the cluster.
+//! The names that steps give begin with a capital letter. A node or a role can stand in their place. Steps wait and pick
+//! in the main role, or in the one before `as`: `wait leader of db as L`.
+//!
+//! Errors have file and line. This module does not access the cluster.
 
 use std::collections::BTreeMap;
 use std::slice::from_ref;
@@ -30,7 +35,9 @@ use std::time::Duration;
 
 use ProcessChange::{Kill, Pause, Power, Term};
 
+use super::places::Place;
 use crate::Trigger;
+use crate::aim::CLIENTS;
 use crate::fault::list;
 use crate::network::link_probes::PROBE_WAIT;
 use crate::schedule::length;
@@ -52,27 +59,33 @@ const SLEEP_LIMIT: Duration = Duration::from_secs(3600);
 /// The syntax that an error names.
 type Expected = &'static str;
 
-const A_STEP: Expected = "a step: wait, pick, others, cut, isolate, slow, reset, heal, kill, term, power, start, pause, resume, remove, add, try, sleep or needs";
+const A_STEP: Expected = "a step: wait, pick, others, cut, isolate, slow, reset, lose, heal, kill, term, power, start, pause, resume, remove, add, try, sleep or needs";
 const A_WAIT: Expected = "`wait leader as L`, `wait new leader as L`, `wait L leads`, `wait uncommitted on L`, or an event such as \
      `wait acked as M`";
-const A_PICK: Expected = "`pick follower as F` or `pick 2 followers as A B`, with as many names";
+const A_PICK: Expected =
+    "`pick n3 as W`, `pick follower as F` or `pick 2 followers as A B`, with as many names";
 const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
 const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`";
 const A_TRY: Expected = "`try remove F at M`, `try add F at M` or `try start F`";
 const A_SPAN: Expected = "a time, such as `2 units`, `1..3 units`, `300ms` or `1.5s`";
 const NAMES: Expected = "one or more names, which begin with a capital letter";
+const NODES: Expected = "one or more nodes, roles, or names that earlier steps gave";
 
 /// A script, and the smallest cluster for it.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Script {
     pub(crate) steps: Vec<Line>,
     pub(crate) nodes_needed: usize,
+    /// The nodes and roles that it names.
+    pub(crate) places: Vec<Place>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Line {
     pub(crate) step: Step,
     pub(crate) text: String,
+    /// The role after `of`.
+    pub(crate) of: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -86,6 +99,11 @@ pub(crate) enum Step {
     /// Waits for an event, and names its node.
     WaitEvent(Trigger, String),
     Pick(Vec<String>),
+    /// Names one node of a role, or a certain node.
+    PickAmong {
+        place: String,
+        name: String,
+    },
     Others(String),
     Links(LinkChange, Ways),
     Isolate(Vec<String>),
@@ -101,6 +119,7 @@ pub(crate) enum LinkChange {
     Cut,
     Slow(Span),
     Reset,
+    LoseReplies,
     Heal,
 }
 
@@ -135,9 +154,6 @@ pub(crate) struct Ways {
     pub(crate) and_back: bool,
 }
 
-/// The word for the clients among the names of a side.
-pub(crate) const CLIENTS: &str = "clients";
-
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Span {
     /// Random between two numbers of election timeouts.
@@ -161,12 +177,12 @@ impl Script {
     /// # Errors
     /// The first invalid line, and the expected syntax.
     pub(crate) fn parse(file: &str, text: &str) -> Result<Self, String> {
-        let mut script = Self { steps: Vec::new(), nodes_needed: 1 };
+        let mut script = Self { steps: Vec::new(), nodes_needed: 1, places: Vec::new() };
         for (number, line) in (1..).zip(text.lines()) {
             let line = line.split_once('#').map_or(line, |(before, _)| before);
             for step in line.split(';').map(str::trim).filter(|step| !step.is_empty()) {
                 let wrong = |expected| format!("{file}:{number}: `{step}`: expected {expected}");
-                script.push(&step.split_whitespace().collect::<Vec<_>>()).map_err(wrong)?;
+                script.push(number, &step.split_whitespace().collect::<Vec<_>>()).map_err(wrong)?;
             }
         }
         let idle = format!("{file}: no step does anything to the cluster, such as `cut L -> R` or `kill L`");
@@ -174,12 +190,15 @@ impl Script {
     }
 
     /// Adds a step, or returns what is expected in its place.
-    fn push(&mut self, words: &[&str]) -> Result<(), String> {
+    fn push(&mut self, line: usize, words: &[&str]) -> Result<(), String> {
         if let ["needs", count, "nodes"] = words {
             self.nodes_needed = count.parse().map_err(|_| "a number of nodes")?;
             return Ok(());
         }
-        let (step, known) = (step(words)?, self.sizes(0));
+        let (of, without_role) = split_role(words);
+        let step = step(&without_role)?;
+        let known = self.sizes(0);
+
         // Every valid step gives the names after `as`, and uses all others.
         let mut used = words.iter().take_while(|word| **word != "as").filter(|word| name(word).is_ok());
         if let Some(unknown) = used.find(|name| !known.contains_key(**name)) {
@@ -192,7 +211,11 @@ impl Script {
         if self.steps.len() == STEPS_LIMIT || known.len() + step.gives().len() > NAMES_LIMIT {
             return Err(format!("at most {STEPS_LIMIT} steps and {NAMES_LIMIT} names"));
         }
-        self.steps.push(Line { step, text: words.join(" ") });
+
+        let places = step.uses().into_iter().filter(|word| is_place(word)).chain(&of);
+        let position = self.steps.len();
+        self.places.extend(places.map(|name| Place { name: name.clone(), line, step: position }));
+        self.steps.push(Line { step, text: words.join(" "), of });
         Ok(())
     }
 
@@ -215,7 +238,7 @@ impl Script {
             Step::WaitLeader { .. } | Step::WaitLeads(_) | Step::WaitUncommitted(_) | Step::WaitEvent(..) => {
                 WAIT_UNITS
             }
-            Step::Pick(_) | Step::Others(_) => 0.0,
+            Step::Pick(_) | Step::PickAmong { .. } | Step::Others(_) => 0.0,
             Step::Process(ProcessChange::Start, _) | Step::Heal => units(START),
             Step::Members(_) => units(MEMBERS),
             Step::Sleep(span) => units(span.length(unit, 1.0)),
@@ -258,10 +281,26 @@ impl Script {
 }
 
 impl Step {
-    /// The names that it defines.
-    fn gives(&self) -> &[String] {
+    /// The names, nodes and roles that it works on.
+    fn uses(&self) -> Vec<&String> {
         match self {
-            Self::WaitLeader { name, .. } | Self::WaitEvent(_, name) | Self::Others(name) => from_ref(name),
+            Self::WaitLeads(name) | Self::WaitUncommitted(name) | Self::PickAmong { place: name, .. } => {
+                vec![name]
+            }
+            Self::Links(_, ways) => ways.from.iter().chain(&ways.to).collect(),
+            Self::Isolate(names) | Self::Process(_, names) => names.iter().collect(),
+            Self::Members(change) => change.at.iter().chain([&change.node]).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The names that it defines.
+    pub(super) fn gives(&self) -> &[String] {
+        match self {
+            Self::WaitLeader { name, .. }
+            | Self::WaitEvent(_, name)
+            | Self::Others(name)
+            | Self::PickAmong { name, .. } => from_ref(name),
             Self::Pick(names) => names,
             _ => &[],
         }
@@ -291,7 +330,7 @@ impl Step {
 
     /// Whether it takes no time, so that an event can be held meanwhile.
     pub(crate) fn is_instant(&self) -> bool {
-        matches!(self, Self::Pick(_) | Self::Others(_))
+        matches!(self, Self::Pick(_) | Self::PickAmong { .. } | Self::Others(_))
     }
 
     pub(crate) fn is_about_clients(&self) -> bool {
@@ -310,23 +349,36 @@ impl Step {
     }
 }
 
+/// Takes the role out of a step such as `wait leader of db as L`.
+fn split_role<'a>(words: &[&'a str]) -> (Option<String>, Vec<&'a str>) {
+    match words.windows(3).position(|three| matches!(three, ["of", _, "as"])) {
+        Some(at) => (Some(words[at + 1].to_owned()), [&words[..at], &words[at + 2..]].concat()),
+        None => (None, words.to_vec()),
+    }
+}
+
 fn step(words: &[&str]) -> Result<Step, Expected> {
     Ok(match words {
         ["wait", "leader", "as", leader] => Step::WaitLeader { new: false, name: name(leader)? },
         ["wait", "new", "leader", "as", leader] => Step::WaitLeader { new: true, name: name(leader)? },
-        ["wait", "uncommitted", "on", node] => Step::WaitUncommitted(name(node)?),
-        ["wait", node, "leads"] => Step::WaitLeads(name(node)?),
+        ["wait", "uncommitted", "on", node] => Step::WaitUncommitted(operand(node)?),
+        ["wait", node, "leads"] => Step::WaitLeads(operand(node)?),
         ["wait", event, "as", node] => Step::WaitEvent(event.parse().map_err(|_| A_WAIT)?, name(node)?),
         ["wait", ..] => return Err(A_WAIT),
         ["pick", "follower", "as", follower] => Step::Pick(vec![name(follower)?]),
         ["pick", count, "followers", "as", followers @ ..] if count.parse() == Ok(followers.len()) => {
             Step::Pick(names(followers)?)
         }
+        ["pick", place, "as", node] if is_place(place) => {
+            Step::PickAmong { place: (*place).to_owned(), name: name(node)? }
+        }
         ["pick", ..] => return Err(A_PICK),
         ["others", "as", rest] => Step::Others(name(rest)?),
         ["others", ..] => return Err("`others as R`"),
         ["cut", ends @ ..] => Step::Links(LinkChange::Cut, ways(ends)?),
         ["reset", ends @ ..] => Step::Links(LinkChange::Reset, ways(ends)?),
+        ["lose", "replies", ends @ ..] => Step::Links(LinkChange::LoseReplies, ways(ends)?),
+        ["lose", ..] => return Err("`lose replies L -> R`"),
         ["slow", ends @ .., "by", amount, unit @ ("unit" | "units")] => {
             Step::Links(LinkChange::Slow(span(&[*amount, *unit])?), ways(ends)?)
         }
@@ -335,15 +387,15 @@ fn step(words: &[&str]) -> Result<Step, Expected> {
         ["heal"] => Step::Heal,
         ["heal", "links"] => Step::HealLinks,
         ["heal", ends @ ..] => Step::Links(LinkChange::Heal, ways(ends)?),
-        ["isolate", nodes @ ..] => Step::Isolate(names(nodes)?),
-        ["kill", nodes @ ..] => Step::Process(ProcessChange::Kill, names(nodes)?),
-        ["power", nodes @ ..] => Step::Process(ProcessChange::Power, names(nodes)?),
-        ["term", nodes @ ..] => Step::Process(ProcessChange::Term, names(nodes)?),
-        ["start", nodes @ ..] => Step::Process(ProcessChange::Start, names(nodes)?),
-        ["pause", nodes @ ..] => Step::Process(ProcessChange::Pause, names(nodes)?),
-        ["resume", nodes @ ..] => Step::Process(ProcessChange::Resume, names(nodes)?),
+        ["isolate", nodes @ ..] => Step::Isolate(operands(nodes)?),
+        ["kill", nodes @ ..] => Step::Process(ProcessChange::Kill, operands(nodes)?),
+        ["power", nodes @ ..] => Step::Process(ProcessChange::Power, operands(nodes)?),
+        ["term", nodes @ ..] => Step::Process(ProcessChange::Term, operands(nodes)?),
+        ["start", nodes @ ..] => Step::Process(ProcessChange::Start, operands(nodes)?),
+        ["pause", nodes @ ..] => Step::Process(ProcessChange::Pause, operands(nodes)?),
+        ["resume", nodes @ ..] => Step::Process(ProcessChange::Resume, operands(nodes)?),
         ["remove" | "add", ..] => Step::Members(member_change(words, false)?),
-        ["try", "start", nodes @ ..] => Step::Process(ProcessChange::TryStart, names(nodes)?),
+        ["try", "start", nodes @ ..] => Step::Process(ProcessChange::TryStart, operands(nodes)?),
         ["try", words @ ..] => Step::Members(member_change(words, true).map_err(|_| A_TRY)?),
         ["sleep", length @ ..] => Step::Sleep(span(length)?),
         _ => return Err(A_STEP),
@@ -360,17 +412,30 @@ fn names(words: &[&str]) -> Result<Vec<String>, Expected> {
     if words.is_empty() { Err(NAMES) } else { words.iter().map(|word| name(word)).collect() }
 }
 
+/// Whether a word can be the name of a node or a role. Only the cluster shows whether it is one.
+fn is_place(word: &str) -> bool {
+    word.starts_with(|letter: char| letter.is_ascii_lowercase()) && word != CLIENTS
+}
+
+fn operand(word: &str) -> Result<String, Expected> {
+    if is_place(word) { Ok(word.to_owned()) } else { name(word).map_err(|_| NODES) }
+}
+
+fn operands(words: &[&str]) -> Result<Vec<String>, Expected> {
+    if words.is_empty() { Err(NODES) } else { words.iter().map(|word| operand(word)).collect() }
+}
+
 fn member_change(words: &[&str], only_tried: bool) -> Result<MemberChange, Expected> {
     let (verb, node, at) = match words {
         [verb @ ("add" | "remove"), node] if !only_tried => (verb, node, None),
-        [verb @ ("add" | "remove"), node, "at", at] => (verb, node, Some(name(at)?)),
+        [verb @ ("add" | "remove"), node, "at", at] => (verb, node, Some(operand(at)?)),
         _ => return Err(A_CHANGE),
     };
-    Ok(MemberChange { adds: *verb == "add", node: name(node)?, at, only_tried })
+    Ok(MemberChange { adds: *verb == "add", node: operand(node)?, at, only_tried })
 }
 
 fn ways(words: &[&str]) -> Result<Ways, Expected> {
-    let end = |word: &&str| if *word == CLIENTS { Ok(CLIENTS.to_owned()) } else { name(word) };
+    let end = |word: &&str| if *word == CLIENTS { Ok(CLIENTS.to_owned()) } else { operand(word) };
     let side = |words: &[&str]| if words.is_empty() { Err(A_WAY) } else { words.iter().map(end).collect() };
     let arrow = words.iter().position(|word| matches!(*word, "->" | "<->")).ok_or(A_WAY)?;
     Ok(Ways { from: side(&words[..arrow])?, to: side(&words[arrow + 1..])?, and_back: words[arrow] == "<->" })

@@ -15,6 +15,10 @@ pub enum Endpoint {
 }
 
 impl Endpoint {
+    pub(crate) fn named(name: &str) -> Self {
+        if name == crate::aim::CLIENTS { Self::Clients } else { Self::Node(NodeId(name.to_owned())) }
+    }
+
     /// The node, or `None` for the clients.
     pub fn node(&self) -> Option<&NodeId> {
         match self {
@@ -63,15 +67,13 @@ impl FromStr for Link {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let endpoint = |name: &str| match name {
-            "clients" => Endpoint::Clients,
-            node => Endpoint::Node(NodeId(node.to_owned())),
-        };
         match text.split_once('→') {
             None | Some(("", _) | (_, "")) => {
                 Err(format!("{text:?} is not a link; write n1→n2 or clients→n1"))
             }
-            Some((source, destination)) => Ok(Self::new(endpoint(source), endpoint(destination))),
+            Some((source, destination)) => {
+                Ok(Self::new(Endpoint::named(source), Endpoint::named(destination)))
+            }
         }
     }
 }

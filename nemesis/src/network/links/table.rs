@@ -1,8 +1,8 @@
 //! The rules and counters of all links of a cluster, and the view of them that a connection has.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use history::NodeId;
 use parking_lot::{Mutex, MutexGuard};
@@ -66,6 +66,8 @@ pub(super) struct Table {
     links: Mutex<BTreeMap<Link, LinkState>>,
     /// The first connections that were refused because their source is unknown.
     unattributed: Mutex<Vec<String>>,
+    /// The counters when the load began.
+    before_load: OnceLock<BTreeMap<Link, LinkStats>>,
     next_seed: AtomicU64,
     tap: Arc<Tap>,
     operations: OpenOperations,
@@ -155,6 +157,19 @@ impl Links {
         let mut stats = BTreeMap::new();
         stats.extend(self.states().iter().map(|(link, state)| (link.clone(), *state.counters.lock())));
         stats
+    }
+
+    /// Marks the end of the traffic that only starts the cluster. Later calls have no effect.
+    pub(crate) fn begin_load(&self) {
+        self.0.table.before_load.get_or_init(|| self.stats());
+    }
+
+    /// The links of which a counter has grown since then.
+    pub(crate) fn grown_under_load(&self, counter: fn(&LinkStats) -> usize) -> Vec<Link> {
+        let before = |link: &Link| self.0.table.before_load.get()?.get(link).map(counter);
+        let mut stats = self.stats();
+        stats.retain(|link, stats| counter(stats) > before(link).unwrap_or(0));
+        stats.into_keys().collect()
     }
 
     /// The sum of a counter of some links.

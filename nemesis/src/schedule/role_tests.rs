@@ -1,0 +1,111 @@
+//! Schedules of aimed faults, and of systems with roles.
+
+use std::collections::BTreeSet;
+
+use strum::VariantArray;
+
+use super::*;
+use crate::aim::tests::stack;
+
+const DEFAULTS: &str = "kill,pause,partition,lost-reply";
+
+fn setting(seed: u64, seconds: u64) -> Setting {
+    let offers = |name: &str| (name.to_owned(), Offers { has_leader: name == "db", ..Offers::default() });
+    let offers = ["db", "api", "worker"].map(offers).into();
+    let uniform = tests::setting(seed, Duration::from_secs(seconds), Duration::from_secs(1), 2);
+    Setting { roles: stack(), offers, has_leader: false, ..uniform }
+}
+
+fn planned(faults: &str, setting: &Setting) -> Vec<ScheduledFault> {
+    plan(&faults.split(',').map(|fault| fault.parse().unwrap()).collect::<Vec<_>>(), setting)
+}
+
+fn selectors(fault: &str, setting: &Setting) -> String {
+    let all: BTreeSet<String> = planned(fault, setting).into_iter().map(|fault| fault.selector).collect();
+    crate::fault::list(all)
+}
+
+#[test]
+fn half_a_minute_visits_every_role_and_as_many_links_as_expected() {
+    for seed in 0..200 {
+        let mut roles = BTreeSet::new();
+        let mut links = BTreeSet::new();
+        for fault in planned(DEFAULTS, &setting(seed, 30)) {
+            match Visit::split(&fault.selector).1.unwrap() {
+                Visit::Role(name) => roles.extend((fault.kind != "partition").then_some(name)),
+                Visit::BusyLink(number) => _ = links.insert(number % 4),
+            }
+        }
+        assert_eq!((roles.len(), links.len()), (3, 4), "seed {seed}");
+    }
+}
+
+#[test]
+fn short_load_has_every_kind() {
+    for seed in 0..200 {
+        let faults = planned("kill,pause,partition,kill worker,kill:ready", &setting(seed, 4));
+        assert_eq!(faults.iter().map(|fault| &fault.kind).collect::<BTreeSet<_>>().len(), 5, "seed {seed}");
+    }
+}
+
+#[test]
+fn selectors_fit_the_role() {
+    let mut setting = setting(1, 2000);
+    for (fault, expected) in [
+        ("pause", "leader of db, minority of db, one of api, one of db, one of worker"),
+        ("disk-full", "leader of db, minority of db, one of db"),
+        ("kill api", "all, majority, one"),
+        ("kill db.leader", "one"),
+        ("partition api", "isolate-one"),
+        ("partition api -> db", "all"),
+        ("membership db2", "remove one, replace one"),
+    ] {
+        assert_eq!(selectors(fault, &setting), expected, "{fault}");
+    }
+
+    setting.timing.quorum = Quorum::Never;
+    assert_eq!(
+        selectors("term", &setting),
+        "leader of db, minority of db, one of api, one of db, one of worker"
+    );
+}
+
+#[test]
+fn every_allowed_fault_is_planned() {
+    for &quorum in Quorum::VARIANTS {
+        let mut setting = setting(1, 300);
+        setting.timing.quorum = quorum;
+        for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::Scenario) {
+            for aim in ["", " db", " db.leader", " api", " n1", " worker", " api -> db", " clients"] {
+                let forms = ["", ":x", "@acked", "@sync", "@hub"].map(|rest| format!("{kind}{aim}{rest}"));
+                for nemesis in forms.iter().filter_map(|text| text.parse::<Nemesis>().ok()) {
+                    let faults = plan(std::slice::from_ref(&nemesis), &setting);
+                    assert_eq!(setting.allows(&nemesis), !faults.is_empty(), "{nemesis}, {quorum}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn aim_that_cannot_be_hit_is_refused() {
+    let mistake = |text: &str| {
+        let parsed = text.parse::<Nemesis>().map_err(|error| error.to_string());
+        format!("{text}: {}\n", parsed.and_then(|fault| setting(1, 9).check_names(&fault)).unwrap_err())
+    };
+    let faults = [
+        "kill dbs",
+        "kill n3",
+        "kill api.leader",
+        "kill all",
+        "kill api worker",
+        "kill api -> db",
+        "power api",
+        "partition api ->",
+        "partition worker -> worker1",
+        "lost-reply clients -> db",
+        "packet clients",
+        "idle api",
+    ];
+    expect_test::expect_file!["snapshots/wrong_aims.txt"].assert_eq(&faults.map(mistake).concat());
+}
