@@ -6,6 +6,7 @@ pub mod broadcast;
 pub mod causal_reverse;
 pub mod check;
 pub mod delivery_order;
+pub mod durability;
 pub mod echo;
 pub mod etcd;
 pub mod insert_order;

@@ -38,7 +38,7 @@
 //! Other properties have a check of their own, whose documentation begins with the functions that it supports:
 //! [`mod@log`], [`mod@bank`], [`mod@watch`], [`mod@lease`], [`mod@lock`], [`mod@owned_lock`], [`mod@unique_ids`],
 //! [`mod@pn_counter`], [`mod@total_queue`], [`mod@delivery_order`], [`mod@long_fork`], [`mod@write_skew`], [`mod@causal_reverse`],
-//! [`mod@insert_order`], [`mod@stale_reads`],
+//! [`mod@insert_order`], [`mod@stale_reads`], [`durability`],
 //! [`mod@broadcast`], [`mod@echo`], [`mod@etcd`], [`mod@membership`] and [`mod@availability`]. [`mod@check`] lists those that
 //! support histories of other tools. [`simulation`] generates histories, to test and measure checkers.
 
@@ -53,9 +53,9 @@ pub mod simulation;
 pub mod spec;
 
 pub use checks::{
-    availability, bank, broadcast, causal_reverse, check, delivery_order, echo, etcd, insert_order, lease,
-    lock, log, long_fork, membership, owned_lock, pn_counter, raft_trace, run_health, set_full, stale_reads,
-    total_queue, unique_ids, watch, write_skew,
+    availability, bank, broadcast, causal_reverse, check, delivery_order, durability, echo, etcd,
+    insert_order, lease, lock, log, long_fork, membership, owned_lock, pn_counter, raft_trace, run_health,
+    set_full, stale_reads, total_queue, unique_ids, watch, write_skew,
 };
 pub use consistency::{claim, sequential, sessions, transactions};
 pub use verdicts::{coverage, decide, expect, verdict};

@@ -18,6 +18,7 @@ const MEANINGS: &[(&[&str], &str)] = &[
         "a message or change was acknowledged, but is not among all those that were delivered in the \
          end.",
     ),
+    (&["nodes-disagree"], "one node returns a write, and another still lacks it after the time to settle."),
     (&["garbage-read"], "something was read that no operation had written."),
     (&["aborted-read"], "something was read whose write had failed."),
     (&["future-read"], "something was read before it was written."),
