@@ -11,6 +11,7 @@ mod criterion;
 mod damage;
 mod failover;
 pub(crate) mod follow;
+mod hints;
 mod input;
 mod journal;
 mod not_recovered;
@@ -220,7 +221,7 @@ pub(crate) fn run_as(
     let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
     let run = Run { history: &history, events: &events, promised: promised.map(|limits| limits.0) };
     let gaps = evidence.map(|evidence| Gaps::find(&evidence, &*workload, &run, claim)).unwrap_or_default();
-    let caveats = [caveats, gaps.caveats.clone()].concat();
+    let mut caveats = [caveats, gaps.caveats.clone()].concat();
 
     let needs_final_state = own_workload.is_some_and(|own| own.relies_on_final_operations());
     let mut findings = if lacks_final_state && needs_final_state {
@@ -230,6 +231,10 @@ pub(crate) fn run_as(
         Criterion::of_workload(workload, claim)?.check(&run, budget)
     };
     if let Ok(findings) = &mut findings {
+        caveats.extend(hints::durability(findings).filter(|_| record.offers_registers));
+        if needs_final_state {
+            hints::mark_early_reads(findings, &history.operations, &events);
+        }
         journal::add_facts(&paths.messages(), &history.operations, findings);
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
         findings.extend(roles::other_replicas(&origin.roles, &entries));

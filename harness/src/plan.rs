@@ -201,6 +201,11 @@ impl Plan {
         Duration::from_millis(self.time_limit_ms + self.extended_ms)
     }
 
+    /// The time for background work before the final reads, if the user has named one.
+    pub(crate) fn settle(&self) -> Option<Duration> {
+        self.options.settle.as_deref().map(|time| time.0)
+    }
+
     /// By how much it can be extended.
     pub(crate) fn extension(&self) -> Duration {
         Duration::from_millis(self.extend_ms.saturating_sub(self.extended_ms))

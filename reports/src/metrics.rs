@@ -176,13 +176,14 @@ struct Samples {
 impl Samples {
     fn of(run: &Run) -> Self {
         let (mut samples, readers) = (Self::default(), final_readers(&run.history.operations));
+        let early_reads = history::RunPhase::FinalReads.began(&run.events).unwrap_or(Nanos(u64::MAX));
         for operation in run.history.operations.iter() {
             let is_ok = operation.outcome == Outcome::Ok;
             let is_write = !is_read(&operation) && !readers.contains(&operation.f);
             if is_write {
                 samples.writes.get_or_insert_default().extend(operation.ret.filter(|_| is_ok));
             }
-            if !operation.is_final {
+            if !operation.is_final && operation.call < early_reads {
                 let latency = latency(&operation).map(|latency| latency.0);
                 samples.load.add(operation.outcome);
                 samples.requests.push(Request::new(&operation, is_write, run.load.1));

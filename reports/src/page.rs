@@ -15,7 +15,7 @@ mod why;
 use std::collections::BTreeMap;
 
 use askama::Template;
-use checker::{Anomaly, RunOutcome, Verdict};
+use checker::{Anomaly, RunOutcome, Verdict, durability};
 use history::RunPaths;
 
 use self::anomaly::AnomalyView;
@@ -76,6 +76,7 @@ struct RunPage<'a> {
     verdict: &'a Verdict,
     metrics: &'a Metrics,
     errors: Errors,
+    durability: Option<durability::Summary>,
     drawings: &'a [Drawing],
     /// The logs whose last lines are shown. A valid run has its logs only as files.
     logs: Vec<&'a Log>,
@@ -172,12 +173,22 @@ pub(crate) fn of_run(
     }
     page.problems = &run.problems;
     (page.repeat, page.repro) = ("Repeat this run", &verdict.repro);
+
+    let durability = durability_of(run);
+    page.sections.extend(durability.is_some().then_some(("durability", "Durability")));
     page.sections.push(("debugging", "Logs and trace"));
     page.sections.push(("behaviour", "Behaviour over time"));
     page.sections.extend([("coverage", "Coverage"), ("faults", "Faults")]);
     page.sections.extend((!logs.is_empty()).then_some(("logs", "Logs")));
     page.sections.push(("environment", "Environment and files"));
-    Ok(printable(&RunPage { page, dir, run, verdict, metrics, errors, drawings, logs }.render()?))
+    Ok(printable(&RunPage { page, dir, run, verdict, metrics, errors, durability, drawings, logs }.render()?))
+}
+
+fn durability_of(run: &Run) -> Option<durability::Summary> {
+    if run.verdict.workload != durability::NAME {
+        return None;
+    }
+    durability::summary(&run.history).ok().filter(|summary| !summary.nodes.is_empty())
 }
 
 /// The page of a single history: the verdict, the checked claim, and the operations that prove the anomalies, with their line

@@ -63,7 +63,8 @@ fn description_that_never_ran_is_marked_in_the_list_at_the_start_and_in_the_repo
 #[test]
 fn asynchronous_copies_give_stale_reads_and_lose_writes() {
     let dir = Folder::in_memory();
-    run(&dir, Violation, "$ROOT/examples/python-kv/async.toml", "none");
+    let stale = run(&dir, Violation, "$ROOT/examples/python-kv/async.toml", "none");
+    assert!(stale.reason.contains("--workload durability"), "{}", stale.reason);
     run(&dir, Violation, "$ROOT/examples/python-kv/async.toml --extend 0", "kill");
     // The primary knows every write that it has acknowledged, so its reads are old only when writes were lost.
     let (mut history, primary) = (dir.history(), Some(NodeId::numbered(1)));

@@ -20,7 +20,7 @@ use workloads::{Completion, Reads, Template, Workload};
 /// affected operations.
 type Detection = (&'static str, Anomaly, &'static str);
 
-const DETECTIONS: [Detection; 40] = [
+const DETECTIONS: [Detection; 41] = [
     ("register", Anomaly::StaleRead, "nonlinearizable"),
     ("register", Anomaly::LostWrite, "nonlinearizable"),
     ("register", Anomaly::Duplicate, "nonlinearizable"),
@@ -51,6 +51,7 @@ const DETECTIONS: [Detection; 40] = [
     ("watch", Anomaly::PhantomEvent, "phantom"),
     ("watch", Anomaly::LostWrite, "gap"),
     ("sessions", Anomaly::StaleRead, "monotonic-reads"),
+    ("durability", Anomaly::LostWrite, "lost"),
     ("exactly-once", Anomaly::Duplicate, "duplicate-elements"),
     ("log", Anomaly::Duplicate, "duplicate"),
     ("log", Anomaly::LostWrite, "inconsistent-offsets"),
@@ -133,6 +134,22 @@ fn correct_server_is_valid_and_a_run_without_operations_or_without_writes_is_unk
     }
 }
 
+#[test]
+fn durability_allows_stale_reads_during_the_load_but_no_read_of_a_failed_write() {
+    let workload = workloads::find("durability").unwrap();
+    let kinds = |anomaly| {
+        let injection = Injection { anomaly: Some(anomaly), one_in: 20, seed: 1 };
+        let mut history = run(&*workload, injection, load(&*workload, 1, CORRECT_SECONDS));
+        history.operations.retain(|operation| !operation.is_final);
+
+        let verdict = check(&*workload, &history, CORRECT_SECONDS);
+        Vec::from_iter(verdict.anomalies.into_iter().map(|anomaly| anomaly.kind)).join(" ")
+    };
+
+    assert_eq!(kinds(Anomaly::StaleRead), "");
+    assert_eq!(kinds(Anomaly::DirtyRead), "aborted-read");
+}
+
 /// The operations of each worker.
 fn load(workload: &dyn Workload, seed: u64, seconds: f64) -> Vec<Vec<Template>> {
     let templates_each = (workload.default_rate() * seconds) as u64 / u64::from(WORKERS);
@@ -188,14 +205,16 @@ fn run(workload: &dyn Workload, injection: Injection, load: Vec<Vec<Template>>) 
             workers.spawn(clients.clone().work(worker, templates, false));
         }
         workers.join_all().await;
-        clients.clone().work(WORKERS, workload.final_templates(used), true).await;
+
+        let mut last = workload.final_templates(used);
+        if workload.properties().reads_back {
+            let written = workloads::durability::written(&clients.history().operations);
+            last = written.into_iter().map(|key| key.read).collect();
+        }
+        clients.clone().work(WORKERS, last, true).await;
         clients
     });
-    let mut pairing = Pairing::default();
-    for (index, event) in (0..).zip(clients.events.lock().unwrap().drain(..)) {
-        pairing.push(Event { index, ..event }).expect("a legal history");
-    }
-    pairing.finish(None)
+    clients.history()
 }
 
 /// The state that all clients share.
@@ -207,6 +226,14 @@ struct Clients {
 }
 
 impl Clients {
+    fn history(&self) -> History {
+        let mut pairing = Pairing::default();
+        for (index, event) in (0..).zip(self.events.lock().unwrap().clone()) {
+            pairing.push(Event { index, ..event }).expect("a legal history");
+        }
+        pairing.finish(None)
+    }
+
     /// Performs the operations of a worker. An opening or final one is repeated until it succeeds and has nothing more to return.
     async fn work(self, worker: u32, templates: Vec<Template>, is_final: bool) {
         let liar = targets::find("liar").unwrap();

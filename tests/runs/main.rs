@@ -20,3 +20,4 @@ mod postgres;
 mod reach;
 mod recovery;
 mod running;
+mod settle;

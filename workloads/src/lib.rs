@@ -13,6 +13,7 @@ mod bank;
 mod calls;
 pub mod client;
 mod counter;
+pub mod durability;
 pub mod evidence;
 mod exactly_once;
 pub mod generator;
@@ -74,6 +75,7 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(watch::WATCH),
         Box::new(log::LOG),
         Box::new(sessions::Sessions),
+        Box::new(durability::DURABILITY),
         Box::new(exactly_once::EXACTLY_ONCE),
         Box::new(membership::Membership),
         Box::new(agreement::agreement()),

@@ -269,7 +269,14 @@ pub(crate) fn run(
     let opening = workload.opening_templates().into_iter().map(|template| (workers, template, false));
     let load = turns(workers, templates_each)
         .map(|(worker, i)| (worker, workload.template(1, worker, workers, i), false));
-    let end = workload.final_templates(templates_each).into_iter().map(|template| (workers, template, true));
+    let load = Vec::from_iter(load);
+
+    let mut end = workload.final_templates(templates_each);
+    if workload.properties().reads_back {
+        let keys = load.iter().flat_map(|(_, template, _)| template.keys());
+        end = keys.map(|key| Request::Read { key: key.to_owned() }.into()).collect();
+    }
+    let end = end.into_iter().map(|template| (workers, template, true));
     let mut index = 0;
     let mut processes: Vec<u32> = (0..=workers).collect();
     for (worker, template, is_final) in opening.chain(load).chain(end) {

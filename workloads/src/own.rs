@@ -85,6 +85,9 @@ pub struct Operation {
     /// Whether it is also performed through every node after the faults.
     #[serde(default, rename = "final", skip_serializing_if = "std::ops::Not::not")]
     is_final: bool,
+    /// Whether it takes what it returns, so that an early call would leave less for the final one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    consumes: bool,
 }
 
 fn one() -> u64 {
@@ -223,6 +226,7 @@ pub struct OwnWorkload {
     needs: Vec<Feature>,
     keys: Option<Keys>,
     operations: Vec<Arc<Operation>>,
+    has_model: bool,
     judge: Judge,
 }
 
@@ -241,6 +245,7 @@ impl OwnWorkload {
             needs: definition.functions().into_iter().map(Feature::Function).collect(),
             keys,
             operations: definition.operations.iter().cloned().map(Arc::new).collect(),
+            has_model: matches!(definition.judged_by, JudgedBy::Model(_)),
             judge,
         }
     }
@@ -276,6 +281,17 @@ impl Workload for OwnWorkload {
             })
         };
         keys.into_iter().flat_map(of_key).collect()
+    }
+
+    /// A model cannot excuse a missing effect. So it gets early reads only of functions that the load calls
+    /// too, which have to be right at any time.
+    fn early_templates(&self, used: u64) -> Vec<Template> {
+        let is_early =
+            |operation: &Operation| !operation.consumes && (operation.weight > 0 || !self.has_model);
+
+        let mut templates = self.final_templates(used);
+        templates.retain(|template| matches!(template, Template::Own(own) if is_early(&own.operation)));
+        templates
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Vec<Finding>, CheckError> {

@@ -92,6 +92,9 @@ pub struct Properties {
     pub is_eventual: bool,
     /// Whether the final phase repeats its operations until everything that was confirmed has arrived.
     pub is_emptied: bool,
+    /// Whether the final phase reads the [written](crate::durability::written) keys until they appear, instead of
+    /// performing the final templates.
+    pub reads_back: bool,
 }
 
 /// The operations of the clients, the checks of the history, and the required coverage. Each workload is one file.
@@ -158,6 +161,13 @@ pub trait Workload: Send + Sync {
 
     /// The final reads of one node, after everything was healed, given how many templates the busiest worker used.
     fn final_templates(&self, used: u64) -> Vec<Template>;
+
+    /// The final templates that are also performed while the system settles: those that change nothing.
+    fn early_templates(&self, used: u64) -> Vec<Template> {
+        let mut templates = self.final_templates(used);
+        templates.retain(|template| matches!(template, Template::Known(known) if known.is_read()));
+        templates
+    }
 
     /// Checks a history for the workload's claim, or for its own guarantee.
     ///
@@ -388,6 +398,9 @@ mod tests {
     #[test]
     fn final_phase_covers_every_key_that_was_used() {
         for workload in all().into_iter().filter(|workload| workload.name() != "write-skew") {
+            if workload.properties().reads_back {
+                continue;
+            }
             let keys = |templates: &[Template]| -> BTreeSet<String> {
                 templates.iter().flat_map(Template::keys).map(str::to_owned).collect()
             };

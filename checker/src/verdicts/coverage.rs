@@ -130,7 +130,7 @@ pub(super) fn measure_with_caveats(
     let mut windows = windows(operations, events);
     windows.retain(|window| !skipped.contains(&window.fault));
     let mut measured = Vec::new();
-    let counts = function_counts(operations, &windows, required);
+    let counts = function_counts(operations, events, &windows, required);
     for ((function, least), [load, _]) in required.functions.iter().zip(&counts) {
         let what = format!("of {} `{function}` operations ended ok", load.all());
         measured.push(Measured::new(Need::Operations, load.ok, *least, &what));
@@ -165,11 +165,17 @@ impl From<&[Measured]> for Coverage {
 
 /// The calls of each required function during the load: all, and those that ended while an active fault left a
 /// quorum.
-fn function_counts(operations: &Operations, windows: &[Window], required: &Requirements) -> Vec<[Counts; 2]> {
+fn function_counts(
+    operations: &Operations,
+    events: &[RunEvent],
+    windows: &[Window],
+    required: &Requirements,
+) -> Vec<[Counts; 2]> {
     let quorate = Times::of(windows.iter().filter(|window| window.leaves_quorum));
     let mut counts = vec![[Counts::default(); 2]; required.functions.len()];
     // Operations after the load must not compensate for an idle load.
-    for operation in operations.iter().filter(|o| !o.is_final) {
+    let early_reads = RunPhase::FinalReads.began(events).unwrap_or(Nanos(u64::MAX));
+    for operation in operations.iter().filter(|o| !o.is_final && o.call < early_reads) {
         let is_inside = operation.ret.is_some_and(|end| quorate.meet(end, end));
         for ((function, _), [load, inside]) in required.functions.iter().zip(&mut counts) {
             if does(&operation, &[*function], None) {
@@ -376,7 +382,7 @@ pub(crate) fn advice(
     let at = measured.iter().position(|one| !one.is_met())?;
     let Measured { need, found, least, .. } = &measured[at];
     // The requirements on functions are the first ones, in the same order.
-    let calls = || function_counts(operations, &[], required)[at][0].all();
+    let calls = || function_counts(operations, events, &[], required)[at][0].all();
     let advice = match need {
         Need::FinalReads => {
             let cause = FinalReads::of(info, operations, events, caveats).first_failure();

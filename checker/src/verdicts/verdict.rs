@@ -176,6 +176,11 @@ impl Anomaly {
     pub fn name(&self) -> &str {
         if self.title.is_empty() { &self.kind } else { &self.title }
     }
+
+    /// Whether it is of a kind that reads from a lagging replica cause.
+    pub fn is_stale_read(&self) -> bool {
+        ["stale", "monotonic-reads", "read-your-writes"].into_iter().any(|kind| self.title == title(kind))
+    }
 }
 
 /// The place in `docs/verdicts.md` that explains the name of an anomaly, such as `stale-read`.

@@ -26,7 +26,7 @@ use super::{
     prefers_switch, separated,
 };
 use crate::availability::Limits;
-use crate::durations::duration;
+use crate::durations::{duration, typed_time};
 use crate::exit::usage;
 
 /// The longest run; longer ones belong into several.
@@ -255,6 +255,12 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     let usual_workers = if args.target.is_replicated() { "3n" } else { "15n" };
     if args.options.net.is_none() {
         args.options.net = network(&nodes)?;
+    }
+
+    if args.options.settle.is_none()
+        && let Some(time) = args.target.configuration().settle(workload.name())
+    {
+        args.options.settle = Some(typed_time(milliseconds("settle", time)?).parse().map_err(usage)?);
     }
 
     let rate = args.rate.unwrap_or(workload.default_rate());
@@ -495,6 +501,19 @@ pub(crate) mod tests {
         assert!(!has(&all("postgres"), "partition"));
         let program = "../examples/maelstrom/broadcast.py --workload broadcast";
         assert_eq!(all(program), "partition,latency,pause", "it keeps its state in memory");
+    }
+
+    #[test]
+    fn settle_comes_from_the_option_or_the_workload_or_the_description() {
+        let dir = tempfile::tempdir().unwrap();
+        let keys = "command = ['true']\nport = 8001\nsettle = '3s'\n\
+            [workload.own]\nabout = ''\ncheck = ['true']\nkeys = 1\nsettle = '2s'\noperations = [{ f = 'read' }]";
+        let file = description(dir.path(), keys);
+
+        for (option, seconds) in [("--workload=register", 3), ("--workload=own", 2), ("--settle=0", 0)] {
+            let plan = plan_of(&format!("{} --nemesis=none --net=links {option}", file.display())).unwrap();
+            assert_eq!(plan.settle(), Some(Duration::from_secs(seconds)), "{option}");
+        }
     }
 
     #[test]

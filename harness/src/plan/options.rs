@@ -68,6 +68,11 @@ pub(crate) struct Options {
     /// only the workload `availability` checks that]
     #[arg(long, value_name = "GAP/RECOVERY|SHARE")]
     pub(crate) availability: Option<Named<Limits>>,
+    /// Time for background work before the final reads, such as 10s. It excuses missing effects, never wrong or
+    /// duplicate ones [default: what the description says, or 0; for `durability` at least 15s]
+    #[arg(long, value_name = "TIME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) settle: Option<Named<Settle>>,
     /// Use only these keys, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) keys: Vec<String>,
@@ -101,6 +106,23 @@ impl FromStr for Mean {
 
     fn from_str(text: &str) -> Result<Self, String> {
         duration(text).map(Self)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Settle(pub(crate) Duration);
+
+const SETTLE_LIMIT_HOURS: u64 = 24;
+
+impl FromStr for Settle {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let time = duration(text)?;
+        if time > Duration::from_hours(SETTLE_LIMIT_HOURS) {
+            return Err(format!("must be at most {SETTLE_LIMIT_HOURS} h"));
+        }
+        Ok(Self(time))
     }
 }
 

@@ -61,6 +61,7 @@ impl Plan {
             own_workload: self.own_workload(),
             unused_functions: unused.into_iter().map(str::to_owned).collect(),
             needs_failover: target.properties().needs_failover && self.nodes.len() > 1,
+            offers_registers: target.offers().contains(&Feature::Registers),
             evidence: Some(self.evidence()),
             left_out: self.left_out.clone(),
             caveats: self.never_run_warning().map(|detail| Caveat::Remark { detail }).into_iter().collect(),
@@ -169,6 +170,7 @@ impl Options {
             quorum,
             disk,
             availability,
+            settle,
             keys,
             latency,
             latency_dist,
@@ -196,6 +198,7 @@ impl Options {
             setting,
             clients,
             accept_missing,
+            settle: name(settle),
             latency: name(latency),
             latency_dist: name(latency_dist),
             topology: name(topology),
@@ -216,6 +219,7 @@ impl Options {
             quorum: optional(info.quorum.as_deref())?,
             disk: optional(info.disk.as_deref())?,
             availability: optional(info.availability.as_deref())?,
+            settle: optional(options.settle.as_deref())?,
             keys: info.keys.clone(),
             latency: optional(options.latency.as_deref())?,
             latency_dist: optional(options.latency_dist.as_deref())?,
@@ -250,6 +254,7 @@ mod tests {
     const ALL_OPTIONS: &str = "run --setting=late --clients=n1 --read-consistency=local --net=switch \
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
+        --settle=2s \
         --topology=line --node-arg=-v --mutant=B1";
 
     fn repeated(written: Value) -> Plan {

@@ -99,6 +99,7 @@ impl Round {
 }
 
 /// What the final readers share.
+#[derive(Clone)]
 pub(super) struct FinalReads {
     pub(super) templates: Arc<Vec<Template>>,
     /// The result of [`follower_refusals`].
@@ -125,11 +126,15 @@ impl FinalReads {
         join(sessions.into_iter().map(read).collect(), "a final reader panicked").await.map(drop)
     }
 
+    /// Whether followers refused reads with this error before the load.
+    pub(super) fn is_refusal(&self, error: &str) -> bool {
+        self.refusals.iter().any(|refusal| is_same_refusal(refusal, error))
+    }
+
     async fn read_in(&self, mut session: Session, is_one_complete: &AtomicBool) {
         // A follower is asked until another node is done, because it may become the leader meanwhile.
         let gives_up = |error: &str| {
-            let is_follower = self.refusals.iter().any(|refusal| is_same_refusal(refusal, error));
-            !self.has_recovered || is_follower && is_one_complete.load(Ordering::Relaxed)
+            !self.has_recovered || self.is_refusal(error) && is_one_complete.load(Ordering::Relaxed)
         };
         if session.one_by_one(&self.templates, &self.stop, true, gives_up).await {
             is_one_complete.store(true, Ordering::Relaxed);

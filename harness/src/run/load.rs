@@ -301,30 +301,43 @@ impl Session {
         gives_up: impl Fn(&str) -> bool,
     ) -> bool {
         let load = self.load.clone();
-        let elections = load.election_timeout * PATIENT_TIMEOUTS;
-        let pause = PATIENT_PAUSE.max(elections / PATIENT_ATTEMPTS);
-        let limit = PATIENT_LIMIT.max(elections);
-
         for template in templates.iter().filter(|template| load.is_wanted(template)) {
-            let mut patience = Patience::new(limit);
-            let mut attempts = 0;
-            let mut parts = 0;
-            while parts < MOST_PARTS && !stop.has(Reason::Broken) {
-                let Some(invocation) = self.observed.resolve(template) else { break };
-                match self.perform(invocation, load.recorder.clock.now(), is_final).await {
-                    Completion::Ok(_) if !self.observed.may_have_more() => break,
-                    Completion::Ok(_) => parts += 1,
-                    Completion::Fail(why) | Completion::Info(why) => {
-                        attempts += 1;
-                        if attempts == PATIENT_ATTEMPTS || patience.is_over() || gives_up(&why) {
-                            return false;
-                        }
-                        tokio::time::sleep(pause).await;
-                    }
-                }
+            if self.until_answered(template, stop, is_final, &gives_up).await.is_none() {
+                return false;
             }
         }
         true
+    }
+
+    /// The same for one operation. Returns its result, or the last part of it; null if it was not performed.
+    pub(super) async fn until_answered(
+        &mut self,
+        template: &Template,
+        stop: &Stop,
+        is_final: bool,
+        gives_up: &impl Fn(&str) -> bool,
+    ) -> Option<serde_json::Value> {
+        let elections = self.load.election_timeout * PATIENT_TIMEOUTS;
+        let pause = PATIENT_PAUSE.max(elections / PATIENT_ATTEMPTS);
+
+        let mut patience = Patience::new(PATIENT_LIMIT.max(elections));
+        let mut attempts = 0;
+        let mut parts = 0;
+        while parts < MOST_PARTS && !stop.has(Reason::Broken) {
+            let Some(invocation) = self.observed.resolve(template) else { break };
+            match self.perform(invocation, self.load.recorder.clock.now(), is_final).await {
+                Completion::Ok(result) if !self.observed.may_have_more() => return Some(result),
+                Completion::Ok(_) => parts += 1,
+                Completion::Fail(why) | Completion::Info(why) => {
+                    attempts += 1;
+                    if attempts == PATIENT_ATTEMPTS || patience.is_over() || gives_up(&why) {
+                        return None;
+                    }
+                    tokio::time::sleep(pause).await;
+                }
+            }
+        }
+        Some(serde_json::Value::Null)
     }
 
     /// Performs each of these final operations until it has returned everything, or is not answered. After the deadline the first one

@@ -16,7 +16,7 @@ use history::{
     Clock, Event, EventKind, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths, RunPhase,
 };
 use nemesis::runner::Served;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 /// The queue length. Clients wait if the queue is full.
 const QUEUE_RECORDS: usize = 1 << 16;
@@ -29,6 +29,7 @@ const BATCH_PAUSE: Duration = Duration::from_millis(1);
 enum Record {
     Client(Event),
     Run(Box<RunEntry>),
+    Flush(oneshot::Sender<()>),
 }
 
 /// The number of operations so far, for the progress.
@@ -87,6 +88,14 @@ impl Recorder {
         let _ended = self.queue.blocking_send(Record::Run(Box::new(event.into())));
     }
 
+    /// Waits until the file of the history has all events so far, or recording has ended.
+    pub(crate) async fn flush(&self) {
+        let (done, flushed) = oneshot::channel();
+        if self.queue.send(Record::Flush(done)).await.is_ok() {
+            let _ended = flushed.await;
+        }
+    }
+
     /// Records the start of a phase.
     pub(crate) async fn phase(&self, phase: RunPhase) {
         self.run_event(phase.event(self.clock.now())).await;
@@ -136,6 +145,11 @@ impl Files {
             Record::Client(mut event) => {
                 self.count(&event);
                 self.history.append(&mut event)
+            }
+            Record::Flush(done) => {
+                self.history.flush()?;
+                let _cancelled = done.send(());
+                Ok(())
             }
             Record::Run(entry) => {
                 if matches!(entry.event, RunEvent::Fault { phase: history::FaultPhase::Injected, .. }) {

@@ -60,6 +60,10 @@ pub(crate) struct Record {
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) needs_failover: bool,
 
+    /// Whether the target has `read` and `write`, so that the verdict can suggest the workload `durability`.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) offers_registers: bool,
+
     /// Runs of earlier versions lack it. They are not searched for gaps, and so keep their verdicts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) evidence: Option<Evidence>,
@@ -93,6 +97,9 @@ pub(crate) struct RecordedOptions {
 
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) accept_missing: Vec<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) settle: Option<String>,
 
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) latency: Option<String>,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use toml::Spanned;
 use workloads::own::Definition;
@@ -100,6 +101,11 @@ impl Configuration for System {
         let mut all: Vec<(&Spanned<String>, &OwnWorkload)> = self.description.workload.iter().collect();
         all.sort_by_key(|(name, _)| name.span().start);
         all.into_iter().map(|(name, workload)| self.definition(name.get_ref(), workload)).collect()
+    }
+
+    fn settle(&self, workload: &str) -> Option<Duration> {
+        let own = self.description.workload.get(workload);
+        own.and_then(|own| own.settle).or(self.description.settle)
     }
 
     /// A part of the name of the system or of one of its files is not a secret: the run directory shows these

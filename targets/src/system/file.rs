@@ -109,6 +109,8 @@ pub(super) struct Description {
     pub(super) request_timeout: Duration,
     #[serde(default = "seconds::<1>", deserialize_with = "time")]
     pub(super) election_timeout: Duration,
+    #[serde(default, deserialize_with = "optional_time")]
+    pub(super) settle: Option<Duration>,
     pub(super) status: Option<Status>,
     pub(super) members: Option<Members>,
     /// The workloads of the user.
@@ -242,6 +244,8 @@ pub(super) struct OwnWorkload {
     #[serde(default)]
     pub(super) check: Words,
     pub(super) keys: Option<u64>,
+    #[serde(default, deserialize_with = "optional_time")]
+    pub(super) settle: Option<Duration>,
     pub(super) operations: Vec<Operation>,
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use workloads::own::Definition;
 
@@ -59,6 +60,11 @@ pub trait Configuration: Send + Sync {
 
     fn own_workload(&self, name: &str) -> Option<Definition> {
         self.own_workloads().into_iter().find(|workload| workload.name == name)
+    }
+
+    /// The time for background work before the final reads of a workload.
+    fn settle(&self, _workload: &str) -> Option<Duration> {
+        None
     }
 
     /// The secrets that must not appear in the files of a run.

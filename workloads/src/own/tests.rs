@@ -172,3 +172,25 @@ fn no_text_stops_the_load() {
     }
     assert!(accepted > 1000, "{accepted}");
 }
+
+#[test]
+fn early_reads_take_nothing_away_and_ask_no_more_of_a_model_than_the_load() {
+    let operations = serde_json::json!([
+        {"f": "pay"},
+        {"f": "balance", "final": true},
+        {"f": "shipped", "final": true, "weight": 0},
+        {"f": "drain", "final": true, "consumes": true},
+    ]);
+    let early = |program: &str| {
+        let definition =
+            serde_json::json!({"name": "w", "about": "", program: ["x"], "operations": operations});
+        let workload =
+            OwnWorkload::new(&serde_json::from_value(definition).unwrap(), Box::new(checker::echo));
+        Vec::from_iter(
+            workload.early_templates(1).iter().map(|one| crate::memory::invocation(one).function()),
+        )
+    };
+
+    assert_eq!(early("check"), ["balance", "shipped"]);
+    assert_eq!(early("model"), ["balance"]);
+}

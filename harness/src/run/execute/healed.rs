@@ -16,11 +16,14 @@ use crate::run::phase::CutOff;
 use crate::run::sought::REPLICA_KINDS;
 use crate::run::stall::StallDetector;
 use crate::run::stop::Reason;
+use crate::run::{read_back, settle};
 
 /// The time limit for the first acknowledged write after healing.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 /// The time for all final reads, in addition to the limit of the recovery and the duration of the load.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
+/// How often `durability` may have to read all keys outside the time to settle: before it, across its end, and after.
+const READ_BACK_ROUNDS: u32 = 3;
 
 impl Run<'_> {
     /// Waits until the system serves again after healing, and records whether it does.
@@ -48,7 +51,7 @@ impl Run<'_> {
         let serves = self.recovery(self.recovery_limit());
         let has_recovered = self.phases.run("Waiting", "for the cluster to serve again", serves).await?;
 
-        if load.workload.properties().is_eventual {
+        if load.workload.properties().is_eventual && self.plan.settle().is_none() {
             let history = self.paths.history_plain();
             let services = self.cluster.links.has_used_services();
             let converged =
@@ -82,24 +85,33 @@ impl Run<'_> {
         let templates = Arc::new(load.workload.final_templates(used));
 
         // A process that has ended would let every attempt fail.
-        let running = (0..).zip(nodes).filter(|(_, node)| cluster.processes.is_running(node));
-        let sessions =
-            running.map(|(i, node)| Session::open(load.clone(), load.workers + i, node, true)).collect();
+        let nodes = Vec::from_iter((0..).zip(nodes).filter(|(_, node)| cluster.processes.is_running(node)));
+        let deadline = self.reading_limit(load, nodes.len());
 
         let has_late_messages =
             cluster.target.properties().has_late_messages && properties.native == Some(Feature::Logs);
         let reads = async {
+            let reads = FinalReads { templates, refusals, has_recovered, stop };
+            if properties.reads_back {
+                let nodes = Vec::from_iter(nodes.into_iter().map(|(_, node)| node));
+                let settle = self.plan.settle().unwrap_or(limit);
+                return read_back::perform(load, reads, &nodes, &history, settle).await;
+            }
+
+            let open = |(i, node): (u32, NodeId)| Session::open(load.clone(), load.workers + i, node, true);
+            let sessions = nodes.into_iter().map(open).collect();
+            let sessions = self.settle(load, used, &reads, sessions).await?;
+
             if properties.is_emptied || has_late_messages {
                 let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };
-                return empty_queues(load, sessions, &history, limit, stop, templates).await;
+                return empty_queues(load, sessions, &history, limit, reads.stop, reads.templates).await;
             }
-            FinalReads { templates, refusals, has_recovered, stop }.perform(sessions).await
+            reads.perform(sessions).await
         };
 
-        // A longer load leaves more to read.
-        let deadline = FINAL_READS_LIMIT + limit + self.plan.load_time();
-        let ended =
-            self.phases.run("Reading", "final reads through every node", timeout(deadline, reads)).await;
+        let mut text = "final reads through every node".to_owned();
+        text.extend(self.plan.options.settle.as_ref().map(|time| format!(", with {time} to settle")));
+        let ended = self.phases.run("Reading", &text, timeout(deadline, Box::pin(reads))).await;
         if !matches!(ended, Ok(Ok(_))) || self.stop.has(Reason::Broken) {
             self.sink.caveat(Caveat::FinalReadsInconclusive);
         }
@@ -109,6 +121,39 @@ impl Run<'_> {
             self.sink.caveat(Caveat::Untested { detail });
             Ok(())
         })
+    }
+
+    /// Gives background work its time, if there is any.
+    async fn settle(
+        &self,
+        load: &Load,
+        used: u64,
+        reads: &FinalReads,
+        sessions: Vec<Session>,
+    ) -> anyhow::Result<Vec<Session>> {
+        let Some(time) = self.plan.settle().filter(|time| !time.is_zero()) else { return Ok(sessions) };
+
+        // A service of Maelstrom may answer from an old state. Repeated reads would hide that a node accepts it.
+        let uses_services = self.cluster.links.has_used_services();
+        let early = if uses_services { Vec::new() } else { load.workload.early_templates(used) };
+        settle::wait(time, FinalReads { templates: Arc::new(early), ..reads.clone() }, sessions).await
+    }
+
+    /// The time limit of all reads after the load.
+    fn reading_limit(&self, load: &Load, nodes: usize) -> Duration {
+        let settle = self.plan.settle().unwrap_or_default();
+
+        // A longer load leaves more to read.
+        let reading = if load.workload.properties().reads_back {
+            let each_node = self.plan.load_time() + self.plan.extension();
+            each_node.mul_f64(nodes as f64) * READ_BACK_ROUNDS
+        } else if settle.is_zero() {
+            self.plan.load_time()
+        } else {
+            // The first round of early reads may outlast the time to settle.
+            2 * self.plan.load_time()
+        };
+        FINAL_READS_LIMIT + self.recovery_limit() + settle + reading
     }
 
     /// Records what the nodes have applied. A voting member that is behind gets time to catch up.

@@ -1,0 +1,62 @@
+"""A store that is late or wrong on request: `lagging.py IP INDEX FOLDER HABIT`. All nodes share the folder.
+
+It counts reads instead of seconds, so that tests do not depend on the speed of the machine.
+"""
+
+import json
+import sys
+from collections import Counter
+from http.server import BaseHTTPRequestHandler
+from pathlib import Path
+from socketserver import ThreadingTCPServer
+
+IP, INDEX, FOLDER, HABIT = sys.argv[1:]
+reads: Counter[str] = Counter()
+
+
+def read(key: str) -> object:
+    path = Path(FOLDER, key)
+    values = [int(line) for line in path.read_text().split()] if path.exists() else []
+    reads[key] += 1
+
+    if key == "orders":
+        if reads[key] > 1:
+            return values
+        return values * 2 if HABIT == "duplicates" else []
+
+    is_hidden = {
+        "late": reads[key] == 1,
+        "diverges": INDEX == "2",
+        "loses": True,
+        "leader-loses": True,
+    }.get(HABIT, False)
+    is_affected = key.startswith("d") and key[-1] in "13579"
+    return values[-1] if values and not (is_hidden and is_affected) else None
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    wbufsize = -1
+
+    def do_GET(self) -> None:
+        key, _, value = self.path[1:].partition("=")
+        if HABIT.startswith("leader") and INDEX != "1":
+            self.respond(421, "not the leader")
+        elif value:
+            with Path(FOLDER, key).open("a") as file:
+                file.write(f"{value}\n")
+            self.respond(200, True)
+        else:
+            result = read(key)
+            self.respond(404 if result is None else 200, result)
+
+    def respond(self, status: int, result: object) -> None:
+        body = json.dumps(result).encode()
+        self.send_response_only(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+
+ThreadingTCPServer.allow_reuse_address = True
+ThreadingTCPServer((IP, 8001), Handler).serve_forever()

@@ -1,0 +1,68 @@
+//! Do acknowledged writes survive? Each key is written once, so no later write hides a loss, and no stale read
+//! looks like one. It suits stores that read locally by design.
+//!
+//! Workers skip templates during faults, so the keys to read at the end come from the history: [`written`].
+
+use checker::durability::{NAME, durability};
+use history::{Operations, Outcome};
+
+use crate::generator::unique;
+use crate::outcome::is_silence;
+use crate::{Feature, Properties, Request, Rng, Simple, Template};
+
+/// One of so many operations is a read, which finds values that are wrong only for a while.
+const OPERATIONS_PER_READ: u64 = 5;
+/// How many templates a read looks back at most.
+const READ_DISTANCE: u64 = 3;
+
+pub(crate) const DURABILITY: Simple = Simple {
+    properties: || Properties {
+        name: NAME,
+        description: "write each key once, finally read it from every node; nothing lost, reads may be stale",
+        needs: &[Feature::Registers],
+        // Every write costs a final read on each node.
+        default_rate: 250.0,
+        checks: &[|history, budget| durability(history, budget, is_silence)],
+        functions: &[("write", 100)],
+        readers: &["read"],
+        writers: &["write"],
+        reads_back: true,
+        ..Properties::default()
+    },
+    template,
+    // Shows before the load how followers refuse the read of such a key.
+    final_templates: |_| vec![Request::Read { key: key(0) }.into()],
+};
+
+fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
+    let mut rng = Rng::of(seed, worker, i);
+
+    if rng.below(OPERATIONS_PER_READ) == 0 {
+        let earlier = i.saturating_sub(1 + rng.below(READ_DISTANCE));
+        return Request::Read { key: key(unique(worker, workers, earlier)) }.into();
+    }
+
+    let value = unique(worker, workers, i);
+    Request::Write { key: key(value), value }.into()
+}
+
+fn key(number: i64) -> String {
+    format!("d{number}")
+}
+
+/// A key that a client has tried to write.
+pub struct Written {
+    pub read: Template,
+    pub outcome: Outcome,
+}
+
+/// The keys of all writes, the acknowledged ones first.
+pub fn written(operations: &Operations) -> Vec<Written> {
+    let writes = operations.iter().filter(|operation| operation.f == "write");
+    let mut keys = Vec::from_iter(writes.filter_map(|write| {
+        Some(Written { read: Request::Read { key: write.key? }.into(), outcome: write.outcome })
+    }));
+
+    keys.sort_by_key(|key| key.outcome != Outcome::Ok);
+    keys
+}
