@@ -100,6 +100,7 @@ impl Acceptance {
             Box::new(|| self.main_runs()),
             Box::new(|| systems::sample(crate::files::root(), &self.shakedown, &self.store())),
             self.campaign("workloads"),
+            Box::new(|| self.stack()),
             Box::new(|| self.selftest("--only B6 --seconds 20")),
         ])
     }
@@ -119,6 +120,25 @@ impl Acceptance {
         let rows = campaigns::run(&self.shakedown, ("main", true), &SERIAL, &store)?;
         let run = rows.into_iter().find_map(|row| row.result?.directory).context("no run has a directory")?;
         self.browser(&store.join(run).join("report.html"))
+    }
+
+    /// The example with roles: correct under the default faults, and with a bug that lost replies show.
+    fn stack(&self) -> anyhow::Result<()> {
+        let file = crate::files::root().join("examples/stack/stack.toml");
+        let folder = self.store();
+        fs::create_dir_all(&folder)?;
+
+        let lost_replies = "--nemesis=lost-reply api -> db";
+        for arguments in [
+            &["install", "--yes"][..],
+            &["run", "--seed=1", "--time-limit=15s", "--extend=1m"],
+            &["run", "--seed=1", "--time-limit=10s", "--setting=retry", "--settle=0", lost_replies],
+        ] {
+            let mut command = Command::new(&self.shakedown);
+            let output = bounded::output(command.args(arguments).arg(&file).current_dir(&folder), LIMIT)?;
+            ensure!(output.status.success(), "{command:?}: {}{}", output.stdout, output.stderr);
+        }
+        Ok(())
     }
 
     /// Flipped bits in the log of etcd, because its database has no checksums. In its log the lengths of records have none
