@@ -3,6 +3,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod aims;
 mod campaign;
 mod client_test;
 mod clock;
