@@ -167,7 +167,14 @@ mod tests {
             "wait leader of api as L",
             "power worker",
         ];
-        expect_test::expect![[""]].assert_eq(&steps.map(mistake).concat());
+        expect_test::expect![[r#"
+            3: `cut api -> dbs`: `dbs` is not a role or a node; expected one of db, api, worker, db1, db2, db3, api1, api2, worker1
+            3: `kill db.leader`: `db.leader` can change; give it a name with `wait leader as L` or `wait leader of ROLE as L`
+            3: `others of db1 as R`: `db1` is not a role
+            3: `remove db`: `db` has several nodes; name one of them
+            3: `wait leader of api as L`: `api` reports no leader (see [status])
+            3: `power worker`: `worker` keeps no data
+        "#]].assert_eq(&steps.map(mistake).concat());
     }
 
     #[test]
