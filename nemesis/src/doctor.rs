@@ -137,7 +137,7 @@ const SWITCH: Mechanism = Mechanism {
 };
 const USER_NAMESPACES: Mechanism = Mechanism {
     name: "user namespaces",
-    used_for: "with root: servers that refuse root (postgres); without root: the switch, and disks unless fusermount3 mounts them",
+    used_for: "with root: servers that refuse root (postgres), which otherwise run as `nobody`; without root: the switch, and disks unless fusermount3 mounts them",
     // The other tests use user namespaces where they need them.
     needed_by: Some(|_| false),
     remedy: "allow user namespaces (kernel.apparmor_restrict_unprivileged_userns, kernel.unprivileged_userns_clone, \

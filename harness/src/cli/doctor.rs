@@ -61,7 +61,9 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     if !targets.is_empty() {
         println!("targets");
     }
-    let can_hide_root = !rustix::process::geteuid().is_root() || probes.iter().any(Probe::hides_root);
+    let can_hide_root = !rustix::process::geteuid().is_root()
+        || probes.iter().any(Probe::hides_root)
+        || nemesis::guardian::nobody::is_available();
     let mut installed = Vec::new();
     for (position, target) in targets.iter().enumerate() {
         let found = look_for(&**target, can_hide_root);
@@ -125,11 +127,14 @@ fn look_for(target: &dyn Target, can_hide_root: bool) -> Result<String, Diagnosi
         return Err(Diagnosis { problem: missing.what, remedy });
     }
     let place = target.provider().executable().diagnose(target.name())?;
+    for (_, part) in target.parts() {
+        part.provider().executable().diagnose(target.name())?;
+    }
 
     let refuses_root = target.nodes(None).iter().flatten().any(|node| node.process().refuses_root);
     if refuses_root && !can_hide_root {
         return Err(Diagnosis {
-            problem: "it refuses to run as root, which cannot be hidden from it without user namespaces"
+            problem: "it refuses to run as root, which cannot be hidden from it without user namespaces or a change of account"
                 .into(),
             remedy: "run shakedown as an ordinary user, or allow user namespaces".into(),
         });

@@ -107,7 +107,8 @@ pub(super) fn install(
 
 /// What a target lacks, and the lines that install it.
 pub(super) fn missing(target: &dyn Target) -> Option<Missing> {
-    target.missing().or_else(|| target.provider().executable().missing())
+    let mut with_roles = std::iter::once(target).chain(target.parts().into_iter().map(|(_, part)| part));
+    target.missing().or_else(|| with_roles.find_map(|part| part.provider().executable().missing()))
 }
 
 fn ask() -> anyhow::Result<bool> {

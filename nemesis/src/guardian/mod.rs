@@ -19,6 +19,7 @@
 mod following;
 mod mounts;
 mod networks;
+pub mod nobody;
 mod nodes;
 mod programs;
 mod server;

@@ -72,7 +72,11 @@ impl Mounts {
 fn mount_here(target: &Path) -> Result<OwnedFd, String> {
     let device = OpenOptions::new().read(true).write(true).open(DEVICE).context(DEVICE)?;
     let (fd, user, group) = (device.as_raw_fd(), geteuid().as_raw(), getegid().as_raw());
-    let options = format!("fd={fd},rootmode=40000,user_id={user},group_id={group},default_permissions");
+    let mut options = format!("fd={fd},rootmode=40000,user_id={user},group_id={group},default_permissions");
+    if geteuid().is_root() {
+        // For a node that runs as `nobody`. No process outside of the run sees this mount.
+        options += ",allow_other";
+    }
     let options = CString::new(options).expect("invariant: it has no zero byte");
     let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOATIME;
     mount("shakedown", target, "fuse.shakedown", flags, &*options).context("mount")?;

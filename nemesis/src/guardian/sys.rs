@@ -28,8 +28,8 @@ use rustix::thread::{
     CapabilitySet, LinkNameSpaceType, UnshareFlags, capabilities, move_into_link_name_space, unshare_unsafe,
 };
 
-use super::Context;
 use super::wire::{Account, SpawnCommand, receive_descriptors, send_descriptors};
+use super::{Context, nobody};
 use crate::clock::trace;
 use crate::process::procfs::{Image, NODE_VARIABLE, mark};
 
@@ -157,8 +157,8 @@ pub(super) fn give_up(child: Pid) {
 }
 
 /// The remedy when root cannot be hidden from a program. Containers often forbid user namespaces.
-const NO_DISGUISE: &str = "the program refuses root, which can only be hidden from it in a user namespace; run shakedown as an \
-                           ordinary user, or allow user namespaces (see `shakedown doctor`)";
+const NO_DISGUISE: &str = "the program refuses root, and neither a user namespace nor another account is possible; \
+                           run shakedown as an ordinary user, or allow user namespaces (see `shakedown doctor`)";
 
 /// The part of the child. Returns only if a step fails.
 fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
@@ -188,7 +188,9 @@ fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
             .context("cannot enter the network namespace")?;
     }
     match command.account {
-        Some(Account::Disguised) if geteuid().is_root() => enter_as_ordinary_user().context(NO_DISGUISE)?,
+        Some(Account::Disguised) if geteuid().is_root() => {
+            enter_as_ordinary_user().or_else(|_| nobody::enter(&command.directory)).context(NO_DISGUISE)?;
+        }
         Some(Account::Namespaced) => enter_as_ordinary_user().context("cannot enter a user namespace")?,
         Some(Account::Disguised) | None => {}
     }

@@ -42,6 +42,7 @@ impl Default for OpenExecutable {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Account {
     /// The calling account; if that is root, the node sees an ordinary user. Its files belong to the calling account.
+    /// Without user namespaces it is [`nobody`](super::nobody) instead.
     Disguised,
     /// The same, but always in a user namespace, to test whether they are allowed.
     Namespaced,

@@ -21,6 +21,8 @@ use procfs::{FromRead, FromReadSI};
 use rustix::process::{Pid, PidfdFlags, Rlimit, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
+use crate::guardian::nobody;
+
 /// The environment variable that identifies a process of a node after its parents have exited.
 pub const NODE_VARIABLE: &str = "SHAKEDOWN_NODE";
 
@@ -199,14 +201,22 @@ pub(crate) fn task_states(pid: i32) -> Vec<char> {
 /// The inodes of all sockets that a process has open; empty when its descriptors cannot be read. Proxies ask
 /// for each connection, and `Process::fd` of the crate makes four system calls for a descriptor instead of one.
 pub(crate) fn sockets(pid: i32) -> BTreeSet<u64> {
-    let Ok(descriptors) = fs::read_dir(format!("/proc/{pid}/fd")) else { return BTreeSet::new() };
-    let targets = descriptors.flatten().filter_map(|descriptor| fs::read_link(descriptor.path()).ok());
     let inode = |target: &str| target.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok();
-    targets.filter_map(|target| inode(target.to_str()?)).collect()
+    open_files(pid).iter().filter_map(|(_, target)| inode(target.to_str()?)).collect()
 }
 
 /// The descriptors of a process, with what they refer to; empty when they cannot be read.
 pub fn open_files(pid: i32) -> Vec<(i32, PathBuf)> {
+    let files = read_descriptors(pid);
+
+    // Root needs CAP_SYS_PTRACE to read those of another account, and containers do not grant it.
+    if files.is_empty() && status(pid).is_some_and(|status| status.euid == nobody::ID) {
+        return nobody::run(|| read_descriptors(pid)).unwrap_or_default();
+    }
+    files
+}
+
+fn read_descriptors(pid: i32) -> Vec<(i32, PathBuf)> {
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let open_file = |descriptor: fs::DirEntry| {
         let number = descriptor.file_name().to_str()?.parse().ok()?;
