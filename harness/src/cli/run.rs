@@ -67,6 +67,9 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     if let Some(warning) = plan.never_run_warning() {
         line("Warning", &warning);
     }
+    for role in plan.roles().all().iter().filter(|role| !role.name.is_empty()) {
+        line("Role", &role_summary(role, &binaries));
+    }
     line("Faults", &faults(plan));
     for group in MissingFault::grouped(&plan.left_out) {
         line("Left out", &group);
@@ -84,6 +87,20 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     }
     line("Command", &plan.repro());
     Ok(exit::VALID)
+}
+
+/// What was written or inferred about a role.
+fn role_summary(role: &history::Role, binaries: &Binaries) -> String {
+    let size = role.nodes.len();
+    let program = binaries.of_nodes[&role.nodes[0]].display();
+
+    let mut facts = vec![format!("{} of {program}, {} must be up", count(size, "node"), role.quorum(size))];
+    facts.extend(role.serves_clients.then(|| "serves clients".to_owned()));
+    facts.push(if role.keeps_data { "keeps data" } else { "keeps no data" }.to_owned());
+    for (relation, others) in [("starts after", &role.after), ("needs", &role.needs)] {
+        facts.extend((!others.is_empty()).then(|| format!("{relation} {}", others.join(", "))));
+    }
+    format!("{}: {}", role.name, facts.join("; "))
 }
 
 /// `8 kill, 19 pause@acked, 1 hold@acked`: the faults that were named, and those that the schedule adds.

@@ -11,7 +11,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use targets::Target;
-use targets::search::located;
 
 use crate::store::system_files::SystemFiles;
 use crate::{digest, files};
@@ -36,23 +35,34 @@ pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
     let Some(kept) = system_files(target)? else { return Ok(None) };
     let described = kept.digest();
 
+    // In the order of their digests, because paths differ between machines.
+    let mut contents = BTreeSet::new();
+    let other_roles = target.parts().into_iter().skip(1).map(|(_, part)| part);
+    for role in std::iter::once(target).chain(other_roles) {
+        let Some(named) = files_of_command(role, kept.here())? else { return Ok(None) };
+        contents.extend(named.digests.into_values());
+    }
+
+    let all = contents.iter().map(String::as_str).chain([described.as_str()]);
+    Ok(Some(digest::of_texts(all)))
+}
+
+/// The files that the nodes of one role run; `None` if its command does not say.
+fn files_of_command(target: &dyn Target, root: &Path) -> anyhow::Result<Option<NamedFiles>> {
     let words = target.configuration().command_words();
     let program = words.first().map(String::as_str).unwrap_or_default();
     let name = files::name(Path::new(program)).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     if TOOLS.contains(&name) || words.is_empty() {
         return Ok(None);
     }
-    let mut named = NamedFiles { root: kept.here().to_owned(), digests: BTreeMap::new() };
+    let mut named = NamedFiles { root: root.to_owned(), digests: BTreeMap::new() };
     let paths: Vec<PathBuf> = words.iter().skip(1).flat_map(|word| named.paths(word)).collect();
     paths.into_iter().chain(target.configuration().server_path()).try_for_each(|path| named.add(&path))?;
     if INTERPRETERS.contains(&name) && named.digests.is_empty() || named.digests.len() > FILE_LIMIT {
         return Ok(None);
     }
-    located(program).map_or(Ok(()), |program| named.add(&program))?;
-    // In the order of their digests, because paths differ between machines.
-    let contents: BTreeSet<String> = named.digests.into_values().collect();
-    let all = contents.iter().map(String::as_str).chain([described.as_str()]);
-    Ok(Some(digest::of_texts(all)))
+    target.provider().executable().locate().map_or(Ok(()), |program| named.add(&program))?;
+    Ok(Some(named))
 }
 
 /// The files that a command names.
@@ -145,6 +155,16 @@ mod tests {
         files.iter().for_each(|(name, text)| files::write(&dir.path().join(name), text).unwrap());
         let file = description(dir.path(), &format!("command = {command}\nport = 80"));
         of_target(&System::read(&file, None).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn module_of_a_role_without_clients_is_a_part_of_the_build() {
+        let roles =
+            "['true']\nrole.api = {}\nrole.worker = { command = ['python3', 'worker.py'], port = false }";
+        let with = |jobs| digest(roles, &[("worker.py", "import jobs"), ("jobs.py", jobs)]).unwrap();
+
+        assert_eq!(with("a = 1"), with("a = 1"));
+        assert_ne!(with("a = 1"), with("a = 2"));
     }
 
     #[test]

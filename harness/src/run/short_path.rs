@@ -24,7 +24,8 @@ impl ShortPath {
     }
 
     /// Without a writable temporary folder the path stays long, which most servers accept.
-    pub(super) fn to(run: &RunPaths) -> Self {
+    pub(super) fn to(run: &RunPaths, nodes: &[NodeId]) -> Self {
+        let is_short = |run: &Path| nodes.iter().all(|node| has_short_data(run, node));
         if is_short(&run.dir) {
             return Self::unchanged(run);
         }
@@ -40,6 +41,6 @@ impl ShortPath {
     }
 }
 
-fn is_short(run: &Path) -> bool {
-    RunPaths::new(run).node(&NodeId::numbered(1)).join("data").as_os_str().len() <= MOST_DATA_BYTES
+fn has_short_data(run: &Path, node: &NodeId) -> bool {
+    RunPaths::new(run).node(node).join("data").as_os_str().len() <= MOST_DATA_BYTES
 }

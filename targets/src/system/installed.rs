@@ -69,7 +69,18 @@ fn has_packages(environment: &Path, python: &[&str]) -> bool {
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.strip_suffix(".dist-info").map(normal))
         .collect();
-    python.iter().all(|package| installed.contains(&normal(&package.replace("==", "-"))))
+    python.iter().all(|package| installed.iter().any(|found| satisfies(found, package)))
+}
+
+/// Whether an installed `NAME-VERSION` is a package such as `redis`, `redis==8.2.1` or `psycopg[binary]`.
+fn satisfies(installed: &str, package: &str) -> bool {
+    let name = package.split(['[', '=']).next().unwrap_or_default();
+    let Some(version) = installed.strip_prefix(&format!("{}-", normal(name))) else { return false };
+
+    match package.split_once("==") {
+        Some((_, wanted)) => version == normal(wanted),
+        None => version.starts_with(|c: char| c.is_ascii_digit()),
+    }
 }
 
 /// The name of a package as indexes compare it: <https://packaging.python.org/specifications/name-normalization>
@@ -211,6 +222,8 @@ mod tests {
         }
         let has = |names: &[&str]| has_packages(dir.path(), names);
         assert!(has(&["confluent-kafka==2.16.2", "pymysql==1.2.4"]));
+        assert!(has(&["redis", "redis[hiredis]", "redis[hiredis]==8.2.10"]));
+        assert!(!has(&["confluent"]));
         assert!(!has(&["redis==8.2.1"]));
         assert!(!has(&["pymysql==1.2.4", "nats-py==2.17.0"]));
     }

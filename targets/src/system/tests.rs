@@ -26,7 +26,7 @@ write = { send = "PUT /{key}", body = "{value}" }
 "#;
 
 /// Reads a text as the file of a system, with a server and a template beside it.
-fn try_read(text: &str) -> (TempDir, Result<System, String>) {
+pub(super) fn try_read(text: &str) -> (TempDir, Result<System, String>) {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("mykv.py"), "").unwrap();
     fs::write(dir.path().join("node.template"), "id: {index}\nunknown: {thing}\n").unwrap();
@@ -37,7 +37,7 @@ fn try_read(text: &str) -> (TempDir, Result<System, String>) {
     (dir, system.map_err(|error| error.replace(&folder, "")))
 }
 
-fn read(text: &str) -> (TempDir, System) {
+pub(super) fn read(text: &str) -> (TempDir, System) {
     let (dir, system) = try_read(text);
     (dir, system.unwrap())
 }
@@ -137,7 +137,7 @@ fn variable_that_only_a_template_names_is_filled_in_and_secret() {
 }
 
 /// The messages about a description after each of some replacements.
-fn mistakes(text: &str, replacements: &[(&str, &str)]) -> String {
+pub(super) fn mistakes(text: &str, replacements: &[(&str, &str)]) -> String {
     let message = |(right, wrong): &(&str, &str)| {
         assert!(text.contains(right), "{right}");
         let error = try_read(&text.replacen(right, wrong, 1)).1.map(drop).unwrap_err();

@@ -71,14 +71,18 @@ impl Launcher {
             extra_args: plan.options.node_args.iter().map(|word| configuration.with_secrets(word)).collect(),
             main_nodes: plan.roles().serving_nodes(),
             paths: paths.clone(),
-            short_path: if needs_short_path { ShortPath::to(paths) } else { ShortPath::unchanged(paths) },
+            short_path: if needs_short_path {
+                ShortPath::to(paths, &plan.node_ids())
+            } else {
+                ShortPath::unchanged(paths)
+            },
         })
     }
 
     /// The two builds between which the fault `upgrade` switches.
     pub(super) async fn upgrade(&self, binaries: &Binaries) -> anyhow::Result<Option<Upgrade>> {
         let Some(path) = binaries.upgrade.clone() else { return Ok(None) };
-        let tested = self.nodes.iter().find(|(node, _)| binaries.of_nodes[node] == binaries.target);
+        let tested = self.nodes.iter().find(|(node, _)| self.main_nodes.contains(node));
         let (_, node) = tested.context("no node runs the build that is to be upgraded")?;
 
         Ok(Some(Upgrade {

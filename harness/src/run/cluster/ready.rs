@@ -179,7 +179,7 @@ impl RunCluster {
                 "{other} listens on {shared}, which all nodes share: make them listen on `{{ip}}`. "
             ))
         });
-        occupied.unwrap_or_default()
+        occupied.or_else(|| self.advice_on_order(node)).unwrap_or_default()
     }
 
     /// Whether a node listens on its port for clients. One without such a port only has to run.

@@ -2,7 +2,7 @@
 //! start at the same time: they may wait for each other in ways that the description does not tell.
 
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use futures_util::future::try_join_all;
@@ -11,6 +11,10 @@ use targets::Readiness;
 use tokio::sync::watch;
 
 use super::RunCluster;
+
+/// How long a node has to run at its first start if nothing shows that it is ready. Otherwise a mistake in its
+/// command would count as a crash during the load.
+const SILENT_START: Duration = Duration::from_secs(1);
 
 impl RunCluster {
     /// Starts all roles, and waits until they are ready. Returns the time by which the cluster has to serve.
@@ -51,11 +55,32 @@ impl RunCluster {
         Ok(())
     }
 
+    /// Whether a node has neither a port nor a log line by which it is ready.
+    fn is_silent(&self, node: &NodeId) -> bool {
+        let node = &self.planned[node];
+        node.readiness == Readiness::Listening { log: None }
+            && node.fixed_ports().is_some_and(|ports| ports.clients.is_empty() && ports.status.is_empty())
+    }
+
+    /// A sentence with a following space, if a node may have started before a role that it uses.
+    pub(super) fn advice_on_order(&self, node: &NodeId) -> Option<String> {
+        let role = self.role_of(node);
+        let is_earlier = |name: &&String| {
+            self.roles.named(name).is_some_and(|other| !self.roles.needed_by(other).contains(&role))
+        };
+        let name = role.needs.iter().filter(is_earlier).find(|name| !role.after.contains(name))?;
+        Some(format!("If it needs `{name}` at its start, add that to `after` of [role.{}]. ", role.name))
+    }
+
     /// Waits for all nodes to listen, runs the command that initializes them, and waits for them to be ready.
     async fn initialize_role(&self, role: &Role, deadline: Instant) -> anyhow::Result<()> {
         let first = &role.nodes[0];
         let server = self.server(first);
         let launch = &self.launches[first];
+
+        if self.is_silent(first) {
+            tokio::time::sleep(SILENT_START).await;
+        }
 
         if let Some(words) = server.and_then(|server| server.initialization(launch)) {
             for node in &role.nodes {

@@ -1,7 +1,7 @@
 //! Collects the keys of each role: those of the top level, of the system in `from`, and its own.
 
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml::de::{DeString, DeTable, DeValue};
 
 use super::part::{self, ShippedPart};
 use super::table::{self, Value};
@@ -11,7 +11,7 @@ use crate::system::{DescriptionFile, limited};
 
 /// The keys that only files with roles have.
 pub(super) const ROLE_KEYS: &[&str] =
-    &["from", "setting", "schema", "args", "after", "min_up", "data", "lists", "clients"];
+    &["from", "setting", "schema", "args", "after", "min_up", "data", "lists", "clients", "role"];
 /// The keys that make no sense as defaults of all roles.
 const OWN_KEYS: &[&str] = &["nodes", "init", "from", "setting", "schema", "args", "after", "min_up"];
 /// The top-level keys that also apply to a role with `from`. The others are about the user's programs.
@@ -72,6 +72,15 @@ impl<'i> Draft<'i> {
                 draft.find_placeholders(source);
                 drafts.push(draft);
             }
+        }
+
+        let is_unused = |key: &&Spanned<DeString<'_>>| !PART_DEFAULTS.contains(&&**key.get_ref());
+        if drafts.iter().all(Self::is_part)
+            && let Some(key) = node_keys(top).keys().find(is_unused)
+        {
+            let reason =
+                "no role uses this key, because all have `from`; check its spelling, or move it into one";
+            return Err(TextError::at(key.span(), reason));
         }
 
         names::check(&drafts.iter().map(|draft| &draft.name).collect::<Vec<_>>())?;

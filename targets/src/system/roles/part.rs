@@ -42,7 +42,7 @@ pub(super) fn expand<'i>(
 ) -> Result<Vec<Draft<'i>>, TextError> {
     let from: Spanned<String> = table::take(&mut own, "from")?.expect("invariant: the caller has seen it");
     let built_in = BuiltIn::find(from.get_ref());
-    let preparation = preparation(&mut own, built_in)?;
+    let preparation = preparation(&mut own, built_in, &source.here)?;
 
     let mut drafts = if let Some(built_in) = built_in {
         let reason = format!("`{}` is built in; change it with `args` and `env`", from.get_ref());
@@ -68,6 +68,7 @@ pub(super) fn expand<'i>(
 fn preparation<'i>(
     own: &mut DeTable<'i>,
     built_in: Option<BuiltIn>,
+    here: &Path,
 ) -> Result<Option<table::Value<'i>>, TextError> {
     let init = own.remove("init");
     let Some(schema) = table::take::<Spanned<String>>(own, "schema")? else { return Ok(init) };
@@ -76,6 +77,12 @@ fn preparation<'i>(
         let reason = "only `from = \"postgres\"` without `init` has this key; load the file in `init`";
         return Err(TextError::at(schema.span(), reason));
     }
+    if table::placeholders(schema.get_ref()).is_empty() && !here.join(schema.get_ref()).is_file() {
+        let reason =
+            format!("{} does not exist; paths are relative to the folder of this file", schema.get_ref());
+        return Err(TextError::at(schema.span(), reason));
+    }
+
     let command = [&BuiltIn::LOAD_SCHEMA[..], &[schema.get_ref().as_str()]].concat();
     Ok(Some(table::list(&command, &schema.span())))
 }

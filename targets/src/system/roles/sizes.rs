@@ -49,6 +49,17 @@ fn outline(draft: &Draft<'_>, roles: &[&str]) -> Result<Outline, TextError> {
     let plain = |names: &[Spanned<String>]| names.iter().map(|name| name.get_ref().clone()).collect();
     let placeholders: Vec<String> = plain(&draft.placeholders);
 
+    // The environment may have it for the other roles.
+    let uses_port = |value: &&table::Value<'_>| {
+        table::strings(value).into_iter().flat_map(table::placeholders).any(|name| name == "port")
+    };
+    let with_port = ["command", "ready"].into_iter().filter_map(|key| draft.table.get(key)).find(uses_port);
+    if let Some(value) = with_port.filter(|_| !draft.table.contains_key("port")) {
+        let reason =
+            format!("`{{port}}` has no value, because the role `{}` has no `port`", draft.name.get_ref());
+        return Err(TextError::at(value.span(), reason));
+    }
+
     let uses_data = placeholders.iter().any(|name| name == "data");
     let keeps_data = table::get(&draft.table, "data")?.unwrap_or(uses_data);
 
