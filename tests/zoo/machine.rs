@@ -30,13 +30,19 @@ pub(crate) enum Rights {
     User,
     /// An ordinary user without namespaces and mounts.
     Container,
+    /// The same with the account of the tests.
+    OwnContainer,
 }
 
 impl Rights {
+    fn is_confined(self) -> bool {
+        matches!(self, Self::Container | Self::OwnContainer)
+    }
+
     /// Whether this machine grants them.
     pub(crate) fn are_available(self) -> bool {
         let mechanisms = ["network namespaces", "user namespaces", "disks (FUSE)"];
-        has("clock") && (self == Self::Container || mechanisms.into_iter().all(has))
+        has("clock") && (self.is_confined() || mechanisms.into_iter().all(has))
     }
 }
 
@@ -78,7 +84,7 @@ impl Machine {
     #[track_caller]
     pub(crate) fn run(&self, codes: &[i32], line: &str) -> String {
         let mut command = Command::new("env");
-        if self.rights == Rights::Container {
+        if self.rights.is_confined() {
             command.args(["python3", "container.py"]);
         }
         command
@@ -86,7 +92,7 @@ impl Machine {
             .args(line.split_whitespace())
             .current_dir(self.dir.path());
 
-        if self.rights != Rights::Own && rustix::process::geteuid().is_root() {
+        if matches!(self.rights, Rights::User | Rights::Container) && rustix::process::geteuid().is_root() {
             chown(self.dir.path(), Some(ACCOUNT), Some(ACCOUNT)).unwrap();
             command.uid(ACCOUNT).gid(ACCOUNT);
             command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path());

@@ -7,5 +7,6 @@ mod endings;
 mod latency;
 mod machine;
 mod missing_faults;
+mod roles;
 mod servers;
 mod untested;

@@ -70,6 +70,8 @@ pub(crate) struct RunCluster {
     upgrade: Option<Upgrade>,
     launches: BTreeMap<NodeId, Launch>,
     launcher: Launcher,
+    /// The host of the clients runs one command at a time.
+    init_lock: tokio::sync::Mutex<()>,
     /// The requests of the harness: one that reads, and then one that writes if there is one.
     own_requests: Vec<Request>,
     /// How many of them went to functions of the user.
@@ -111,6 +113,7 @@ impl RunCluster {
             upgrade: launcher.upgrade(binaries).await?,
             launches: launches(plan, &network, paths),
             launcher,
+            init_lock: tokio::sync::Mutex::default(),
             target,
             processes,
             links,

@@ -98,6 +98,7 @@ impl RunCluster {
             ..SpawnCommand::new(self.processes.open(&program.executable).await?, arguments)
         };
         let limit = deadline.saturating_duration_since(Instant::now());
+        let _lock = self.init_lock.lock().await;
         // With a switch this is the host of the clients, which reaches every port of the nodes.
         let host = NodeId(nemesis::Endpoint::Clients.to_string());
         let seconds = self.part_of(node).start_timeout().as_secs();
