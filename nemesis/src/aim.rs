@@ -72,7 +72,7 @@ impl Aim {
     }
 
     /// The role of its nodes, unless it names links.
-    pub(crate) fn role<'a>(&self, roles: &'a Roles) -> Option<&'a Role> {
+    pub fn role<'a>(&self, roles: &'a Roles) -> Option<&'a Role> {
         let Self::Nodes(name) = self else { return None };
         Group::named(name, roles).ok()?.role()
     }

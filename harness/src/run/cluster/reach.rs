@@ -4,6 +4,7 @@
 //! what was disturbed: the data can be beside the simulated disk, and peers can talk past the links. Such a
 //! fault becomes a [`Caveat`] with the cause and the fix.
 
+mod disks;
 mod storage;
 
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use std::time::SystemTime;
 use history::{Caveat, NodeId, ScheduledFault};
 use nemesis::{Area, EventSink, Kind, Link, Nemesis, ServerLocation, scenario};
 
-use self::storage::Storage;
+use self::disks::Disks;
 use super::RunCluster;
 use crate::plan::Plan;
 
@@ -96,9 +97,7 @@ impl Reach {
     /// Records the caveats after the load. One that was cut short says nothing about what the server uses.
     pub(crate) fn report(&self, sink: &EventSink, is_complete: bool) {
         let storage = self.storage();
-        if let Some(detail) = storage.loss_hint() {
-            sink.caveat(Caveat::LossHint { detail });
-        }
+        storage.loss_hints().for_each(|hint| sink.caveat(hint));
         if !is_complete {
             return;
         }
@@ -106,24 +105,24 @@ impl Reach {
         for (name, Unreached { cause, fix }) in self.unreached(&storage) {
             sink.caveat(Caveat::unreached(name, cause, fix));
         }
-        if let Some(detail) = storage.remark() {
-            sink.caveat(Caveat::Remark { detail });
-        }
+        storage.remarks().for_each(|remark| sink.caveat(remark));
     }
 
-    fn storage(&self) -> Storage {
+    fn storage(&self) -> Disks {
         if self.faults.iter().any(|fault| fault.affects_data) {
-            Storage::of(&self.cluster, self.load_began)
+            Disks::of(&self.cluster, self.load_began)
         } else {
-            Storage::default()
+            Disks::default()
         }
     }
 
-    fn unreached(&self, storage: &Storage) -> Vec<(String, Unreached)> {
+    fn unreached(&self, storage: &Disks) -> Vec<(String, Unreached)> {
         let reason = |fault: &Requested| {
             self.foreign_server(fault)
                 .or_else(|| self.unused_clock(fault.nemesis.kind().clock()?))
-                .or_else(|| storage.unreached_by(&fault.nemesis).filter(|_| fault.affects_data))
+                .or_else(|| {
+                    storage.unreached_by(&fault.nemesis, &self.cluster.roles).filter(|_| fault.affects_data)
+                })
                 .or_else(|| self.unused_links(fault))
                 .or_else(|| self.silent_links(fault))
         };

@@ -1,6 +1,6 @@
 //! Where the nodes have stored their data during the load: in `{data}`, or beside it.
 //!
-//! The nodes are judged together, because in a correct cluster some may store nothing. Logs are the files
+//! The nodes of a role are judged together, because some may rightly store nothing. Logs are the files
 //! that the description names, and those that receive the output of a process. Names do not tell: the
 //! write-ahead logs of many servers end in `.log`.
 
@@ -37,11 +37,22 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    pub(super) fn of(cluster: &RunCluster, since: SystemTime) -> Self {
+    pub(super) fn of(cluster: &RunCluster, nodes: &[NodeId], since: SystemTime) -> Self {
         let mut storage = Self::default();
-        let storing = cluster.nodes.iter().filter(|node| cluster.role_of(node).keeps_data);
-        storing.for_each(|node| storage.add(cluster, node, since));
+        nodes.iter().for_each(|node| storage.add(cluster, node, since));
         storage
+    }
+
+    /// Whether the nodes have stored something, but not in `{data}`.
+    pub(super) fn is_misplaced(&self) -> bool {
+        !self.beside.is_empty() && self.why_unused().is_some()
+    }
+
+    /// The names of all files that have changed, if there are any.
+    pub(super) fn changed(&self) -> Option<String> {
+        let mut files = self.beside.clone();
+        files.extend(self.written.iter().map(|(file, _)| Path::new("data").join(file)));
+        (!files.is_empty()).then(|| names(&files))
     }
 
     fn add(&mut self, cluster: &RunCluster, node: &NodeId, since: SystemTime) {
