@@ -432,6 +432,9 @@ pub(super) fn place(text: &str, span: &Range<usize>) -> String {
         // `port 8001` and `port: 8001` do not continue the value of the key before them.
         let without_sign =
             || line.split_once([' ', ':']).filter(|_| at == 0 && line.starts_with(char::is_lowercase));
+        if at == 0 && line.starts_with("[role.") {
+            return table();
+        }
         let key = line.split_once('=').or_else(without_sign).map(|(key, _)| key).or_else(table)?.trim();
         let is_key = |c: char| c.is_ascii_alphanumeric() || "_-.\"".contains(c);
         (!key.is_empty() && key.chars().all(is_key)).then_some(key)

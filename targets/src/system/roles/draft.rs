@@ -83,6 +83,11 @@ impl<'i> Draft<'i> {
             return Err(TextError::at(key.span(), reason));
         }
 
+        // The traces of all Raft nodes are checked as those of one cluster.
+        if let Some(second) = drafts.iter().filter(|draft| draft.built_in == Some(BuiltIn::Raft)).nth(1) {
+            return Err(TextError::at(second.name.span(), "only one role can have `from = \"raft\"`"));
+        }
+
         names::check(&drafts.iter().map(|draft| &draft.name).collect::<Vec<_>>())?;
         Ok(drafts)
     }

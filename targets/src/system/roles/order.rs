@@ -119,20 +119,20 @@ pub(super) fn main_role(top: &DeTable<'_>, drafts: &[Draft<'_>]) -> Result<usize
         front.retain(|role| !drafts[*role].is_part());
     }
 
-    match (&front[..], candidates.last()) {
+    match (&front[..], front.first().or(candidates.last())) {
         ([only], _) => Ok(*only),
         (_, None) => {
             Err(TextError::at(drafts[0].name.span(), "no role has a `port`; the one for clients needs it"))
         }
-        (_, Some(last)) => {
+        (_, Some(likely)) => {
             let names: Vec<&str> = candidates.iter().map(|role| known[*role]).collect();
             let reason = format!(
                 "several roles have a port ({}); name the one for clients above the first table, as in \
                  `clients = \"{}\"`",
                 names.join(", "),
-                known[*last]
+                known[*likely]
             );
-            Err(TextError::at(drafts[*last].name.span(), reason))
+            Err(TextError::at(drafts[*likely].name.span(), reason))
         }
     }
 }

@@ -59,7 +59,10 @@ fn order_clients_data_and_needs_follow_from_the_keys() {
     let (_dir, system) = read(&format!("{HEAD}{STACK}"));
     let lines: Vec<String> = roles(&system).iter().map(|role| serde_json::to_string(role).unwrap()).collect();
 
-    expect![[""]].assert_eq(&lines.join("\n"));
+    expect![[r#"
+        {"name":"db","nodes":["db1"],"serves_clients":false,"keeps_data":true}
+        {"name":"api","nodes":["api1","api2"],"min_up":1,"needs":["db"],"after":["db"],"serves_clients":true,"keeps_data":false}
+        {"name":"worker","nodes":["worker1"],"min_up":1,"needs":["db"],"after":["db"],"serves_clients":false,"keeps_data":false}"#]].assert_eq(&lines.join("\n"));
 }
 
 #[test]
@@ -75,7 +78,15 @@ fn lists_of_other_roles_are_in_the_order_of_their_numbers() {
     ));
 
     assert_eq!(command(&system, "s3-10").args, ["10/11", "1,2,3,4,5,6,7,8,9,11"]);
-    expect![[""]].assert_eq(&command(&system, "api1").args.join("\n"));
+    expect![[r#"
+        1:9 2:9 3:9 4:9 5:9 6:9 7:9 8:9 9:9 10:9 11:9
+        10.0.0.10
+        10.0.0.12:5,10.0.0.13:5
+        10.0.0.12
+        10.0.0.13
+        5
+        10.0.0.13:5"#]]
+    .assert_eq(&command(&system, "api1").args.join("\n"));
 }
 
 #[test]
@@ -182,7 +193,7 @@ fn fewer_nodes_than_the_file_relies_on_are_refused() {
     let (_dir, system) = read(&format!("{HEAD}{}", STACK.replace("'{db}'", "'{api2.ip}'")));
     let error = system.role_nodes(&BTreeMap::from([("api".to_owned(), 1)])).unwrap_err();
 
-    expect![[""]].assert_eq(&error);
+    expect!["`{api2.ip}` has no value: the role `api` has 1 node, counted from 1"].assert_eq(&error);
 }
 
 #[test]
@@ -220,6 +231,7 @@ fn mistakes_are_reported_with_their_line() {
         ("command = ['worker', '{db}']", ""),
         ("ready   = 'log: started'", "port = 9000"),
         (from, "from = 'postgre'"),
+        (from, "from = 'raft'\n[role.locks]\nfrom = 'raft'"),
         (from, "from = 'postgres'\nnodes = 2"),
         (from, "from = 'postgres'\ncommand = ['pg']"),
         (from, "from = 'postgres'\nschema = 'missing.sql'"),
@@ -238,7 +250,7 @@ fn mistakes_are_reported_with_their_line() {
 fn unknown_top_level_key_is_a_mistake_also_if_no_role_inherits_it() {
     let error = try_read(&format!("{HEAD}fauls = []\nrole.db.from = 'etcd'")).1.unwrap_err();
 
-    expect![[""]].assert_eq(&error);
+    expect!["mykv.toml:3: fauls: no role uses this key, because all have `from`; check its spelling, or move it into one"].assert_eq(&error);
 }
 
 proptest! {
