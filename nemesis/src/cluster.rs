@@ -130,9 +130,21 @@ pub trait Cluster: Send + Sync + 'static {
         true
     }
 
-    /// The arguments with which a node starts as a new member of a cluster of `members`, itself included. The first is
-    /// the name of the program.
-    fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String>;
+    /// Makes the next start of a node without data a join to a cluster of `members`, itself included.
+    async fn prepare_join(&self, node: &NodeId, members: &BTreeSet<NodeId>);
+
+    /// Tells that node to join once it runs, if its arguments are not enough.
+    async fn request_join(&self, _node: &NodeId) -> Reply<()> {
+        Ok(())
+    }
+
+    /// Makes its further starts ordinary restarts.
+    fn complete_join(&self, _node: &NodeId) {}
+
+    /// The files that a data directory has before the first start, by their paths in it.
+    fn initial_files(&self, _node: &NodeId) -> Vec<(PathBuf, String)> {
+        Vec::new()
+    }
 
     /// The data directory of a node.
     fn data(&self, node: &NodeId) -> PathBuf;

@@ -176,8 +176,8 @@ impl Control for Etcd {
         StatusFields::ALL
     }
 
-    fn operations(&self) -> &[&str] {
-        &["compact", "defragment", "snapshot"]
+    fn operations(&self) -> Vec<&str> {
+        vec!["compact", "defragment", "snapshot"]
     }
 
     fn operator(&self) -> Option<Box<dyn Operator>> {
@@ -229,14 +229,15 @@ impl StatusProbe for Admin {
 
 #[async_trait]
 impl Operator for Admin {
-    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Reply<String> {
+    async fn transfer(&self, leader: &Peer, to: &Peer) -> Reply<String> {
         let status = self.request(to.client, "maintenance/status", json!({})).await?;
         let member = status["header"]["member_id"].as_str().ok_or("the status has no member_id")?;
-        self.request(leader, "maintenance/transfer-leadership", json!({"targetID": member})).await?;
+        self.request(leader.client, "maintenance/transfer-leadership", json!({"targetID": member})).await?;
         Ok(format!("transferred leadership to member {member}"))
     }
 
-    async fn operate(&self, operation: &str, node: SocketAddr) -> Reply<String> {
+    async fn operate(&self, operation: &str, node: &Peer) -> Reply<String> {
+        let node = node.client;
         match operation {
             "compact" => {
                 let read = self.read(node).await?;

@@ -180,8 +180,8 @@ impl Control for Postgres {
         StatusFields { leader: true, ..StatusFields::NONE }
     }
 
-    fn operations(&self) -> &[&str] {
-        OPERATIONS
+    fn operations(&self) -> Vec<&str> {
+        OPERATIONS.to_vec()
     }
 
     fn operator(&self) -> Option<Box<dyn Operator>> {
@@ -215,11 +215,12 @@ impl StatusProbe for PostgresStatus {
 
 #[async_trait]
 impl Operator for Postgres {
-    async fn transfer(&self, _leader: SocketAddr, _to: &Peer) -> Reply<String> {
+    async fn transfer(&self, _leader: &Peer, _to: &Peer) -> Reply<String> {
         Err("there is only one server".into())
     }
 
-    async fn operate(&self, operation: &str, node: SocketAddr) -> Reply<String> {
+    async fn operate(&self, operation: &str, node: &Peer) -> Reply<String> {
+        let node = node.client;
         let named = STATEMENTS.iter().find(|(name, _)| *name == operation);
         let (_, statement) = named.ok_or("PostgreSQL has no such operation")?;
         let done = async {

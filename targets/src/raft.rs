@@ -255,11 +255,11 @@ impl StatusProbe for Admin {
 
 #[async_trait]
 impl Operator for Admin {
-    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Reply<String> {
-        accepted(self.post(leader, "leader", &json!({ "to": to.node })).await?)
+    async fn transfer(&self, leader: &Peer, to: &Peer) -> Reply<String> {
+        accepted(self.post(leader.client, "leader", &json!({ "to": to.node })).await?)
     }
 
-    async fn operate(&self, operation: &str, _node: SocketAddr) -> Reply<String> {
+    async fn operate(&self, operation: &str, _node: &Peer) -> Reply<String> {
         Err(format!("the Raft server has no operation {operation:?}").into())
     }
 }

@@ -24,7 +24,8 @@ use workloads::{Feature, Workload};
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
 pub use self::configuration::Configuration;
 pub use self::control::{
-    CatchUp, Control, Leadership, Membership, Operator, Peer, Replica, StatusFields, StatusProbe,
+    CatchUp, Control, Joins, Leadership, Membership, Operator, Peer, Replica, ReportedStatus, StatusFields,
+    StatusPoll, StatusProbe, Terms,
 };
 pub use self::executable::{Diagnosis, Executable, NotFound};
 pub use self::nodes::{FixedCount, NODE_LIMIT, Node, Peering, Ports, Provider, Readiness, Transport};
@@ -376,6 +377,8 @@ pub(crate) mod tests {
             cluster: [].into(),
             mutant: None,
             joins: None,
+            contact: None,
+            is_empty: true,
             loses_power: false,
         }
     }

@@ -1,10 +1,12 @@
 //! Options that do not go together are rejected before the run, with the reason and what to do instead.
 
+use std::collections::BTreeSet;
+
 use anyhow::{bail, ensure};
 use checker::Claim;
 use nemesis::schedule::Quorum;
 use nemesis::{Kind, Nemesis};
-use targets::{CatchUp, Node, Start, Target};
+use targets::{CatchUp, Control, Node, Start, Target};
 use workloads::{Feature, Reads, Workload};
 
 use super::{Net, Plan, own_workload};
@@ -20,7 +22,7 @@ pub(crate) const SHARED_SET: &str =
 pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
     let rules = [external, clients, keys, target_options, network, fault_options, messages, catch_up, claim];
     rules.iter().try_for_each(|rule| rule(plan)).map_err(usage)?;
-    plan.nemesis.iter().try_for_each(|nemesis| operation(&*plan.target, nemesis))
+    plan.nemesis.iter().try_for_each(|nemesis| operation(plan, nemesis))
 }
 
 fn keys(plan: &Plan) -> anyhow::Result<()> {
@@ -237,7 +239,9 @@ fn catch_up(plan: &Plan) -> anyhow::Result<()> {
             Kind::Membership => CatchUp::AsNewMember,
             _ => continue,
         };
-        if let Some(why) = plan.target.control().obstacle(catch_up) {
+        // One role without an obstacle is enough.
+        let obstacles = controls(plan).into_iter().map(|control| control.obstacle(catch_up));
+        if let Some(why) = obstacles.min().flatten() {
             bail!("--nemesis {kind}: {why}");
         }
     }
@@ -283,19 +287,36 @@ fn messages(plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Operations that the target does not offer.
-fn operation(target: &dyn Target, nemesis: &Nemesis) -> anyhow::Result<()> {
-    let name = target.name();
-    let offered = target.control().operations();
-    let has_none = target.control().operator().is_none();
+/// What can be asked or ordered of each role.
+pub(super) fn controls(plan: &Plan) -> Vec<&dyn Control> {
+    plan.roles().all().iter().map(|role| plan.target.control_of(&role.name)).collect()
+}
+
+/// The operations of all roles.
+pub(super) fn operations(plan: &Plan) -> Vec<&str> {
+    let mut all: Vec<&str> = controls(plan).into_iter().flat_map(Control::operations).collect();
+    let mut seen = BTreeSet::new();
+    all.retain(|name| seen.insert(*name));
+    all
+}
+
+/// Operations that no role offers.
+fn operation(plan: &Plan, nemesis: &Nemesis) -> anyhow::Result<()> {
+    let name = plan.target.name();
+    let controls = controls(plan);
+    let offered = operations(plan);
+    let has_none = controls.iter().all(|control| control.operator().is_none());
     let reason = match (nemesis.kind(), nemesis.argument()) {
-        (Kind::Membership, _) if target.control().membership().is_none() => {
+        (Kind::Membership, _) if controls.iter().all(|control| control.membership().is_none()) => {
             "offers no membership changes".to_owned()
         }
         (Kind::Transfer, _) if has_none => "offers no operations".to_owned(),
+        (Kind::Transfer, _) if !controls.iter().any(|control| control.offers_transfer()) => {
+            "offers no leader transfer; it needs [status], and `transfer` in [operations]".to_owned()
+        }
         (Kind::Operation, _) if has_none || offered.is_empty() => "offers no operations".to_owned(),
         (Kind::Operation, Some(operation)) if !offered.contains(&operation) => {
-            format!("offers no such operation; {}", spelling::instead(operation, offered, None))
+            format!("offers no such operation; {}", spelling::instead(operation, &offered, None))
         }
         _ => return Ok(()),
     };

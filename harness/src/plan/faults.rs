@@ -124,7 +124,7 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         None => Kind::ALL.into_iter().filter(is_included).map(Nemesis::from).collect(),
     };
     let operations =
-        plan.target.control().operations().iter().map(|name| format!("{}:{name}", Kind::Operation));
+        applicable::operations(plan).into_iter().map(|name| format!("{}:{name}", Kind::Operation));
     candidates.extend(parse_nemeses(&operations.collect::<Vec<_>>())?);
     if candidates.contains(&Kind::Power.into()) {
         candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
@@ -166,7 +166,9 @@ pub(crate) fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>
         _ if event.needs_disks() => no_disks.clone(),
         _ if event.needs_links() => no_links(plan),
         Event::Asked
-            if plan.target.control().operator().is_none() && plan.target.control().membership().is_none() =>
+            if applicable::controls(plan)
+                .iter()
+                .all(|control| control.operator().is_none() && control.membership().is_none()) =>
         {
             Some(format!("`{}` offers no operations", plan.target.name()))
         }

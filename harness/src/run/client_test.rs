@@ -113,6 +113,8 @@ async fn test(
     let deadline = cluster.initialize().await?;
 
     let mut clients = Clients::start(cluster, object, deadline, output).await?;
+    let _refused = cluster.write_through(&clients.home()).await;
+    verify_joins(cluster, output).await?;
     functions::call_all(offered, &mut clients, output).await?;
     functions::call_own(target, &mut clients.tested, output).await;
     if target.key_prefix().is_some() {
@@ -157,6 +159,7 @@ async fn without_faults(
          description"
     );
     cluster.ready().await?;
+    verify_joins(cluster, output).await?;
     // Followers may refuse operations.
     let mut home = &cluster.serving[0];
     for node in &cluster.serving {
@@ -170,6 +173,12 @@ async fn without_faults(
     own_functions::call_each(cluster, output).await?;
     further(target, cluster, output).await;
     output.line("Not tested", "faults: they need `read` and `write`, which show what an operation did");
+    Ok(())
+}
+
+/// Call it after a write of the harness, which separate clusters do not share.
+async fn verify_joins(cluster: &RunCluster, output: &Output<'_>) -> anyhow::Result<()> {
+    cluster.verify_joins().await?.iter().for_each(|doubt| output.line("Warning", doubt));
     Ok(())
 }
 

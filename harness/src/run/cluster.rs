@@ -4,7 +4,9 @@
 //! (processes, links).
 
 mod controls;
+mod formation;
 mod interface;
+mod joins;
 mod launcher;
 mod leader;
 mod network;
@@ -274,6 +276,8 @@ fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId
             cluster: cluster.clone(),
             mutant: plan.options.mutant.clone(),
             joins: None,
+            contact: None,
+            is_empty: true,
             loses_power: loses_power && role.keeps_data,
         };
         (node.clone(), launch)

@@ -133,6 +133,10 @@ impl Run<'_> {
 
         let cluster = &self.cluster;
         cluster.ready().await?;
+        for detail in cluster.verify_joins().await? {
+            self.sink.caveat(Caveat::LossHint { detail: detail.clone() });
+            self.sink.caveat(Caveat::Untested { detail });
+        }
         cluster.prepare_clients(self.plan.concurrency).await?;
         self.recorder.run_event(RunEvent::FirstAcknowledged { time: self.recorder.clock.now() }).await;
         self.recorder.phase(RunPhase::Ready).await;

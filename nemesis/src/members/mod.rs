@@ -114,7 +114,8 @@ impl Member<'_> {
             let added = self.change(Operation::Add(node.clone()), at, cluster.change_limit()).await?;
             let members = repeat(cluster.change_limit(), || self.listed_by(&added.asked, itself)).await;
             let members = members.map_err(|error| error.about(format_args!("{node} was added, but")))?;
-            processes.set_joining(node, cluster.arguments_to_join(node, &members));
+            cluster.prepare_join(node, &members).await;
+            processes.set_place(node, Place::Joining);
         }
         let deadline = Deadline::after(READY_LIMIT);
         while let Err(error) = bring_up(cluster, node).await {
@@ -125,6 +126,7 @@ impl Member<'_> {
                 error => return Err(error),
             }
         }
+        self.request_join().await?;
         self.change(Operation::Promote(node.clone()), None, cluster.change_limit()).await?;
         processes.set_place(node, Place::Returning);
         let listed = repeat(cluster.change_limit(), || self.majority_lists()).await?;
@@ -134,14 +136,33 @@ impl Member<'_> {
         }
         processes.stop_tolerating_failures(node);
         processes.set_place(node, Place::Settled);
+        cluster.complete_join(node);
         Ok(listed)
     }
 
-    /// Deletes its data while it has no process, and verifies that nothing is left.
+    /// Prepares its return without data and without a change of members.
+    pub(crate) async fn prepare_return(self) {
+        let roles = self.cluster.roles();
+        let members = roles.of(self.node).into_iter().flat_map(|role| role.nodes.clone()).collect();
+        self.cluster.prepare_join(self.node, &members).await;
+    }
+
+    pub(crate) async fn request_join(self) -> Reply<()> {
+        repeat(self.cluster.change_limit(), || self.cluster.request_join(self.node)).await
+    }
+
+    /// Deletes its data while it has no process, and verifies that nothing is left. Its configuration
+    /// files are written again.
     pub(crate) async fn empty(self) -> Result<Contents, FaultError> {
         let (processes, node, directory) =
             (self.cluster.processes(), self.node, self.cluster.data(self.node));
-        let empty = |data: &Path| Ok((data_directory::empty(data)?, data_directory::contents(data)?));
+        let files = self.cluster.initial_files(node);
+        let empty = move |data: &Path| {
+            let held = data_directory::empty(data)?;
+            let left = data_directory::contents(data)?;
+            data_directory::write(data, &files)?;
+            Ok((held, left))
+        };
         let failed = |source| ProcessError::Data(node.clone(), source);
         let (held, left) = match processes.disk(node) {
             Some(_) => processes.offline(node, move |disk| empty(&disk.directory)).await?,

@@ -72,6 +72,8 @@ impl Fault for Wipe {
         } else {
             make_dispensable(cluster, node).await?;
             cluster.processes().set_place(node, Place::Returning);
+            // Whichever fault starts it next, it must not create a second cluster.
+            member.prepare_return().await;
             None
         };
         self.lost = member.empty().await?;
@@ -94,9 +96,18 @@ impl Fault for Wipe {
         if cluster.can_remove(node) {
             return Member { cluster, node }.rejoin(None).await;
         }
+
+        // The leader may have changed since the node was emptied.
+        let member = Member { cluster, node };
+        if !cluster.processes().is_settled(node) {
+            member.prepare_return().await;
+        }
         let identity = bring_up(cluster, node).await?;
+        member.request_join().await?;
+
         cluster.settle(std::slice::from_ref(node), READY_LIMIT).await.map_err(FaultError::NotVerified)?;
         cluster.processes().set_place(node, Place::Settled);
+        cluster.complete_join(node);
         Ok(format!("{node} ({identity}) answers and has caught up"))
     }
 }

@@ -214,9 +214,19 @@ impl Processes {
         });
     }
 
-    /// Makes a node a new member, which starts with these arguments; the first is the name of the program.
-    pub(crate) fn set_joining(&self, node: &NodeId, arguments: Vec<String>) {
-        self.modify(node, |state| (state.place, state.command.arguments) = (Place::Joining, arguments));
+    /// Sets the arguments of the next starts; the first is the name of the program.
+    pub fn set_arguments(&self, node: &NodeId, arguments: Vec<String>) {
+        self.modify(node, |state| state.command.arguments = arguments);
+    }
+
+    /// Sets the environment of the next starts.
+    pub fn set_environment(&self, node: &NodeId, environment: Vec<(String, String)>) {
+        self.modify(node, |state| {
+            state.command.environment = environment;
+            if state.clock.is_some() {
+                super::disable_leak_check(&mut state.command.environment);
+            }
+        });
     }
 
     /// Remembers that a fault could not bring back its nodes, which are those that are not settled.

@@ -209,10 +209,10 @@ impl Cluster for FakeCluster {
         }
     }
 
-    fn arguments_to_join(&self, _node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
+    async fn prepare_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) {
         // The process treats them as names of tests, and has none with these names.
         let members = members.iter().map(|member| format!("joins-{member}"));
-        role_arguments("node").into_iter().chain(members).collect()
+        self.processes.set_arguments(node, role_arguments("node").into_iter().chain(members).collect());
     }
 
     fn data(&self, node: &NodeId) -> PathBuf {

@@ -7,8 +7,10 @@ use std::slice;
 use history::NodeId;
 use toml::Spanned;
 
-use super::file::{Client, Description, Members, Question, Ready, TextError};
-use super::template::{Template, Values};
+use super::action::Action;
+use super::file::{Client, Description, Question, Ready, TextError};
+use super::joins::START_ARGS;
+use super::template::{Template, Values, names};
 use super::{Ports, status};
 use crate::template::{RUN, Secrets, missing, own_value, variable};
 
@@ -18,6 +20,7 @@ const EVERYWHERE: &[&str] = &["port", "here", "server", "packages", "python"];
 /// Those of a node's command, environment and files.
 const OF_NODE: &[&str] = &[
     "index",
+    "index0",
     "name",
     "ip",
     "advertised",
@@ -28,21 +31,41 @@ const OF_NODE: &[&str] = &[
     "others",
     "others...",
     "nodes",
+    "first.ip",
+    "first.name",
+    "first.index",
+    "first.index0",
+    START_ARGS,
 ];
 /// Those of log files.
-const OF_LOG: &[&str] = &["index", "name", "data", "dir"];
+const OF_LOG: &[&str] = &["index", "index0", "name", "data", "dir"];
 /// Those of one peer.
-const OF_PEER: &[&str] = &["peer.ip", "peer.name", "peer.index"];
+const OF_PEER: &[&str] = &["peer.ip", "peer.name", "peer.index", "peer.index0"];
 /// Those of the command that initializes the cluster.
 const OF_CLUSTER: &[&str] = &["ip", "peers", "peers...", "nodes"];
 /// Those of a client program.
-const OF_CLIENT: &[&str] = &["index", "name", "ip", "addresses", "timeout_ms", RUN];
+const OF_CLIENT: &[&str] = &["index", "index0", "name", "ip", "addresses", "timeout_ms", RUN];
 /// Those of questions about a node.
-const OF_QUESTION: &[&str] = &["ip", "advertised"];
-/// Those of commands that change the members.
-const OF_MEMBER: &[&str] = &["ip", "advertised", "member.ip", "name"];
+const OF_QUESTION: &[&str] = &["ip", "advertised", "name", "index", "index0"];
+/// Those of `[members]` and `[operations]`.
+const OF_MEMBER: &[&str] = &["ip", "advertised", "member.ip", "name", "index", "index0"];
+/// Those of the requests that form a cluster.
+const OF_JOIN: &[&str] = &[
+    "ip",
+    "advertised",
+    "member.ip",
+    "name",
+    "index",
+    "index0",
+    "peers",
+    "peers...",
+    "first.ip",
+    "first.name",
+    "first.index",
+    "first.index0",
+];
 /// Those of commands for faults.
-const OF_FAULT: &[&str] = &["node", "index", "name", "ip"];
+const OF_FAULT: &[&str] = &["node", "index", "index0", "name", "ip"];
 
 /// The placeholders of all places, beside `env.NAME` and `value.NAME`.
 pub(super) const PLACES: [&[&str]; 8] =
@@ -81,7 +104,7 @@ pub(super) fn inner_path(name: &Spanned<String>) -> Result<PathBuf, TextError> {
     Ok(path)
 }
 
-/// The URL of `ready` with its place in the file, and that of `status.ask`, whose place is unknown.
+/// The URLs that the harness requests, with their places in the file. That of `status.ask` is unknown.
 fn urls(description: &Description) -> Vec<(&Template, Option<Range<usize>>)> {
     let mut urls = Vec::new();
     if let Some(ready) = &description.ready
@@ -92,7 +115,19 @@ fn urls(description: &Description) -> Vec<(&Template, Option<Range<usize>>)> {
     if let Some(Question::Url(url)) = description.status.as_ref().map(|status| &status.ask) {
         urls.push((url, None));
     }
+    let requested = actions(description).flat_map(|(action, _)| action.urls());
+    urls.extend(requested.map(|url| (url.get_ref(), Some(url.span()))));
     urls
+}
+
+/// All actions of a description, each with the placeholders of its place.
+fn actions(description: &Description) -> impl Iterator<Item = (&Action, &'static [&'static str])> {
+    let members = description.members.iter();
+    let members =
+        members.flat_map(|members| [&members.list].into_iter().chain(&members.add).chain(&members.remove));
+
+    let later = members.chain(description.operations.actions()).map(|action| (action, OF_MEMBER));
+    later.chain(description.start_requests().map(|action| (action, OF_JOIN)))
 }
 
 pub(super) fn ports(description: &Description, mut values: Values) -> Result<Ports, TextError> {
@@ -111,6 +146,7 @@ pub(super) fn ports(description: &Description, mut values: Values) -> Result<Por
     let mut clients = Vec::from_iter(has_port.then(|| description.port()));
     clients.extend(description.ports.iter().filter(|port| **port != description.port()));
     status.retain(|port| !clients.contains(port));
+    status.sort_unstable();
     status.dedup();
     if clients.contains(&0) {
         return Err("port: must be between 1 and 65535".to_owned().into());
@@ -119,8 +155,10 @@ pub(super) fn ports(description: &Description, mut values: Values) -> Result<Por
     let role = &description.role;
     let mut peers = description.peer_ports.clone();
     let lack_proxies = peers.is_empty() && (!role.is_named() || role.has_peers());
-    if role.is_named() {
-        // Other roles use it as clients do.
+    let names_first =
+        commands(description).iter().any(|(words, _)| names(words).any(|name| name == "first.ip"));
+    if role.is_named() || names_first && !lack_proxies {
+        // Other roles, and nodes that join, use it as clients do.
         let unlisted = |port: &u16| !description.peer_ports.contains(port);
         peers.extend(clients.iter().chain(&status).copied().filter(unlisted));
     }
@@ -138,8 +176,10 @@ pub(super) fn commands(description: &Description) -> Vec<(&[Spanned<Template>], 
     if let Some(Question::Command(words)) = description.status.as_ref().map(|status| &status.ask) {
         all.push((words, OF_QUESTION));
     }
-    if let Some(Members { list, add, remove, join, .. }) = &description.members {
-        all.extend([(&list[..], OF_MEMBER), (add, OF_MEMBER), (remove, OF_MEMBER), (join, OF_NODE)]);
+    all.extend(description.start_arguments().map(|(_, words)| (&words[..], OF_NODE)));
+    all.extend(description.members.iter().map(|members| (&members.join[..], OF_NODE)));
+    for (action, allowed) in actions(description) {
+        all.extend(action.templates().into_iter().map(|words| (words, allowed)));
     }
     for workload in description.workload.values() {
         all.extend([(&workload.model[..], &[][..]), (&workload.check, &[])]);
@@ -170,6 +210,11 @@ pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextErr
             let checked = placeholders_of(word.get_ref(), allowed, description, &mut secrets);
             checked.map_err(|reason| TextError::at(word.span(), reason))?;
         }
+    }
+    for pattern in description.status.iter().flat_map(|status| status.patterns()) {
+        let allowed: Vec<&str> = pattern.0.0.names().collect();
+        placeholders_of(&pattern.0, &allowed, description, &mut secrets)
+            .map_err(|reason| format!("status: {reason}"))?;
     }
     // In a URL, a placeholder without a value is sent as it stands, which a server may accept.
     urls(description).iter().for_each(|(url, _)| secrets.add_set_variables(&url.0));

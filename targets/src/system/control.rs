@@ -1,4 +1,4 @@
-//! What a description lets a run ask or order: `[status]`, `[members]` and `[fault.NAME]`.
+//! What a description lets a run ask or order: `[status]`, `[members]`, `[operations]` and `[fault.NAME]`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,15 +8,20 @@ use history::NodeId;
 use internal::cluster::CustomFault;
 
 use super::System;
-use super::file::{Client, Words};
+use super::file::{Client, Description, TextError, Words};
 use super::running::FaultTable;
 use super::template::index;
 use crate::program::ClientPrograms;
-use crate::{CatchUp, Control, Leadership, Membership, Routes, StatusFields, StatusProbe};
+use crate::{
+    CatchUp, Control, Joins, Leadership, Membership, Operator, Routes, StatusFields, StatusProbe, Terms,
+};
 
 impl Control for System {
     fn status_probe(&self, routes: &Routes) -> Box<dyn StatusProbe> {
-        let advertised = routes.endpoints.iter().map(|(node, asked)| (*asked, routes.advertised[node].ip()));
+        let advertised = routes
+            .endpoints
+            .iter()
+            .map(|(node, asked)| (*asked, (node.clone(), routes.advertised[node].ip())));
         let probe = self.probe(advertised.collect());
 
         match &self.description.client {
@@ -39,8 +44,34 @@ impl Control for System {
     }
 
     fn membership(&self) -> Option<Box<dyn Membership>> {
-        self.description.members.as_ref()?;
+        self.description.members.as_ref()?.add.as_ref()?;
         Some(Box::new(self.clone()))
+    }
+
+    fn member_list(&self) -> Option<&dyn Membership> {
+        self.description.members.is_some().then_some(self)
+    }
+
+    fn joins(&self) -> Option<&dyn Joins> {
+        self.description.starts_in_order().then_some(self)
+    }
+
+    fn terms(&self) -> Option<Terms> {
+        let status = self.description.status.as_ref().filter(|status| status.term.is_some())?;
+        let is_raft = status.raft_terms.as_ref().is_some_and(|is_raft| *is_raft.get_ref());
+        Some(if is_raft { Terms::Raft } else { Terms::Informal })
+    }
+
+    fn operations(&self) -> Vec<&str> {
+        self.description.operations.named.keys().map(String::as_str).collect()
+    }
+
+    fn offers_transfer(&self) -> bool {
+        self.description.operations.transfer.is_some() && self.reports().leader
+    }
+
+    fn operator(&self) -> Option<Box<dyn Operator>> {
+        if self.description.operations.is_empty() { None } else { Some(Box::new(self.clone())) }
     }
 
     fn obstacle(&self, _catch_up: CatchUp) -> Option<String> {
@@ -63,6 +94,31 @@ impl Control for System {
         };
         let [start, heal, check] = [start, heal, check].map(line);
         Some(CustomFault { start, heal, check, directory: self.here.clone(), timeout: *timeout })
+    }
+}
+
+impl Description {
+    /// Checks the keys that need another key.
+    pub(super) fn check_control(&self) -> Result<(), TextError> {
+        if let Some(status) = self.status.as_ref().filter(|status| status.term.is_none())
+            && let Some(is_raft) = status.raft_terms.as_ref().filter(|is_raft| *is_raft.get_ref())
+        {
+            return Err(TextError::at(is_raft.span(), "add `term`, the text before the number of the term"));
+        }
+
+        if let Some(members) = &self.members
+            && let Some(only) = members.add.as_ref().xor(members.remove.as_ref())
+        {
+            return Err(
+                only.mistake("`add` and `remove` need each other; for the first start use `join_request`")
+            );
+        }
+
+        let lacks_leader = self.status.is_none() && !matches!(self.client, Client::Program(_));
+        match self.operations.transfer.as_ref().filter(|_| lacks_leader) {
+            Some(transfer) => Err(transfer.mistake("add [status], which shows the leader")),
+            None => Ok(()),
+        }
     }
 }
 

@@ -16,8 +16,12 @@ use toml::Spanned;
 use toml::de::DeTable;
 use workloads::own::Operation;
 
+use super::action::Action;
+use super::joins::Workdir;
+use super::operations::Operations;
 use super::roles::RoleContext;
 use super::running::{FaultTable, Nodes};
+use super::status_patterns::Pattern;
 use super::template::Template;
 use crate::StopSignal;
 use crate::declared::{Protocol, Table};
@@ -73,6 +77,21 @@ pub(super) struct Description {
     pub(super) ready: Option<Spanned<Ready>>,
     #[serde(default)]
     pub(super) init: Words,
+    /// This and the next four are further arguments for some starts: see [`Self::command_of`].
+    #[serde(default)]
+    pub(super) first_node: Words,
+    #[serde(default)]
+    pub(super) other_nodes: Words,
+    #[serde(default)]
+    pub(super) first_start: Words,
+    #[serde(default)]
+    pub(super) bootstrap: Words,
+    #[serde(default)]
+    pub(super) join: Words,
+    pub(super) bootstrap_request: Option<Action>,
+    pub(super) join_request: Option<Action>,
+    #[serde(default)]
+    pub(super) workdir: Workdir,
     #[serde(default)]
     pub(super) version: Words,
     /// The log files that nodes write themselves, as patterns of paths.
@@ -113,6 +132,8 @@ pub(super) struct Description {
     pub(super) settle: Option<Duration>,
     pub(super) status: Option<Status>,
     pub(super) members: Option<Members>,
+    #[serde(default)]
+    pub(super) operations: Operations,
     /// The workloads of the user.
     #[serde(default)]
     pub(super) workload: BTreeMap<Spanned<String>, OwnWorkload>,
@@ -203,11 +224,13 @@ pub(super) struct Status {
     /// A URL, or a command that prints the state.
     pub(super) ask: Question,
     /// The leader's state contains this text.
-    pub(super) leader: String,
+    pub(super) leader: Pattern,
     /// The text before the number of the term.
-    pub(super) term: Option<String>,
+    pub(super) term: Option<Pattern>,
+    /// Whether a term has at most one leader, and a node never forgets its term.
+    pub(super) raft_terms: Option<Spanned<bool>>,
     /// The text before the number of the last applied entry.
-    pub(super) applied: Option<String>,
+    pub(super) applied: Option<Pattern>,
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) timeout: Option<Duration>,
 }
@@ -219,14 +242,14 @@ pub(super) enum Question {
     Command(Words),
 }
 
-/// The commands that change the members.
+/// How to list the members, and how to change them.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Members {
     /// Prints the addresses or names of all members.
-    pub(super) list: Words,
-    pub(super) add: Words,
-    pub(super) remove: Words,
+    pub(super) list: Action,
+    pub(super) add: Option<Action>,
+    pub(super) remove: Option<Action>,
     /// Further arguments of a node that joins.
     #[serde(default)]
     pub(super) join: Words,

@@ -6,6 +6,7 @@
 //!
 //! Start reading at [`System`], then `file` and `target`.
 
+mod action;
 mod check;
 mod clients;
 mod configuration;
@@ -13,12 +14,15 @@ mod control;
 mod file;
 mod installed;
 mod installers;
+mod joins;
+mod operations;
 mod roles;
 mod running;
 mod search_path;
 mod server;
 mod setting;
 mod status;
+mod status_patterns;
 mod target;
 mod template;
 mod workload;
@@ -137,6 +141,8 @@ impl System {
         }
         let mut secrets = check::placeholders(&description)?;
         check::logs(&description)?;
+        description.check_start_args()?;
+        description.check_control()?;
         workload::check(&description)?;
 
         let mut files = Vec::new();

@@ -14,6 +14,7 @@ use workloads::own::interned;
 
 use super::System;
 use super::file::{Client, Description, Ready, Words, seconds, time};
+use super::joins::Workdir;
 use super::template::names;
 use crate::template::RUN;
 use crate::{Configuration, StopSignal};
@@ -134,9 +135,9 @@ impl Description {
     }
 
     /// The keys that describe the processes, files and network of nodes, and whether they are there.
-    fn keys_of_started_nodes(&self) -> [(&'static str, bool); 17] {
+    fn keys_of_started_nodes(&self) -> Vec<(&'static str, bool)> {
         let reads_log = self.ready.as_ref().is_some_and(|ready| matches!(ready.get_ref(), Ready::Log(_)));
-        [
+        let mut keys = vec![
             ("command", !self.lacks_command()),
             ("port", self.port.is_some()),
             ("ports", !self.ports.is_empty()),
@@ -154,7 +155,13 @@ impl Description {
             ("refuses_root", self.refuses_root),
             ("stop_signal", self.stop_signal != StopSignal::default()),
             ("ready = \"log: …\"", reads_log),
-        ]
+            ("bootstrap_request", self.bootstrap_request.is_some()),
+            ("join_request", self.join_request.is_some()),
+            ("workdir", self.workdir != Workdir::default()),
+            ("operations", !self.operations.is_empty()),
+        ];
+        keys.extend(self.start_arguments().map(|(key, words)| (key, !words.is_empty())));
+        keys
     }
 }
 

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use history::NodeId;
 
 use super::System;
+use super::joins::Workdir;
 use super::roles::BuiltIn;
-use super::template::{Values, index};
+use super::template::Values;
 use crate::{Configuration, Executable, Launch, NodeCommand, ProcessOptions, Server, Start};
 
 impl Server for System {
@@ -30,15 +31,14 @@ impl Server for System {
             stop_signal: self.description.stop_signal,
             refuses_root: self.description.refuses_root,
             needs_short_path: true,
+            starts_in_data: self.description.workdir == Workdir::Data,
             downgrade_refusals: built_in.unwrap_or_default().downgrade_refusals,
         }
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
         let values = self.of_node(launch);
-        let joins = self.description.members.as_ref().filter(|_| launch.joins.is_some());
-        let further = joins.into_iter().flat_map(|members| self.words(&members.join, &values));
-        let args = self.words(self.description.command.get_ref(), &values).into_iter().skip(1).chain(further);
+        let args = self.words(&self.description.command_of(launch), &values).into_iter().skip(1);
         let env =
             self.description.env.iter().map(|(name, value)| (name.clone(), values.fill(value.get_ref())));
         let env = self.search_path().into_iter().chain(env);
@@ -98,6 +98,7 @@ impl System {
         let mut values = self
             .common()
             .of(&launch.node)
+            .with_first(launch)
             .with("ip", launch.client_listen.ip())
             .with("advertised", launch.peers[&launch.node].ip())
             .with("data", launch.data.display())
@@ -114,7 +115,7 @@ impl System {
 
     /// The values of one entry in a list of nodes.
     pub(super) fn of_peer(&self, node: &NodeId, address: SocketAddr) -> Values {
-        self.common().with("peer.ip", address.ip()).with("peer.name", node).with("peer.index", index(node))
+        self.common().of_other("peer", node, address.ip())
     }
 
     /// The built-in server that `from` names.

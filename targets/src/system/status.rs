@@ -11,16 +11,18 @@ use async_trait::async_trait;
 use history::NodeId;
 use internal::cluster::Reply;
 use internal::cluster::RequestError::Unanswered;
+use internal::text::shortened;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use workloads::outcome::Exchange;
 
 use super::System;
-use super::file::{Members, Question, Ready, Status, Words};
+use super::action::{Action, Parties, SHOWN_CHARS};
+use super::file::{Members, Question, Ready, Status};
 use super::template::Values;
 use crate::target::{Membership, StatusProbe};
-use crate::{Leadership, Peer, Replica, http};
+use crate::{Leadership, Peer, Replica, ReportedStatus, StatusPoll, http};
 
 /// The time limit of an answer on loopback.
 const LIMIT: Duration = Duration::from_millis(500);
@@ -40,8 +42,8 @@ struct Probe {
     here: PathBuf,
     ready: Option<Ready>,
     status: Option<Status>,
-    /// What each node advertises to the others, by the address at which it is asked.
-    advertised: BTreeMap<SocketAddr, IpAddr>,
+    /// Each node and what it advertises to the others, by the address at which it is asked.
+    advertised: BTreeMap<SocketAddr, (NodeId, IpAddr)>,
     answers: Mutex<BTreeMap<SocketAddr, Arc<Answers>>>,
 }
 
@@ -51,6 +53,7 @@ struct Answers {
     asking: tokio::sync::Mutex<()>,
     /// The last answer or error, and when it came.
     last: Mutex<Option<(Instant, Result<String, String>)>>,
+    last_poll: Mutex<Option<StatusPoll>>,
 }
 
 impl Answers {
@@ -63,7 +66,7 @@ impl Answers {
 
 impl System {
     /// Asks nodes for their state. `advertised` has what each node advertises to the others, by the address at which it is asked.
-    pub(super) fn probe(&self, advertised: BTreeMap<SocketAddr, IpAddr>) -> Box<dyn StatusProbe> {
+    pub(super) fn probe(&self, advertised: BTreeMap<SocketAddr, (NodeId, IpAddr)>) -> Box<dyn StatusProbe> {
         Box::new(Arc::new(Probe {
             http: http::client(LIMIT),
             values: self.common(),
@@ -75,24 +78,26 @@ impl System {
         }))
     }
 
-    /// Runs one of the commands of `[members]`.
+    /// Executes one of the actions of `[members]`.
     async fn administer(
         &self,
-        command: fn(&Members) -> &Words,
+        action: fn(&Members) -> Option<&Action>,
         contact: &Peer,
         member: &Peer,
     ) -> Reply<String> {
         let members = self.description.members.as_ref().ok_or("there is no [members]")?;
-        let values = self.common().with("ip", contact.client.ip()).with("advertised", contact.address.ip());
-        let values = values.with("member.ip", member.address.ip()).with("name", &member.node);
-        run(&values.words(command(members)), &self.here, members.timeout).await
+        let action = action(members).ok_or("[members] has only `list`")?;
+        self.perform(action, Parties::new(contact, member), members.timeout).await
     }
 }
 
 impl Probe {
     fn values(&self, node: SocketAddr) -> Values {
-        let advertised = self.advertised.get(&node).copied().unwrap_or(node.ip());
-        self.values.clone().at(node).with("advertised", advertised)
+        let values = self.values.clone().at(node);
+        match self.advertised.get(&node) {
+            Some((name, advertised)) => values.of(name).with("advertised", advertised),
+            None => values.with("advertised", node.ip()),
+        }
     }
 
     fn answers(&self, node: SocketAddr) -> Arc<Answers> {
@@ -114,6 +119,7 @@ impl Probe {
         let Some(status) = &self.status else { return Err("there is no [status]".to_owned()) };
         let answers = self.answers(node);
         let _one_at_a_time;
+        let mut sent = Instant::now();
         let answer = match &status.ask {
             Question::Url(url) => {
                 self.get(&self.values(node).fill(url), status.timeout.unwrap_or(LIMIT)).await
@@ -123,11 +129,16 @@ impl Probe {
                 if let Some(answer) = answers.within(COMMAND_PERIOD) {
                     return answer;
                 }
+                sent = Instant::now();
                 let (words, limit) =
                     (self.values(node).words(words), status.timeout.unwrap_or(COMMAND_LIMIT));
                 run(&words, &self.here, limit).await.map_err(|error| error.to_string())
             }
         };
+        if let Ok(response) = &answer {
+            let status = status.read(response, &self.values(node));
+            *answers.last_poll.lock() = Some(StatusPoll { sent, received: Instant::now(), status });
+        }
         *answers.last.lock() = Some((Instant::now(), answer.clone()));
         answer
     }
@@ -143,7 +154,7 @@ impl Probe {
 }
 
 /// Runs a command without a shell, in a folder; returns what it printed.
-async fn run(words: &[String], folder: &Path, limit: Duration) -> Reply<String> {
+pub(super) async fn run(words: &[String], folder: &Path, limit: Duration) -> Reply<String> {
     let (program, arguments) = words.split_first().ok_or("the command is empty")?;
     let mut command = tokio::process::Command::new(program);
     command.args(arguments).current_dir(folder).stdin(Stdio::null()).kill_on_drop(true);
@@ -173,14 +184,6 @@ pub(super) fn address(url: &str) -> Result<SocketAddr, String> {
     place.parse().map_err(|_| format!("`{place}` is no address with a port; write `{{ip}}:PORT`"))
 }
 
-/// The number that follows a text, perhaps after blanks or a quotation mark.
-fn number_after(state: &str, text: &str) -> Option<u64> {
-    let (_, rest) = state.split_once(text)?;
-    let digits = rest.trim_start_matches([' ', '"', ':', '=']);
-    let end = digits.find(|c: char| !c.is_ascii_digit()).unwrap_or(digits.len());
-    digits[..end].parse().ok()
-}
-
 #[async_trait]
 impl StatusProbe for Arc<Probe> {
     async fn leadership(&self, client: SocketAddr) -> Option<Leadership> {
@@ -190,18 +193,36 @@ impl StatusProbe for Arc<Probe> {
             return None;
         };
         let state = self.clone().state(client).await?;
-        let term = status.term.as_ref().and_then(|text| number_after(&state, text)).unwrap_or(0);
-        Some(Leadership { leads: state.contains(&status.leader), term })
+        let ReportedStatus { leads, term, .. } = status.read(&state, &self.values(client));
+        Some(Leadership { leads, term: term.unwrap_or_default() })
     }
 
     async fn replica(&self, client: SocketAddr) -> Option<Replica> {
         let state = self.clone().state(client).await?;
-        let applied = number_after(&state, self.status.as_ref()?.applied.as_ref()?)?;
+        let applied = self.status.as_ref()?.read(&state, &self.values(client)).applied?;
         Some(Replica { applied, digest: String::new() })
     }
 
+    async fn reported(&self, client: SocketAddr) -> Option<ReportedStatus> {
+        self.clone().ask(client).await.ok()?;
+        self.last_poll(client).map(|poll| poll.status)
+    }
+
+    async fn explanation(&self, client: SocketAddr) -> Option<String> {
+        let status = self.status.as_ref()?;
+        let explained = |response: String| {
+            let shown = shortened(&response, SHOWN_CHARS).split_whitespace().collect::<Vec<_>>().join(" ");
+            format!("← {shown}\n{}", status.explain(&response, &self.values(client)))
+        };
+        Some(self.clone().ask(client).await.map_or_else(|error| error, explained))
+    }
+
+    fn last_poll(&self, client: SocketAddr) -> Option<StatusPoll> {
+        *self.answers(client).last_poll.lock()
+    }
+
     fn why_no_leader(&self, client: SocketAddr) -> Option<String> {
-        let leader = &self.status.as_ref()?.leader;
+        let leader = self.status.as_ref()?.leader.shown(&self.values(client));
         Some(match self.answers(client).within(Duration::MAX)? {
             Ok(answer) => format!("`{leader}` is not in the answer: {answer}"),
             Err(error) => error,
@@ -229,15 +250,15 @@ impl Membership for System {
     }
 
     async fn members(&self, contact: &Peer, nodes: &[Peer]) -> Reply<BTreeSet<NodeId>> {
-        Ok(named(&self.administer(|members| &members.list, contact, contact).await?, nodes))
+        Ok(named(&self.administer(|members| Some(&members.list), contact, contact).await?, nodes))
     }
 
     async fn add(&self, contact: &Peer, member: &Peer) -> Reply<String> {
-        self.administer(|members| &members.add, contact, member).await
+        self.administer(|members| members.add.as_ref(), contact, member).await
     }
 
     async fn remove(&self, contact: &Peer, member: &Peer) -> Reply<String> {
-        self.administer(|members| &members.remove, contact, member).await
+        self.administer(|members| members.remove.as_ref(), contact, member).await
     }
 }
 
@@ -256,15 +277,6 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-
-    #[test]
-    fn numbers_are_read_from_json_and_from_lines() {
-        assert_eq!(number_after(r#"{"term": 12, "applied":"345"}"#, r#""term""#), Some(12));
-        assert_eq!(number_after(r#"{"term": 12, "applied":"345"}"#, r#""applied""#), Some(345));
-        assert_eq!(number_after("role:master\nmaster_repl_offset:77\n", "master_repl_offset"), Some(77));
-        assert_eq!(number_after("role:master", "term"), None);
-        assert_eq!(number_after("term: none", "term"), None);
-    }
 
     #[test]
     fn address_of_a_url_needs_an_ip_address_and_a_port() {

@@ -3,7 +3,7 @@
 //! The names are those of [`PLACES`] and of roles, and others are mistakes.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use history::NodeId;
 use internal::lists::distinct;
@@ -44,7 +44,13 @@ impl Values {
 
     /// Adds the name of a node, and its number.
     pub(super) fn of(self, node: &NodeId) -> Self {
-        self.with("name", node).with("index", index(node))
+        self.with("name", node).with("index", index(node)).with("index0", index0(node))
+    }
+
+    /// Adds the same of another node, and its address: `{peer.name}`, `{peer.ip}`.
+    pub(super) fn of_other(self, prefix: &str, node: &NodeId, ip: IpAddr) -> Self {
+        let own = Self::default().of(node).with("ip", ip).texts;
+        own.into_iter().fold(self, |values, (name, value)| values.with(&format!("{prefix}.{name}"), value))
     }
 
     /// Adds the address at which it is reached.
@@ -76,6 +82,10 @@ pub(super) fn names(words: &[Spanned<Template>]) -> impl Iterator<Item = &str> {
 /// The number in the name of a node.
 pub(super) fn index(node: &NodeId) -> &str {
     node.0.rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default()
+}
+
+fn index0(node: &NodeId) -> usize {
+    index(node).parse().map_or(0, |number: usize| number.saturating_sub(1))
 }
 
 impl TryFrom<String> for Template {

@@ -229,7 +229,7 @@ fn probe(ask: &str, more: &str) -> (TempDir, Box<dyn StatusProbe>, SocketAddr) {
     let status = format!("[status]\nask = {ask}\nleader = \"leader 10.0.0.9\"\n{more}");
     let (dir, system) = read(&(FILE.to_owned() + &status));
     let node = SocketAddr::from(([127, 0, 0, 9], 8001));
-    let probe = system.probe([(node, [10, 0, 0, 9].into())].into());
+    let probe = system.probe([(node, (NodeId::numbered(1), [10, 0, 0, 9].into()))].into());
     (dir, probe, node)
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Instant;
 
 use async_trait::async_trait;
 use history::NodeId;
@@ -18,8 +19,13 @@ pub trait Control: Send + Sync {
     fn reports(&self) -> StatusFields;
 
     /// The names of the administrative operations, other than leadership transfer.
-    fn operations(&self) -> &[&str] {
-        &[]
+    fn operations(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// Whether the leader can be asked to transfer its leadership.
+    fn offers_transfer(&self) -> bool {
+        self.operator().is_some()
     }
 
     /// Creates a client for administrative operations; `None` when there are none.
@@ -29,6 +35,21 @@ pub trait Control: Send + Sync {
 
     /// Creates a client for membership changes; `None` when the members are fixed.
     fn membership(&self) -> Option<Box<dyn Membership>> {
+        None
+    }
+
+    /// The list by which a run verifies that all nodes have joined; `None` if there is none, or no need.
+    fn member_list(&self) -> Option<&dyn Membership> {
+        None
+    }
+
+    /// How nodes join one by one; `None` if they start together.
+    fn joins(&self) -> Option<&dyn Joins> {
+        None
+    }
+
+    /// What the terms of [`StatusProbe::last_poll`] mean; `None` if it has none.
+    fn terms(&self) -> Option<Terms> {
         None
     }
 
@@ -79,6 +100,31 @@ pub struct Leadership {
     pub term: u64,
 }
 
+/// What a system promises about its terms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Terms {
+    /// Only that the later of two leaders usually has the higher one.
+    Informal,
+    /// A term has at most one leader, and a node never forgets its term.
+    Raft,
+}
+
+/// What was read from one response to `[status]`. A number that could not be read is `None`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReportedStatus {
+    pub leads: bool,
+    pub term: Option<u64>,
+    pub applied: Option<u64>,
+}
+
+/// A status that a node had at some time between a request and its response.
+#[derive(Debug, Clone, Copy)]
+pub struct StatusPoll {
+    pub sent: Instant,
+    pub received: Instant,
+    pub status: ReportedStatus,
+}
+
 /// The state of a node's replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replica {
@@ -109,6 +155,21 @@ pub trait StatusProbe: Send + Sync {
         None
     }
 
+    /// Asks a node for its `[status]`; `None` when it did not respond, or the target has no such table.
+    async fn reported(&self, _client: SocketAddr) -> Option<ReportedStatus> {
+        None
+    }
+
+    /// The same in words, with what could not be read and the response itself; or the error.
+    async fn explanation(&self, _client: SocketAddr) -> Option<String> {
+        None
+    }
+
+    /// The last such response. It sends no request.
+    fn last_poll(&self, _client: SocketAddr) -> Option<StatusPoll> {
+        None
+    }
+
     /// Why the node did not count as the leader when it was asked last; `None` if that is unknown.
     fn why_no_leader(&self, _client: SocketAddr) -> Option<String> {
         None
@@ -133,11 +194,24 @@ pub trait StatusProbe: Send + Sync {
 /// Performs administrative operations, over connections that faults do not affect. Each returns what it did, or why it failed.
 #[async_trait]
 pub trait Operator: Send + Sync {
-    /// Requests a leadership transfer from the node with the client address `leader`. It does not wait for the new leader.
-    async fn transfer(&self, leader: SocketAddr, to: &Peer) -> Reply<String>;
+    /// Requests a leadership transfer from `leader`. It does not wait for the new leader.
+    async fn transfer(&self, leader: &Peer, to: &Peer) -> Reply<String>;
 
-    /// Performs one of the [`Control::operations`] on the node with the client address `node`.
-    async fn operate(&self, operation: &str, node: SocketAddr) -> Reply<String>;
+    /// Performs one of the [`Control::operations`] on a node.
+    async fn operate(&self, operation: &str, node: &Peer) -> Reply<String>;
+}
+
+/// The requests by which running nodes become a cluster. Each succeeds at once if arguments are enough for that.
+#[async_trait]
+pub trait Joins: Send + Sync {
+    /// Makes the first node a cluster of one.
+    async fn bootstrap(&self, first: &Peer) -> Reply<()>;
+
+    /// Makes a node a member of the cluster of `contact`. `members` include the new one.
+    async fn join(&self, contact: &Peer, member: &Peer, members: &[Peer]) -> Reply<()>;
+
+    /// The same for a node that has lost its data, and that the others know as a member.
+    async fn rejoin(&self, contact: &Peer, member: &Peer, members: &[Peer]) -> Reply<()>;
 }
 
 /// A node and its addresses.

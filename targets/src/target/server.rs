@@ -59,6 +59,8 @@ pub struct ProcessOptions {
     pub refuses_root: bool,
     /// Whether it may create Unix sockets in its directory, whose paths have to be short.
     pub needs_short_path: bool,
+    /// Whether its working directory is its data directory, and not the directory of the node.
+    pub starts_in_data: bool,
     /// Log messages of a build that is too old for data, or for a cluster, that a newer one has used. An exit
     /// with one of them is expected when an upgrade is reverted.
     pub downgrade_refusals: &'static [&'static str],
@@ -108,6 +110,10 @@ pub struct Launch {
     /// The members, including this node, when it joins an existing cluster with an empty data directory; `None` when it starts a
     /// new cluster together with the other nodes.
     pub joins: Option<BTreeSet<NodeId>>,
+    /// The member through which it joins that cluster.
+    pub contact: Option<NodeId>,
+    /// Whether it has no data yet: at its first start, and at the first after it has lost them.
+    pub is_empty: bool,
     /// Whether its disk can lose unsynced data.
     pub loses_power: bool,
 }

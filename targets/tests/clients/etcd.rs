@@ -138,9 +138,9 @@ async fn member_reports_its_status_and_is_administered() {
     let [member, other] = &nodes;
     let (operator, membership) = (Etcd.operator().unwrap(), Etcd.membership().unwrap());
     for operation in Etcd.operations() {
-        operator.operate(operation, client).await.expect(operation);
+        operator.operate(operation, member).await.expect(operation);
     }
-    operator.transfer(client, member).await.unwrap();
+    operator.transfer(member, member).await.unwrap();
     assert_eq!(membership.members(member, &nodes).await, Ok([member.node.clone()].into()));
     let refusal = format!("{} is not a member", other.address).into();
     assert_eq!(membership.remove(member, other).await, Err(refusal));

@@ -73,6 +73,8 @@ impl Server {
             cluster: BTreeMap::new(),
             mutant: None,
             joins: None,
+            contact: None,
+            is_empty: true,
             loses_power: false,
         };
         let started = Postgres.command(&launch);

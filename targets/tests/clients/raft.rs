@@ -67,7 +67,7 @@ async fn client_reads_members_only_after_their_change_is_committed() {
 async fn changes_reach_the_leader() {
     let ((leader, requests), (follower, _)) = (node(1, 7), node(2, 7));
     let membership = Raft.membership().unwrap();
-    Raft.operator().unwrap().transfer(leader.client, &follower).await.unwrap();
+    Raft.operator().unwrap().transfer(&leader, &follower).await.unwrap();
     membership.add(&leader, &follower).await.unwrap();
     membership.promote(&leader, &follower).await.unwrap();
     membership.remove(&follower, &leader).await.unwrap();

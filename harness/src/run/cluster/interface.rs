@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use history::{NodeId, Roles};
 use internal::cluster::Reply;
 use nemesis::{Cluster, CustomFault, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
-use targets::{Launch, Membership, Peer};
+use targets::{Membership, Peer};
 use workloads::Request;
 
 use super::{RunCluster, WRITE_PAUSE};
@@ -16,7 +16,7 @@ use crate::run::stall::Patience;
 
 impl RunCluster {
     /// The addresses of a node for membership changes.
-    fn peer(&self, node: &NodeId) -> Result<Peer, String> {
+    pub(super) fn peer(&self, node: &NodeId) -> Result<Peer, String> {
         let client = self.address(node).ok_or_else(|| format!("{node} is not a node of this cluster"))?;
         Ok(Peer { client, address: self.launches[node].peers[node], node: node.clone() })
     }
@@ -75,8 +75,8 @@ impl Cluster for RunCluster {
         let operator = self.operator_of(node).ok_or("this target offers no operations");
         let asked = &self.peer(node)?;
         match operation {
-            Operation::Transfer(to) => operator?.transfer(asked.client, &self.peer(to)?).await,
-            Operation::Named(name) => operator?.operate(name, asked.client).await,
+            Operation::Transfer(to) => operator?.transfer(asked, &self.peer(to)?).await,
+            Operation::Named(name) => operator?.operate(name, asked).await,
             Operation::Add(node) => self.membership(&asked.node)?.add(asked, &self.peer(node)?).await,
             Operation::Remove(node) => self.membership(&asked.node)?.remove(asked, &self.peer(node)?).await,
             Operation::Promote(node) => self.membership(&asked.node)?.promote(asked, &self.peer(node)?).await,
@@ -126,8 +126,20 @@ impl Cluster for RunCluster {
         self.offers_membership() && offered.all(Membership::lists_linearizably)
     }
 
-    fn arguments_to_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) -> Vec<String> {
-        self.launcher.arguments(&Launch { joins: Some(members.clone()), ..self.launches[node].clone() })
+    async fn prepare_join(&self, node: &NodeId, members: &BTreeSet<NodeId>) {
+        self.plan_rejoin(node, members).await;
+    }
+
+    async fn request_join(&self, node: &NodeId) -> Reply<()> {
+        self.send_rejoin(node).await
+    }
+
+    fn complete_join(&self, node: &NodeId) {
+        self.launcher.set_started(node);
+    }
+
+    fn initial_files(&self, node: &NodeId) -> Vec<(PathBuf, String)> {
+        self.launcher.files_in_data(&self.launches[node])
     }
 
     fn data(&self, node: &NodeId) -> PathBuf {

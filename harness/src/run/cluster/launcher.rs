@@ -9,6 +9,7 @@ use history::{NodeId, RunPaths};
 use nemesis::guardian::{Account, NodeSignal, OpenExecutable, SpawnCommand};
 use nemesis::procfs::Image;
 use nemesis::{Disk, Processes, Upgrade};
+use parking_lot::Mutex;
 use targets::{Launch, NodeCommand, Server, Start, StopSignal, Transport};
 
 use crate::files;
@@ -25,6 +26,8 @@ pub(super) struct Launcher {
     processes: Arc<Processes>,
     /// Only the nodes that the run starts.
     nodes: BTreeMap<NodeId, StartedNode>,
+    /// How each of them starts the next time.
+    next: Mutex<BTreeMap<NodeId, Launch>>,
     /// Those of `--node-arg`, with their secrets.
     extra_args: Vec<String>,
     /// The nodes that get them.
@@ -68,6 +71,7 @@ impl Launcher {
         Ok(Self {
             processes: processes.clone(),
             nodes,
+            next: Mutex::default(),
             extra_args: plan.options.node_args.iter().map(|word| configuration.with_secrets(word)).collect(),
             main_nodes: plan.roles().serving_nodes(),
             paths: paths.clone(),
@@ -112,11 +116,12 @@ impl Launcher {
             environment: self.environment(launch),
             stdout: directory.join("stdout.log"),
             stderr: directory.join("stderr.log"),
-            directory: directory.clone(),
+            directory: if options.starts_in_data { launch.data.clone() } else { directory.clone() },
             account: options.refuses_root.then_some(Account::Disguised),
             is_piped: started.is_piped,
             ..SpawnCommand::new(started.executable, self.arguments(launch))
         };
+        self.next.lock().insert(node.clone(), launch.clone());
         self.processes.add(node.clone(), command);
         self.processes.set_stop(node, signal(options.stop_signal));
 
@@ -137,6 +142,28 @@ impl Launcher {
             given.with_context(|| format!("cannot write {}", clock.display()))?;
         }
         Ok(())
+    }
+
+    pub(super) fn next(&self, node: &NodeId) -> Launch {
+        self.next.lock()[node].clone()
+    }
+
+    /// Changes the arguments and the environment of a node from its next start on.
+    pub(super) fn set_next(&self, launch: Launch) {
+        self.processes.set_arguments(&launch.node, self.arguments(&launch));
+        self.processes.set_environment(&launch.node, self.environment(&launch));
+        self.next.lock().insert(launch.node.clone(), launch);
+    }
+
+    /// Leaves out the arguments that only a node without data gets.
+    pub(super) fn set_started(&self, node: &NodeId) {
+        self.set_next(Launch { is_empty: false, ..self.next(node) });
+    }
+
+    /// The files of a node that are in its data directory, by their paths in it.
+    pub(super) fn files_in_data(&self, launch: &Launch) -> Vec<(PathBuf, String)> {
+        let files = self.command(launch).files.into_iter();
+        files.filter_map(|(path, text)| Some((path.strip_prefix("data").ok()?.to_owned(), text))).collect()
     }
 
     /// All arguments of a started node, beginning with the program name.

@@ -43,8 +43,12 @@ impl RunCluster {
 
     /// Starts the processes of a role. Returns the time by which they have to be ready.
     async fn launch_role(&self, role: &Role) -> anyhow::Result<Instant> {
-        for node in role.nodes.iter().filter(|node| self.server(node).is_some()) {
-            self.launch_node(node).await?;
+        if let Some(joins) = self.control_of(&role.nodes[0]).joins() {
+            self.launch_in_order(role, joins).await?;
+        } else {
+            for node in role.nodes.iter().filter(|node| self.server(node).is_some()) {
+                self.launch_node(node).await?;
+            }
         }
         Ok(Instant::now() + self.part_of(&role.nodes[0]).start_timeout())
     }
@@ -52,6 +56,7 @@ impl RunCluster {
     pub(super) async fn launch_node(&self, node: &NodeId) -> anyhow::Result<()> {
         self.logs.keep(&self.processes, node).await?;
         self.processes.launch(node).await.with_context(|| format!("cannot start node {node}"))?;
+        self.launcher.set_started(node);
         Ok(())
     }
 

@@ -1,0 +1,208 @@
+//! Reads a response to `[status]` by the strings `leader`, `term` and `applied`.
+//!
+//! The format of the response is unknown: JSON, lines of keys and values, or a Prometheus page. A number that
+//! cannot be read is absent, never 0.
+
+use std::sync::LazyLock;
+
+use internal::spelling;
+use regex_lite::Regex;
+use serde::Deserialize;
+
+use super::file::Status;
+use super::template::{Template, Values};
+use crate::ReportedStatus;
+use crate::template::{own_value, variable};
+
+/// The placeholders of a pattern, beside `value.NAME` and `env.NAME`.
+const NAMES: [&str; 6] = ["name", "index", "index0", "ip", "advertised", "port"];
+/// Above this, a floating-point number does not stand for exactly one integer.
+const EXACT_LIMIT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+
+/// What follows a pattern: the labels of a Prometheus metric, separators, and a number.
+static NUMBER: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"^(?:\{[^\n]*\} )?[\s"'\\:=]*(0x[0-9a-fA-F]+|\d+(?:\.\d+)?(?:[eE]\+?\d+)?)"#)
+        .expect("invariant: it is valid")
+});
+
+/// A string in the response of a node, with placeholders for that node.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct Pattern(pub(super) Template);
+
+impl TryFrom<String> for Pattern {
+    type Error = String;
+
+    /// A word in braces that resembles no placeholder is text, as in `state{leader}`.
+    fn try_from(text: String) -> Result<Self, String> {
+        let template = Template(text.into());
+        let has_value = |name: &str| NAMES.contains(&name) || own_value(name).or(variable(name)).is_some();
+        let is_placeholder = |name: &str| {
+            spelling::closest(name, &NAMES).is_some() || Template::try_from(format!("{{{name}}}")).is_ok()
+        };
+
+        if let Some(name) = template.0.names().find(|name| !has_value(name) && is_placeholder(name)) {
+            return Err(format!(
+                "`{{{name}}}` has no value here; there are {}; write `{{{{{name}}}}}` for this text itself",
+                NAMES.join(", ")
+            ));
+        }
+        Ok(Self(template))
+    }
+}
+
+impl Pattern {
+    /// What it stands for. A node knows itself by its own address, which may not be the one at which it is asked.
+    fn texts(&self, values: &Values) -> [String; 2] {
+        let advertised = values.texts.get("advertised").cloned().unwrap_or_default();
+        [values.clone().with("ip", advertised).fill(&self.0), values.fill(&self.0)]
+    }
+
+    fn occurs_in(&self, response: &str, values: &Values) -> bool {
+        let is_digit = |c: char| c.is_ascii_digit();
+        self.texts(values).iter().any(|text| {
+            // `n1` must not match the beginning of `n10`.
+            let must_end = self.0.0.as_text().is_none() && text.ends_with(is_digit);
+            let goes_on = |at: usize| response[at + text.len()..].starts_with(is_digit);
+            response.match_indices(text).any(|(at, _)| !(must_end && goes_on(at)))
+        })
+    }
+
+    pub(super) fn shown(&self, values: &Values) -> String {
+        let [text, _] = self.texts(values);
+        text
+    }
+}
+
+impl Status {
+    pub(super) fn patterns(&self) -> impl Iterator<Item = &Pattern> {
+        [&self.leader].into_iter().chain(&self.term).chain(&self.applied)
+    }
+
+    pub(super) fn read(&self, response: &str, values: &Values) -> ReportedStatus {
+        // Prometheus repeats the name of each metric in comments: `# HELP is_leader 1 if this node leads`.
+        let is_data = |line: &&str| !line.starts_with("# HELP ") && !line.starts_with("# TYPE ");
+        let response: String = response.split_inclusive('\n').filter(is_data).collect();
+
+        let number =
+            |pattern: &Pattern| pattern.texts(values).iter().find_map(|text| number_after(&response, text));
+        ReportedStatus {
+            leads: self.leader.occurs_in(&response, values),
+            term: self.term.as_ref().and_then(number),
+            applied: self.applied.as_ref().and_then(number),
+        }
+    }
+
+    /// The same in words, with the pattern of everything that was not found.
+    pub(super) fn explain(&self, response: &str, values: &Values) -> String {
+        let status = self.read(response, values);
+        let mut parts = vec![match status.leads {
+            true => "leads".to_owned(),
+            false => format!("does not lead (no `{}`)", self.leader.shown(values)),
+        }];
+
+        for (key, pattern, number) in
+            [("term", &self.term, status.term), ("applied", &self.applied, status.applied)]
+        {
+            parts.extend(pattern.as_ref().map(|pattern| match number {
+                Some(number) => format!("{key} {number}"),
+                None => format!("{key} unknown (no number after `{}`)", pattern.shown(values)),
+            }));
+        }
+        parts.join(", ")
+    }
+}
+
+/// The number after a string. Only one place counts, because a later one belongs to something else: the first
+/// at which the string is not part of a longer name (`term` in `last_log_term`), or else the first of all.
+fn number_after(response: &str, text: &str) -> Option<u64> {
+    let is_letter = |c: char| c.is_alphabetic() || c == '_';
+    let is_whole_name = |at: &usize| {
+        let continues_name = text.starts_with(is_letter) && response[..*at].ends_with(is_letter);
+        let is_continued = text.ends_with(is_letter) && response[at + text.len()..].starts_with(is_letter);
+        !continues_name && !is_continued
+    };
+    let whole = response.match_indices(text).map(|(at, _)| at).find(is_whole_name);
+    let at = whole.or_else(|| response.find(text))?;
+
+    let found = NUMBER.captures(&response[at + text.len()..])?;
+    integer(&found[1])
+}
+
+/// Prometheus writes integers as floating-point numbers: `7.0`, `1.234567e+06`.
+fn integer(text: &str) -> Option<u64> {
+    if let Some(digits) = text.strip_prefix("0x") {
+        return u64::from_str_radix(digits, 16).ok();
+    }
+    let is_exact = |number: &f64| number.fract() == 0.0 && *number < EXACT_LIMIT;
+    text.parse().ok().or_else(|| text.parse().ok().filter(is_exact).map(|number| number as u64))
+}
+
+#[cfg(test)]
+mod tests {
+    use history::NodeId;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn explained(keys: &str, response: &str) -> String {
+        let status: Status = toml::from_str(&format!("ask = ['true']\n{keys}")).unwrap();
+        let values = Values::default().of(&NodeId::numbered(1)).with("ip", "127.0.0.151");
+        status.explain(response, &values.with("advertised", "10.0.0.1"))
+    }
+
+    #[test]
+    fn number_is_read_from_its_own_place_or_is_absent() {
+        for (response, text, expected) in [
+            (r#"{"term": 12, "applied":"345"}"#, r#""applied""#, Some(345)),
+            ("role:master\nmaster_repl_offset:77\n", "master_repl_offset", Some(77)),
+            (r#"{"last_log_term":"2","term_start":1,"term":"3"}"#, "term", Some(3)),
+            (r#"{"received_location": 5}"#, r#"location":"#, Some(5)),
+            ("term\n4\n", "term", Some(4)),
+            ("term=0x1f", "term", Some(31)),
+            (r#"{"term":null,"snapshot":{"term":3}}"#, r#""term":"#, None),
+            ("term: -1", "term", None),
+            ("term: 0.5", "term", None),
+            ("term: 99999999999999999999", "term", None),
+            ("role:master", "term", None),
+        ] {
+            assert_eq!(number_after(response, text), expected, "{response}");
+        }
+    }
+
+    #[test]
+    fn comments_of_a_prometheus_page_are_skipped() {
+        let page = "# HELP leads 1 if it does\nleads 0\n# HELP term 0 at first\n# TYPE term gauge\n\
+                    term{id=\"2\"} 7.0\napplied NaN\n";
+        assert_eq!(
+            explained("leader = 'leads 1'\nterm = 'term'\napplied = 'applied '", page),
+            "does not lead (no `leads 1`), term 7, applied unknown (no number after `applied `)"
+        );
+    }
+
+    #[test]
+    fn node_leads_if_it_names_itself() {
+        assert_eq!(explained("leader = 'leader={name}'", "leader=n1 x"), "leads");
+        assert_eq!(explained("leader = 'leader={name}'", "leader=n10"), "does not lead (no `leader=n1`)");
+        assert_eq!(explained("leader = 'leader={ip}:7000'", "leader=10.0.0.1:7000"), "leads");
+        assert_eq!(
+            explained("leader = '{primary}'\nterm = 'node{index0}'", "{primary} node0: 4"),
+            "leads, term 4"
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn every_notation_gives_the_same_number(number in 0..1_u64 << 53, around in "[ ,\n}]{0,3}") {
+            let float = number as f64;
+            for text in [format!("\"{number}\""), format!("{float:e}"), format!("{float:.1}")] {
+                prop_assert_eq!(number_after(&format!("{around}term: {text}{around}"), "term"), Some(number));
+            }
+        }
+
+        #[test]
+        fn response_without_digits_has_no_number(response in "[a é{}\":\n]{0,16}", text in "[a é]{0,2}") {
+            prop_assert_eq!(number_after(&response, &text), None);
+        }
+    }
+}
