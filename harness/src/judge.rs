@@ -18,6 +18,7 @@ mod not_recovered;
 mod questions;
 mod reading;
 mod roles;
+mod terms;
 mod untested;
 
 use std::path::{Path, PathBuf};
@@ -204,6 +205,9 @@ pub(crate) fn run_as(
         caveats.extend(failover::missing(&events));
     }
 
+    let (of_terms, about_terms) = terms::check(&record.terms, data_was_damaged(&events));
+    caveats.extend(about_terms);
+
     let claim = claim.map_or_else(|| recorded_claim(&info, &*workload), |claim| Ok(Some(claim)))?;
     let load_seconds = info.time_limit_ms as f64 / 1000.0;
     let mut required = workload.requirements(load_seconds);
@@ -237,6 +241,7 @@ pub(crate) fn run_as(
         }
         journal::add_facts(&paths.messages(), &history.operations, findings);
         findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
+        findings.extend(of_terms);
         findings.extend(roles::other_replicas(&origin.roles, &entries));
     }
 

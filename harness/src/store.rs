@@ -4,6 +4,7 @@ pub(crate) mod fault_name;
 mod record;
 pub(crate) mod redact;
 pub(crate) mod system_files;
+pub(crate) mod terms;
 
 use std::fs;
 use std::io::{self, Write};

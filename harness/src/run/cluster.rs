@@ -18,6 +18,7 @@ mod ready;
 mod ready_logs;
 mod replicas;
 mod startup;
+mod terms;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -94,7 +94,7 @@ impl Run<'_> {
             self.phases.run("Starting", "waiting for the cluster to serve", self.prepare()).await??;
 
         let mut watchers = self.start_watchers();
-        let result = self.test(refusals, stalls).await;
+        let result = self.with_terms(self.test(refusals, stalls)).await;
         watchers.abort_all();
 
         self.record_message_counts().await;

@@ -15,6 +15,7 @@ use workloads::own::Definition;
 
 use super::fault_name::is_accepted;
 use super::system_files::SystemFiles;
+use super::terms::ObservedTerms;
 use super::{read_json, write_json};
 
 /// The contents of `run.json`.
@@ -79,6 +80,10 @@ pub(crate) struct Record {
     /// Whether one of them is a lack of disk space on the test machine. A campaign repeats such a run.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) lacked_space: bool,
+
+    /// For each role whose `[status]` has `term`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) terms: Vec<ObservedTerms>,
 
     /// How long the search for forbidden log lines took.
     #[serde(skip_serializing_if = "Option::is_none")]

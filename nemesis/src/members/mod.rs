@@ -156,6 +156,8 @@ impl Member<'_> {
     pub(crate) async fn empty(self) -> Result<Contents, FaultError> {
         let (processes, node, directory) =
             (self.cluster.processes(), self.node, self.cluster.data(self.node));
+        processes.count_data_loss(node);
+
         let files = self.cluster.initial_files(node);
         let empty = move |data: &Path| {
             let held = data_directory::empty(data)?;

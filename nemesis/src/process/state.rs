@@ -50,6 +50,7 @@ pub(super) struct NodeState {
     pub(super) stop: NodeSignal,
     pub(super) clock: Option<Arc<NodeClock>>,
     pub(super) place: Place,
+    data_losses: u32,
     /// The fault that could not bring it back.
     pub(super) removal: Option<Removal>,
     pub(super) downgrade: Downgrade,
@@ -242,6 +243,15 @@ impl Processes {
         let mut removal = None;
         self.modify(node, |state| removal = state.removal.take());
         removal
+    }
+
+    /// A number that grows whenever a fault deletes the data of a node on purpose.
+    pub fn data_losses(&self, node: &NodeId) -> u32 {
+        self.get(node, |state| state.data_losses).unwrap_or_default()
+    }
+
+    pub(crate) fn count_data_loss(&self, node: &NodeId) {
+        self.modify(node, |state| state.data_losses += 1);
     }
 
     /// Whether a node is a voting member.

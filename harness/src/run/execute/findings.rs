@@ -54,6 +54,24 @@ impl Run<'_> {
         Some(hits)
     }
 
+    /// Runs the test, and records the terms that the nodes report meanwhile.
+    pub(super) async fn with_terms(
+        &self,
+        test: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<()> {
+        let mut watches = self.cluster.term_watches();
+        if watches.is_empty() {
+            return test.await;
+        }
+
+        let result = tokio::select! {
+            result = test => result,
+            never = self.cluster.watch_terms(&mut watches, self.sink) => match never {},
+        };
+        let observed = watches.into_iter().map(|watch| watch.observed).collect();
+        result.and(Record::update(self.paths, |record| record.terms = observed))
+    }
+
     pub(super) async fn record_message_counts(&self) {
         if let Some([between_nodes, with_services]) = self.cluster.links.message_counts() {
             let event = RunEvent::Messages { time: self.recorder.clock.now(), between_nodes, with_services };

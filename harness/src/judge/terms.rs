@@ -1,0 +1,121 @@
+//! What conflicts between terms mean: violations if the description says that its terms are Raft's, and
+//! otherwise remarks.
+
+use checker::{Anomaly, Finding};
+use history::{Caveat, Nanos};
+
+use crate::store::terms::{ConflictKind, ObservedTerms, TermConflict};
+
+/// The check `terms`, if a role has Raft's. A node with corrupted files may forget its term and its vote, so
+/// nothing is a violation if `data_was_damaged`.
+pub(super) fn check(roles: &[ObservedTerms], data_was_damaged: bool) -> (Option<Finding>, Vec<Caveat>) {
+    let mut anomalies = Vec::new();
+    let mut caveats = Vec::new();
+
+    for role in roles {
+        if role.polls > 0 && role.readable == 0 {
+            let detail = unreadable(role);
+            caveats.push(if role.is_raft { Caveat::Untested { detail } } else { Caveat::Remark { detail } });
+        }
+        if role.is_raft && !data_was_damaged {
+            anomalies.extend(role.conflicts.iter().map(anomaly));
+            continue;
+        }
+
+        let why = match role.is_raft {
+            true => "This is not a violation, because a fault corrupted stored data.",
+            false => "If these are Raft's terms, `raft_terms = true` in [status] makes this a violation.",
+        };
+        let first = |kind| role.conflicts.iter().find(|conflict| conflict.kind == kind).map(sentence);
+        let kinds = [ConflictKind::TwoLeaders, ConflictKind::TermWentBack];
+        let sentences: Vec<String> = kinds.into_iter().filter_map(first).collect();
+        if !sentences.is_empty() {
+            caveats.push(Caveat::Remark { detail: format!("{} {why}", sentences.join(" ")) });
+        }
+    }
+
+    let examined: u64 = roles.iter().filter(|role| role.is_raft).map(|role| role.readable).sum();
+    ((examined > 0).then(|| Finding::new("terms", examined, anomalies, None)), caveats)
+}
+
+fn unreadable(role: &ObservedTerms) -> String {
+    let of_role = if role.role.is_empty() { String::new() } else { format!(" of `{}`", role.role) };
+    format!(
+        "The terms{of_role} were not checked: no response to [status] had a number after the text of `term`. \
+         `shakedown try` shows the responses."
+    )
+}
+
+fn sentence(TermConflict { kind, led, later }: &TermConflict) -> String {
+    let seconds = |time: Nanos| format!("{:.1} s", time.as_millis_f64() / 1000.0);
+    let before = seconds(led.time);
+    let after = seconds(later.time);
+
+    match kind {
+        ConflictKind::TwoLeaders => {
+            format!(
+                "Term {} had two leaders: {} at {before}, and {} at {after}.",
+                led.term, led.node, later.node
+            )
+        }
+        ConflictKind::TermWentBack => format!(
+            "The term of {} went back: it led in term {} at {before}, and {} term {} at {after}.",
+            led.node,
+            led.term,
+            if later.leads { "led in" } else { "reported" },
+            later.term
+        ),
+    }
+}
+
+fn anomaly(conflict: &TermConflict) -> Anomaly {
+    let rule = match conflict.kind {
+        ConflictKind::TwoLeaders => {
+            "In Raft a node votes once in a term, and stores its vote before it responds."
+        }
+        ConflictKind::TermWentBack => "In Raft a node stores its term before it asks for votes.",
+    };
+    let kind = conflict.kind.to_string();
+    Anomaly {
+        title: kind.replace('-', " "),
+        kind,
+        explanation: format!(
+            "{} Two consecutive responses to [status] confirm each. {rule}",
+            sentence(conflict)
+        ),
+        ..Anomaly::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use history::NodeId;
+
+    use super::*;
+    use crate::store::terms::ConfirmedTerm;
+
+    #[test]
+    fn conflict_is_a_violation_only_with_the_terms_of_raft_and_intact_data() {
+        let leader =
+            |node| ConfirmedTerm { time: Nanos(0), node: NodeId::numbered(node), term: 1, leads: true };
+        let conflict = TermConflict { kind: ConflictKind::TwoLeaders, led: leader(1), later: leader(2) };
+        let observed =
+            ObservedTerms { polls: 4, readable: 4, conflicts: vec![conflict], ..ObservedTerms::default() };
+
+        for (is_raft, is_damaged, is_violation) in
+            [(true, false, true), (true, true, false), (false, false, false)]
+        {
+            let (finding, caveats) = check(&[ObservedTerms { is_raft, ..observed.clone() }], is_damaged);
+            assert_eq!(finding.is_some_and(|finding| !finding.anomalies.is_empty()), is_violation);
+            assert_eq!(matches!(caveats[..], [Caveat::Remark { .. }]), !is_violation);
+        }
+    }
+
+    #[test]
+    fn terms_of_raft_that_were_never_read_are_untested() {
+        let (finding, caveats) =
+            check(&[ObservedTerms { is_raft: true, polls: 9, ..ObservedTerms::default() }], false);
+        assert!(finding.is_none());
+        assert!(matches!(caveats[..], [Caveat::Untested { .. }]));
+    }
+}
