@@ -50,4 +50,8 @@ pub struct CustomFault {
     pub directory: PathBuf,
     /// The time limit of each command, and of all attempts of `check` together.
     pub timeout: Duration,
+    /// Whether a started node may end with any status, and log anything.
+    pub ends_node: bool,
+    /// Whether the node loses its data on purpose.
+    pub loses_data: bool,
 }

@@ -24,8 +24,8 @@ use workloads::{Feature, Workload};
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
 pub use self::configuration::Configuration;
 pub use self::control::{
-    CatchUp, Control, Joins, Leadership, Membership, Operator, Peer, Replica, ReportedStatus, StatusFields,
-    StatusPoll, StatusProbe, Terms,
+    CatchUp, Control, Joins, Leadership, Membership, NodeProcess, Operator, Peer, Replica, ReportedStatus,
+    StatusFields, StatusPoll, StatusProbe, Terms,
 };
 pub use self::executable::{Diagnosis, Executable, NotFound};
 pub use self::nodes::{FixedCount, NODE_LIMIT, Node, Peering, Ports, Provider, Readiness, Transport};

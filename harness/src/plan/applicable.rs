@@ -20,7 +20,18 @@ pub(crate) const SHARED_SET: &str =
 
 /// Checks a plan whose schedule is not made yet.
 pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
-    let rules = [external, clients, keys, target_options, network, fault_options, messages, catch_up, claim];
+    let rules = [
+        external,
+        custom_faults,
+        clients,
+        keys,
+        target_options,
+        network,
+        fault_options,
+        messages,
+        catch_up,
+        claim,
+    ];
     rules.iter().try_for_each(|rule| rule(plan)).map_err(usage)?;
     plan.nemesis.iter().try_for_each(|nemesis| operation(plan, nemesis))
 }
@@ -32,39 +43,38 @@ fn keys(plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Options that need processes of the run, if it starts none; and the other way round.
+/// Options that need processes of the run, if it starts none.
 fn external(plan: &Plan) -> anyhow::Result<()> {
     let target = plan.target.name();
-    for nemesis in &plan.nemesis {
-        match (nemesis.kind() == Kind::Custom, plan.starts_nodes()) {
-            (true, true) => bail!(
-                "--nemesis {nemesis}: only for a cluster that runs already, which its file describes; here use command:FILE"
-            ),
-            (false, false) => bail!(
-                "--nemesis {nemesis}: `{target}` runs already, so shakedown does not control {}; write a command for the fault as \
-                 [fault.NAME]",
-                needed_control(nemesis)
-            ),
-            _ => {}
-        }
-    }
     if plan.starts_nodes() {
         return Ok(());
     }
-
-    let known = plan.target.control().custom_faults();
-    let is_unknown = |nemesis: &&Nemesis| !nemesis.argument().is_some_and(|name| known.contains(&name));
-    if let Some(nemesis) = plan.nemesis.iter().find(is_unknown) {
-        let name = nemesis.argument().unwrap_or_default();
-        let instead =
-            if known.is_empty() { "it describes no faults" } else { &spelling::instead(name, &known, None) };
-        bail!("--nemesis {nemesis}: `{target}` has no [fault.{name}]; {instead}");
+    if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind() != Kind::Custom) {
+        bail!(
+            "--nemesis {nemesis}: `{target}` runs already, so shakedown does not control {}; write a command for the fault as \
+             [fault.NAME]",
+            needed_control(nemesis)
+        );
     }
 
     let why = format!("it has no effect, because `{target}` runs already");
     ensure!(plan.binary.is_none(), "--binary: {why}");
     ensure!(plan.options.node_args.is_empty(), "--node-arg: {why}");
     ensure!(plan.net() != Net::Switch, "--net switch: {why}");
+    Ok(())
+}
+
+/// Faults of the user that no role has.
+fn custom_faults(plan: &Plan) -> anyhow::Result<()> {
+    let known = internal::lists::distinct(controls(plan).into_iter().flat_map(Control::custom_faults));
+    for nemesis in plan.nemesis.iter().filter(|nemesis| nemesis.kind() == Kind::Custom) {
+        let name = nemesis.argument().unwrap_or_default();
+        let instead =
+            if known.is_empty() { "it describes no faults" } else { &spelling::instead(name, &known, None) };
+
+        let target = plan.target.name();
+        ensure!(known.contains(&name), "--nemesis {nemesis}: `{target}` has no [fault.{name}]; {instead}");
+    }
     Ok(())
 }
 

@@ -1,12 +1,16 @@
-//! Faults of nodes that run already, by commands that the description of the system names: `start`, `heal` and `check`.
+//! Faults by commands that the description of the system names: `start`, `heal` and `check`.
 //!
 //! `start` applies the fault to a node, `heal` ends it, and then `check` is repeated until it succeeds. Without `check` the
 //! node has to answer as at the start of the run. The evidence is the exit status of `start`. A node is affected if it
 //! closes a connection that was open before; what `start` prints counts as an effect too, because not every fault ends
 //! connections.
 //!
-//! A command that fails is a failure of the harness, never of the system. The commands do not run below the guardian,
-//! because a server that they start must outlive the run.
+//! A command that fails is a failure of the harness, never of the system. The commands for an existing node do not
+//! run below the guardian, because a server that they start must outlive the run. Those for a started node do, and so
+//! see its simulated disk.
+//!
+//! The commands may kill a started node or stop it in order, and with `ends_node` end it in any way. It is started
+//! again after `heal`.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -25,15 +29,19 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::Cluster;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Argument, Description, Need, resolve};
+use crate::guardian::{ExitStatus, SpawnCommand};
+use crate::members::Member;
 use crate::process::kill::KILL;
+use crate::process::procfs::{Identity, TaskCount};
+use crate::process::restart::bring_up_tolerated;
 use crate::recovery::external_answers;
 use crate::selection::Victims;
 
 pub(crate) const CUSTOM: Description = Description {
     name: "custom",
-    summary: "executes the commands of [fault.NAME] in the description of a cluster that runs already",
+    summary: "executes the commands of [fault.NAME] in the description",
     argument: Argument::Required("NAME"),
-    needs: &[Need::Other("`nodes` as a list of addresses")],
+    needs: &[Need::Other("a description with that table")],
     is_fast: false,
     resolve: resolve::<Custom>,
     ..KILL
@@ -44,6 +52,7 @@ const CHECK_PAUSE: Duration = Duration::from_millis(200);
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 
 struct Custom {
+    name: String,
     victims: Victims,
     nodes: Vec<Affected>,
     /// What `start` printed.
@@ -58,41 +67,51 @@ struct Affected {
     logs: PathBuf,
     /// An idle connection to the node, from before the fault.
     connection: Option<TcpStream>,
+    /// Its process before the fault, if the run has started it.
+    process: Option<Identity>,
 }
 
 #[async_trait]
 impl Fault for Custom {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let name = request.argument.ok_or_else(|| Skip("it names no fault".into()))?;
-        let victims = Victims::active(request, cluster).await?;
+        let has_it =
+            |node: &NodeId| cluster.processes().is_active(node) && cluster.custom_fault(name, node).is_some();
+        let victims = Victims::choose(request, cluster, &has_it).await?;
         let mut nodes = Vec::new();
         for node in &victims.nodes {
             let commands = cluster.custom_fault(name, node);
             let commands = commands.ok_or_else(|| Skip(format!("the system has no fault `{name}`")))?;
             let logs = cluster.directory().join("commands").join(format!("{name}-{}-{node}", request.id.0));
-            nodes.push(Affected { node: node.clone(), commands, logs, connection: None });
+            nodes.push(Affected {
+                node: node.clone(),
+                commands,
+                logs,
+                connection: None,
+                process: cluster.processes().identity(node),
+            });
         }
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
-        Ok((scope, Box::new(Self { victims, nodes, printed: Vec::new() })))
+        Ok((scope, Box::new(Self { name: name.to_owned(), victims, nodes, printed: Vec::new() })))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        for Affected { node, connection, .. } in &mut self.nodes {
-            *connection = connected(cluster, node).await;
-            cluster.processes().set_affected(node, true);
+        for node in &mut self.nodes {
+            node.begin(cluster).await;
         }
         for node in &self.nodes {
-            let printed = node.execute("start", &node.commands.start).await?;
+            let printed = node.execute(cluster, "start", &node.commands.start).await?;
             self.printed.extend(Some(printed).filter(|text| !text.is_empty()));
         }
         Ok(format!("exit status 0: {}", list(self.nodes.iter().map(|node| shown(&node.commands.start)))))
     }
 
-    fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
+    fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
         let closed = self.nodes.iter().filter(|node| node.connection.as_ref().is_some_and(is_closed));
         let closed = list(closed.map(|affected| &affected.node));
         let closed = (!closed.is_empty()).then(|| format!("connections of {closed} broke"));
-        let effects: Vec<String> = closed.into_iter().chain(self.printed.clone()).collect();
+        let changed = self.nodes.iter().filter_map(|node| node.process_change(cluster));
+        let effects: Vec<String> = changed.chain(closed).chain(self.printed.clone()).collect();
         (!effects.is_empty()).then(|| effects.join("; "))
     }
 
@@ -100,9 +119,15 @@ impl Fault for Custom {
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         let mut error = None;
         for node in self.nodes.iter().filter(|node| !node.commands.heal.is_empty()) {
-            error = error.or(node.execute("heal", &node.commands.heal).await.err());
+            error = error.or(node.execute(cluster, "heal", &node.commands.heal).await.err());
         }
-        for node in &self.nodes {
+        error = error.or(self.restart(cluster).await.err());
+
+        for node in &mut self.nodes {
+            // `{pid}` may have changed.
+            if let Some(commands) = cluster.custom_fault(&self.name, &node.node) {
+                node.commands = commands;
+            }
             if error.is_none() {
                 error = node.serves(cluster).await.err();
             }
@@ -112,14 +137,74 @@ impl Fault for Custom {
     }
 }
 
+impl Custom {
+    /// Makes sure that the started nodes run and respond.
+    async fn restart(&self, cluster: &dyn Cluster) -> Result<(), FaultError> {
+        let processes = cluster.processes();
+        let mut started = Vec::new();
+        let mut emptied = Vec::new();
+        for Affected { node, commands, process, .. } in &self.nodes {
+            if commands.loses_data {
+                processes.count_data_loss(node);
+            }
+            if process.is_some() {
+                processes.set_affected(node, false);
+                started.push(node.clone());
+                emptied.extend(commands.loses_data.then_some(Member { cluster, node }));
+            }
+        }
+
+        for member in &emptied {
+            member.prepare_return().await;
+        }
+        let answering = bring_up_tolerated(cluster, &started).await;
+        started.iter().for_each(|node| processes.set_stoppable(node, false));
+
+        // A process that was not restarted is silent because `heal` has not worked.
+        if let Err(FaultError::NotReady(node, why)) = &answering
+            && self.nodes.iter().any(|own| own.node == *node && own.process == processes.identity(node))
+        {
+            return Err(FaultError::NotVerified(format!("{node} does not answer after `heal`: {why}")));
+        }
+        answering?;
+
+        for member in emptied {
+            member.request_join().await?;
+            cluster.complete_join(member.node);
+        }
+        Ok(())
+    }
+}
+
 impl Affected {
+    async fn begin(&mut self, cluster: &dyn Cluster) {
+        let processes = cluster.processes();
+        self.connection = connected(cluster, &self.node).await;
+        processes.set_affected(&self.node, true);
+
+        match self.process {
+            Some(_) if self.commands.ends_node => processes.expose(&self.node),
+            Some(_) => processes.set_stoppable(&self.node, true),
+            None => {}
+        }
+    }
+
+    /// What has happened to the process of a started node.
+    fn process_change(&self, cluster: &dyn Cluster) -> Option<String> {
+        let node = &self.node;
+        if let Some(status) = cluster.processes().status_of(node, self.process?) {
+            return Some(format!("{node} ended with {status}"));
+        }
+        (TaskCount::of(&cluster.processes().tree(node)).stopped > 0).then(|| format!("{node} is stopped"))
+    }
+
     async fn serves(&self, cluster: &dyn Cluster) -> Result<(), FaultError> {
         if self.commands.check.is_empty() {
             return external_answers(cluster, &self.node, self.commands.timeout).await;
         }
         let deadline = Instant::now() + self.commands.timeout;
         loop {
-            match self.execute("check", &self.commands.check).await {
+            match self.execute(cluster, "check", &self.commands.check).await {
                 Err(_) if Instant::now() <= deadline => sleep(CHECK_PAUSE).await,
                 checked => return checked.map(drop),
             }
@@ -128,11 +213,20 @@ impl Affected {
 
     /// Executes a command, and returns what it printed, shortened. Its output goes to a file and not to a pipe, which a
     /// server that it starts would keep open.
-    async fn execute(&self, step: &str, words: &[String]) -> Result<String, FaultError> {
+    async fn execute(
+        &self,
+        cluster: &dyn Cluster,
+        step: &str,
+        words: &[String],
+    ) -> Result<String, FaultError> {
         let CustomFault { directory, timeout: limit, .. } = &self.commands;
         let failed = |reason: String| FaultError::NotVerified(format!("{}: {reason}", shown(words)));
         let mut log = self.logs.clone();
         log.as_mut_os_string().push(format!("-{step}.log"));
+        if self.process.is_some() {
+            return self.execute_guarded(cluster, words, &log).await.map_err(failed);
+        }
+
         let mut child = spawn(words, directory, &log).map_err(|error| failed(error.to_string()))?;
         let Ok(ended) = timeout(*limit, child.wait()).await else {
             // What it has started must not apply the fault after the heal. It may have ended meanwhile.
@@ -146,6 +240,42 @@ impl Affected {
             true => Ok(printed),
             false if printed.is_empty() => Err(failed(status.to_string())),
             false => Err(failed(format!("{status}; it printed: {printed}"))),
+        }
+    }
+
+    /// The same below the guardian.
+    async fn execute_guarded(
+        &self,
+        cluster: &dyn Cluster,
+        words: &[String],
+        log: &Path,
+    ) -> Result<String, String> {
+        let CustomFault { directory, timeout: limit, .. } = &self.commands;
+        let processes = cluster.processes();
+        std::fs::create_dir_all(log.parent().unwrap_or(directory)).map_err(|error| error.to_string())?;
+
+        // The shell only finds the program, or has it built in, as `kill`. It does not interpret the arguments.
+        let shell = processes.open("/bin/sh".as_ref()).await.map_err(|error| error.to_string())?;
+        let arguments = [&["sh", "-c", "\"$@\"", "sh"].map(str::to_owned)[..], words].concat();
+        let variables = std::env::vars_os();
+        let command = SpawnCommand {
+            environment: variables
+                .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+                .collect(),
+            directory: directory.clone(),
+            is_outlived: true,
+            ..SpawnCommand::new(shell, arguments)
+        };
+
+        let name = NodeId(format!("fault-of-{}", self.node));
+        match processes
+            .execute(&name, command.logged_to(log), *limit)
+            .await
+            .map_err(|error| error.to_string())?
+        {
+            Some(ExitStatus::Code(0)) => Ok(last_lines(log)),
+            Some(status) => Err(format!("{status}; it printed: {}", last_lines(log))),
+            None => Err(format!("not over after {} s (`timeout`)", limit.as_secs_f64())),
         }
     }
 }

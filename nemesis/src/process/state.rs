@@ -245,6 +245,14 @@ impl Processes {
         removal
     }
 
+    /// Sets whether a command of the user may kill a node, or stop it in order.
+    pub(crate) fn set_stoppable(&self, node: &NodeId, is_stoppable: bool) {
+        self.modify(node, |state| {
+            state.kill_expected = is_stoppable;
+            state.term_expected = is_stoppable;
+        });
+    }
+
     /// A number that grows whenever a fault deletes the data of a node on purpose.
     pub fn data_losses(&self, node: &NodeId) -> u32 {
         self.get(node, |state| state.data_losses).unwrap_or_default()

@@ -16,7 +16,8 @@ async fn run(scene: &mut Scene, steps: [&str; 3], timeout: Duration) -> Vec<RunE
         script => ["sh", "-c", script].map(str::to_owned).to_vec(),
     };
     let ([start, heal, check], directory) = (steps.map(shell), scene.directory.clone());
-    scene.system().custom = Some(CustomFault { start, heal, check, directory, timeout });
+    scene.system().custom =
+        Some(CustomFault { start, heal, check, directory, timeout, ..CustomFault::default() });
     scene.run_whole(&[at_once("custom:restart", "leader")]).await
 }
 

@@ -65,7 +65,7 @@ const OF_JOIN: &[&str] = &[
     "first.index0",
 ];
 /// Those of commands for faults.
-const OF_FAULT: &[&str] = &["node", "index", "index0", "name", "ip"];
+const OF_FAULT: &[&str] = &["node", "pid", "data", "dir", "index", "index0", "name", "ip"];
 
 /// The placeholders of all places, beside `env.NAME` and `value.NAME`.
 pub(super) const PLACES: [&[&str]; 8] =

@@ -8,12 +8,11 @@ use history::NodeId;
 use internal::cluster::CustomFault;
 
 use super::System;
-use super::file::{Client, Description, TextError, Words};
-use super::running::FaultTable;
-use super::template::index;
+use super::file::{Client, Description, TextError};
 use crate::program::ClientPrograms;
 use crate::{
-    CatchUp, Control, Joins, Leadership, Membership, Operator, Routes, StatusFields, StatusProbe, Terms,
+    CatchUp, Control, Joins, Leadership, Membership, NodeProcess, Operator, Routes, StatusFields,
+    StatusProbe, Terms,
 };
 
 impl Control for System {
@@ -80,20 +79,17 @@ impl Control for System {
     }
 
     fn custom_faults(&self) -> Vec<&str> {
-        self.description.fault.keys().map(String::as_str).collect()
+        self.own_faults().map(|(name, _)| name).collect()
     }
 
-    fn fault_commands(&self, fault: &str, node: &NodeId, address: SocketAddr) -> Option<CustomFault> {
-        let FaultTable { start, heal, check, timeout } = self.description.fault.get(fault)?;
-        let number: usize = index(node).parse().ok()?;
-        let values = self.common().of(node).at(address).with("node", self.addresses()?.get(number - 1)?);
-        // They run in the folder of the description, and their arguments may name files of another machine.
-        let line = |words: &Words| -> Vec<String> {
-            let program = self.command_line(words, &values).into_iter().take(1);
-            program.chain(values.words(words).into_iter().skip(1)).collect()
-        };
-        let [start, heal, check] = [start, heal, check].map(line);
-        Some(CustomFault { start, heal, check, directory: self.here.clone(), timeout: *timeout })
+    fn fault_commands(
+        &self,
+        fault: &str,
+        node: &NodeId,
+        address: SocketAddr,
+        process: Option<NodeProcess<'_>>,
+    ) -> Option<CustomFault> {
+        self.fault_of_node(fault, node, address, process)
     }
 }
 

@@ -17,10 +17,11 @@ use toml::de::DeTable;
 use workloads::own::Operation;
 
 use super::action::Action;
+use super::faults::FaultTable;
 use super::joins::Workdir;
 use super::operations::Operations;
 use super::roles::RoleContext;
-use super::running::{FaultTable, Nodes};
+use super::running::Nodes;
 use super::status_patterns::Pattern;
 use super::template::Template;
 use crate::StopSignal;
@@ -137,7 +138,7 @@ pub(super) struct Description {
     /// The workloads of the user.
     #[serde(default)]
     pub(super) workload: BTreeMap<Spanned<String>, OwnWorkload>,
-    /// Faults of nodes that run already.
+    /// The faults of the user.
     #[serde(default)]
     pub(super) fault: BTreeMap<String, FaultTable>,
     pub(super) client: Client,

@@ -11,6 +11,7 @@ mod check;
 mod clients;
 mod configuration;
 mod control;
+mod faults;
 mod file;
 mod installed;
 mod installers;
@@ -143,6 +144,7 @@ impl System {
         check::logs(&description)?;
         description.check_start_args()?;
         description.check_control()?;
+        description.check_faults()?;
         workload::check(&description)?;
 
         let mut files = Vec::new();

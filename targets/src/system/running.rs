@@ -1,11 +1,10 @@
-//! A cluster that runs already: the addresses of its nodes, the user's commands for faults, and the name of a run, by which
+//! A cluster that runs already: the addresses of its nodes, and the name of a run, by which
 //! clients keep to data of their own.
 //!
 //! Whatever needs processes, files or the network of the nodes is a mistake in such a description.
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -13,7 +12,7 @@ use workloads::Feature;
 use workloads::own::interned;
 
 use super::System;
-use super::file::{Client, Description, Ready, Words, seconds, time};
+use super::file::{Client, Description, Ready};
 use super::joins::Workdir;
 use super::template::names;
 use crate::template::RUN;
@@ -71,19 +70,6 @@ fn port(address: &str) -> Option<u16> {
     port.parse().ok().filter(|port| is_valid && *port > 0)
 }
 
-/// The commands of a fault, as the table `[fault.NAME]` has them.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct FaultTable {
-    pub(super) start: Words,
-    #[serde(default)]
-    pub(super) heal: Words,
-    #[serde(default)]
-    pub(super) check: Words,
-    #[serde(default = "seconds::<60>", deserialize_with = "time")]
-    pub(super) timeout: Duration,
-}
-
 impl Description {
     /// The port for clients; of nodes that run already, that of the first one.
     pub(super) fn port(&self) -> u16 {
@@ -106,30 +92,12 @@ impl Description {
             if let Some((key, _)) = missing.iter().find(|(_, is_missing)| *is_missing) {
                 return Err(format!("the key `{key}` is missing"));
             }
-            return match self.fault.keys().next() {
-                Some(name) => Err(format!(
-                    "fault.{name}: only for a cluster that runs already, with its addresses in `nodes`; here use --nemesis \
-                     command:FILE"
-                )),
-                None => Ok(()),
-            };
+            return Ok(());
         }
         if let Some((key, _)) = self.keys_of_started_nodes().iter().find(|(_, is_there)| *is_there) {
             return Err(format!(
                 "{key}: has no meaning for nodes that run already; leave it out, or write their number in `nodes`"
             ));
-        }
-        let is_name = |name: &str| {
-            let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-            !["", "none", "all"].contains(&name) && name.chars().all(fits)
-        };
-        for (name, commands) in &self.fault {
-            if !is_name(name) {
-                return Err(format!("fault.{name}: use lower-case letters, digits and hyphens"));
-            }
-            if commands.start.is_empty() {
-                return Err(format!("fault.{name}: start: name the program and its arguments"));
-            }
         }
         Ok(())
     }

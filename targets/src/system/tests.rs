@@ -357,7 +357,7 @@ fn nodes_that_run_already_have_addresses_and_faults_of_the_user() {
     );
     assert_eq!(system.faults().survived, Some(vec!["custom:restart".to_owned()]));
     let address = "127.0.0.1:8001".parse().unwrap();
-    let commands = system.fault_commands("restart", &NodeId::numbered(1), address).unwrap();
+    let commands = system.fault_commands("restart", &NodeId::numbered(1), address, None).unwrap();
     let script = dir.path().canonicalize().unwrap().join("mykv.py").display().to_string();
     assert_eq!(commands.start, [&*script, "localhost:8001", "127.0.0.1:8001", "n1"]);
     assert!(commands.heal.is_empty() && system.kept_files().len() == 2);
@@ -395,6 +395,6 @@ fn keys_about_processes_are_mistakes_for_nodes_that_run_already() {
         ("fault.restart", "fault.'stop,start'"),
         (r#"["./mykv.py", "{node}", "{ip}:{port}", "{name}"]"#, "[]"),
     ];
-    let started = mistakes(FILE, &[("[client.http]", "[fault.restart]\nstart = ['true']\n[client.http]")]);
+    let started = mistakes(FILE, &[("[client.http]", "[fault.restart]\nstart = []\n[client.http]")]);
     expect_file!["snapshots/running.txt"].assert_eq(&(mistakes(RUNNING, &replaced) + &started));
 }

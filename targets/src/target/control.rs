@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Instant;
 
 use async_trait::async_trait;
@@ -64,9 +65,23 @@ pub trait Control: Send + Sync {
     }
 
     /// The commands of such a fault, for a node that clients reach at an address.
-    fn fault_commands(&self, _fault: &str, _node: &NodeId, _address: SocketAddr) -> Option<CustomFault> {
+    fn fault_commands(
+        &self,
+        _fault: &str,
+        _node: &NodeId,
+        _address: SocketAddr,
+        _process: Option<NodeProcess<'_>>,
+    ) -> Option<CustomFault> {
         None
     }
+}
+
+/// What the commands of a fault know of a started node.
+#[derive(Debug, Clone, Copy)]
+pub struct NodeProcess<'a> {
+    pub pid: i32,
+    /// Its data directory.
+    pub data: &'a Path,
 }
 
 /// What the nodes report about themselves.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use history::{NodeId, Roles};
 use internal::cluster::Reply;
 use nemesis::{Cluster, CustomFault, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
-use targets::{Membership, Peer};
+use targets::{Membership, NodeProcess, Peer};
 use workloads::Request;
 
 use super::{RunCluster, WRITE_PAUSE};
@@ -68,7 +68,12 @@ impl Cluster for RunCluster {
     }
 
     fn custom_fault(&self, name: &str, node: &NodeId) -> Option<CustomFault> {
-        self.control_of(node).fault_commands(name, node, self.address(node)?)
+        let data = &self.launches[node].data;
+        let process = self.processes.identity(node).map(|identity| NodeProcess { pid: identity.pid, data });
+        if process.is_none() && !self.processes.is_external(node) {
+            return None;
+        }
+        self.control_of(node).fault_commands(name, node, self.address(node)?, process)
     }
 
     async fn operate(&self, operation: &Operation, node: &NodeId) -> Reply<String> {

@@ -1,0 +1,107 @@
+//! The tables `[fault.NAME]`: the user's commands for a fault of one node.
+
+use std::net::SocketAddr;
+use std::slice;
+use std::time::Duration;
+
+use history::NodeId;
+use internal::cluster::CustomFault;
+use serde::Deserialize;
+use toml::Spanned;
+
+use super::System;
+use super::file::{Description, TextError, Words, seconds, time};
+use super::running::Nodes;
+use super::template::{index, names};
+use crate::NodeProcess;
+
+/// The placeholders that only a started node has.
+const OF_PROCESS: [&str; 3] = ["pid", "data", "dir"];
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FaultTable {
+    pub(super) start: Words,
+    #[serde(default)]
+    pub(super) heal: Words,
+    #[serde(default)]
+    pub(super) check: Words,
+    #[serde(default = "seconds::<60>", deserialize_with = "time")]
+    timeout: Duration,
+    /// The role whose nodes it affects.
+    pub(super) on: Option<Spanned<String>>,
+    #[serde(default)]
+    ends_node: bool,
+    #[serde(default)]
+    loses_data: bool,
+}
+
+impl Description {
+    pub(super) fn check_faults(&self) -> Result<(), TextError> {
+        let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        let is_started = matches!(self.nodes, Nodes::Started(_));
+
+        for (name, fault) in &self.fault {
+            if ["", "none", "all"].contains(&name.as_str()) || !name.chars().all(fits) {
+                return Err(format!("fault.{name}: use lower-case letters, digits and hyphens").into());
+            }
+            if fault.start.is_empty() {
+                return Err(format!("fault.{name}: start: name the program and its arguments").into());
+            }
+
+            for word in
+                [&fault.start, &fault.heal, &fault.check].into_iter().flatten().filter(|_| !is_started)
+            {
+                if let Some(name) = names(slice::from_ref(word)).find(|name| OF_PROCESS.contains(name)) {
+                    return Err(TextError::at(
+                        word.span(),
+                        format!("`{{{name}}}` has no value in an existing cluster"),
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl System {
+    /// The faults of the nodes of this role.
+    pub(super) fn own_faults(&self) -> impl Iterator<Item = (&str, &FaultTable)> {
+        self.description.fault.iter().map(|(name, fault)| (name.as_str(), fault))
+    }
+
+    pub(super) fn fault_of_node(
+        &self,
+        name: &str,
+        node: &NodeId,
+        address: SocketAddr,
+        process: Option<NodeProcess<'_>>,
+    ) -> Option<CustomFault> {
+        let (_, fault) = self.own_faults().find(|(own, _)| *own == name)?;
+
+        let mut values = self.common().of(node).at(address).with("node", address);
+        if let Some(addresses) = self.addresses() {
+            let number: usize = index(node).parse().ok()?;
+            values = values.with("node", addresses.get(number - 1)?);
+        }
+        if let Some(NodeProcess { pid, data }) = process {
+            values =
+                values.with("pid", pid).with("data", data.display()).with("dir", data.parent()?.display());
+        }
+
+        // They run in the folder of the description, and their arguments may name files of another machine.
+        let line = |words: &Words| -> Vec<String> {
+            let program = self.command_line(words, &values).into_iter().take(1);
+            program.chain(values.words(words).into_iter().skip(1)).collect()
+        };
+        Some(CustomFault {
+            start: line(&fault.start),
+            heal: line(&fault.heal),
+            check: line(&fault.check),
+            directory: self.here.clone(),
+            timeout: fault.timeout,
+            ends_node: fault.ends_node,
+            loses_data: fault.loses_data,
+        })
+    }
+}
