@@ -13,6 +13,7 @@ mod faults;
 mod machine;
 pub(crate) mod missing;
 mod named;
+pub(crate) mod node_env;
 mod nodes;
 mod options;
 pub(crate) mod own_workload;

@@ -13,6 +13,7 @@ use reports::HistoryInfo;
 use super::check;
 use crate::exit::{self, usage};
 use crate::judge::{self, CheckReport, check_progress};
+use crate::plan::node_env::NodeVariable;
 use crate::progress::Progress;
 use crate::run::log_sources;
 use crate::store::{self, redact};
@@ -72,7 +73,10 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         let target = log_sources::described(paths).map_err(|error| {
             usage(format!("the report must not contain secrets, but they cannot be determined: {error}"))
         })?;
-        let secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
+        let passed = log_sources::node_env(paths)?;
+        let mut secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
+        secrets.extend(passed.iter().filter_map(NodeVariable::secret));
+
         redact::directory(&paths.dir, &secrets)?;
         judge::write_verdict(paths, &redact::value(checked.verdict, &secrets))?;
         history = secrets.is_empty().then_some(recorded);

@@ -6,6 +6,7 @@ use targets::Target;
 use crate::exit::usage;
 use crate::plan::about::Labels;
 use crate::plan::arguments::{draw_seed, network};
+use crate::plan::node_env::NodeVariable;
 use crate::plan::{Named, Net, Options, Plan, addresses};
 use crate::run::client_test;
 
@@ -20,6 +21,9 @@ pub(super) struct Args {
     /// What connects the nodes: `links` or `switch`, as for `run` [default: switch, where the machine allows it]
     #[arg(long)]
     net: Option<Named<Net>>,
+    /// An environment variable for every node, as for `run`
+    #[arg(long, value_name = "NAME=VALUE")]
+    node_env: Vec<NodeVariable>,
     /// Use a cluster that runs already on other machines, as for `run`
     #[arg(long)]
     yes: bool,
@@ -48,7 +52,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         extend_ms: 0,
         extended_ms: 0,
         seed: draw_seed(),
-        options: Options { net, ..Options::default() },
+        options: Options { net, node_env: args.node_env, ..Options::default() },
         target,
         schedule: Vec::new(),
         binary: None,

@@ -60,6 +60,7 @@ fn external(plan: &Plan) -> anyhow::Result<()> {
     let why = format!("it has no effect, because `{target}` runs already");
     ensure!(plan.binary.is_none(), "--binary: {why}");
     ensure!(plan.options.node_args.is_empty(), "--node-arg: {why}");
+    ensure!(plan.options.node_env.is_empty(), "--node-env: {why}");
     ensure!(plan.net() != Net::Switch, "--net switch: {why}");
     Ok(())
 }

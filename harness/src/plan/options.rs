@@ -15,6 +15,7 @@ use serde_json::Value;
 use targets::maelstrom::topology::Topology;
 use workloads::Reads;
 
+use super::node_env::NodeVariable;
 use super::{Named, Net};
 use crate::availability::Limits;
 use crate::durations::duration;
@@ -89,6 +90,11 @@ pub(crate) struct Options {
     /// An additional argument for every node, such as `--node-arg=--snapshot-entries=100`. Can be repeated
     #[arg(long = "node-arg", value_name = "ARG", allow_hyphen_values = true)]
     pub(crate) node_args: Vec<String>,
+    /// An environment variable for every node, such as `RUST_LOG=debug`. A name alone passes a secret on from this
+    /// environment: its value is not stored. Can be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) node_env: Vec<NodeVariable>,
     /// Run a deliberately faulty variant of the Raft server (needs a build with `--features mutants`)
     #[arg(long, value_name = "ID")]
     pub(crate) mutant: Option<String>,

@@ -177,6 +177,7 @@ impl Options {
             topology,
             node_args,
             mutant,
+            node_env,
             ignore_traces: _,
         } = self.clone();
 
@@ -202,6 +203,7 @@ impl Options {
             latency: name(latency),
             latency_dist: name(latency_dist),
             topology: name(topology),
+            node_env: node_env.iter().map(ToString::to_string).collect(),
         };
         (info, others)
     }
@@ -225,6 +227,7 @@ impl Options {
             latency_dist: optional(options.latency_dist.as_deref())?,
             topology: optional(options.topology.as_deref())?,
             node_args: info.node_args.clone(),
+            node_env: options.node_env.iter().map(|typed| parse(typed)).collect::<Result<_, _>>()?,
             mutant: info.mutant.clone(),
             ignore_traces: false,
         })
@@ -255,7 +258,7 @@ mod tests {
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
         --settle=2s \
-        --topology=line --node-arg=-v --mutant=B1";
+        --topology=line --node-arg=-v --node-env=A=1 --mutant=B1";
 
     fn repeated(written: Value) -> Plan {
         Plan::of_run(&serde_json::from_value(written).unwrap(), &RunPaths::new("run")).unwrap()

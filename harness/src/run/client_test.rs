@@ -58,8 +58,7 @@ pub(crate) fn run(plan: Plan) -> anyhow::Result<u8> {
     drop(runtime);
     if !matches!(result, Ok(exit::VALID | exit::INTERRUPTED)) {
         let kept = directory.keep();
-        redact::directory(&kept, &target.configuration().secrets())
-            .context("cannot remove secrets from the logs")?;
+        redact::directory(&kept, &plan.secrets()).context("cannot remove secrets from the logs")?;
         let logs = format!("the logs of nodes and clients are kept in {}", kept.display());
         print::notice("Logs", &logs);
     }
@@ -85,7 +84,7 @@ async fn with_cluster(
     tokio::spawn(async move { while unused.recv().await.is_some() {} });
     let sink = EventSink::new(Clock::start(), events);
     let cluster = RunCluster::start(plan, binaries, &open.paths, &sink).await?;
-    let output = Output { secrets: target.configuration().secrets(), bugs: 0.into() };
+    let output = Output { secrets: plan.secrets(), bugs: 0.into() };
     let result = tokio::select! {
         // Ctrl-C can also end client programs, which is not their bug.
         biased;

@@ -10,6 +10,7 @@ use targets::{Server, Target};
 use super::logs;
 use crate::exit::usage;
 use crate::logs::without_escapes;
+use crate::plan::node_env::NodeVariable;
 use crate::plan::{Named, NodeCounts};
 use crate::store::{PARTIAL, Record, redact};
 use crate::{files, judge, print};
@@ -34,7 +35,10 @@ pub(crate) fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
         }
     };
 
-    let secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
+    let passed = node_env(paths).or_else(|error| if is_redacted { Ok(Vec::new()) } else { Err(error) })?;
+    let mut secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
+    secrets.extend(passed.iter().filter_map(NodeVariable::secret));
+
     let names = nodes(paths);
     let roles = Record::read(paths).map(|record| record.origin.roles).unwrap_or_default();
     let counts = NodeCounts::of(&roles, names.len());
@@ -74,4 +78,12 @@ fn log_files(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Ve
 pub(crate) fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
     let files = Record::read(paths).ok().as_ref().and_then(Record::files);
     files.map(|files| files.again(&paths.dir).to_string_lossy().parse()).transpose()
+}
+
+/// The variables of the run's `--node-env`.
+pub(crate) fn node_env(paths: &RunPaths) -> anyhow::Result<Vec<NodeVariable>> {
+    let typed = Record::read(paths).map(|record| record.options.node_env).unwrap_or_default();
+    let unknown =
+        |error| usage(format!("the run may contain secrets, but they cannot be determined: {error}"));
+    typed.iter().map(|variable| variable.parse().map_err(unknown)).collect()
 }

@@ -143,7 +143,7 @@ fn conclude(
     });
 
     // Secrets are removed after the check, which may need them, and also if it has failed.
-    let secrets = plan.target.configuration().secrets();
+    let secrets = plan.secrets();
     let redacted = redact::directory(&paths.dir, &secrets);
     let mut remarks = Vec::new();
     if let Err(error) = store::compress(&paths, &info.nodes) {

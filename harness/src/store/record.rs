@@ -103,6 +103,9 @@ pub(crate) struct RecordedOptions {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) accept_missing: Vec<String>,
 
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) node_env: Vec<String>,
+
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) settle: Option<String>,
 

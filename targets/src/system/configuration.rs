@@ -8,7 +8,7 @@ use toml::Spanned;
 use workloads::own::Definition;
 
 use super::file::{OwnWorkload, Words};
-use super::setting::{NODE_ARG, joined, over};
+use super::setting::{NODE_OPTIONS, joined, over};
 use super::{System, check};
 use crate::search::find_in_path;
 use crate::template::own_value;
@@ -75,8 +75,8 @@ impl Configuration for System {
         let mut values = self.common();
         // The arguments of nodes are stored and printed, so they get their secrets only when a node starts.
         values.texts.retain(|name, _| !self.secrets.0.contains_key(name));
-        let complete =
-            |word: String| if word.starts_with(NODE_ARG) { word } else { self.with_secrets(&word) };
+        let is_for_nodes = |word: &str| NODE_OPTIONS.iter().any(|option| word.starts_with(option));
+        let complete = |word: String| if is_for_nodes(&word) { word } else { self.with_secrets(&word) };
         let filled =
             |words: &Words| joined(&values.words(words)).into_iter().map(complete).collect::<Vec<_>>();
         let setting = self.setting();

@@ -6,7 +6,8 @@ use super::System;
 use super::file::Setting;
 use crate::Configuration;
 
-pub(super) const NODE_ARG: &str = "--node-arg";
+/// The options whose values are passed on to the nodes.
+pub(super) const NODE_OPTIONS: [&str; 2] = ["--node-arg", "--node-env"];
 
 /// What a run chooses of a system.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -42,12 +43,12 @@ impl System {
     }
 }
 
-/// The words with each `--node-arg` joined to its value, which may look like an option.
+/// The words with each of [`NODE_OPTIONS`] joined to its value, which may look like an option.
 pub(super) fn joined(words: &[String]) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     for word in words {
-        match all.last_mut().filter(|last| *last == NODE_ARG) {
-            Some(last) => *last = format!("{NODE_ARG}={word}"),
+        match all.last_mut().filter(|last| NODE_OPTIONS.contains(&last.as_str())) {
+            Some(last) => *last = format!("{last}={word}"),
             None => all.push(word.clone()),
         }
     }

@@ -32,6 +32,8 @@ pub(super) struct Launcher {
     extra_args: Vec<String>,
     /// The nodes that get them.
     main_nodes: Vec<NodeId>,
+    /// Those of `--node-env`, for the nodes of all roles.
+    extra_env: Vec<(String, String)>,
     paths: RunPaths,
     short_path: ShortPath,
 }
@@ -67,6 +69,7 @@ impl Launcher {
         }
 
         let configuration = plan.target.configuration();
+        let variables = plan.options.node_env.iter();
         let needs_short_path = plan.nodes.iter().any(|node| node.process().needs_short_path);
         Ok(Self {
             processes: processes.clone(),
@@ -74,6 +77,9 @@ impl Launcher {
             next: Mutex::default(),
             extra_args: plan.options.node_args.iter().map(|word| configuration.with_secrets(word)).collect(),
             main_nodes: plan.roles().serving_nodes(),
+            extra_env: variables
+                .map(|given| (given.name().to_owned(), configuration.with_secrets(given.value())))
+                .collect(),
             paths: paths.clone(),
             short_path: if needs_short_path {
                 ShortPath::to(paths, &plan.node_ids())
@@ -181,6 +187,7 @@ impl Launcher {
         // Programs use the first of two variables with the same name, or the last.
         let mut all = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
         all.extend(self.command(launch).env);
+        all.extend(self.extra_env.clone());
         all.insert(RUN_VARIABLE.to_owned(), self.paths.dir.display().to_string());
         all.into_iter().collect()
     }

@@ -82,7 +82,7 @@ impl Run<'_> {
     /// Reports what was wrong with client programs. One that breaks the protocol has to be corrected before a result counts; the
     /// others are worth a look.
     pub(super) async fn report_client_problems(&self) {
-        let secrets = self.plan.target.configuration().secrets();
+        let secrets = self.plan.secrets();
         let clients = &self.cluster.clients;
 
         for finding in clients.take_findings() {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use history::{Caveat, Nanos, NodeId, RunEvent, RunPaths};
 use nemesis::{ProcessError, Processes};
 use parking_lot::Mutex;
-use targets::{Server, Target};
+use targets::Server;
 
 use super::own;
 use super::scan::{Line, Rules};
@@ -23,7 +23,7 @@ const FINDINGS_LIMIT: usize = 30;
 #[derive(Clone)]
 pub(crate) struct RunLogs {
     paths: RunPaths,
-    target: Arc<dyn Target>,
+    secrets: Vec<String>,
     servers: BTreeMap<NodeId, Arc<dyn Server>>,
     /// The patterns of `logs` that have not matched a file of any node so far.
     unmatched: Arc<Mutex<BTreeSet<String>>>,
@@ -47,7 +47,7 @@ impl RunLogs {
 
         Self {
             paths: paths.clone(),
-            target: plan.target.shared(),
+            secrets: plan.secrets().into_iter().map(str::to_owned).collect(),
             servers,
             unmatched: Arc::new(Mutex::new(patterns)),
         }
@@ -136,7 +136,7 @@ impl RunLogs {
 
     /// Secrets are removed first, because one that is cut would not be found.
     fn quoted(&self, line: &str) -> String {
-        let secrets = self.target.configuration().secrets();
+        let secrets: Vec<&str> = self.secrets.iter().map(String::as_str).collect();
         shown(&redact::text(&plain(line.as_bytes()), &secrets))
     }
 }

@@ -1,0 +1,83 @@
+//! The option `--node-env`: `NAME=VALUE`, or `NAME` for a secret from the environment of shakedown.
+//!
+//! A run stores and prints the option as it was typed, so the value of a secret stays in memory.
+
+use std::str::FromStr;
+
+use serde::Serialize;
+
+use super::Plan;
+
+#[derive(Clone, PartialEq, Eq, Serialize, derive_more::Debug, derive_more::Display)]
+#[serde(transparent)]
+#[debug("{typed:?}")]
+#[display("{typed}")]
+pub(crate) struct NodeVariable {
+    typed: String,
+    #[serde(skip)]
+    value: String,
+}
+
+impl NodeVariable {
+    pub(crate) fn name(&self) -> &str {
+        self.typed.split('=').next().unwrap_or_default()
+    }
+
+    pub(crate) fn value(&self) -> &str {
+        &self.value
+    }
+
+    pub(crate) fn secret(&self) -> Option<&str> {
+        (!self.typed.contains('=')).then_some(&self.value)
+    }
+}
+
+impl FromStr for NodeVariable {
+    type Err = String;
+
+    fn from_str(typed: &str) -> Result<Self, String> {
+        let (name, given) = typed.split_once('=').map_or((typed, None), |(name, value)| (name, Some(value)));
+        if name.is_empty() || name.contains(char::is_whitespace) || typed.contains('\0') {
+            return Err("write NAME=VALUE, or NAME for a variable of this environment".to_owned());
+        }
+
+        let value = given.map(str::to_owned).or_else(|| std::env::var(name).ok());
+        let value = value.ok_or_else(|| format!("the environment variable {name} is not set"))?;
+        Ok(Self { typed: typed.to_owned(), value })
+    }
+}
+
+impl Plan {
+    /// The secrets that must not appear in the files of the run: those of the target, and of `--node-env`.
+    pub(crate) fn secrets(&self) -> Vec<&str> {
+        let mut all = self.target.configuration().secrets();
+
+        // The run directory shows the name of the target in any case, and `rerun` needs it.
+        let passed = self.options.node_env.iter().filter_map(NodeVariable::secret);
+        all.extend(
+            passed
+                .filter(|value| !self.target.origin().contains(value) && !self.target.name().contains(value)),
+        );
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_may_be_empty_or_contain_the_separator() {
+        for value in ["", "a=b, c"] {
+            let variable: NodeVariable = format!("LOG={value}").parse().unwrap();
+            assert_eq!((variable.name(), variable.value(), variable.secret()), ("LOG", value, None));
+        }
+    }
+
+    #[test]
+    fn name_must_be_given_and_have_a_value() {
+        for typed in ["", "=1", "A B=1", "SHAKEDOWN_NOT_SET"] {
+            assert!(typed.parse::<NodeVariable>().is_err(), "{typed}");
+        }
+    }
+}
