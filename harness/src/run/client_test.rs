@@ -192,6 +192,11 @@ async fn further(target: &dyn Target, cluster: &RunCluster, output: &Output<'_>)
         let leader = cluster.find_leader().await.map(|node| node.0);
         output.line("leader", &leader.unwrap_or_else(|why| format!("no node says that it leads\n{why}")));
     }
+    for node in &cluster.nodes {
+        if let Some(status) = cluster.understood_status(node).await {
+            output.line(&format!("{node} status"), &status);
+        }
+    }
     if target.properties().clients.shares_set {
         output.line("Not offered", SHARED_SET);
     }
