@@ -31,7 +31,7 @@ fn supports(plan: &Plan, role: &Role, nemesis: &Nemesis) -> bool {
     match nemesis.kind() {
         Kind::Custom => control.custom_faults().contains(&name),
         Kind::Operation => control.operations().contains(&name),
-        Kind::Transfer => control.operator().is_some(),
+        Kind::Transfer => control.offers_transfer(),
         Kind::Membership => {
             control.membership().is_some() && control.obstacle(CatchUp::AsNewMember).is_none()
         }

@@ -13,6 +13,7 @@ use history::NodeId;
 use crate::cluster::operate;
 use crate::fault::{Deadline, Fault, FaultError, Request, Resolved, Scope, Skip, retry};
 use crate::faults::description::{Argument, Description, Need, resolve};
+use crate::quorum::{leader_beside, members_beside};
 use crate::rng::SeededRng;
 use crate::selection::chosen;
 use crate::{Cluster, Kind, Operation};
@@ -90,12 +91,12 @@ impl Operate {
             return operate(cluster, &self.operation, &self.node).await.map_err(|error| error.to_string());
         };
         // Leadership may have moved since the fault was chosen, even to the planned next leader.
-        let leader = cluster.leader().await.ok_or("no leader is known")?;
+        let leader = leader_beside(cluster, &self.node).await.ok_or("no leader is known")?;
         if leader == *to || !cluster.processes().is_active(to) {
             *to = successor(cluster, &leader, &mut self.rng)?;
         }
         let asked = operate(cluster, &self.operation, &leader).await.map_err(|error| error.to_string())?;
-        let other = || async { cluster.leader().await.filter(|now| *now != leader).ok_or(()) };
+        let other = || async { leader_beside(cluster, &leader).await.filter(|now| *now != leader).ok_or(()) };
         match retry(cluster.election_timeout(), other).await {
             Ok(now) => Ok(format!("{asked}; {now} leads after {leader}")),
             Err(()) => Err(format!("{asked}, but {leader} leads still")),
@@ -106,7 +107,7 @@ impl Operate {
 /// Another node than the leader that can lead next.
 fn successor(cluster: &dyn Cluster, leader: &NodeId, rng: &mut SeededRng) -> Result<NodeId, String> {
     let processes = cluster.processes();
-    let mut others = processes.members();
+    let mut others = members_beside(cluster, leader);
     others.retain(|other| other != leader && processes.is_active(other));
     rng.pick(&others).cloned().ok_or_else(|| "no other node is up to lead".to_owned())
 }

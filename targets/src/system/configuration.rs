@@ -10,9 +10,9 @@ use workloads::own::Definition;
 use super::file::{OwnWorkload, Words};
 use super::setting::{NODE_OPTIONS, joined, over};
 use super::{System, check};
+use crate::Configuration;
 use crate::search::find_in_path;
 use crate::template::own_value;
-use crate::{Configuration, Control};
 
 impl Configuration for System {
     fn folder(&self) -> Option<&Path> {
@@ -88,7 +88,7 @@ impl Configuration for System {
 
     /// A fault that the description defines can be named without `custom:`.
     fn full_fault_name(&self, typed: &str) -> String {
-        let is_custom = |name: &str| self.custom_faults().contains(&name);
+        let is_custom = |name: &str| self.has_fault(name);
         let short = typed.strip_prefix("custom:").unwrap_or(typed);
         match short.split_once(' ') {
             _ if is_custom(short) => format!("custom:{short}"),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use history::NodeId;
 use internal::cluster::CustomFault;
+use internal::spelling;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -29,7 +30,7 @@ pub(super) struct FaultTable {
     #[serde(default = "seconds::<60>", deserialize_with = "time")]
     timeout: Duration,
     /// The role whose nodes it affects.
-    pub(super) on: Option<Spanned<String>>,
+    on: Option<Spanned<String>>,
     #[serde(default)]
     ends_node: bool,
     #[serde(default)]
@@ -65,9 +66,31 @@ impl Description {
 }
 
 impl System {
+    pub(super) fn check_roles_of_faults(&self) -> Result<(), TextError> {
+        let known = self.role_names();
+        let mut named = self.description.fault.values().flat_map(|fault| &fault.on);
+
+        match named.find(|role| !known.contains(&role.get_ref().as_str())) {
+            Some(role) if known.is_empty() => {
+                Err(TextError::at(role.span(), "this description has no roles"))
+            }
+            Some(role) => {
+                Err(TextError::at(role.span(), spelling::unknown("role", role.get_ref(), &known, None)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Whether any role has a fault of this name.
+    pub(super) fn has_fault(&self, name: &str) -> bool {
+        self.each_role().any(|role| role.description.fault.contains_key(name))
+    }
+
     /// The faults of the nodes of this role.
     pub(super) fn own_faults(&self) -> impl Iterator<Item = (&str, &FaultTable)> {
-        self.description.fault.iter().map(|(name, fault)| (name.as_str(), fault))
+        let is_own = |fault: &FaultTable| fault.on.as_ref().is_none_or(|on| on.get_ref() == self.role_name());
+        let own = self.description.fault.iter().filter(move |(_, fault)| is_own(fault));
+        own.map(|(name, fault)| (name.as_str(), fault))
     }
 
     pub(super) fn fault_of_node(

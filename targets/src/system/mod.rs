@@ -179,6 +179,7 @@ impl System {
             part_control: None,
         };
         system.check_settings()?;
+        system.check_roles_of_faults()?;
         system.ports = check::ports(&system.description, system.basic())?;
         if system.description.role.is_background {
             return Ok(system);

@@ -12,8 +12,8 @@ use crate::raft::Raft;
 use crate::system::System;
 use crate::system::file::Ready;
 use crate::{
-    CatchUp, Control, Launch, Membership, NodeCommand, Operator, Routes, Server, StatusFields, StatusProbe,
-    Target,
+    CatchUp, Control, Joins, Launch, Membership, NodeCommand, NodeProcess, Operator, Routes, Server,
+    StatusFields, StatusProbe, Target, Terms,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,8 +129,24 @@ impl Control for PartControl {
         self.of_status().obstacle(catch_up)
     }
 
-    fn operations(&self) -> &[&str] {
+    fn operations(&self) -> Vec<&str> {
         self.of_operations().operations()
+    }
+
+    fn offers_transfer(&self) -> bool {
+        self.of_operations().offers_transfer()
+    }
+
+    fn terms(&self) -> Option<Terms> {
+        self.described.terms()
+    }
+
+    fn joins(&self) -> Option<&dyn Joins> {
+        self.described.joins()
+    }
+
+    fn member_list(&self) -> Option<&dyn Membership> {
+        self.described.member_list()
     }
 
     fn operator(&self) -> Option<Box<dyn Operator>> {
@@ -145,7 +161,13 @@ impl Control for PartControl {
         self.described.custom_faults()
     }
 
-    fn fault_commands(&self, fault: &str, node: &NodeId, address: SocketAddr) -> Option<CustomFault> {
-        self.described.fault_commands(fault, node, address)
+    fn fault_commands(
+        &self,
+        fault: &str,
+        node: &NodeId,
+        address: SocketAddr,
+        process: Option<NodeProcess<'_>>,
+    ) -> Option<CustomFault> {
+        self.described.fault_commands(fault, node, address, process)
     }
 }
