@@ -1,6 +1,6 @@
 //! The events of a run in words, except for those of faults.
 
-use history::{Nanos, NodeId, RunEvent};
+use history::{Nanos, NodeId, RunEntry, RunEvent};
 
 use crate::text::span;
 
@@ -41,6 +41,17 @@ pub(crate) fn describe(event: &RunEvent) -> Option<String> {
         RunEvent::FailedFast { .. } => "found a violation; the load was stopped".to_owned(),
         RunEvent::Interrupted { .. } => "interrupted by the user".to_owned(),
     })
+}
+
+/// The description of an event about which its entry knows more: its role, or the fault that excuses it.
+pub(crate) fn describe_entry(entry: &RunEntry) -> Option<String> {
+    match (&entry.event, &entry.other_role, entry.excused_by) {
+        (RunEvent::Exited { node, status, pid, .. }, _, Some(fault)) => {
+            Some(format!("{node} exited, excused by fault {fault}: {status}, pid {pid}"))
+        }
+        (event, Some(role), _) => Some(format!("{role}: {}", describe(event)?)),
+        _ => None,
+    }
 }
 
 /// A short description of an event, if it indicates a failure.

@@ -110,9 +110,13 @@ impl Fault {
         self.steps(phase).next().is_some()
     }
 
-    fn role(&self, leader: Option<&NodeId>, cluster_size: usize) -> Option<Role> {
+    fn role(&self, leader: Option<&NodeId>, group: &[NodeId]) -> Option<Role> {
+        let cluster_size = group.len();
+        let nodes = Vec::from_iter(self.nodes.iter().filter(|node| group.contains(node)).cloned());
+        let is_in_group = |name: &str| group.iter().any(|node| node.0 == name);
+
         let is_scenario = fault_name(&self.kind) != self.kind;
-        if is_scenario || self.nodes.is_empty() || cluster_size < 2 {
+        if is_scenario || nodes.is_empty() || cluster_size < 2 {
             return None;
         }
         let leaves_majority = |lost: usize| 2 * lost < cluster_size;
@@ -120,7 +124,7 @@ impl Fault {
         // The nodes of a network fault are both ends of its links, so they do not tell which side was cut
         // off.
         let hits_leader = if let Some(mut cut) = self.scope.as_ref().and_then(links) {
-            cut.retain(|(from, to)| *from != CLIENTS && *to != CLIENTS);
+            cut.retain(|(from, to)| is_in_group(from) && is_in_group(to));
             if cut.is_empty() {
                 return None;
             }
@@ -129,11 +133,11 @@ impl Fault {
                 let both_ways = cut.iter().flat_map(|&(from, to)| [(from, to), (to, from)]);
                 leaves_majority(distinct(both_ways.filter(|link| link.0 == node)).len())
             };
-            if self.nodes.len() >= cluster_size && !self.nodes.iter().any(keeps_majority) {
+            if nodes.len() >= cluster_size && !nodes.iter().any(keeps_majority) {
                 return Some(Role::Majority);
             }
             !keeps_majority(leader?)
-        } else if leaves_majority(self.nodes.len()) {
+        } else if leaves_majority(nodes.len()) {
             self.nodes.contains(leader?)
         } else {
             return Some(Role::Majority);
@@ -216,12 +220,12 @@ pub(crate) fn collect(entries: &[RunEntry], end: Nanos) -> Vec<Fault> {
 }
 
 /// Sets [`Fault::hit`] by the leader that was detected last before each injection.
-pub(crate) fn assign_roles(faults: &mut [Fault], events: &[RunEvent], cluster_size: usize) {
+pub(crate) fn assign_roles(faults: &mut [Fault], events: &[RunEvent], group: &[NodeId]) {
     let seen: Vec<_> = leaders(events).collect();
     for fault in faults {
         let Some((injected, _)) = fault.window else { continue };
         let earlier = &seen[..seen.partition_point(|(time, ..)| *time <= injected)];
-        fault.hit = fault.role(earlier.last().and_then(|(_, node, _)| *node), cluster_size);
+        fault.hit = fault.role(earlier.last().and_then(|(_, node, _)| *node), group);
     }
 }
 
@@ -316,6 +320,7 @@ mod tests {
     #[test]
     fn network_fault_hits_the_leader_if_it_takes_away_its_majority() {
         let leader = NodeId::numbered(1);
+        let group = [1, 2, 3].map(NodeId::numbered);
         for (selector, role) in [
             ("links n1→n2 n1→n3 n2→n1 n3→n1", Some(Role::Leader)),
             ("links n2→n1 n3→n1", Some(Role::Leader)),
@@ -327,9 +332,13 @@ mod tests {
             let nodes = (1..=3).map(NodeId::numbered).collect();
             let scope = FaultScope::of_selector(selector);
             let fault = Fault { nodes, scope, ..fault(&[(FaultPhase::Injected, "any wording")]) };
-            assert_eq!(fault.role(Some(&leader), 3), role, "{selector}");
+            assert_eq!(fault.role(Some(&leader), &group), role, "{selector}");
         }
-        assert_eq!(fault(&[(FaultPhase::Injected, "nodes n2")]).role(None, 3), None);
+        assert_eq!(fault(&[(FaultPhase::Injected, "nodes n2")]).role(None, &group), None);
+
+        let of_other_role =
+            Fault { nodes: vec![NodeId("db1".to_owned())], ..fault(&[(FaultPhase::Injected, "")]) };
+        assert_eq!(of_other_role.role(Some(&leader), &group), None);
     }
 
     #[test]

@@ -36,6 +36,7 @@ mod page;
 mod plots;
 mod proof;
 
+mod roles;
 mod spread;
 mod summary;
 mod surroundings;
@@ -62,6 +63,7 @@ pub use order::{KnownKinds, first_of_each_kind};
 pub use origin::{Origin, Promise};
 pub use page::HistoryInfo;
 pub use proof::Proof;
+pub use roles::excused_exits;
 pub use spread::carries;
 pub use summary::{headline, summary_with, summary_within};
 pub use text::{printable, wrapped};

@@ -44,6 +44,8 @@ pub(crate) struct Run {
     /// The history, empty when it cannot be read.
     pub(crate) history: History,
     /// `nemesis.jsonl`, empty when it cannot be read.
+    pub(crate) entries: Vec<RunEntry>,
+    /// The same with the leaders and replicas of one role.
     pub(crate) events: Vec<RunEvent>,
     pub(crate) faults: Vec<Fault>,
     pub(crate) sources: Sources,
@@ -91,13 +93,19 @@ impl Run {
         let end = axis_end(&history, &events);
         let load = load_window(&history, &events, end);
         let mut faults = faults::collect(&entries, end);
-        faults::assign_roles(&mut faults, &events, info.nodes.len());
+
+        // What a fault hit is said of the role whose leaders these are.
+        let first_leader = crate::events::leaders(&events).find_map(|(_, leader, _)| leader);
+        let followed = first_leader.and_then(|leader| origin.roles.of(leader)).or(origin.roles.main());
+        faults::assign_roles(&mut faults, &events, followed.map_or(&info.nodes, |role| &role.nodes));
+
         Ok(Self {
             info,
             origin,
             verdict,
             missing_faults,
             history,
+            entries,
             events,
             faults,
             sources,

@@ -251,8 +251,8 @@ impl Metrics {
             availability,
             acknowledged,
             with_waiting,
-            leader_changes: leader_changes(run),
             hits: run.origin.hits.clone(),
+            leader_changes: leader_changes(&run.events),
             traffic: Traffic::measure(run),
             stalls: stalls.len() as u64,
             stalled_ms: ms(checker::events::stalled(&stalls, Nanos(0), run.end)),
@@ -278,8 +278,8 @@ pub(crate) fn nearest_rank(sorted: &[u64], p: f64) -> u64 {
 
 /// The number of changes from one known leader to another; `None` if none was ever detected. It does not count a leader that was
 /// lost and detected again.
-fn leader_changes(run: &Run) -> Option<u64> {
-    let mut leaders: Vec<&NodeId> = leaders(&run.events).filter_map(|(_, node, _)| node).collect();
+pub(crate) fn leader_changes(events: &[history::RunEvent]) -> Option<u64> {
+    let mut leaders: Vec<&NodeId> = leaders(events).filter_map(|(_, node, _)| node).collect();
     leaders.dedup();
     (leaders.len() as u64).checked_sub(1)
 }

@@ -160,7 +160,7 @@ fn kills(kills: &[(&str, u64, u64)]) -> Vec<faults::Fault> {
     }
 
     let mut faults = faults::without_scopes(&events, LOAD.1);
-    faults::assign_roles(&mut faults, &events, 3);
+    faults::assign_roles(&mut faults, &events, &Vec::from_iter((1..=3).map(NodeId::numbered)));
     faults
 }
 

@@ -75,11 +75,14 @@ fn records<'a>(selection: &Selection<'a>) -> Vec<(Nanos, Record<'a>)> {
         records.extend(state_at(selection, *start).into_iter().map(|record| (*start, record)));
     }
 
-    for event in &run.events {
+    for entry in &run.entries {
+        let event = &entry.event;
+
         // Which node leads matters to all of them.
         let nodes = event_text::nodes(event);
         if selection.has_any_node(nodes) || matches!(event, RunEvent::Leader { .. }) {
-            let text = event_text::describe(run, event);
+            let text =
+                crate::events::describe_entry(entry).unwrap_or_else(|| event_text::describe(run, event));
             records.push((event.time(), Record::event(nodes, event_text::kind(event), text)));
         }
     }
@@ -107,9 +110,8 @@ fn state_at<'a>(selection: &Selection<'a>, start: Nanos) -> Vec<Record<'a>> {
     let run = selection.run;
     let mut records = Vec::new();
 
-    let leader =
-        run.events.iter().rfind(|event| matches!(event, RunEvent::Leader { time, .. } if *time < start));
-    if let Some(event) = leader {
+    let is_earlier = |event: &&RunEvent| matches!(event, RunEvent::Leader { time, .. } if *time < start);
+    for event in run.leaders.iter().filter_map(|track| track.events.iter().rfind(is_earlier)) {
         let text = format!("{}, since {}", event_text::describe(run, event), event.time());
         records.push(Record::event(event_text::nodes(event), "leader", text));
     }

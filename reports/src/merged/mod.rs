@@ -23,6 +23,8 @@ use crate::evidence::Evidence;
 use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
 use crate::load::{axis_end, damaged, or_empty, read_json};
+use crate::origin::Origin;
+use crate::roles::LeaderTrack;
 use crate::text::printable;
 
 pub use self::lines::write_lines;
@@ -39,7 +41,9 @@ pub struct Recording {
     info: RunInfo,
     sources: Sources,
     operations: Operations,
+    entries: Vec<RunEntry>,
     events: Vec<RunEvent>,
+    leaders: Vec<LeaderTrack>,
     faults: Vec<Fault>,
     /// `None` without a verdict.
     anomalies: Option<Vec<Anomaly>>,
@@ -55,6 +59,7 @@ impl Recording {
     /// When `run.json` cannot be read.
     pub fn read(dir: &RunPaths, sources: Sources) -> Result<Self, ReportError> {
         let info: RunInfo = read_json(&dir.run())?;
+        let origin: Origin = read_json(&dir.run())?;
         let mut problems = Vec::new();
 
         let (history, damage) = or_empty(read_history(&dir.history()), "The history", dir, &mut problems);
@@ -79,6 +84,8 @@ impl Recording {
             sources,
             operations: history.operations,
             faults: faults::collect(&entries, end),
+            leaders: LeaderTrack::all(&origin.roles, &entries),
+            entries,
             events,
             anomalies: stored.map(|stored| stored.anomalies),
             traced,

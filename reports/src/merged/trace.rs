@@ -67,14 +67,18 @@ fn phases_and_leaders(run: &Recording, tracks: &mut Tracks<'_>) -> io::Result<()
         RunEvent::Phase { time, name } => Some((*time, Some(name.clone()))),
         _ => None,
     });
-    let leaders = leaders(&run.events)
-        .map(|(time, node, term)| (time, node.map(|node| format!("{node}, term {term}"))));
+    let mut rows = vec![("phase", "phase".to_owned(), Vec::from_iter(phases))];
+    for track in &run.leaders {
+        let changes = leaders(&track.events)
+            .map(|(time, node, term)| (time, node.map(|node| format!("{node}, term {term}"))));
+        rows.push(("leader", track.title(), changes.collect()));
+    }
 
-    for (track, changes) in [("phase", Vec::from_iter(phases)), ("leader", Vec::from_iter(leaders))] {
+    for (category, track, changes) in rows {
         let ends = changes.iter().skip(1).map(|(time, _)| *time).chain([run.end]);
         for ((start, name), end) in changes.iter().zip(ends) {
             if let Some(name) = name {
-                tracks.slice(Group::Run, track, (*start, end), label(track, name.clone()))?;
+                tracks.slice(Group::Run, &track, (*start, end), label(category, name.clone()))?;
             }
         }
     }

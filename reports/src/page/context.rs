@@ -54,6 +54,7 @@ pub(super) fn facts(run: &Run, metrics: &Metrics) -> Vec<Fact> {
         Fact::new("Started", wall(info.started_wall_ms)),
     ]);
     facts.extend(info.net.as_ref().map(|net| Fact::new("Network", net)));
+    facts.extend(crate::excused_exits(&run.entries).map(|exits| Fact::new("Excused by restart", exits)));
     facts
 }
 
@@ -163,7 +164,8 @@ const ELECTION_TIMEOUT_MS: u64 = 1000;
 
 /// The longest time in which no operation succeeded although faults left a majority, if it lasted longer than elections do.
 fn silence(run: &Run) -> Option<String> {
-    let (from, to) = longest_silence(run.info.nodes.len(), &run.history, &run.events)?;
+    let serving = run.origin.roles.main().map_or(&run.info.nodes, |role| &role.nodes);
+    let (from, to) = longest_silence(serving.len(), &run.history, &run.events)?;
     let election_ms = run.origin.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS);
     let is_long = to - from > Nanos(election_ms.saturating_mul(SILENT_ELECTIONS * 1_000_000));
     is_long.then(|| format!("{} from {from} on: no operation of any client succeeded", span(to - from)))

@@ -89,6 +89,9 @@ pub(super) fn events(run: &Run, focus: &Focus) -> Vec<Event> {
     for (_, event) in run.events.iter().enumerate().filter(|(position, _)| Some(*position) != first) {
         near.extend(describe(event, focus).map(|text| instant(event.time(), text)));
     }
+    for entry in run.entries.iter().filter(|entry| !matches!(entry.event, RunEvent::Replica { .. })) {
+        near.extend(crate::events::describe_entry(entry).map(|text| instant(entry.event.time(), text)));
+    }
 
     near.retain(|event| event.time <= focus.deadline && focus.gap(event) <= RADIUS);
     near.sort_by_key(|event| focus.gap(event));

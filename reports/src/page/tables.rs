@@ -6,9 +6,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use checker::{CheckOutcome, Counts, FaultTally, Verdict};
-use history::{FaultPhase, Nanos, RunEvent};
+use history::{FaultPhase, Nanos, RunEntry};
 
-use crate::events::{describe, incident};
+use crate::events::{describe, describe_entry, incident};
 use crate::faults::{Fault, Role, fault_name};
 use crate::latency::impact::KindRow;
 use crate::latency::millis;
@@ -180,10 +180,12 @@ pub(super) fn status(fault: &Fault) -> &'static str {
 
 /// All other events in the recorded order, each with its time and whether it indicates a failure. Those are omitted last.
 pub(super) fn events(run: &Run) -> Rows<(Nanos, String, bool)> {
-    let row = |event| {
-        Some((RunEvent::time(event), clip(&describe(event)?, TEXT_CHARACTERS), incident(event).is_some()))
+    let row = |entry: &RunEntry| {
+        let event = &entry.event;
+        let text = describe_entry(entry).or_else(|| describe(event))?;
+        Some((event.time(), clip(&text, TEXT_CHARACTERS), incident(event).is_some()))
     };
-    let mut rows: Vec<_> = run.events.iter().filter_map(row).collect();
+    let mut rows: Vec<_> = run.entries.iter().filter_map(row).collect();
     let hidden = rows.len().saturating_sub(MAX_EVENTS);
     let mut taken = rows.iter().filter(|(.., is_problem)| *is_problem).count();
     rows.retain(|(.., is_problem)| {

@@ -13,6 +13,7 @@ use crate::metrics::Metrics;
 use crate::op::decisive;
 use crate::plots::{Bars, Drawing, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, guarded, is_shaded, seconds_label};
 use crate::proof::MAX_ANOMALIES;
+use crate::roles::LeaderTrack;
 use crate::svg::{Anchor, Svg, text_width, through};
 use crate::text::{clip, grouped, plural, shortened, span};
 
@@ -49,7 +50,7 @@ pub(super) fn draw(frame: &Frame, run: &Run, metrics: &Metrics) -> Drawing {
             run.verdict.anomalies.iter().filter_map(|found| Some((found, found.affected.as_ref()?)));
         affected.take(MAX_AFFECTED).for_each(|(anomaly, writes)| rows.affected(anomaly, writes));
         faults::kinds(&run.faults).iter().for_each(|kind| rows.faults(kind));
-        rows.leaders();
+        LeaderTrack::all(&run.origin.roles, &run.entries).iter().for_each(|track| rows.leaders(track));
         rows.gaps(metrics);
         rows.incidents();
         rows.stalls();
@@ -180,9 +181,9 @@ impl Rows<'_> {
         }
     }
 
-    fn leaders(&mut self) {
-        let seen: Vec<_> = leaders(&self.run.events).collect();
-        self.begin("leader", !seen.is_empty());
+    fn leaders(&mut self, track: &LeaderTrack) {
+        let seen: Vec<_> = leaders(&track.events).collect();
+        self.begin(&track.title(), !seen.is_empty());
         for (index, &(from, node, term)) in seen.iter().enumerate() {
             let to = seen.get(index + 1).map_or(Nanos(u64::MAX), |next| next.0);
             let Some(NodeId(node)) = node else {
