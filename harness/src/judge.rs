@@ -193,6 +193,10 @@ pub(crate) fn run_as(
     events.extend_from_slice(&unrecorded.events);
     caveats.extend_from_slice(&unrecorded.caveats);
     crashes::explain(paths, &mut events);
+    caveats.extend(
+        reports::excused_exits(&entries)
+            .map(|exits| Caveat::Remark { detail: format!("`restart` excused {exits}.") }),
+    );
     caveats.extend(not_recovered::exceptions(paths, &info.nodes, &events));
 
     let lacks_final_state = untested::lacks_final_state(&caveats, &events);

@@ -45,8 +45,9 @@ pub enum FaultError {
     /// A node did not answer after its restart, and what was observed instead.
     #[error("{0} did not restart: {1}")]
     NotReady(NodeId, String),
-    /// A restarted node runs, but does not answer while it reaches no majority. Many systems need one to answer at all.
-    #[error("{0} runs, but reaches no majority and does not answer: {1}")]
+    /// A restarted node does not answer while it lacks its majority or a role that it needs, or while its restart
+    /// policy excuses its exits. It has to answer when all faults are healed.
+    #[error("{0} does not answer while faults are active: {1}")]
     Alone(NodeId, String),
 }
 

@@ -56,6 +56,7 @@ pub use links::endpoint::{Endpoint, Link};
 pub use nemesis::{Nemesis, UnknownNemesis};
 pub use network::links;
 pub use process::logs::{FindLogs, KeptLog};
+pub use process::on_failure::restart_failed_nodes;
 pub use process::registry::Registry;
 pub use process::server::ServerLocation;
 pub use process::{ProcessError, Processes, procfs};

@@ -120,6 +120,24 @@ pub(crate) fn reaches_majority(cluster: &dyn Cluster, node: &NodeId) -> bool {
     })
 }
 
+/// The running nodes that make up the quorum of a role; none unless `node` is connected with all of them.
+pub(crate) fn reached_quorum(cluster: &dyn Cluster, node: &NodeId, role: &str) -> Vec<NodeId> {
+    at_present(cluster, |now| {
+        let quorate = now.roles.named(role).map(|role| now.quorate(role, &now.up())).unwrap_or_default();
+        let is_reached = quorate.iter().all(|other| now.talks(node, other));
+        quorate.into_iter().filter(|_| is_reached).cloned().collect()
+    })
+}
+
+/// Whether a node has a reason not to get ready: it lacks its quorum, or any node of a role that it needs.
+pub(crate) fn lacks_others(cluster: &dyn Cluster, node: &NodeId) -> bool {
+    let lacks_needed = at_present(cluster, |now| {
+        let needed = now.roles.of(node).into_iter().flat_map(|role| now.roles.needed_by(role));
+        needed.flat_map(|role| &role.nodes).any(|other| !(now.is_up)(other) || !now.talks(node, other))
+    });
+    lacks_needed || !reaches_majority(cluster, node)
+}
+
 /// All nodes of the role of a node, also itself and removed ones.
 pub(crate) fn peers_of(cluster: &dyn Cluster, node: &NodeId) -> Vec<NodeId> {
     cluster.roles().of(node).map(|role| role.nodes.clone()).unwrap_or_default()

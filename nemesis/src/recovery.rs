@@ -9,6 +9,7 @@ use crate::fault::{FaultError, READY_LIMIT};
 use crate::members::Member;
 use crate::network::link_probes;
 use crate::process::restart::{bring_up, resume, start};
+use crate::process::start_order::{for_start, wait_for_earlier_roles};
 use crate::process::state::Removal;
 use crate::{Cluster, EventSink, Link, RequestError};
 
@@ -19,8 +20,9 @@ pub async fn heal_everything(cluster: &dyn Cluster, sink: &EventSink) -> Vec<Str
     cluster.links().heal_all();
     let mut unhealed = Vec::new();
     let mut going = Vec::new();
-    // All nodes are started before the first is waited for, because a node may need the others to answer.
-    for node in cluster.processes().members() {
+    // All nodes of a role are started before the first is waited for: a node may need the others to answer.
+    for node in for_start(cluster, &cluster.processes().members()) {
+        wait_for_earlier_roles(cluster, &node).await;
         match start_or_resume(cluster, &node).await {
             Ok(()) => going.push(node),
             Err(error) => unhealed.push(record(sink, error).await),

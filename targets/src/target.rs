@@ -29,7 +29,7 @@ pub use self::control::{
 };
 pub use self::executable::{Diagnosis, Executable, NotFound};
 pub use self::nodes::{FixedCount, NODE_LIMIT, Node, Peering, Ports, Provider, Readiness, Transport};
-pub use self::server::{Launch, NodeCommand, ProcessOptions, Server, Start, StopSignal};
+pub use self::server::{Launch, NodeCommand, ProcessOptions, Restart, Server, Start, StopSignal};
 use crate::etcd::Etcd;
 use crate::liar::Liar;
 use crate::maelstrom::Maelstrom;

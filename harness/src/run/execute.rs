@@ -240,9 +240,11 @@ impl Run<'_> {
         self.cluster.report_disk_limits(self.sink);
         self.record_early_end(is_cut_off).await;
 
+        let frozen =
+            self.cluster.processes.freeze(&self.cluster.roles).await.context("cannot pause every node");
         let stopped = self.cluster.processes.shutdown().await.context("cannot stop every node");
         let searched = self.search_logs().await;
-        result.and(stopped).and(searched)
+        result.and(stopped).and(frozen).and(searched)
     }
 
     /// Starts the tasks that observe the run from its load to its end.
@@ -257,6 +259,7 @@ impl Run<'_> {
             stop.clone(),
         ));
         watchers.spawn(cluster.clone().watch_leader(self.sink.clone()));
+        watchers.spawn(nemesis::restart_failed_nodes(cluster.clone(), self.sink.clone()));
         if let Some(kind) = self.plan.sought_kind.clone() {
             watchers.spawn(sought::watch(kind, self.paths.clone(), self.recorder.clock, stop.clone()));
         }

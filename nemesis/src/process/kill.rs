@@ -23,9 +23,11 @@ use crate::fault::{
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
 use crate::guardian::ExitStatus;
 use crate::process::Running;
+use crate::process::pause::interrupted_work;
 use crate::process::procfs::Identity;
-use crate::process::restart::{bring_up_all, start};
-use crate::quorum::majority;
+use crate::process::restart::{bring_up_all, start, start_all};
+use crate::process::start_order::{for_stop, may_start, wait_for_starting_roles};
+use crate::quorum::{leader_beside, majority, members_beside};
 use crate::rng::SeededRng;
 use crate::selection::Victims;
 use crate::{Cluster, Kind, Link, ProcessError};
@@ -111,7 +113,7 @@ impl Fault for Kill {
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        for node in &self.victims.nodes {
+        for node in &for_stop(cluster, &self.victims.nodes) {
             let asked = unless_ended(self.end.ask(cluster, node).await)?;
             self.killed.extend(asked.map(|identity| (node.clone(), identity)));
         }
@@ -151,6 +153,10 @@ impl Fault for Kill {
             if !activity.lasts(self.rng.time(cluster.election_timeout(), DOWN_UNITS)).await {
                 break;
             }
+            wait_for_starting_roles(cluster, node).await;
+            if !may_start(cluster, node) {
+                continue;
+            }
             let _lock = cluster.processes().lock(node).await?;
             start(cluster, node).await?;
             tokio::time::sleep(self.rng.time(cluster.election_timeout(), LIFE_UNITS)).await;
@@ -173,28 +179,48 @@ impl Fault for Kill {
             return Some(format!("the disks: {}", self.lost));
         }
         let ended = ended_connections(cluster, &self.victims.nodes) - self.ended_before;
-        (ended > 0).then(|| format!("{} of {nodes} broke", count(ended, "connection")))
+        (ended > 0)
+            .then(|| format!("{} of {nodes} broke", count(ended, "connection")))
+            .or_else(|| interrupted_work(cluster, &self.killed))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         self.victims.locks.clear();
 
-        let processes = cluster.processes();
-        let mut damaged = self.victims.nodes.clone();
-        let needed = majority(processes.members().len());
-        if self.at_event && self.end == End::Powerless && needed < damaged.len() {
-            // The majority that had saved least can lead without the other nodes, so nothing that was promised may be
-            // missing there.
-            damaged.sort_by_cached_key(|node| processes.disk(node)?.failures.saved_until());
-            damaged.truncate(needed);
-            bring_up_all(cluster, &damaged).await?;
-            let leads =
-                || async { cluster.leader().await.filter(|leader| damaged.contains(leader)).ok_or(()) };
-            // A system that names no leader gets this time to choose one.
-            let _ = retry(cluster.election_timeout() * ELECTION_UNITS, leads).await;
+        if self.at_event && self.end == End::Powerless {
+            for role in cluster.roles().all() {
+                let mut nodes = self.victims.nodes.clone();
+                nodes.retain(|node| role.nodes.contains(node));
+                start_least_saved(cluster, nodes.clone()).await?;
+                start_all(cluster, &nodes).await?;
+            }
         }
         bring_up_all(cluster, &self.victims.nodes).await
     }
+}
+
+/// If more than a majority of a role lost its power, starts the majority that had saved least. That can lead
+/// without the other nodes, so nothing that was promised may be missing there.
+async fn start_least_saved(cluster: &dyn Cluster, mut damaged: Vec<NodeId>) -> Result<(), FaultError> {
+    let needed = damaged.first().map_or(0, |node| majority(members_beside(cluster, node).len()));
+    if damaged.len() <= needed {
+        return Ok(());
+    }
+
+    damaged.sort_by_cached_key(|node| cluster.processes().disk(node)?.failures.saved_until());
+    damaged.truncate(needed);
+    match bring_up_all(cluster, &damaged).await {
+        // The role may need more than a majority.
+        Err(FaultError::Alone(..)) => return Ok(()),
+        answering => answering?,
+    };
+
+    // A system that names no leader gets this time to choose one.
+    let leads = || async {
+        leader_beside(cluster, &damaged[0]).await.filter(|leader| damaged.contains(leader)).ok_or(())
+    };
+    let _ = retry(cluster.election_timeout() * ELECTION_UNITS, leads).await;
+    Ok(())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -248,6 +274,7 @@ impl End {
                 processes.ended(node, main).await?;
                 Ok(format!("{node} (pid {pid}) ignored SIGTERM and was killed"))
             }
+            Ok(status) if processes.cancel_restart(node) => Ok(format!("{node} (pid {pid}) with {status}")),
             // The process exited by itself at the same time, which is recorded.
             ended => {
                 let reason = format!("{node} ({main}) ended with {}, which was not requested", ended?);

@@ -1,22 +1,26 @@
 //! The processes of the nodes: how they are started, which are running, and which exits are expected.
 //!
 //! An exit is *expected* when the nemesis, or the end of the run, requested exactly that: `SIGKILL` after
-//! [`Processes::kill`], an orderly exit after [`Processes::terminate`]. Any other exit is a crash. Starts and exits are
+//! [`Processes::kill`], an orderly exit after [`Processes::terminate`]. Any other exit is a crash,
+//! unless a restart policy [`excuses`] it. Starts and exits are
 //! recorded as run events in the order in which the guardian saw them.
 //!
 //! Readiness and leadership depend on the target and are not known here. The faults of processes are files beside this
 //! one; `restart` makes sure that a node runs and answers again.
 
+pub(crate) mod excuses;
 pub(crate) mod grace;
 pub(crate) mod kill;
 pub(crate) mod limit;
 pub(crate) mod logs;
+pub(crate) mod on_failure;
 pub(crate) mod pause;
 pub mod procfs;
 pub(crate) mod registry;
 pub(crate) mod restart;
 pub(crate) mod rolling_restart;
 pub(crate) mod server;
+pub(crate) mod start_order;
 pub(crate) mod starve;
 pub(crate) mod state;
 mod tolerated;

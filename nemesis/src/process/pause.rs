@@ -75,7 +75,9 @@ impl Fault for Pause {
             (received > 0 && (is_paused || after.sent == before.sent))
                 .then(|| format!("{node} was sent {received} bytes and answered none"))
         });
-        Some(list(silent)).filter(|effects| !effects.is_empty())
+        Some(list(silent))
+            .filter(|effects| !effects.is_empty())
+            .or_else(|| interrupted_work(cluster, &self.paused))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
@@ -98,6 +100,24 @@ pub(super) async fn pause_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result
         }
     }
     Ok(paused)
+}
+
+/// The effect of stopping nodes that serve no clients. A worker gets no requests, and a switch does not count
+/// connections, so it is enough that they took part. A role that others need, but never used, did not.
+pub(super) fn interrupted_work(cluster: &dyn Cluster, stopped: &Running) -> Option<String> {
+    let roles = cluster.roles();
+    let effects = stopped.iter().filter_map(|(node, _)| {
+        let role = roles.of(node).filter(|role| !role.serves_clients)?;
+        let is_needed = roles.all().iter().any(|other| other.needs.contains(&role.name));
+        let Traffic { received, sent } = traffic(cluster, node);
+
+        match received + sent {
+            0 if is_needed && cluster.links().have_peer_traffic() => None,
+            0 => Some(format!("{node} stopped its work")),
+            bytes => Some(format!("{node} stopped its work, after {bytes} bytes on its links")),
+        }
+    });
+    Some(list(effects)).filter(|effects| !effects.is_empty())
 }
 
 /// The bytes on the links of a node so far.

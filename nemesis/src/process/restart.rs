@@ -3,33 +3,24 @@
 //! Every function is idempotent: a running node that answers is left alone.
 
 use history::NodeId;
+use tokio::time::{Instant, sleep};
 
-use super::NodeState;
+use super::start_order::{for_start, wait_for_earlier_roles};
 use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, READY_LIMIT, list, unless_ended, until};
 use crate::guardian::GuardianError;
 use crate::process::procfs::{Identity, TaskCount};
-use crate::quorum::reaches_majority;
+use crate::quorum::lacks_others;
 use crate::{Cluster, ProcessError, Processes};
 
-/// Makes sure that nodes have processes that answer, and describes them. All are started before the first is waited
-/// for, because a node may need the others to answer. Never waits for one lock while it holds another: two faults of
-/// the same nodes may heal at the same time.
+/// Makes sure that nodes have processes that answer, and describes them. All of a role are started before the
+/// first is waited for, because a node may need the others to answer. Never waits for one lock while it
+/// holds another: two faults of the same nodes may heal at the same time.
 pub(crate) async fn bring_up_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<String, FaultError> {
     let processes = cluster.processes();
-    let mut taken = Vec::new();
-    for node in nodes {
-        match processes.try_lock(node) {
-            Some(_lock) => _ = start(cluster, node).await?,
-            None => taken.push(node),
-        }
-    }
-    // The holder of such a lock may wait for a quorum of the nodes above before it releases it.
-    for node in taken {
-        let _lock = processes.lock(node).await?;
-        start(cluster, node).await?;
-    }
+    start_all(cluster, nodes).await?;
+
     let mut healed = Vec::new();
-    for node in nodes {
+    for node in &for_start(cluster, nodes) {
         let _lock = processes.lock(node).await?;
         healed.push(bring_up_and_say(cluster, node).await?);
     }
@@ -53,6 +44,7 @@ pub(crate) async fn bring_up_tolerated(
 
 async fn bring_up_held(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<String, FaultError> {
     let processes = cluster.processes();
+    let nodes = &for_start(cluster, nodes);
     let mut met_it = Vec::new();
     for node in nodes {
         // A launch script can outlive its server.
@@ -60,6 +52,7 @@ async fn bring_up_held(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<String
             processes.end(node).await?;
         }
         met_it.push(processes.identity(node));
+        wait_for_earlier_roles(cluster, node).await;
         start(cluster, node).await?;
     }
     let mut healed = Vec::new();
@@ -82,6 +75,28 @@ async fn bring_up_and_say(cluster: &dyn Cluster, node: &NodeId) -> Result<String
     let identity = bring_up(cluster, node).await?;
     let rest = if cluster.processes().is_paused(node) { "; paused by another fault" } else { "" };
     Ok(format!("{node} ({identity}{rest})"))
+}
+
+/// Makes sure that nodes have processes, role by role.
+pub(crate) async fn start_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<(), ProcessError> {
+    let processes = cluster.processes();
+    for role in cluster.roles().all() {
+        let mut taken = Vec::new();
+        for node in nodes.iter().filter(|node| role.nodes.contains(node)) {
+            wait_for_earlier_roles(cluster, node).await;
+            match processes.try_lock(node) {
+                Some(_lock) => _ = start(cluster, node).await?,
+                None => taken.push(node),
+            }
+        }
+
+        // The holder of such a lock may wait for a quorum of the nodes above before it releases it.
+        for node in taken {
+            let _lock = processes.lock(node).await?;
+            start(cluster, node).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Makes sure that a node has a process; the caller holds the lock.
@@ -111,10 +126,30 @@ pub(crate) async fn bring_up(cluster: &dyn Cluster, node: &NodeId) -> Result<Ide
     }
 }
 
+/// After an excused exit the node is started again. If that does not help while faults are active, it is left to
+/// its restart policy: waiting longer would keep this fault active, and with it the excuse.
 async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, FaultError> {
     let processes = cluster.processes();
+    wait_for_earlier_roles(cluster, node).await;
+
+    let deadline = Instant::now() + processes.excused_period();
+    loop {
+        match (start_once(cluster, node).await, processes.restart_pause(node)) {
+            (Err(FaultError::NotReady(_, reason)), Some(_))
+                if Instant::now() > deadline && processes.is_disturbed(node) =>
+            {
+                return Err(FaultError::Alone(node.clone(), reason));
+            }
+            (Err(FaultError::NotReady(..)), Some(pause)) => sleep(pause).await,
+            (answering, _) => return answering,
+        }
+    }
+}
+
+async fn start_once(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, FaultError> {
+    let processes = cluster.processes();
     let identity = start(cluster, node).await?;
-    let (is_alone, wait) = (|| !reaches_majority(cluster, node), || cluster.wait_ready(node, READY_LIMIT));
+    let (is_alone, wait) = (|| lacks_others(cluster, node), || cluster.wait_ready(node, READY_LIMIT));
     let was_alone = is_alone();
     let mut ready = if processes.is_paused(node) { Ok(()) } else { wait().await };
     // Its majority may have returned only now.
@@ -123,7 +158,7 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
     }
     processes.modify(node, |state| state.is_restarting = ready.is_err());
     if ready.is_ok() {
-        processes.modify(node, NodeState::set_ready);
+        processes.set_restarted(node);
     }
     if processes.guardian_died() {
         return Err(ProcessError::Guardian(node.clone(), GuardianError::Gone).into());

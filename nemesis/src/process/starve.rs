@@ -13,7 +13,7 @@ use history::NodeId;
 use crate::Cluster;
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, any_left, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::process::pause::{pause_all, traffic};
+use crate::process::pause::{interrupted_work, pause_all, traffic};
 use crate::process::restart::{all_stopped, resume};
 use crate::selection::Victims;
 
@@ -85,10 +85,11 @@ impl Fault for Starve {
         Ok(())
     }
 
-    fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
+    fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
         let (missed, periods) = (self.missed, self.periods);
         (missed > 0)
             .then(|| format!("bytes arrived while it was stopped: {missed} times in {periods} periods"))
+            .or_else(|| interrupted_work(cluster, &cluster.processes().running(&self.victims.nodes)))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

@@ -6,13 +6,16 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use history::{Caveat, Nanos, NodeId, RunEvent};
+use history::{Caveat, Nanos, NodeId, RunEntry, RunEvent};
 use internal::output;
 use tokio::sync::{Mutex, mpsc, watch};
+use tokio::time::Instant;
 
 use super::Processes;
+use super::excuses::{Disturbance, Excuses};
 use super::grace::Grace;
 use super::logs::NodeLogs;
+use super::on_failure::OnFailure;
 use super::procfs::Identity;
 use super::tolerated::Downgrade;
 use crate::clock::NodeClock;
@@ -59,6 +62,8 @@ pub(super) struct NodeState {
     /// Those processes, when the last fault began that they need not survive.
     pub(super) exposed_servers: Vec<Identity>,
     pub(super) grace: Option<Grace>,
+    /// Set if it has that restart policy.
+    pub(super) on_failure: Option<OnFailure>,
     /// The lengths of its logs when it was last started or found ready.
     recent_output: [u64; 2],
 }
@@ -73,6 +78,7 @@ pub(super) struct State {
     pub(super) guardian_died: bool,
     /// The number of tasks that wait for the end of a grace period.
     pub(super) grace_watchers: usize,
+    pub(super) excuses: Excuses,
 }
 
 impl NodeState {
@@ -133,6 +139,9 @@ pub(super) async fn follow(
                 modify(&node, &|state| {
                     (state.running, state.starts) = (Some(identity), generation + 1);
                     (state.paused, state.kill_expected, state.term_expected) = (false, false, false);
+                    if let Some(policy) = &mut state.on_failure {
+                        policy.started();
+                    }
                 });
             }
             GuardianEvent::Exited(node, identity, status) => {
@@ -145,22 +154,7 @@ pub(super) async fn follow(
                     // Without the mark, the whole log counts as the output of the process.
                     _ = output::mark_exit(log);
                 }
-                let refusal = state.borrow().nodes[&node].refusal();
-                let licensed = refusal.is_some() || state.borrow().expects(&node, status);
-                let (time, pid, text) = (sink.now(), identity.pid, status.to_string());
-                if !licensed && state.borrow().nodes[&node].reports_unsupported_call() {
-                    let detail =
-                        format!("{node} exited with \"Operation not supported\": {UNSUPPORTED_CALLS}");
-                    let time = time.saturating_sub(LAST_MESSAGE);
-                    sink.caveat(Caveat::MachineFailure { time, node: Some(node.clone()), detail });
-                }
-                sink.record(RunEvent::Exited { time, node: node.clone(), pid, status: text, licensed }).await;
-                modify(&node, &|state| {
-                    (state.running, state.paused, state.last_end) = (None, false, Some((identity, status)));
-                    if let Some(refusal) = &refusal {
-                        state.keep_newer(refusal.clone());
-                    }
-                });
+                record_exit(&sink, &state, &node, identity, status).await;
             }
             GuardianEvent::Died(detail) => {
                 sink.record(RunEvent::Infrastructure { time: sink.now(), detail }).await;
@@ -173,7 +167,68 @@ pub(super) async fn follow(
     }
 }
 
+async fn record_exit(
+    sink: &EventSink,
+    state: &watch::Sender<State>,
+    node: &NodeId,
+    process: Identity,
+    status: ExitStatus,
+) {
+    let time = sink.now();
+    let refusal = state.borrow().nodes[node].refusal();
+    let is_expected = refusal.is_some() || state.borrow().expects(node, status);
+    let excused_by = if is_expected { None } else { state.borrow().excuse(sink, node, status) };
+    let licensed = is_expected || excused_by.is_some();
+
+    if !is_expected && state.borrow().nodes[node].reports_unsupported_call() {
+        let detail = format!("{node} exited with \"Operation not supported\": {UNSUPPORTED_CALLS}");
+        let time = time.saturating_sub(LAST_MESSAGE);
+        sink.caveat(Caveat::MachineFailure { time, node: Some(node.clone()), detail });
+    }
+
+    let exit =
+        RunEvent::Exited { time, node: node.clone(), pid: process.pid, status: status.to_string(), licensed };
+    let mut entry = RunEntry::from(exit);
+    entry.excused_by = excused_by;
+    sink.record_entry(entry).await;
+
+    state.send_modify(|State { nodes, excuses, .. }| {
+        let Some(state) = nodes.get_mut(node) else { return };
+        state.running = None;
+        state.paused = false;
+        state.last_end = Some((process, status));
+        if let Some(refusal) = refusal {
+            state.keep_newer(refusal);
+        }
+
+        if let Some(policy) = state.on_failure.as_mut().filter(|_| excused_by.is_some()) {
+            policy.failed();
+        }
+
+        // Such an exit can come late, and disturb other roles after its fault is healed.
+        let is_requested = state.kill_expected || state.term_expected;
+        let is_side_effect = excused_by.is_some() || licensed && !is_requested;
+        if let Some(fault) = excuses.recent_fault(node, Instant::now()).filter(|_| is_side_effect) {
+            excuses.begin(fault, Disturbance::Outage(node.clone()));
+        }
+    });
+}
+
 impl State {
+    /// The fault by which the restart policy of a node excuses an exit. If it does not, the verdict says why.
+    fn excuse(&self, sink: &EventSink, node: &NodeId, status: ExitStatus) -> Option<u32> {
+        // The roles are known from the start of the load on.
+        self.nodes[node].on_failure.and(self.excuses.roles.of(node))?;
+
+        let excuse = self.excuses.of_exit(node, status, Instant::now());
+        if let Err(why) = excuse {
+            sink.caveat(Caveat::Remark {
+                detail: format!("`restart` does not excuse an exit of {node}: {why}."),
+            });
+        }
+        excuse.ok()
+    }
+
     /// Whether this exit was requested. After a request for `SIGKILL`, an exit code means that the process crashed
     /// first.
     pub(super) fn expects(&self, node: &NodeId, status: ExitStatus) -> bool {
@@ -207,6 +262,17 @@ pub(crate) struct Removal {
 }
 
 impl Processes {
+    /// Notes that a node answers after a restart.
+    pub(super) fn set_restarted(&self, node: &NodeId) {
+        self.modify(node, |state| {
+            state.is_restarting = false;
+            state.set_ready();
+        });
+
+        let outage = Disturbance::Outage(node.clone());
+        self.state.send_modify(|state| state.excuses.end(Instant::now(), |_, hit| *hit == outage));
+    }
+
     pub(crate) fn set_place(&self, node: &NodeId, place: Place) {
         self.modify(node, |state| {
             state.place = place;

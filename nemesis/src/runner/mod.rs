@@ -27,6 +27,7 @@ use crate::hits::Touched;
 use crate::links::FaultId;
 use crate::links::audit::audit_until;
 use crate::network::traffic;
+use crate::process::excuses::Disturbance;
 use crate::process::grace;
 use crate::process::state::Removal;
 use crate::quorum::{is_idle, is_undisturbed, leader_beside, leaders_near, quorum_is_left_after};
@@ -311,6 +312,7 @@ impl Record<'_> {
         }
 
         let early_heal = (!self.is_script()).then(|| self.runner.early_heal.subscribe());
+        cluster.processes().begin_disturbances(FaultId(self.index), Disturbance::all_of(&touched));
         // Recorded before the fault is applied, so that the recorded time is never too short.
         self.record(FaultPhase::Injected, nodes, Some(scope.leaves_quorum), choice.clone(), scope.detail)
             .await;
@@ -432,6 +434,7 @@ impl Record<'_> {
     async fn heal(&self, mut fault: Box<dyn Fault>, nodes: &[NodeId], mut leaders: Vec<NodeId>) {
         self.step(FaultPhase::Healing, nodes, String::new()).await;
         let healed = fault.heal(self.cluster).await;
+        self.cluster.processes().end_disturbances(FaultId(self.index));
         nodes.iter().for_each(|node| self.watch_late_exit(node));
         self.check_leaders(nodes, &mut leaders).await;
         match healed {

@@ -123,6 +123,8 @@ pub(super) struct Description {
     pub(super) refuses_root: bool,
     #[serde(default)]
     pub(super) stop_signal: StopSignal,
+    #[serde(default)]
+    pub(super) restart: crate::Restart,
     #[serde(default = "seconds::<30>", deserialize_with = "time")]
     pub(super) start_timeout: Duration,
     #[serde(default = "seconds::<1>", deserialize_with = "time")]

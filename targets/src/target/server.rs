@@ -55,6 +55,7 @@ pub trait Server: Send + Sync {
 pub struct ProcessOptions {
     pub start: Start,
     pub stop_signal: StopSignal,
+    pub restart: Restart,
     /// Whether the program refuses to run as root.
     pub refuses_root: bool,
     /// Whether it may create Unix sockets in its directory, whose paths have to be short.
@@ -76,6 +77,17 @@ pub enum Start {
     ByPath,
     /// By this shell script. `$0` is the path of the program, and `$@` has the arguments of [`Server::command`].
     Launcher(&'static str),
+}
+
+/// What happens when a node exits by itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Restart {
+    /// The exit is a crash.
+    #[default]
+    No,
+    /// It is started again if it has a failure status that a fault explains.
+    OnFailure,
 }
 
 /// The signal for an orderly stop.

@@ -130,6 +130,9 @@ impl Launcher {
         self.next.lock().insert(node.clone(), launch.clone());
         self.processes.add(node.clone(), command);
         self.processes.set_stop(node, signal(options.stop_signal));
+        if options.restart == targets::Restart::OnFailure {
+            self.processes.restart_on_failure(node);
+        }
 
         if launch.loses_power {
             // The mount would hide the files of the description that are in the data directory.

@@ -51,6 +51,11 @@ impl Run<'_> {
         let serves = self.recovery(self.recovery_limit());
         let has_recovered = self.phases.run("Waiting", "for the cluster to serve again", serves).await?;
 
+        let processes = &self.cluster.processes;
+        if processes.may_be_in_crash_loop() && !self.stop.is_early() {
+            self.phases.run("Waiting", "for restarted nodes to stay up", processes.restarts_over()).await?;
+        }
+
         if load.workload.properties().is_eventual && self.plan.settle().is_none() {
             let history = self.paths.history_plain();
             let services = self.cluster.links.has_used_services();
@@ -85,7 +90,9 @@ impl Run<'_> {
         let templates = Arc::new(load.workload.final_templates(used));
 
         // A process that has ended would let every attempt fail.
-        let nodes = Vec::from_iter((0..).zip(nodes).filter(|(_, node)| cluster.processes.is_running(node)));
+        let processes = &cluster.processes;
+        let will_run = |node: &NodeId| processes.is_running(node) || processes.restart_pause(node).is_some();
+        let nodes = Vec::from_iter((0..).zip(nodes).filter(|(_, node)| will_run(node)));
         let deadline = self.reading_limit(load, nodes.len());
 
         let has_late_messages =

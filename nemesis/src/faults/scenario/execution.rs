@@ -17,9 +17,11 @@ use crate::links::{FaultId, Rule};
 use crate::members::Member;
 use crate::network::link_probes::{self, Timed};
 use crate::network::{grudges, lost_reply};
+use crate::process::excuses::{Disturbance, end_undone_disturbances};
 use crate::process::kill::End;
 use crate::process::procfs::Identity;
-use crate::process::restart::{all_stopped, bring_up, bring_up_all, resume, start};
+use crate::process::restart::{all_stopped, bring_up, bring_up_all, resume, start, start_all};
+use crate::process::start_order::{for_start, for_stop, wait_for_starting_roles};
 use crate::rng::SeededRng;
 use crate::trigger::{Powerless, Trap};
 use crate::{Cluster, Endpoint, Link, Operation, Trigger};
@@ -86,6 +88,7 @@ impl Execution<'_> {
         let step = &line.step;
         let roles = self.cluster.roles();
         let role = line.role(&roles).ok_or_else(|| NotApplicable("there is no such role".into()))?;
+        end_undone_disturbances(self.cluster, self.id);
 
         let held = self.state.held.take_if(|_| !step.is_instant()).filter(|_| step.changes());
         let Some(held) = held else { return self.act(step, role).await };
@@ -212,6 +215,10 @@ impl Execution<'_> {
         require(!changed.is_empty(), "there is no link between them")?;
         let (links, over) = (self.cluster.links(), Vec::from_iter(changed));
         self.state.touched.links.extend(over.clone());
+        if !matches!(change, LinkChange::Heal) {
+            self.cluster.processes().begin_disturbances(self.id, over.iter().cloned().map(Disturbance::Link));
+        }
+
         let mut impose = |rule| {
             over.iter().for_each(|link| links.impose(self.id, link, rule));
             self.state.links.extend(over.clone());
@@ -254,8 +261,13 @@ impl Execution<'_> {
         if let Some(node) = nodes.iter().find(|node| self.state.node(node).away.is_some()) {
             return Err(NotApplicable(format!("{node} is not a member, or may not be one")));
         }
+        self.cluster.processes().begin_disturbances(self.id, nodes.iter().cloned().map(Disturbance::Node));
+        let starts = matches!(change, ProcessChange::Start | ProcessChange::TryStart);
+        let nodes = &if starts { for_start(self.cluster, nodes) } else { for_stop(self.cluster, nodes) };
+
         // A node may need the others to answer, so all are started before the first is waited for.
         for node in nodes.iter().filter(|_| change == ProcessChange::Start) {
+            wait_for_starting_roles(self.cluster, node).await;
             let _lock = self.lock(node).await?;
             start(self.cluster, node).await?;
         }
@@ -319,6 +331,7 @@ impl Execution<'_> {
             self.state.node(&node).away = Some(lock);
             self.state.touched.nodes.push(node.clone());
         }
+        self.cluster.processes().begin_disturbances(self.id, [Disturbance::Node(node.clone())]);
         let member = Member { cluster: self.cluster, node: &node };
         match at.as_ref() {
             Some(at) if change.only_tried && change.adds => self.try_once(Operation::Add(node), at).await,
@@ -367,10 +380,9 @@ impl Execution<'_> {
         }
         // A change of members needs a majority.
         let is_down = |node: &ChangedNode| node.is_down && node.away.is_none();
-        for node in nodes.iter().filter(|node| self.state.nodes.get(node).is_some_and(is_down)) {
-            let _lock = processes.lock(node).await?;
-            start(self.cluster, node).await?;
-        }
+        let mut down = nodes.clone();
+        down.retain(|node| self.state.nodes.get(node).is_some_and(is_down));
+        start_all(self.cluster, &down).await?;
         // Removed nodes come first: a majority may need some of the nodes that were only requested to be removed.
         let away = nodes.iter().filter(|node| self.state.node(node).away.is_some());
         let (removed, tried): (Vec<_>, Vec<_>) = away.partition(|node| processes.identity(node).is_none());
