@@ -7,6 +7,7 @@ mod endings;
 mod latency;
 mod machine;
 mod missing_faults;
+mod quorums;
 mod roles;
 mod servers;
 mod untested;
