@@ -124,10 +124,12 @@ fn judge_key(
     let write = key.write?;
 
     if let Some(present) = key.present().min_by_key(|replica| text.end(replica.last_read)) {
+        // A write that took effect late, or at an unknown time, needs time to spread from then on.
+        let was_in_time = key.is_acknowledged && present.first_miss.is_none();
+        let known_by = if was_in_time { write } else { present.last_read };
+
         let has_had_time = |absent: &&Replica| {
             let node = &state.nodes[&absent.node];
-            // A write of unknown outcome may take effect at any time, and then needs time to spread.
-            let known_by = if key.is_acknowledged { write } else { present.last_read };
             !node.is_progressing() && text.end(known_by) <= node.half_time().min(text.begin(absent.last_read))
         };
         let Some(absent) = key.absent().find(has_had_time) else {

@@ -78,6 +78,7 @@ fn missing_key_is_undecided_only_while_the_node_progresses() {
     assert_result(&format!("a ok, b ok, n1 a 1, n1 b 1, {stuck}"), "nodes-disagree");
     assert_result(&format!("a ok, b ok, n1 a 1, n1 b null, {behind}"), "unknown");
     assert_result(&format!("a ok, b ok, n1 a 1, n1 b null, {stuck}"), "lost");
+    assert_result("a ok, n1 a null, n2 a null, n2 a null, n1 a 1, n2 a null", "unknown");
 }
 
 #[test]
