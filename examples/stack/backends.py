@@ -59,7 +59,7 @@ class Database:
         except psycopg.errors.ConnectionTimeout:
             raise
         except psycopg.OperationalError as error:
-            raise DatabaseGone(error) from error
+            raise DatabaseGone(str(error)) from error
 
 
 @contextmanager

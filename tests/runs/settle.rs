@@ -56,14 +56,14 @@ fn run(habit: &str, options: &str, outcome: RunOutcome, kind: &str) -> Folder {
 fn waiting_excuses_a_missing_effect() {
     run("late", "--settle 0", Violation, "missing");
 
-    let dir = run("late", "", Valid, "");
+    let dir = run("late", "--workload orders", Valid, "");
     dir.bash(0, "rm orders");
     dir.run(0, "rerun store/latest");
 }
 
 #[test]
 fn duplicate_that_only_an_early_read_saw_is_a_violation() {
-    let dir = run("duplicates", "", Violation, "twice");
+    let dir = run("duplicates", "--workload orders", Violation, "twice");
     assert_has(&dir.verdict().anomalies[0].details.concat(), &["before `settle` was over"]);
 }
 
