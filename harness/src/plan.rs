@@ -3,6 +3,7 @@
 //! The JSON of a plan determines its id. [`recorded`] converts a plan to `run.json` and back.
 
 pub(crate) mod about;
+pub(crate) mod access;
 pub(crate) mod addresses;
 pub(crate) mod aims;
 mod applicable;
@@ -345,12 +346,16 @@ pub(crate) fn typed(target: &dyn Target) -> String {
     quoted(&target.arguments(None).0)
 }
 
-/// The same with its setting.
+/// The same with its setting, addresses and TLS options.
 pub(crate) fn typed_with_setting(target: &dyn Target) -> String {
-    match target.configuration().chosen_setting() {
-        Some(setting) => format!("{} --setting {}", typed(target), quoted(setting)),
-        None => typed(target),
+    let configuration = target.configuration();
+    let mut words = vec![typed(target)];
+    words.extend(configuration.chosen_setting().map(|setting| format!("--setting {}", quoted(setting))));
+
+    if let Some(options) = configuration.chosen_access() {
+        words.extend(access::words(options, ToString::to_string).iter().map(|word| quoted(word)));
     }
+    words.join(" ")
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(crate) use self::record::{Evidence, Record, RecordedOptions};
+pub(crate) use self::record::{Evidence, Record, RecordedAccess, RecordedOptions};
 use crate::files;
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.

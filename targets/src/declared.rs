@@ -13,7 +13,6 @@ mod resp;
 mod values;
 
 use std::fmt;
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -28,6 +27,7 @@ use self::ambiguous::AmbiguousResponses;
 use self::http::{CommonHeaders, Headers, HttpCall, HttpClient, LeaderHint};
 use self::redis::{Command, RedisClient};
 use self::values::{Values, is_constant, names, part};
+use crate::access::{Destination, Wire};
 use crate::sized;
 use crate::template::{Secrets, missing};
 
@@ -153,10 +153,17 @@ impl Table {
     }
 
     /// The client of a process, which sends its requests to one address. It does not connect yet.
-    pub fn client(&self, address: SocketAddr, timeout: Duration) -> Box<dyn Client> {
+    pub fn client(&self, node: impl Into<Destination>, timeout: Duration) -> Box<dyn Client> {
         match self.protocol {
-            Protocol::Http => Box::new(HttpClient::new(self.clone(), address, timeout)),
-            Protocol::Redis => Box::new(RedisClient::new(self.clone(), address, timeout)),
+            Protocol::Http => Box::new(HttpClient::new(self.clone(), &node.into(), timeout)),
+            Protocol::Redis => Box::new(RedisClient::new(self.clone(), node.into(), timeout)),
+        }
+    }
+
+    pub(crate) fn wire(&self) -> Wire {
+        match self.protocol {
+            Protocol::Http => Wire::Http,
+            Protocol::Redis => Wire::Redis,
         }
     }
 

@@ -10,6 +10,7 @@
 //! 3.4.20 to 3.4.41 have a known rare stale read after a pause (etcd #20418). It is reported as a violation.
 
 mod client;
+mod login;
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -22,10 +23,12 @@ use history::NodeId;
 use internal::cluster::Reply;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use workloads::{Client, Feature, Reads};
+use workloads::{Client, Feature};
 
-use self::client::{EtcdClient, encode};
-use crate::watch::Watcher;
+use self::client::{EtcdClient, encode, range_end};
+use self::login::{EtcdClients, Token};
+use crate::access::{AccessOptions, Connector, HttpPool, Wire};
+use crate::existing::{Existing, Shareable};
 use crate::{
     ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand,
     Operator, Peer, Peering, ProcessOptions, Promise, Properties, Provider, Replica, Routes, Server,
@@ -100,6 +103,10 @@ impl Target for Etcd {
         self
     }
 
+    fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
+        Existing::target(Self, options)
+    }
+
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
         let text = "Key-value requests are strictly serializable, except for serializable reads, which may be stale. \
                     Watches deliver every change once and in order, back to the last compaction.";
@@ -159,17 +166,28 @@ impl Server for Etcd {
     }
 }
 
+impl Shareable for Etcd {
+    const WIRE: Wire = Wire::Http;
+    const PORT: Option<u16> = Some(2379);
+
+    fn confined_clients(connector: Connector, prefix: String) -> Arc<dyn Clients> {
+        Arc::new(EtcdClients { connector, prefix, ..EtcdClients::default() })
+    }
+
+    fn confined_probe(connector: Connector, prefix: String) -> Box<dyn StatusProbe> {
+        Box::new(Admin { http: HttpPool::new(connector, PAGE_TIMEOUT), prefix, token: Arc::default() })
+    }
+}
+
 impl Clients for Etcd {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        let http = http::client(self.request_timeout());
-        let address = options.endpoints[&options.home];
-        Box::new(Watcher::new(EtcdClient { http, address, serializable: options.reads == Reads::Local }))
+        EtcdClients::default().client(options)
     }
 }
 
 impl Control for Etcd {
     fn status_probe(&self, _routes: &Routes) -> Box<dyn StatusProbe> {
-        Box::new(Admin(http::client(PAGE_TIMEOUT)))
+        Box::new(Admin::new(PAGE_TIMEOUT))
     }
 
     fn reports(&self) -> StatusFields {
@@ -181,25 +199,34 @@ impl Control for Etcd {
     }
 
     fn operator(&self) -> Option<Box<dyn Operator>> {
-        Some(Box::new(Admin(http::client(OPERATION_TIMEOUT))))
+        Some(Box::new(Admin::new(OPERATION_TIMEOUT)))
     }
 
     fn membership(&self) -> Option<Box<dyn Membership>> {
-        Some(Box::new(Admin(http::client(MEMBERSHIP_TIMEOUT))))
+        Some(Box::new(Admin::new(MEMBERSHIP_TIMEOUT)))
     }
 }
 
 /// Asks members for their state, and administers them.
-struct Admin(reqwest::Client);
+struct Admin {
+    http: HttpPool,
+    /// Only keys that begin with it are read.
+    prefix: String,
+    token: Arc<Token>,
+}
 
 #[async_trait]
 impl StatusProbe for Admin {
     async fn leadership(&self, client: SocketAddr) -> Option<Leadership> {
-        let request = self.at(client).post("maintenance/status", &json!({})).timeout(STATUS_TIMEOUT);
-        let status: Value = http::exchange(request).await.ok()?.json().ok()?;
+        let status: Value = self.status(client).await?.json().ok()?;
         let leads = status.get("header")?["member_id"].as_str().is_some_and(|id| status["leader"] == id);
         let term = status["raftTerm"].as_str().and_then(|term| term.parse().ok());
         Some(Leadership { leads, term: term.unwrap_or(0) })
+    }
+
+    /// A user who may not ask for the status can still use keys.
+    async fn is_ready(&self, client: SocketAddr) -> bool {
+        self.status(client).await.is_some_and(|answer| [200, 403].contains(&answer.status))
     }
 
     async fn replica(&self, client: SocketAddr) -> Option<Replica> {
@@ -222,7 +249,9 @@ impl StatusProbe for Admin {
             Some(state.key)
         };
         let revision = (applied > 0).then(|| applied.to_string());
-        let revision = self.at(client).read_range([FIRST_KEY; 2], PAGE_KEYS, revision, hash).await.ok()?;
+        let end = range_end(&self.prefix);
+        let range = if self.prefix.is_empty() { [FIRST_KEY; 2] } else { [&*self.prefix, &*end] };
+        let revision = self.at(client).read_range(range, PAGE_KEYS, revision, hash).await.ok()?;
         Some(Replica { applied: revision.parse().ok()?, digest: format!("{:016x}", digest.finish()) })
     }
 }
@@ -329,9 +358,27 @@ impl Member {
 }
 
 impl Admin {
+    fn new(timeout: Duration) -> Self {
+        Self {
+            http: HttpPool::new(Connector::default(), timeout),
+            prefix: String::new(),
+            token: Arc::default(),
+        }
+    }
+
+    async fn status(&self, node: SocketAddr) -> Option<http::Answer> {
+        let limit = self.http.connector.allowing_for_distance(STATUS_TIMEOUT);
+        tokio::time::timeout(limit, self.at(node).call("maintenance/status", &json!({}))).await.ok()?.ok()
+    }
+
     /// A client that reads the member's own store.
     fn at(&self, address: SocketAddr) -> EtcdClient {
-        EtcdClient { http: self.0.clone(), address, serializable: true }
+        EtcdClient {
+            server: self.http.at(address),
+            token: self.token.clone(),
+            prefix: self.prefix.clone(),
+            serializable: true,
+        }
     }
 
     /// The members according to the local state of the node.

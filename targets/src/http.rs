@@ -6,7 +6,7 @@ use internal::cluster::{Reply, RequestError};
 use internal::text::shortened;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use reqwest::header::HeaderMap;
-use reqwest::{Client, RequestBuilder};
+use reqwest::{Client, ClientBuilder, RequestBuilder};
 use serde::de::DeserializeOwned;
 use workloads::outcome::Exchange;
 
@@ -18,6 +18,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A client that sends each request at most once, and only to the address of the request.
 pub fn client(timeout: Duration) -> Client {
+    builder(timeout).build().expect("invariant: only the set-up of TLS can fail, and there is none")
+}
+
+pub(crate) fn builder(timeout: Duration) -> ClientBuilder {
+    // Without a list of its own, reqwest would load the certificates of the machine, and fail without any.
     Client::builder()
         .tls_certs_only([])
         .no_proxy()
@@ -28,8 +33,6 @@ pub fn client(timeout: Duration) -> Client {
         .pool_max_idle_per_host(1)
         .connect_timeout(CONNECT_TIMEOUT.min(timeout))
         .timeout(timeout)
-        .build()
-        .expect("invariant: only the set-up of TLS can fail, and there is none")
 }
 
 /// Sends, and reads the whole answer.

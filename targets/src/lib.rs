@@ -5,8 +5,10 @@
 //!
 //! Start reading at [`target`], then [`raft`].
 
+pub mod access;
 pub mod declared;
 pub mod etcd;
+mod existing;
 pub mod http;
 pub mod liar;
 pub mod maelstrom;

@@ -15,11 +15,16 @@
 //! Before COMMIT is sent, every error is a definite failure: the transaction had no effect. Afterwards the failure is definite
 //! only if the server reports a rollback. After a closed connection or an internal error of the server the outcome is unknown.
 
+mod connection;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::connection::{PostgresClients, Schema, connect};
+use crate::access::{AccessOptions, Connector, Destination, Wire};
+use crate::existing::{Existing, Shareable};
 use crate::{
     ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Operator,
     Peer, Peering, ProcessOptions, Promise, Properties, Provider, Routes, Server, Start, StatusFields,
@@ -30,11 +35,10 @@ use checker::Isolation;
 use internal::cluster::Reply;
 use internal::cluster::RequestError::{Refused, Unanswered};
 use serde_json::{Value, json};
-use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client as Session, Config, Error, NoTls};
+use tokio_postgres::{Client as Session, Error};
 use workloads::outcome::Exchange;
 use workloads::{Client, Completion, Feature, Guard, Request, Step};
 
@@ -101,6 +105,10 @@ impl Target for Postgres {
         self
     }
 
+    fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
+        Existing::target(Self, options)
+    }
+
     fn promise(&self, isolation: Option<IsolationLevel>) -> Option<Promise> {
         let text = match isolation?.promises {
             Isolation::Serializable => {
@@ -162,12 +170,22 @@ impl Server for Postgres {
     }
 }
 
+impl Shareable for Postgres {
+    const WIRE: Wire = Wire::Postgres;
+    const PORT: Option<u16> = Some(5432);
+
+    fn confined_clients(connector: Connector, prefix: String) -> Arc<dyn Clients> {
+        Arc::new(PostgresClients { connector, schema: Some(Arc::new(Schema::of_prefix(&prefix))) })
+    }
+
+    fn confined_probe(connector: Connector, _prefix: String) -> Box<dyn StatusProbe> {
+        Box::new(PostgresStatus { connector, ..PostgresStatus::default() })
+    }
+}
+
 impl Clients for Postgres {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        let level = options.isolation.unwrap_or(LEVELS[0]);
-        let address = options.endpoints[&options.home];
-        let begin = format!("begin isolation level {}", level.name.replace('-', " "));
-        Box::new(PostgresClient { address, begin, timeout: self.request_timeout(), session: None })
+        PostgresClients::default().client(options)
     }
 }
 
@@ -192,6 +210,7 @@ impl Control for Postgres {
 /// The status of the server, which counts as the leader whenever it answers. Keeps one session open, because requests are frequent.
 #[derive(Default)]
 struct PostgresStatus {
+    connector: Connector,
     session: Mutex<Option<Session>>,
 }
 
@@ -203,13 +222,13 @@ impl StatusProbe for PostgresStatus {
             // A session that fails is not put back.
             let session = match open.take() {
                 Some(session) => session,
-                None => connect(client).await.ok()?,
+                None => connect(&self.connector.at(client)).await.ok()?,
             };
             session.batch_execute("").await.ok()?;
             *open = Some(session);
             Some(Leadership { leads: true, term: 1 })
         };
-        tokio::time::timeout(STATUS_TIMEOUT, answer).await.ok()?
+        tokio::time::timeout(self.connector.allowing_for_distance(STATUS_TIMEOUT), answer).await.ok()?
     }
 }
 
@@ -224,7 +243,7 @@ impl Operator for Postgres {
         let named = STATEMENTS.iter().find(|(name, _)| *name == operation);
         let (_, statement) = named.ok_or("PostgreSQL has no such operation")?;
         let done = async {
-            let session = connect(node).await.map_err(|error| Unanswered(format!("{error:?}")))?;
+            let session = connect(&node.into()).await.map_err(|error| Unanswered(format!("{error:?}")))?;
             session.batch_execute(statement).await.map_err(|error| Refused(error.to_string()))
         };
         let late = |_| Unanswered(format!("not within {} s", OPERATION_TIMEOUT.as_secs()));
@@ -250,7 +269,8 @@ type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
 
 /// The client of one process. It connects with the first request.
 struct PostgresClient {
-    address: SocketAddr,
+    destination: Destination,
+    schema: Option<Arc<Schema>>,
     begin: String,
     timeout: Duration,
     session: Option<Session>,
@@ -262,7 +282,13 @@ impl PostgresClient {
         let open = async {
             let session = match self.session.take() {
                 Some(session) => session,
-                None => connect(self.address).await?,
+                None => {
+                    let session = connect(&self.destination).await?;
+                    if let Some(schema) = &self.schema {
+                        schema.create(&session).await?;
+                    }
+                    session
+                }
             };
             session.batch_execute(&self.begin).await?;
             Ok((observe(&session, request).await?, session))
@@ -290,19 +316,6 @@ async fn in_time<T>(
 ) -> Result<T, SessionError> {
     let late = |_| SessionError::NoAnswer(format!("not within {} ms", limit.as_millis()));
     tokio::time::timeout(limit, answer).await.map_err(late)?
-}
-
-/// Opens a session, which ends when it is dropped.
-async fn connect(address: SocketAddr) -> Result<Session, SessionError> {
-    let unreachable = |error: std::io::Error| SessionError::NoAnswer(format!("cannot connect: {error}"));
-    let stream = TcpStream::connect(address).await.map_err(unreachable)?;
-    stream.set_nodelay(true).map_err(unreachable)?;
-    let mut config = Config::new();
-    let (session, connection) =
-        config.user("shakedown").dbname("postgres").connect_raw(stream, NoTls).await?;
-    // Errors of the connection are also returned by the pending request.
-    tokio::spawn(connection);
-    Ok(session)
 }
 
 async fn observe(session: &Session, request: &Request) -> Result<Value, Error> {
@@ -377,6 +390,8 @@ enum SessionError {
     Refused(SqlState, String),
     /// No complete answer arrived.
     NoAnswer(String),
+    /// No session was opened, because the TLS settings or the login do not fit the server.
+    Misconfigured(String),
 }
 
 impl From<Error> for SessionError {
@@ -391,13 +406,14 @@ impl From<Error> for SessionError {
 /// The completion of a failed transaction.
 fn completion(is_read: bool, stage: Stage, error: SessionError) -> Completion {
     let is_definite = match (stage, &error) {
-        (Stage::Open, _) => true,
+        (Stage::Open, _) | (_, SessionError::Misconfigured(_)) => true,
         (Stage::Committing, SessionError::Refused(state, _)) => was_rolled_back(state),
         (Stage::Committing, SessionError::NoAnswer(_)) => false,
     };
     let why = match error {
         SessionError::Refused(state, why) => format!("{}: {why}", state.code()),
         SessionError::NoAnswer(why) => Exchange::NoAnswer(why).to_string(),
+        SessionError::Misconfigured(why) => Exchange::NotConnected(why).to_string(),
     };
     if is_definite || is_read { Completion::Fail(why) } else { Completion::Info(why) }
 }

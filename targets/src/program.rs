@@ -19,6 +19,7 @@ pub use pool::ClientPrograms;
 pub use protocol::{Functions, Offer};
 pub(crate) use protocol::{InvalidResult, result as validated};
 
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io;
 use std::mem::discriminant;
@@ -121,11 +122,14 @@ pub fn greeting(command: &ProgramCommand, limit: Duration) -> Result<Offer, Stri
 }
 
 /// How to start a client program.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(derive_more::Debug, Clone, PartialEq, Eq)]
 pub struct ProgramCommand {
     /// Its executable: a path, or a name on the search path.
     pub program: PathBuf,
     pub args: Vec<String>,
+    /// Variables beside those of this process. They may have a password.
+    #[debug(skip)]
+    pub environment: BTreeMap<String, String>,
     /// Its working directory.
     pub directory: PathBuf,
     /// The file to which its standard error is appended.
@@ -153,6 +157,7 @@ impl ProgramCommand {
         }
         command
             .args(&self.args)
+            .envs(&self.environment)
             .current_dir(&self.directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

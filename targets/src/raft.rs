@@ -5,6 +5,7 @@
 //! Local reads are answered from the state of the contacted node, and may be stale: they are a way to see a violation.
 
 mod client;
+mod clients;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -15,14 +16,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use history::{Framing, NodeId};
 use internal::cluster::Reply;
+use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use workloads::{Client, Feature};
 
-use self::client::{RaftClient, leader_hint};
+use self::client::leader_hint;
+use self::clients::RaftClients;
+use crate::access::{AccessOptions, Connector, HttpPool, Wire};
+use crate::existing::{Existing, Shareable};
 use crate::http::{self, Answer};
-use crate::watch::Watcher;
 use crate::{
     ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand,
     Operator, Peer, Peering, Promise, Properties, Provider, Replica, Routes, Server, StatusFields,
@@ -87,6 +91,10 @@ impl Target for Raft {
         self
     }
 
+    fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
+        Existing::target(Self, options)
+    }
+
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
         let text = "Requests are linearizable, except for reads with `consistency=local`, which may be stale (docs/raft-server.md).";
         Some(Promise { text: text.to_owned(), source: None })
@@ -123,16 +131,31 @@ impl Server for Raft {
     }
 }
 
+impl Shareable for Raft {
+    const WIRE: Wire = Wire::Http;
+    const PORT: Option<u16> = None;
+    /// The sessions of numbered writes, and the members, belong to all users of the cluster.
+    const UNCONFINED: &[Feature] = &[Feature::NumberedWrites, Feature::Members];
+
+    fn confined_clients(connector: Connector, prefix: String) -> Arc<dyn Clients> {
+        Arc::new(RaftClients { connector, prefix, ..RaftClients::default() })
+    }
+
+    fn confined_probe(connector: Connector, _prefix: String) -> Box<dyn StatusProbe> {
+        let timeout = connector.allowing_for_distance(STATUS_TIMEOUT);
+        Box::new(Admin(HttpPool::new(connector, timeout)))
+    }
+}
+
 impl Clients for Raft {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        let http = http::client(self.request_timeout());
-        Box::new(Watcher::new(RaftClient::new(http, options.clone())))
+        RaftClients::default().client(options)
     }
 }
 
 impl Control for Raft {
     fn status_probe(&self, _routes: &Routes) -> Box<dyn StatusProbe> {
-        Box::new(Admin(http::client(STATUS_TIMEOUT)))
+        Box::new(Admin::new(STATUS_TIMEOUT))
     }
 
     fn reports(&self) -> StatusFields {
@@ -140,11 +163,11 @@ impl Control for Raft {
     }
 
     fn operator(&self) -> Option<Box<dyn Operator>> {
-        Some(Box::new(Admin(http::client(OPERATOR_TIMEOUT))))
+        Some(Box::new(Admin::new(OPERATOR_TIMEOUT)))
     }
 
     fn membership(&self) -> Option<Box<dyn Membership>> {
-        Some(Box::new(Admin(http::client(OPERATOR_TIMEOUT))))
+        Some(Box::new(Admin::new(OPERATOR_TIMEOUT)))
     }
 }
 
@@ -187,15 +210,19 @@ struct Digests {
 }
 
 /// Asks nodes for their state, and administers them.
-struct Admin(reqwest::Client);
+struct Admin(HttpPool);
 
 impl Admin {
+    fn new(timeout: Duration) -> Self {
+        Self(HttpPool::new(Connector::default(), timeout))
+    }
+
     async fn post(&self, node: SocketAddr, path: &str, body: &Value) -> Reply<Answer> {
-        http::ask(self.0.post(format!("http://{node}/{path}")).json(body)).await
+        http::ask(self.0.at(node).request(Method::POST, &format!("/{path}")).json(body)).await
     }
 
     async fn get<T: DeserializeOwned>(&self, node: SocketAddr, path: &str) -> Reply<T> {
-        let body = http::ask(self.0.get(format!("http://{node}/{path}"))).await?.accepted()?;
+        let body = http::ask(self.0.at(node).request(Method::GET, &format!("/{path}"))).await?.accepted()?;
         serde_json::from_slice(&body).map_err(|error| format!("/{path}: {error}").into())
     }
 
@@ -206,7 +233,7 @@ impl Admin {
     /// Whether the node leads, by a linearizable read, which a leader answers only after a majority has confirmed it. A follower
     /// names the leader, which is the inner error.
     async fn confirm_leader(&self, node: SocketAddr) -> Reply<Result<(), NodeId>> {
-        let answer = http::ask(self.0.get(format!("http://{node}/kv/{OWN_KEY}"))).await?;
+        let answer = http::ask(self.0.at(node).request(Method::GET, &format!("/kv/{OWN_KEY}"))).await?;
         match (answer.status, leader_hint(&answer)) {
             (200 | 404, _) => Ok(Ok(())),
             (421, Some(leader)) => Ok(Err(leader)),

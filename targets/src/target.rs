@@ -30,6 +30,7 @@ pub use self::control::{
 pub use self::executable::{Diagnosis, Executable, NotFound};
 pub use self::nodes::{FixedCount, NODE_LIMIT, Node, Peering, Ports, Provider, Readiness, Transport};
 pub use self::server::{Launch, NodeCommand, ProcessOptions, Restart, Server, Start, StopSignal};
+use crate::access::AccessOptions;
 use crate::etcd::Etcd;
 use crate::liar::Liar;
 use crate::maelstrom::Maelstrom;
@@ -224,6 +225,11 @@ pub trait Target: Send + Sync {
         }
     }
 
+    /// The target at the addresses of an existing cluster, or with other TLS settings.
+    fn with_access(&self, _options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
+        Err(format!("--at: `{}` has no client for an existing cluster, or for TLS", self.name()))
+    }
+
     /// The target whose clients work for the run of this unique name; `None` if they do not use the name.
     fn for_run(&self, _run: &str) -> Option<Arc<dyn Target>> {
         None
@@ -232,6 +238,11 @@ pub trait Target: Send + Sync {
     /// What all keys of that run begin with, if others may have data in the cluster.
     fn key_prefix(&self) -> Option<String> {
         None
+    }
+
+    /// The features that it does not offer there, because they cannot keep to that prefix.
+    fn unconfined_features(&self) -> &[Feature] {
+        &[]
     }
 
     /// What has to be installed, apart from its executable.

@@ -74,6 +74,22 @@ impl Template {
         matches!(self.0.first(), Some(Part::Text(first)) if first.trim_start().starts_with(characters))
     }
 
+    /// The same with brackets around these placeholders where they are the host of a URL or precede a port.
+    pub(crate) fn with_brackets(&self, is_ipv6: impl Fn(&str) -> bool) -> Self {
+        let text = |at: usize| if let Some(Part::Text(text)) = self.0.get(at) { text.as_str() } else { "" };
+
+        let mut parts = Vec::new();
+        for (at, part) in self.0.iter().cloned().enumerate() {
+            let is_host = text(at + 1).starts_with(':') || at > 0 && text(at - 1).ends_with("://");
+            if is_host && matches!(&part, Part::Name(name) if is_ipv6(name)) {
+                parts.extend([Part::Text("[".to_owned()), part, Part::Text("]".to_owned())]);
+            } else {
+                parts.push(part);
+            }
+        }
+        Self(parts)
+    }
+
     /// The text with these values. A placeholder without a value keeps its name.
     pub(crate) fn fill(&self, value: impl Fn(&str) -> Option<String>) -> String {
         self.fill_in_context(|_, name| value(name))
@@ -127,6 +143,14 @@ pub(crate) fn missing(name: &str) -> String {
 pub(crate) struct Secrets(pub(crate) BTreeMap<String, String>);
 
 impl Secrets {
+    /// Adds the private keys in a file that nodes get a copy of.
+    pub(crate) fn add_private_keys(&mut self, file: &str, text: &str) {
+        let keys: String = crate::access::private_keys(text).collect();
+        if !keys.is_empty() {
+            self.0.insert(format!("keys in {file}"), keys);
+        }
+    }
+
     /// Adds the environment variables that a text names, as far as they are set.
     pub(crate) fn add_set_variables(&mut self, text: &Template) {
         let value = |name: &str| Some((name.to_owned(), std::env::var(variable(name)?).ok()?));

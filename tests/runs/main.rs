@@ -22,3 +22,4 @@ mod reach;
 mod recovery;
 mod running;
 mod settle;
+mod tls;

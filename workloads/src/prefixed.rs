@@ -18,6 +18,11 @@ impl Prefixed {
         Self { client, prefix }
     }
 
+    /// The same, and the client itself if the prefix is empty.
+    pub fn around(client: Box<dyn Client>, prefix: &str) -> Box<dyn Client> {
+        if prefix.is_empty() { client } else { Box::new(Self::new(client, prefix.to_owned())) }
+    }
+
     fn sent(&self, request: &Request) -> Request {
         let mut request = request.clone();
         request.change_keys(|key| key.insert_str(0, &self.prefix));
@@ -47,6 +52,11 @@ impl Client for Prefixed {
                 unsuccessful => unsuccessful,
             }
         })
+    }
+
+    fn has_nothing_for(&mut self, request: &Request) -> bool {
+        let sent = self.sent(request);
+        self.client.has_nothing_for(&sent)
     }
 
     fn transcript(&self, request: &Request) -> Transcript {

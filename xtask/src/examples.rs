@@ -9,7 +9,7 @@ use crate::bounded;
 use crate::files::entries;
 use crate::process::execute;
 
-const PYTHON: [&str; 3] = ["examples", "tests/clients", "tests/zoo"];
+const PYTHON: [&str; 4] = ["examples", "tests/clients", "tests/runs/tls", "tests/zoo"];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
 

@@ -10,6 +10,8 @@ use nemesis::Kind;
 use reports::campaign::Known;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
+use targets::access::AddressList;
+use targets::system::over;
 use toml::Value;
 use toml::value::Datetime;
 
@@ -56,6 +58,9 @@ pub(crate) struct Block {
     pub(crate) expect: Option<String>,
     /// Further options of `run`.
     pub(crate) options: BTreeMap<String, Value>,
+    /// Those from the command line, which replace them.
+    #[serde(skip)]
+    pub(crate) typed: Vec<String>,
 }
 
 /// Reads one name, or a list of them.
@@ -124,6 +129,15 @@ impl Block {
                     _ => bail!(usage(format!("options: `{name}` must be a text, a number, a list or true"))),
                 });
             }
+        }
+
+        let typed = over(&typed, &self.typed);
+        let mut addresses = typed.iter().filter_map(|word| word.strip_prefix("--at="));
+        if addresses.any(|list| AddressList::from(list).has_password()) {
+            bail!(usage(
+                "--at: the plan of a campaign is stored, so a URL cannot have a password; write \
+                 `USER:{env.PASSWORD}@HOST`, or `{env.URL}`"
+            ));
         }
         Ok(typed)
     }

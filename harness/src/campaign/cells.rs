@@ -206,6 +206,7 @@ fn common(campaign: &Campaign, block: &Block, target: &str) -> anyhow::Result<Ve
     // Every run with a system of the user would find out again what the machine allows.
     if is_path(target)
         && !block.options.contains_key("net")
+        && !arguments.iter().any(|word| word.starts_with("--at="))
         // A file with mistakes is reported with the cells.
         && let Ok(described) = target.parse::<Named<dyn Target>>()
         && let Some(net) = network(&described.nodes(None).unwrap_or_default()).context("cannot choose a network")?

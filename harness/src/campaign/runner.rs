@@ -18,7 +18,6 @@ use parking_lot::{Condvar, Mutex};
 use reports::campaign::{CampaignLink, PlannedRun, RunResult, Status};
 use rustix::process::{Pid, Signal, kill_process};
 use strum::VariantArray;
-use targets::Target;
 use targets::system::is_path;
 use tokio::sync::watch;
 
@@ -26,7 +25,7 @@ use super::collect;
 use super::directory::Directory;
 use super::plan::OVERHEAD_MS;
 use super::shard::Shard;
-use crate::plan::Named;
+use crate::plan::arguments::parsed;
 use crate::progress::Progress;
 use crate::run::cluster_lock::ClusterAddresses;
 use crate::run::machine::FreeSpace;
@@ -113,18 +112,20 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
     state.failed.map_or(Ok(was_interrupted), Err)
 }
 
-/// The target of a run, as it is typed.
-fn target(run: &PlannedRun) -> &str {
-    run.arguments.first().map_or("", String::as_str)
+/// The arguments of a run that name its cluster: the target, and its addresses.
+fn target(run: &PlannedRun) -> Vec<String> {
+    let access = run.arguments.iter().filter(|word| word.starts_with("--at=") || word.starts_with("--tls-"));
+    run.arguments.iter().take(1).chain(access).cloned().collect()
 }
 
 /// The addresses of each target. A description with a mistake has none, and its runs report the mistake.
-fn clusters<'a>(runs: &VecDeque<&'a PlannedRun>) -> BTreeMap<&'a str, ClusterAddresses> {
+fn clusters(runs: &VecDeque<&PlannedRun>) -> BTreeMap<Vec<String>, ClusterAddresses> {
     let mut clusters = BTreeMap::new();
-    for name in runs.iter().map(|run| target(run)) {
-        clusters.entry(name).or_insert_with(|| {
-            let described = is_path(name).then(|| name.parse::<Named<dyn Target>>().ok()).flatten();
-            described.map(|target| ClusterAddresses::of(&*target)).unwrap_or_default()
+    for run in runs {
+        clusters.entry(target(run)).or_insert_with_key(|words| {
+            let may_exist = words.len() > 1 || words.iter().any(|name| is_path(name));
+            let chosen = may_exist.then(|| parsed(words).ok()?.chosen_target().ok()).flatten();
+            chosen.map(|target| ClusterAddresses::of(&*target)).unwrap_or_default()
         });
     }
     clusters
@@ -139,7 +140,7 @@ struct Work<'a> {
     /// Held for writing by a run that needs the machine for itself.
     gate: RwLock<()>,
     /// By target.
-    clusters: BTreeMap<&'a str, ClusterAddresses>,
+    clusters: BTreeMap<Vec<String>, ClusterAddresses>,
     run_ended: Condvar,
     state: Mutex<State<'a>>,
     progress: Progress,
@@ -200,7 +201,7 @@ impl<'a> Work<'a> {
     }
 
     fn cluster(&self, run: &PlannedRun) -> &ClusterAddresses {
-        &self.clusters[target(run)]
+        &self.clusters[&target(run)]
     }
 
     /// How much time is left after the end of a run that starts at present.

@@ -20,6 +20,7 @@ use crate::campaign::shard::Shard;
 use crate::campaign::submit::Job;
 use crate::durations::duration;
 use crate::exit;
+use crate::plan::access::{self, AccessArguments};
 use crate::plan::{about, separated};
 use crate::print;
 
@@ -81,6 +82,11 @@ struct PlanOptions {
     /// The systems under test, separated by commas [default: raft]
     #[arg(long, value_delimiter = ',')]
     target: Vec<String>,
+    #[command(flatten)]
+    access: AccessArguments,
+    /// Load an existing cluster on other machines, as for `run`
+    #[arg(long)]
+    yes: bool,
     /// The workloads, separated by commas [default: that of `run`]
     #[arg(long, value_delimiter = ',')]
     workload: Vec<String>,
@@ -279,6 +285,8 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
     campaign.time_limit = what.time_limit.clone().or(campaign.time_limit);
     for block in &mut campaign.cells {
         block.accept_missing(&separated(&what.accept_missing));
+        block.typed = access::words(&what.access.options(), targets::access::AddressList::with_password);
+        block.typed.extend(what.yes.then(|| "--yes".to_owned()));
     }
 
     let cells = Cells::of(&campaign)?;

@@ -5,10 +5,12 @@ use std::process::Command;
 use anyhow::Context;
 use nemesis::doctor::Probe;
 use nemesis::{Kind, Nemesis};
+use targets::access::AddressList;
 use targets::{Diagnosis, Target};
 
 use crate::exit::{self, usage};
-use crate::plan::arguments::planned;
+use crate::plan::access::{self, AccessArguments};
+use crate::plan::arguments::{parsed, planned};
 use crate::plan::{missing, target_of_file, typed};
 use crate::{files, print, spelling};
 
@@ -18,6 +20,8 @@ pub(super) struct Args {
     /// apply and leave out. The exit code is 5 if such a run could not be valid [default: everything]
     #[arg(value_name = "TARGET|FAULT")]
     names: Vec<String>,
+    #[command(flatten)]
+    access: AccessArguments,
     /// Options of that run, as in `doctor redis -- --setting everysec`
     #[arg(last = true, requires = "names", value_name = "OPTION")]
     options: Vec<String>,
@@ -64,9 +68,16 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let can_hide_root = !rustix::process::geteuid().is_root()
         || probes.iter().any(Probe::hides_root)
         || nemesis::guardian::nobody::is_available();
+    let options =
+        [access::words(&args.access.options(), AddressList::with_password), args.options.clone()].concat();
     let mut installed = Vec::new();
     for (position, target) in targets.iter().enumerate() {
-        let found = look_for(&**target, can_hide_root);
+        // An existing cluster needs no server on this machine.
+        let chosen = target_names
+            .get(position)
+            .and_then(|name| parsed(&[std::slice::from_ref(*name), &options].concat()).ok());
+        let chosen = chosen.and_then(|arguments| arguments.chosen_target().ok());
+        let found = look_for(chosen.as_deref().unwrap_or(&**target), can_hide_root);
         match &found {
             Ok(place) => row(true, target.name(), place, ""),
             Err(Diagnosis { problem, remedy }) => row(false, target.name(), problem, remedy),
@@ -80,7 +91,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     }
     for name in installed {
         println!("faults of `run {name}`");
-        is_available &= show_plan(name, &faults, &args.options);
+        is_available &= show_plan(name, &faults, &options);
     }
     Ok(if is_named && !is_available { exit::INFRASTRUCTURE } else { exit::VALID })
 }

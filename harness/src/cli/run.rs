@@ -37,7 +37,7 @@ fn after(words: usize, args: Arguments) -> anyhow::Result<u8> {
     let args = match typed {
         Ok(typed) => completed(args, &typed)?,
         // A path can have any bytes; systems without a description have no options of their own.
-        Err(_) => args,
+        Err(_) => args.with_chosen_target()?,
     };
     start(args)
 }

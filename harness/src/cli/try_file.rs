@@ -5,6 +5,7 @@ use targets::Target;
 
 use crate::exit::usage;
 use crate::plan::about::Labels;
+use crate::plan::access::AccessArguments;
 use crate::plan::arguments::{draw_seed, network};
 use crate::plan::node_env::NodeVariable;
 use crate::plan::{Named, Net, Options, Plan, addresses};
@@ -24,6 +25,8 @@ pub(super) struct Args {
     /// An environment variable for every node, as for `run`
     #[arg(long, value_name = "NAME=VALUE")]
     node_env: Vec<NodeVariable>,
+    #[command(flatten)]
+    access: AccessArguments,
     /// Use a cluster that runs already on other machines, as for `run`
     #[arg(long)]
     yes: bool,
@@ -31,7 +34,8 @@ pub(super) struct Args {
 
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let target = args.target.with_choice(args.setting.as_deref(), None).map_err(usage)?;
-    if !target.properties().clients.declares_functions {
+    let target = target.reached_by(&args.access).map_err(usage)?;
+    if !target.properties().clients.declares_functions && args.access.at.is_empty() {
         let advice = "name a file that describes your own system";
         return Err(usage(format!("`{}` is a target of shakedown; {advice}", target.name())));
     }

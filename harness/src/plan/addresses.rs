@@ -1,13 +1,12 @@
 //! A cluster that runs already may serve others: a run says which addresses it loads and how much, and needs the consent of the
 //! user for those of other machines.
 
-use std::net::{IpAddr, SocketAddr};
-
 use internal::text::count;
 use targets::Node;
 
 use super::Plan;
 use crate::exit::usage;
+use crate::store::redact;
 
 /// Rejects a plan that loads other machines. The caller has asked the user for `--yes`, and has no connection yet.
 pub(crate) fn check(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
@@ -18,23 +17,32 @@ pub(crate) fn check(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
     }
     Err(usage(format!(
         "{} {} outside of this machine: add --yes if you may test there",
-        remote.join(", "),
+        shown(plan, &remote),
         if remote.len() == 1 { "is" } else { "are" }
     )))
 }
 
 /// Whether an address `HOST:PORT` is certainly that of this machine. Names are not looked up.
 fn is_local(address: &str) -> bool {
-    match address.parse::<SocketAddr>() {
-        Ok(address) => IpAddr::to_canonical(&address.ip()).is_loopback(),
-        Err(_) => address.rsplit_once(':').is_some_and(|(host, _)| host == "localhost"),
-    }
+    address.rsplit_once(':').is_some_and(|(host, _)| targets::access::is_local(host))
 }
 
 /// The addresses of the nodes that the run does not start, if there are any.
 pub(crate) fn joined(plan: &Plan) -> Option<String> {
     let addresses: Vec<&str> = plan.nodes.iter().filter_map(Node::fixed_address).collect();
-    (!addresses.is_empty()).then(|| addresses.join(", "))
+    (!addresses.is_empty()).then(|| shown(plan, &addresses))
+}
+
+/// Without those from the environment, because campaigns and CI systems store what a run prints.
+fn shown(plan: &Plan, addresses: &[&str]) -> String {
+    let secrets = plan.target.configuration().secrets();
+    let nodes = plan.nodes.iter().filter_map(|node| Some((&node.id, node.fixed_address()?)));
+
+    let shown = nodes.filter(|(_, address)| addresses.contains(address)).map(|(node, address)| {
+        let is_secret = redact::text(address, &secrets) != address;
+        if is_secret { format!("{node} (from the environment)") } else { address.to_owned() }
+    });
+    shown.collect::<Vec<_>>().join(", ")
 }
 
 /// The addresses that a run loads, and how much; `None` for a cluster that the run starts.
@@ -81,7 +89,7 @@ mod tests {
     fn faults_that_need_processes_of_the_run_are_rejected_with_the_reason() {
         for (options, reason) in [
             (["--nemesis", "kill"], "does not control its processes"),
-            (["--nemesis", "partition"], "does not control its network"),
+            (["--nemesis", "partition n1"], "does not control its network"),
             (["--nemesis", "power"], "does not control its disks"),
             (["--nemesis", "clock"], "does not control its clocks"),
             (["--nemesis", "custom:reboot"], "has no [fault.reboot]; there are restart"),

@@ -49,7 +49,11 @@ fn external(plan: &Plan) -> anyhow::Result<()> {
     if plan.starts_nodes() {
         return Ok(());
     }
-    if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind() != Kind::Custom) {
+
+    let is_possible = |nemesis: &Nemesis| {
+        nemesis.kind() == Kind::Custom || nemesis.concerns_only_clients() && !nemesis.needs_disks()
+    };
+    if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| !is_possible(nemesis)) {
         bail!(
             "--nemesis {nemesis}: `{target}` runs already, so shakedown does not control {}; write a command for the fault as \
              [fault.NAME]",
@@ -84,6 +88,8 @@ fn needed_control(nemesis: &Nemesis) -> &'static str {
     match nemesis.kind() {
         kind if kind.clock().is_some() => "its clocks",
         kind if nemesis.needs_disks() || kind.damages_data() => "its disks",
+        Kind::Operation | Kind::Transfer | Kind::Membership => "its maintenance, leader or members",
+        kind if kind.affects_client_links() => "its network, except for links such as `clients <-> n1`",
         kind if kind.needs_switch() || kind == Kind::Idle => "its network",
         _ if nemesis.needs_peer_addresses() || nemesis.needs_links() => "its network",
         _ => "its processes",
@@ -98,6 +104,10 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
     }
     if missing == [Feature::Set.name()] && target.properties().clients.shares_set {
         return Err(usage(format!("--workload {}: {SHARED_SET}", workload.name())));
+    }
+    if target.lacks(workload).iter().all(|feature| target.unconfined_features().contains(feature)) {
+        let why = "it cannot keep to the keys of its run, so it is refused on an existing cluster";
+        return Err(usage(format!("--workload {}: {why}", workload.name())));
     }
     let native = workload.native().map(|native| format!(", nor {native} instead")).unwrap_or_default();
     let (missing, possible) = (missing.join(" and no "), supported(target));

@@ -104,9 +104,14 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
+    pub(crate) fn with_chosen_target(self) -> anyhow::Result<Self> {
+        Ok(Self { target: self.chosen_target()?, ..self })
+    }
+
     /// The target with the setting and the server that the options choose.
     pub(crate) fn chosen_target(&self) -> anyhow::Result<Named<dyn Target>> {
-        self.target.with_choice(self.options.setting.as_deref(), self.binary.as_deref()).map_err(usage)
+        let target = self.target.with_choice(self.options.setting.as_deref(), self.binary.as_deref());
+        target.and_then(|target| target.reached_by(&self.options.access)).map_err(usage)
     }
 }
 
@@ -124,7 +129,8 @@ pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arg
         let typed = [&[format!("--setting={setting}")], typed].concat();
         return completed(parsed(&typed)?, &typed);
     }
-    let target = if all.binary == args.binary { target } else { all.chosen_target()? };
+    let is_same = all.binary == args.binary && all.options.access == args.options.access;
+    let target = if is_same { target } else { all.chosen_target()? };
     binary::installed(&*target)?;
     let mut all = Arguments { target, is_nemesis_described: args.nemesis.is_empty(), ..all };
     if matches!(&separated(&all.nemesis)[..], [none] if none == "none") {

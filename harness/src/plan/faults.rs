@@ -80,7 +80,14 @@ pub(super) fn in_full(typed: &[String], target: &dyn Target) -> anyhow::Result<V
         [none] if none == "none" || none == "all" => Vec::new(),
         named => named.iter().map(|name| in_full(name)).collect(),
     };
-    parse_nemeses(&names)
+    parse_for(target, &names)
+}
+
+/// The only links of an existing cluster that a run controls are those of its clients.
+fn parse_for(target: &dyn Target, names: &[String]) -> anyhow::Result<Vec<Nemesis>> {
+    let parsed = parse_nemeses(names)?;
+    let is_existing = target.key_prefix().is_some();
+    Ok(if is_existing { parsed.into_iter().map(Nemesis::at_clients).collect() } else { parsed })
 }
 
 pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
@@ -106,7 +113,7 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     }
 
     let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
-    parse_nemeses(&names).map_err(|error| usage(format!("--nemesis: {error}")))
+    parse_for(&*plan.target, &names).map_err(|error| usage(format!("--nemesis: {error}")))
 }
 
 pub(super) fn wants_all(typed: &[String]) -> bool {
@@ -120,7 +127,7 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     let is_included =
         |kind: &Kind| kind.is_survived() && (*kind != Kind::LostReply || !plan.roles().is_uniform());
     let mut candidates = match plan.target.faults().survived {
-        Some(faults) => parse_nemeses(&faults).map_err(usage)?,
+        Some(faults) => parse_for(&*plan.target, &faults).map_err(usage)?,
         None => Kind::ALL.into_iter().filter(is_included).map(Nemesis::from).collect(),
     };
     let operations =

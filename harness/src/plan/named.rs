@@ -17,6 +17,7 @@ use targets::system::{System, is_path};
 use workloads::Workload;
 use workloads::register::Register;
 
+use super::access::AccessArguments;
 use super::own_workload;
 use crate::spelling;
 
@@ -63,6 +64,12 @@ impl Named<dyn Target> {
     /// The target with another setting or server.
     pub(crate) fn with_choice(&self, setting: Option<&str>, server: Option<&Path>) -> Result<Self, String> {
         Ok(self.replaced(self.choose(setting, server)?))
+    }
+
+    /// The target at the addresses and with the TLS settings of the command line.
+    pub(crate) fn reached_by(&self, access: &AccessArguments) -> Result<Self, String> {
+        let is_given = *access != AccessArguments::default();
+        Ok(self.replaced(is_given.then(|| self.with_access(&access.options())).transpose()?))
     }
 
     /// The target for one run, whose clients can use a name that no other run has, also with the same seed.

@@ -15,6 +15,7 @@ use serde_json::Value;
 use targets::maelstrom::topology::Topology;
 use workloads::Reads;
 
+use super::access::AccessArguments;
 use super::node_env::NodeVariable;
 use super::{Named, Net};
 use crate::availability::Limits;
@@ -28,6 +29,9 @@ pub(crate) struct Options {
     /// settings SYSTEM`)
     #[arg(long, value_name = "NAME")]
     pub(crate) setting: Option<String>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub(crate) access: AccessArguments,
     /// Connect clients to these nodes only, separated by commas, such as `n1` [default: all]
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
     pub(crate) clients: Vec<String>,

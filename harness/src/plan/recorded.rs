@@ -11,6 +11,7 @@ use targets::Target;
 use workloads::{Feature, evidence};
 
 use super::about::{self, Labels};
+use super::access::UNVERIFIED;
 use super::options::is_links;
 use super::{Named, NodeCounts, Options, Plan, of_the_load, parse_nemeses};
 use crate::exit::usage;
@@ -42,8 +43,13 @@ impl Plan {
             ..with_options
         };
 
+        let mut labels = self.labels.about.clone();
+        if target.configuration().skips_verification() {
+            labels.push(("TLS".to_owned(), UNVERIFIED.to_owned()));
+        }
+
         let origin = Origin {
-            about: about::with(&self.labels.about),
+            about: about::with(&labels),
             campaign: self.labels.campaign.clone(),
             election_timeout_ms: u64::try_from(target.election_timeout().as_millis()).ok(),
             promise: self.promise(),
@@ -87,8 +93,9 @@ impl Plan {
 
         let target = recorded_target(record, paths).map_err(invalid)?;
         let options = Options::of_record(record).map_err(invalid)?;
-        let binary = recorded_binary(record, &*target);
+        let binary = recorded_binary(record, &*target).filter(|_| options.access.at.is_empty());
         let target = target.with_choice(options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
+        let target = target.reached_by(&options.access).map_err(usage)?;
 
         Ok(Self {
             workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
@@ -160,6 +167,7 @@ impl Options {
         // Without `..`, so that a new option cannot be forgotten.
         let Self {
             setting,
+            access,
             clients,
             read_consistency,
             net,
@@ -197,6 +205,7 @@ impl Options {
         };
         let others = RecordedOptions {
             setting,
+            access: access.into(),
             clients,
             accept_missing,
             settle: name(settle),
@@ -211,6 +220,7 @@ impl Options {
     fn of_record(Record { info, options, .. }: &Record) -> Result<Self, String> {
         Ok(Self {
             setting: options.setting.clone(),
+            access: options.access.clone().into(),
             clients: options.clients.clone(),
             read_consistency: parse(&info.read_consistency)?,
             net: optional(info.net.as_deref())?,
@@ -255,6 +265,7 @@ mod tests {
     use crate::plan::arguments::tests::plan_of;
 
     const ALL_OPTIONS: &str = "run --setting=late --clients=n1 --read-consistency=local --net=switch \
+        --at=a:1 --tls-cert=/c --tls-key=/k --tls-server-name=a --tls-insecure \
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
         --settle=2s \

@@ -79,6 +79,9 @@ async fn with_cluster(
     if let Some(addresses) = addresses::joined(plan) {
         eprintln!("{:>12} {addresses} with a few hundred operations", "Loading");
     }
+    if target.configuration().skips_verification() {
+        print::notice("Warning", crate::plan::access::UNVERIFIED);
+    }
     let open = OpenRun::create(directory, "try")?;
     let (events, mut unused) = mpsc::channel(SINK_EVENTS);
     tokio::spawn(async move { while unused.recv().await.is_some() {} });

@@ -3,12 +3,14 @@
 //! This is the only place that combines what the target knows (arguments, leader, requests) with what the nemesis knows
 //! (processes, links).
 
+mod admission;
 mod controls;
 mod formation;
 mod interface;
 mod joins;
 mod launcher;
 mod leader;
+mod lookups;
 mod network;
 pub(super) mod node_client;
 pub(super) mod node_names;
@@ -31,8 +33,10 @@ use history::{NodeId, Roles, RunPaths};
 use nemesis::links::{Latency, Messaging};
 use nemesis::{EventSink, Kind, Links, Processes, Upgrade};
 use parking_lot::Mutex;
+use targets::access::Hosts;
 use targets::maelstrom::services::services;
 use targets::{Clients, Launch, NODE_LIMIT, Node, Routes, Server, Target, maelstrom};
+use tokio::task::JoinSet;
 use workloads::Request;
 
 use self::controls::RoleControl;
@@ -64,7 +68,9 @@ pub(crate) struct RunCluster {
     planned: BTreeMap<NodeId, Node>,
     /// The addresses for the harness, which bypass the links.
     direct: BTreeMap<NodeId, SocketAddr>,
-    controls: BTreeMap<String, RoleControl>,
+    hosts: Hosts,
+    _lookups: JoinSet<()>,
+    controls: BTreeMap<NodeId, Arc<RoleControl>>,
     pub(crate) logs: RunLogs,
     ready_logs: ReadyLogs,
     pub(crate) clients: Arc<dyn Clients>,
@@ -103,10 +109,15 @@ impl RunCluster {
 
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
-        let network = Network::open(&plan.nodes, &links, &addresses).await?;
+        let mut network = Network::open(&plan.nodes, &links, &addresses).await?;
+        if plan.nemesis.iter().any(nemesis::Nemesis::concerns_only_clients) {
+            network.intercept_clients(&links, &addresses).await?;
+        }
+
         let routes = |endpoints: &BTreeMap<_, _>| Routes {
             endpoints: endpoints.clone(),
             advertised: network.peers[&nodes[0]].clone(),
+            hosts: network.hosts.clone(),
             logs: paths.dir.clone(),
         };
 
@@ -115,6 +126,8 @@ impl RunCluster {
             controls: controls::open(&*target, &plan.roles(), &routes(&network.direct)),
             upgrade: launcher.upgrade(binaries).await?,
             launches: launches(plan, &network, paths),
+            _lookups: lookups::start(&network.hosts, &links),
+            hosts: network.hosts,
             launcher,
             init_lock: tokio::sync::Mutex::default(),
             target,

@@ -74,10 +74,19 @@ fn log_files(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Ve
     all.into_iter().map(|path| LogFile { node: node.clone(), exits: exits(&path), path }).collect()
 }
 
-/// The system of a run, if a file describes it.
+/// The system of a run, if a file describes it or if the run may still have the secrets of `--at`.
 pub(crate) fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
-    let files = Record::read(paths).ok().as_ref().and_then(Record::files);
-    files.map(|files| files.again(&paths.dir).to_string_lossy().parse()).transpose()
+    let Ok(record) = Record::read(paths) else { return Ok(None) };
+    let file = record.files().map(|files| files.again(&paths.dir).to_string_lossy().into_owned());
+
+    if record.options.access.at.is_empty() {
+        return file.map(|file| file.parse()).transpose();
+    }
+    if paths.verdict().exists() {
+        return Ok(None);
+    }
+    let target: Named<dyn Target> = file.unwrap_or(record.info.target).parse()?;
+    target.reached_by(&record.options.access.into()).map(Some)
 }
 
 /// The variables of the run's `--node-env`.

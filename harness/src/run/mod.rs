@@ -90,6 +90,9 @@ fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
     for group in MissingFault::grouped(&plan.left_out) {
         progress.line("Left out", &group);
     }
+    if plan.target.configuration().skips_verification() {
+        progress.line("Warning", plan::access::UNVERIFIED);
+    }
     Ok(binaries)
 }
 

@@ -96,6 +96,7 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
 fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientPrograms>> {
     let Some((program, args)) = words.split_first() else { return Ok(None) };
     let command = ProgramCommand {
+        environment: [].into(),
         program: program.into(),
         args: args.to_vec(),
         directory: ".".into(),

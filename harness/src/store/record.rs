@@ -97,6 +97,9 @@ pub(crate) struct RecordedOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) setting: Option<String>,
 
+    #[serde(flatten)]
+    pub(crate) access: RecordedAccess,
+
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) clients: Vec<String>,
 
@@ -117,6 +120,29 @@ pub(crate) struct RecordedOptions {
 
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) topology: Option<String>,
+}
+
+/// `--at` and `--tls-…`. Passwords and the values of variables are never among them.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RecordedAccess {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) at: Vec<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tls_ca: Option<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tls_cert: Option<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tls_key: Option<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tls_server_name: Option<String>,
+
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) tls_insecure: bool,
 }
 
 /// What is known before a run about the gaps in its evidence.

@@ -1,7 +1,7 @@
 //! The files of a system that is described by a file: a run keeps them, so that it can be repeated when they have changed.
 //!
 //! Small files are copied to `target/` in the run directory. Larger ones and folders, such as a server or `node_modules`, become
-//! links to the originals.
+//! links to the originals. A file with a private key is left out: tools that upload a run follow links.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,6 +9,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
+use targets::access::private_keys;
 
 use crate::digest;
 
@@ -16,6 +17,8 @@ use crate::digest;
 const FOLDER: &str = "target";
 /// The most bytes of a file that is copied.
 const COPIED_BYTES: u64 = 4 << 20;
+/// The endings of files that have private keys in another format than PEM.
+const KEY_STORES: [&str; 5] = ["key", "p12", "pfx", "jks", "keystore"];
 
 /// The files of a system, as `run.json` names them.
 #[derive(Debug, Clone, PartialEq)]
@@ -52,6 +55,7 @@ impl SystemFiles {
                 match metadata.is_file() && metadata.len() <= COPIED_BYTES {
                     // Behind a link it is the original, which a copy onto itself would empty.
                     _ if to.exists() => Ok(()),
+                    true if has_private_key(&from)? => Ok(()),
                     true => fs::copy(&from, &to).map(|_| ()),
                     false => symlink(&from, &to),
                 }
@@ -83,6 +87,14 @@ impl SystemFiles {
         }
         // Older runs have the copy at the top in any case.
         let folder = Some(self.copies(run)).filter(|folder| folder.is_dir()).unwrap_or(run.join(FOLDER));
+
+        // The copy is of no use without its private key.
+        let is_withheld = |name: &PathBuf| {
+            !folder.join(name).exists() && has_private_key(&self.here().join(name)).unwrap_or(false)
+        };
+        if self.target_file.is_file() && self.target_files.keys().any(is_withheld) {
+            return self.target_file.clone();
+        }
         folder.join(self.target_file.file_name().unwrap_or_default())
     }
 
@@ -90,6 +102,11 @@ impl SystemFiles {
     pub(crate) fn at_present(&self, run: &Path) -> PathBuf {
         if self.target_file.is_file() { self.target_file.clone() } else { self.again(run) }
     }
+}
+
+fn has_private_key(file: &Path) -> std::io::Result<bool> {
+    let is_key_store = file.extension().is_some_and(|end| KEY_STORES.iter().any(|known| end == *known));
+    Ok(is_key_store || private_keys(&String::from_utf8_lossy(&fs::read(file)?)).next().is_some())
 }
 
 fn digests(here: &Path, names: impl Iterator<Item = PathBuf>) -> anyhow::Result<BTreeMap<PathBuf, String>> {

@@ -9,7 +9,6 @@ mod place;
 mod request;
 mod response;
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -23,20 +22,20 @@ use self::request::RequestLine;
 pub(super) use self::request::{CommonHeaders, Headers};
 use self::response::Response;
 use super::{Call, Function, Returns, Table};
+use crate::access::{Destination, HttpServer};
 use crate::http::{self, Answer};
 use crate::template::Template;
 
 pub(super) struct HttpClient {
-    http: reqwest::Client,
-    address: SocketAddr,
+    server: HttpServer,
     table: Table,
     /// That to the last request.
     answer: Option<Answer>,
 }
 
 impl HttpClient {
-    pub(super) fn new(table: Table, address: SocketAddr, timeout: Duration) -> Self {
-        Self { http: http::client(timeout), address, table, answer: None }
+    pub(super) fn new(table: Table, node: &Destination, timeout: Duration) -> Self {
+        Self { server: node.http(timeout), table, answer: None }
     }
 }
 
@@ -52,7 +51,7 @@ impl Client for HttpClient {
                 Err(reason) => return reason.into(),
             };
 
-            let sent = filled.build(&self.http, &format!("http://{}", self.address));
+            let sent = filled.build(&self.server);
             let answer = match http::exchange(sent).await {
                 Ok(answer) => self.answer.insert(answer),
                 Err(exchange) => return completion(request.is_read(), exchange),

@@ -4,19 +4,18 @@
 //! this error only for commands that it did not execute: a script that fails has executed its first writes.
 
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::io::{AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use workloads::outcome::{Exchange, completion};
 use workloads::{Client, Completion, Request, Transcript};
 
 use super::resp::{self, Reply};
 use super::{Call, Function, Returns, Table, Values, names};
+use crate::access::{Destination, Login, Stream};
 use crate::template::Template;
 
 /// Codes of errors that Redis returns before it executes a command, and within scripts only before their first write.
@@ -60,12 +59,14 @@ impl Command {
     }
 }
 
+type Connection = BufReader<Box<dyn Stream>>;
+
 pub(super) struct RedisClient {
     table: Table,
-    address: SocketAddr,
+    node: Destination,
     timeout: Duration,
     /// `None` before the first command, and after a missing reply: it could still arrive, and be taken for the next one.
-    connection: Option<BufReader<TcpStream>>,
+    connection: Option<Connection>,
     /// That to the last command.
     reply: Option<Reply>,
 }
@@ -112,8 +113,8 @@ impl Client for RedisClient {
 }
 
 impl RedisClient {
-    pub(super) fn new(table: Table, address: SocketAddr, timeout: Duration) -> Self {
-        Self { table, address, timeout, connection: None, reply: None }
+    pub(super) fn new(table: Table, node: Destination, timeout: Duration) -> Self {
+        Self { table, node, timeout, connection: None, reply: None }
     }
 
     async fn exchange(&mut self, command: &[String]) -> Result<Reply, Exchange> {
@@ -128,13 +129,14 @@ impl RedisClient {
         Ok(reply)
     }
 
-    async fn connect(&self) -> io::Result<BufReader<TcpStream>> {
-        let stream = TcpStream::connect(self.address).await?;
-        stream.set_nodelay(true)?;
-        let mut connection = BufReader::new(stream);
+    async fn connect(&self) -> io::Result<Connection> {
+        let mut connection = BufReader::new(self.node.connect().await?);
         let values = Values { constants: &self.table.constants, arguments: Vec::new() };
-        for command in &self.table.setup {
-            if let Reply::Error(why) = exchange(&mut connection, &command.words(&values)).await? {
+
+        let mut commands = login_commands(self.node.login());
+        commands.extend(self.table.setup.iter().map(|command| command.words(&values)));
+        for command in commands {
+            if let Reply::Error(why) = exchange(&mut connection, &command).await? {
                 return Err(io::Error::other(why));
             }
         }
@@ -142,8 +144,22 @@ impl RedisClient {
     }
 }
 
-async fn exchange(connection: &mut BufReader<TcpStream>, command: &[String]) -> io::Result<Reply> {
+fn login_commands(login: &Login) -> Vec<Vec<String>> {
+    let Login { user, password, database } = login.clone();
+    let mut commands = Vec::new();
+
+    if user.is_some() || password.is_some() {
+        commands.push(
+            ["AUTH".to_owned()].into_iter().chain(user).chain([password.unwrap_or_default()]).collect(),
+        );
+    }
+    commands.extend(database.filter(|number| number != "0").map(|number| vec!["SELECT".to_owned(), number]));
+    commands
+}
+
+async fn exchange(connection: &mut Connection, command: &[String]) -> io::Result<Reply> {
     connection.get_mut().write_all(&resp::command(command)).await?;
+    connection.get_mut().flush().await?;
     resp::reply(connection).await
 }
 
@@ -293,7 +309,7 @@ mod tests {
     fn argument_of_a_users_lease_is_its_seconds() {
         let table = toml::Deserializer::parse("grant-lease = 'SET {key} 1 EX {seconds}'").unwrap();
         let table = Protocol::Redis.deserialize(table).unwrap();
-        let client = table.client(SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
+        let client = table.client(std::net::SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
         let request = Request::Own { function: "grant-lease", key: Some("k".into()), value: 5.into() };
         assert_eq!(client.transcript(&request).sent, "SET k 1 EX 5");
     }

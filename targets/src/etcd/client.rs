@@ -4,7 +4,7 @@
 //! and its steps see the writes of earlier steps.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::net::SocketAddr;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -15,22 +15,24 @@ use serde_json::{Map, Value, json};
 use workloads::outcome::{Exchange, completion};
 use workloads::{Client, Completion, Guard, Request, Step};
 
+use super::login::Token;
+use crate::access::HttpServer;
 use crate::http::{self, Answer, unreadable};
 use crate::sized;
 use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
 
 /// Set elements are keys with this prefix.
 const SET_PREFIX: &str = "set/";
-/// The end of the range of that prefix: its last byte plus one.
-const SET_PREFIX_END: &str = "set0";
 /// The elements per request. etcd needs seconds to return a hundred thousand, longer than the timeout of a request.
 const PAGE_KEYS: usize = 10_000;
 /// etcd's error when the database is larger than `--quota-backend-bytes`.
 const QUOTA_EXCEEDED: &str = "database space exceeded";
 
 pub(super) struct EtcdClient {
-    pub(super) http: reqwest::Client,
-    pub(super) address: SocketAddr,
+    pub(super) server: HttpServer,
+    pub(super) token: Arc<Token>,
+    /// That of the run. The keys of requests have it already, but the set has no key.
+    pub(super) prefix: String,
     pub(super) serializable: bool,
 }
 
@@ -50,18 +52,24 @@ impl Client for EtcdClient {
 }
 
 impl EtcdClient {
-    async fn call(&self, path: &str, body: &Value) -> Result<Answer, Exchange> {
-        http::exchange(self.post(path, body)).await
+    pub(super) async fn call(&self, path: &str, body: &Value) -> Result<Answer, Exchange> {
+        let logged_in = self.token.obtain(&self.server).await;
+        logged_in.map_err(|why| Exchange::NotConnected(format!("cannot log in: {why}")))?;
+
+        let answer = http::exchange(self.post(path, body)).await?;
+        self.token.forget_if_refused(&answer);
+        Ok(answer)
     }
 
     /// Sends a request that is a single call.
     async fn send(&self, request: &Request) -> Result<Answer, Exchange> {
-        let (path, body) = body(request, self.serializable);
+        let (path, body) = body(request, &self.prefix, self.serializable);
         self.call(&format!("kv/{path}"), &body).await
     }
 
     pub(super) fn post(&self, path: &str, body: &Value) -> RequestBuilder {
-        self.http.post(format!("http://{}/v3/{path}", self.address)).json(body)
+        let HttpServer { client, base, .. } = &self.server;
+        self.token.attach(client.post(format!("{base}/v3/{path}")).json(body))
     }
 
     /// Reads the whole set.
@@ -71,7 +79,8 @@ impl EtcdClient {
             elements.push(found.integer()?);
             Some(found.key)
         };
-        self.read_range([SET_PREFIX, SET_PREFIX_END], PAGE_KEYS, None, add).await?;
+        let first = format!("{}{SET_PREFIX}", self.prefix);
+        self.read_range([&first, &range_end(&first)], PAGE_KEYS, None, add).await?;
         Ok(json!(elements))
     }
 
@@ -144,8 +153,16 @@ pub(super) fn encode(text: impl ToString) -> String {
     BASE64.encode(text.to_string())
 }
 
+/// The end of the range of all keys with an ASCII prefix: its last byte plus one.
+pub(super) fn range_end(prefix: &str) -> String {
+    let mut end = prefix.to_owned();
+    let last = end.pop();
+    end.extend(last.map(|last| char::from(last as u8 + 1)));
+    end
+}
+
 /// The path and the JSON of a request.
-fn body(request: &Request, serializable: bool) -> (&'static str, Value) {
+fn body(request: &Request, prefix: &str, serializable: bool) -> (&'static str, Value) {
     let write_if = |key: &String, expected, value| {
         let guard = Guard { key: key.clone(), expected };
         transaction(&[guard], &[Step::Write { key: key.clone(), value }], serializable)
@@ -156,9 +173,10 @@ fn body(request: &Request, serializable: bool) -> (&'static str, Value) {
         Request::Delete { key } | Request::Remove { key } => ("deleterange", json!({ "key": encode(key) })),
         Request::Cas { key, expected, new } => ("txn", write_if(key, Some(*expected), *new)),
         Request::Create { key, value } => ("txn", write_if(key, None, *value)),
-        Request::Add { element } => {
-            ("put", json!({ "key": encode(format!("{SET_PREFIX}{element}")), "value": encode(element) }))
-        }
+        Request::Add { element } => (
+            "put",
+            json!({ "key": encode(format!("{prefix}{SET_PREFIX}{element}")), "value": encode(element) }),
+        ),
         Request::Transaction { guards, steps } => ("txn", transaction(guards, steps, serializable)),
         _ => unreachable!("invariant: other requests need several calls, or are not offered"),
     }
@@ -398,7 +416,7 @@ mod tests {
 
     #[test]
     fn values_are_sent_in_base64() {
-        let (path, sent) = body(&Request::Write { key: "k".into(), value: 42 }, false);
+        let (path, sent) = body(&Request::Write { key: "k".into(), value: 42 }, "", false);
         assert_eq!((path, sent), ("put", json!({"key": "aw==", "value": encode(sized::text(42))})));
     }
 

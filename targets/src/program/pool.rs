@@ -21,10 +21,15 @@ use super::{Offer, ProgramCommand, ProgramError};
 #[derive(Clone)]
 pub struct ClientPrograms(Arc<Shared>);
 
+type Commands = BTreeMap<NodeId, ProgramCommand>;
+/// Returns new commands when a node has another address.
+type Renewal = Box<dyn FnMut() -> Option<Commands> + Send>;
+
 struct Shared {
     timeout: Duration,
     offer: Offer,
-    commands: BTreeMap<NodeId, ProgramCommand>,
+    commands: Mutex<Commands>,
+    renewal: Mutex<Option<Renewal>>,
     /// The programs that a client can take: those without a client, or the one for all clients of a node.
     free: Mutex<BTreeMap<NodeId, Vec<Arc<RunningProgram>>>>,
     problems: Arc<Problems>,
@@ -34,7 +39,20 @@ impl ClientPrograms {
     /// No program yet. `timeout` is the time in which a program has to answer; one that takes more than twice as long is killed.
     /// `offer` is what it says in its greeting.
     pub fn new(timeout: Duration, offer: Offer, commands: BTreeMap<NodeId, ProgramCommand>) -> Self {
-        Self(Arc::new(Shared { timeout, offer, commands, free: Mutex::default(), problems: Arc::default() }))
+        Self(Arc::new(Shared {
+            timeout,
+            offer,
+            commands: commands.into(),
+            renewal: Mutex::default(),
+            free: Mutex::default(),
+            problems: Arc::default(),
+        }))
+    }
+
+    /// Replaces free programs whenever `renewal` returns other commands for them.
+    pub(crate) fn renewed_by(self, renewal: impl FnMut() -> Option<Commands> + Send + 'static) -> Self {
+        *self.0.renewal.lock() = Some(Box::new(renewal));
+        self
     }
 
     /// Starts the programs for that many clients of a node, and waits for their greetings.
@@ -81,6 +99,12 @@ impl ClientPrograms {
     fn take(&self, home: &NodeId) -> Arc<RunningProgram> {
         let mut free = self.0.free.lock();
         let free = free.entry(home.clone()).or_default();
+        if let Some(renewal) = &mut *self.0.renewal.lock() {
+            let mut commands = self.0.commands.lock();
+            commands.extend(renewal().unwrap_or_default());
+            free.retain(|program| program.command == commands[home]);
+        }
+
         let program = free.pop().unwrap_or_else(|| self.start(home));
         if self.are_concurrent() {
             free.push(program.clone());
@@ -99,15 +123,16 @@ impl ClientPrograms {
         let (sender, operations) = mpsc::unbounded_channel();
         let (started, receiver) = watch::channel(None);
         let (command, timeout, problems) =
-            (self.0.commands[home].clone(), self.0.timeout, self.0.problems.clone());
-        tokio::spawn(Exchange { command, timeout, operations, started, problems }.run());
+            (self.0.commands.lock()[home].clone(), self.0.timeout, self.0.problems.clone());
+        tokio::spawn(Exchange { command: command.clone(), timeout, operations, started, problems }.run());
         let (numbers, last_id) = Default::default();
-        Arc::new(RunningProgram { operations: sender, started: receiver, numbers, last_id })
+        Arc::new(RunningProgram { command, operations: sender, started: receiver, numbers, last_id })
     }
 }
 
 /// A program that is started again whenever it fails. It ends when it is dropped.
 struct RunningProgram {
+    command: ProgramCommand,
     operations: mpsc::UnboundedSender<Operation>,
     /// The result of the present start; `None` while the program is starting.
     started: watch::Receiver<Option<Result<(), String>>>,

@@ -57,6 +57,7 @@ fn python(dir: &TempDir, text: &str) -> ProgramCommand {
     let path = dir.path().join("client.py");
     fs::write(&path, text).unwrap();
     ProgramCommand {
+        environment: [].into(),
         program: "python3".into(),
         args: vec![path.to_str().unwrap().to_owned()],
         directory: dir.path().to_owned(),

@@ -7,11 +7,11 @@
 //! other write. To test the guarantee, sequence numbers are not in the order of the writes, and some copies are sent after the write
 //! was acknowledged.
 
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::NodeId;
-use reqwest::RequestBuilder;
+use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -21,6 +21,7 @@ use workloads::request::Copies;
 use workloads::{Client, Completion, Guard, Request, Step};
 
 use super::{Members, OWN_KEY, Status};
+use crate::access::{HttpPool, HttpServer};
 use crate::http::{self, Answer, unreadable};
 use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
 use crate::{ClientOptions, sized};
@@ -40,7 +41,11 @@ const UNCONFIRMED_ANSWERS: u64 = 4;
 
 #[derive(Clone)]
 pub(super) struct RaftClient {
-    http: reqwest::Client,
+    http: HttpPool,
+    /// What the keys of the set begin with.
+    set: String,
+    /// The nodes by their names in hints, where these differ.
+    names: BTreeMap<NodeId, NodeId>,
     options: ClientOptions,
     numbers: Numbers,
 }
@@ -63,26 +68,32 @@ impl Client for RaftClient {
 }
 
 impl RaftClient {
-    pub(super) fn new(http: reqwest::Client, options: ClientOptions) -> Self {
-        Self { http, options, numbers: Numbers::default() }
+    pub(super) fn new(
+        http: HttpPool,
+        options: ClientOptions,
+        prefix: &str,
+        names: BTreeMap<NodeId, NodeId>,
+    ) -> Self {
+        Self { http, set: format!("{prefix}{SET_PREFIX}"), names, options, numbers: Numbers::default() }
     }
 
     /// Sends a request to the home node, and to the leader when the home node rejects it as a follower.
     async fn send(&self, request: &Request) -> Result<Answer, Exchange> {
-        self.follow(self.options.home.clone(), &|address| self.build(request, address)).await
+        self.follow(self.options.home.clone(), &|server| self.build(request, server)).await
     }
 
     /// Sends a request to a node, and to the leader when that node rejects it as a follower.
     async fn follow(
         &self,
         mut node: NodeId,
-        build: &(dyn Fn(SocketAddr) -> RequestBuilder + Sync),
+        build: &(dyn Fn(&HttpServer) -> RequestBuilder + Sync),
     ) -> Result<Answer, Exchange> {
         let ClientOptions { endpoints, follow_hints, .. } = &self.options;
         let mut redirects = if *follow_hints { MAX_REDIRECTS } else { 0 };
         loop {
-            let answer = http::exchange(build(endpoints[&node])).await?;
-            match leader_hint(&answer).filter(|leader| *leader != node && endpoints.contains_key(leader)) {
+            let answer = http::exchange(build(&self.http.to(&node, endpoints[&node]))).await?;
+            let hinted = leader_hint(&answer).map(|name| self.names.get(&name).cloned().unwrap_or(name));
+            match hinted.filter(|leader| *leader != node && endpoints.contains_key(leader)) {
                 Some(leader) if answer.status == 421 && redirects > 0 => node = leader,
                 _ => return Ok(answer),
             }
@@ -90,11 +101,12 @@ impl RaftClient {
         }
     }
 
-    fn build(&self, request: &Request, address: SocketAddr) -> RequestBuilder {
+    fn build(&self, request: &Request, server: &HttpServer) -> RequestBuilder {
+        let set = &self.set;
         let consistency = self.options.reads.name();
-        let get = |key: &str| self.http.get(format!("http://{address}/kv/{key}?consistency={consistency}"));
-        let put = |key: &str, query: &str| self.http.put(format!("http://{address}/kv/{key}{query}"));
-        let transact = |body: Value| self.http.post(format!("http://{address}/txn")).json(&body);
+        let get = |key: &str| server.request(Method::GET, &format!("/kv/{key}?consistency={consistency}"));
+        let put = |key: &str, query: &str| server.request(Method::PUT, &format!("/kv/{key}{query}"));
+        let transact = |body: Value| server.request(Method::POST, "/txn").json(&body);
         match request {
             Request::Read { key } | Request::Scan { key } => get(key),
             Request::Write { key, value } | Request::Put { key, value } => {
@@ -104,12 +116,12 @@ impl RaftClient {
                 put(key, &format!("?expect={}", sized::text(*expected))).body(sized::text(*new))
             }
             Request::Create { key, value } => put(key, "?expect_absent=true").body(sized::text(*value)),
-            Request::Delete { key } => self.http.delete(format!("http://{address}/kv/{key}")),
+            Request::Delete { key } => server.request(Method::DELETE, &format!("/kv/{key}")),
             // Only a transaction tells whether the key existed.
             Request::Remove { key } => transact(json!({ "then": [{ "delete": key }] })),
-            Request::Add { element } => put(&format!("{SET_PREFIX}{element}"), "").body(element.to_string()),
+            Request::Add { element } => put(&format!("{set}{element}"), "").body(element.to_string()),
             Request::ReadAll => {
-                self.http.get(format!("http://{address}/kv?prefix={SET_PREFIX}&consistency={consistency}"))
+                server.request(Method::GET, &format!("/kv?prefix={set}&consistency={consistency}"))
             }
             Request::Transaction { guards, steps } => transact(transaction(guards, steps)),
             _ => unreachable!("invariant: other requests have functions of their own, or are not offered"),
@@ -169,7 +181,7 @@ impl RaftClient {
     fn get(&self, node: &NodeId, path: &str) -> Result<RequestBuilder, Exchange> {
         let address = self.options.endpoints.get(node);
         let address = address.ok_or_else(|| Exchange::Unreadable(format!("unknown node {node}")))?;
-        Ok(self.http.get(format!("http://{address}/{path}")))
+        Ok(self.http.to(node, *address).request(Method::GET, &format!("/{path}")))
     }
 }
 
@@ -293,8 +305,8 @@ struct Changed {
 
 impl Watches for RaftClient {
     fn watch_request(&self, key: &str, after: i64) -> RequestBuilder {
-        let address = self.options.endpoints[&self.options.home];
-        self.http.get(format!("http://{address}/watch?key={key}&from={}", after + 1))
+        let server = self.http.to(&self.options.home, self.options.endpoints[&self.options.home]);
+        server.request(Method::GET, &format!("/watch?key={key}&from={}", after + 1))
     }
 
     fn changes(line: &str) -> Result<Vec<Change>, Exchange> {
@@ -360,7 +372,7 @@ impl RaftClient {
         if let Some(session) = self.numbers.session {
             return Ok(session);
         }
-        let register = |address| self.http.post(format!("http://{address}/sessions"));
+        let register = |server: &HttpServer| server.request(Method::POST, "/sessions");
         let answer = self.follow(self.node(0), &register).await?;
         self.numbers.session = answer.value()["session"].as_u64();
         self.numbers.session.ok_or_else(|| answer.rejected())
@@ -400,7 +412,7 @@ impl RaftClient {
     async fn deliver(self, write: Numbered, node: NodeId) -> Completion {
         let Numbered { append, query } = write;
         let body = transaction(&[], std::slice::from_ref(&append));
-        let send = |address| self.http.post(format!("http://{address}/txn?{query}")).json(&body);
+        let send = |server: &HttpServer| server.request(Method::POST, &format!("/txn?{query}")).json(&body);
         let answer = self.follow(node, &send).await;
         let observed = answer.and_then(|answer| read_answer(&Request::transaction(vec![append]), &answer));
         observed.map_or_else(|exchange| completion(false, exchange), Completion::Ok)

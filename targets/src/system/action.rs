@@ -21,7 +21,8 @@ use super::System;
 use super::file::{TextError, Words};
 use super::status::run;
 use super::template::{Template, Values};
-use crate::{Peer, http};
+use crate::access::HttpPool;
+use crate::{Peer, Routes, http};
 
 /// How much of a response a message shows.
 pub(super) const SHOWN_CHARS: usize = 200;
@@ -128,7 +129,10 @@ impl System {
             let values = self.of_step(step, parties);
             response = match &step.call {
                 Call::Command(words) => run(&values.words(words), &self.here, limit).await?,
-                Call::Http(call) => call.send(&http::client(limit), &values).await?,
+                Call::Http(call) => {
+                    let http = HttpPool::new(self.access.connector(&Routes::default()), limit);
+                    call.send(&http, step.receiver(parties), &values).await?
+                }
             };
 
             let expected = step.ok.as_ref().map(|ok| values.fill(ok.get_ref()));
@@ -140,11 +144,9 @@ impl System {
         Ok(response)
     }
 
-    fn of_step(&self, step: &Step, Parties { asked, member, peers }: Parties<'_>) -> Values {
-        let receiver = match step.to {
-            Some(Receiver::Member) => member,
-            None => asked,
-        };
+    fn of_step(&self, step: &Step, parties: Parties<'_>) -> Values {
+        let Parties { asked, member, peers } = parties;
+        let receiver = step.receiver(parties);
         let values = self
             .common()
             .of(&member.node)
@@ -159,10 +161,19 @@ impl System {
     }
 }
 
+impl Step {
+    fn receiver<'a>(&self, parties: Parties<'a>) -> &'a Peer {
+        match self.to {
+            Some(Receiver::Member) => parties.member,
+            None => parties.asked,
+        }
+    }
+}
+
 impl HttpCall {
-    async fn send(&self, client: &reqwest::Client, values: &Values) -> Reply<String> {
+    async fn send(&self, pool: &HttpPool, receiver: &Peer, values: &Values) -> Reply<String> {
         let url = values.fill(self.url.get_ref());
-        let mut request = client.request(self.method.clone(), &url);
+        let mut request = pool.request(receiver.client, self.method.clone(), &url)?;
         for (name, value) in &self.headers {
             request = request.header(name, values.fill(value.get_ref()));
         }

@@ -44,9 +44,9 @@ const OF_PEER: &[&str] = &["peer.ip", "peer.name", "peer.index", "peer.index0"];
 /// Those of the command that initializes the cluster.
 const OF_CLUSTER: &[&str] = &["ip", "peers", "peers...", "nodes"];
 /// Those of a client program.
-const OF_CLIENT: &[&str] = &["index", "index0", "name", "ip", "addresses", "timeout_ms", RUN];
+const OF_CLIENT: &[&str] = &["index", "index0", "name", "ip", "host", "addresses", "timeout_ms", RUN];
 /// Those of questions about a node.
-const OF_QUESTION: &[&str] = &["ip", "advertised", "name", "index", "index0"];
+const OF_QUESTION: &[&str] = &["ip", "host", "advertised", "name", "index", "index0"];
 /// Those of `[members]` and `[operations]`.
 const OF_MEMBER: &[&str] = &["ip", "advertised", "member.ip", "name", "index", "index0"];
 /// Those of the requests that form a cluster.
@@ -65,7 +65,7 @@ const OF_JOIN: &[&str] = &[
     "first.index0",
 ];
 /// Those of commands for faults.
-const OF_FAULT: &[&str] = &["node", "pid", "data", "dir", "index", "index0", "name", "ip"];
+const OF_FAULT: &[&str] = &["node", "pid", "data", "dir", "index", "index0", "name", "ip", "host"];
 
 /// The placeholders of all places, beside `env.NAME` and `value.NAME`.
 pub(super) const PLACES: [&[&str]; 8] =
@@ -105,7 +105,7 @@ pub(super) fn inner_path(name: &Spanned<String>) -> Result<PathBuf, TextError> {
 }
 
 /// The URLs that the harness requests, with their places in the file. That of `status.ask` is unknown.
-fn urls(description: &Description) -> Vec<(&Template, Option<Range<usize>>)> {
+pub(super) fn urls(description: &Description) -> Vec<(&Template, Option<Range<usize>>)> {
     let mut urls = Vec::new();
     if let Some(ready) = &description.ready
         && let Ready::Http(url) | Ready::Tcp(url) = ready.get_ref()
@@ -133,7 +133,7 @@ fn actions(description: &Description) -> impl Iterator<Item = (&Action, &'static
 pub(super) fn ports(description: &Description, mut values: Values) -> Result<Ports, TextError> {
     // An error shows the URL.
     values.texts.retain(|name, _| variable(name).is_none());
-    let values = values.with("ip", "127.0.0.1");
+    let values = values.with("ip", "127.0.0.1").with("host", "127.0.0.1");
     let mut status = Vec::new();
     for (url, place) in urls(description) {
         let wrong = |reason| match place {

@@ -15,6 +15,7 @@ use workloads::Prefixed;
 use super::System;
 use super::file::{Client, TextError, Words};
 use super::template::Values;
+use crate::access::{Connector, NotAdmitted};
 use crate::declared::Table;
 use crate::program::{ClientPrograms, Offer, ProgramCommand, greeting};
 use crate::template::RUN;
@@ -24,15 +25,24 @@ use crate::{ClientFinding, ClientOptions, Clients, Configuration, Routes, Target
 const GREETING_LIMIT: Duration = Duration::from_secs(30);
 
 struct TableClients {
+    system: System,
+    connector: Connector,
     table: Table,
     timeout: Duration,
-    key_prefix: Option<String>,
+    key_prefix: String,
 }
 
+#[async_trait]
 impl Clients for TableClients {
+    async fn check_admission(&self, node: &NodeId, route: SocketAddr) -> Result<(), NotAdmitted> {
+        self.system.check_admission(&self.connector, node, route).await
+    }
+
     fn client(&self, options: &ClientOptions) -> Box<dyn workloads::Client> {
-        let client = self.table.client(options.endpoints[&options.home], self.timeout);
-        separated(client, self.key_prefix.clone())
+        let client = self
+            .table
+            .client(self.connector.to(&options.home, options.endpoints[&options.home]), self.timeout);
+        Prefixed::around(client, &self.key_prefix)
     }
 
     fn name_in_hints(&self, position: usize) -> Option<String> {
@@ -45,14 +55,20 @@ impl Clients for TableClients {
 }
 
 struct ProgramClients {
+    system: System,
+    connector: Connector,
     programs: ClientPrograms,
-    key_prefix: Option<String>,
+    key_prefix: String,
 }
 
 #[async_trait]
 impl Clients for ProgramClients {
+    async fn check_admission(&self, node: &NodeId, route: SocketAddr) -> Result<(), NotAdmitted> {
+        self.system.check_admission(&self.connector, node, route).await
+    }
+
     fn client(&self, options: &ClientOptions) -> Box<dyn workloads::Client> {
-        separated(self.programs.client(&options.home), self.key_prefix.clone())
+        Prefixed::around(self.programs.client(&options.home), &self.key_prefix)
     }
 
     async fn prepare(&self, node: &NodeId, clients: usize) -> Result<(), String> {
@@ -68,43 +84,68 @@ impl Clients for ProgramClients {
     }
 }
 
-/// Keeps a client of an existing cluster to the keys of its run.
-fn separated(client: Box<dyn workloads::Client>, key_prefix: Option<String>) -> Box<dyn workloads::Client> {
-    match key_prefix {
-        Some(prefix) => Box::new(Prefixed::new(client, prefix)),
-        None => client,
-    }
-}
-
 impl System {
     pub(super) fn described_clients(&self, routes: &Routes) -> Arc<dyn Clients> {
-        let key_prefix = self.key_prefix();
+        let system = self.clone();
+        let connector = self.access.connector(routes);
+        let key_prefix = self.key_prefix().unwrap_or_default();
+
         match &self.description.client {
             Client::Table(table) => Arc::new(TableClients {
+                system,
+                connector,
                 table: Table::clone(table),
                 timeout: self.request_timeout(),
                 key_prefix,
             }),
-            Client::Program(words) => {
-                Arc::new(ProgramClients { programs: self.client_programs(words, routes), key_prefix })
-            }
+            Client::Program(words) => Arc::new(ProgramClients {
+                system,
+                connector,
+                programs: self.client_programs(words, routes),
+                key_prefix,
+            }),
         }
     }
 
     pub(super) fn client_programs(&self, words: &Words, routes: &Routes) -> ClientPrograms {
+        let commands = self.client_commands(words, routes);
+        let programs = ClientPrograms::new(self.request_timeout(), self.offer.clone(), commands);
+        if routes.hosts.all().is_empty() {
+            return programs;
+        }
+
+        let system = self.clone();
+        let words = words.clone();
+        let routes = routes.clone();
+        let mut known = Vec::new();
+        programs.renewed_by(move || {
+            let current: Vec<SocketAddr> = routes.hosts.all().values().map(|host| host.address()).collect();
+            let has_moved = std::mem::replace(&mut known, current) != known;
+            has_moved.then(|| system.client_commands(&words, &routes))
+        })
+    }
+
+    fn client_commands(&self, words: &Words, routes: &Routes) -> BTreeMap<NodeId, ProgramCommand> {
+        let connector = self.access.connector(routes);
         let pair = |(node, reached): (&NodeId, &SocketAddr)| {
-            format!("{}={}", routes.advertised.get(node).unwrap_or(reached).ip(), reached.ip())
+            let advertised = routes.hosts.current(node, *routes.advertised.get(node).unwrap_or(reached));
+            format!("{}={}", advertised.ip(), routes.hosts.current(node, *reached).ip())
         };
         let addresses: Vec<String> = routes.endpoints.iter().map(pair).collect();
 
         let mut commands = BTreeMap::new();
         for (node, address) in &routes.endpoints {
-            let values = self.common().of(node).at(*address).with("addresses", addresses.join(","));
+            let values = self
+                .common()
+                .of(node)
+                .reaching(&connector.to(node, *address))
+                .with("addresses", addresses.join(","));
             let values = self.with_references(values, &routes.endpoints);
             let log = routes.logs.join(format!("clients-{node}.log"));
-            commands.insert(node.clone(), self.program(words, values, log));
+            let environment = self.client_environment(node, routes);
+            commands.insert(node.clone(), ProgramCommand { environment, ..self.program(words, values, log) });
         }
-        ClientPrograms::new(self.request_timeout(), self.offer.clone(), commands)
+        commands
     }
 
     /// The client program, with the values of its node.
@@ -114,6 +155,7 @@ impl System {
         ProgramCommand {
             program: self.located(&words.next().unwrap_or_default()),
             args: words.collect(),
+            environment: BTreeMap::new(),
             directory: self.here.clone(),
             log,
             supervisor: self.supervisor.clone(),
@@ -123,7 +165,12 @@ impl System {
     /// What the client program offers.
     pub(super) fn greeted(&self, words: &Words) -> Result<Offer, TextError> {
         let first = words.first().ok_or_else(|| "client: name the program and its arguments".to_owned())?;
-        let values = self.common().of(&NodeId::numbered(1)).with("ip", "127.0.0.1").with("addresses", "");
+        let values = self
+            .common()
+            .of(&NodeId::numbered(1))
+            .with("ip", "127.0.0.1")
+            .with("host", "127.0.0.1")
+            .with("addresses", "");
         let command = self.program(words, self.with_loopback_references(values), "/dev/null".into());
         // The error has the command, and what the program has printed.
         let secrets =

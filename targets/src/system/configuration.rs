@@ -11,6 +11,8 @@ use super::file::{OwnWorkload, Words};
 use super::setting::{NODE_OPTIONS, joined, over};
 use super::{System, check};
 use crate::Configuration;
+use crate::access::AccessOptions;
+use crate::existing::NO_RUN;
 use crate::search::find_in_path;
 use crate::template::own_value;
 
@@ -30,6 +32,8 @@ impl Configuration for System {
             let word = values.fill(word.get_ref());
             word.split_once("{here}/").map_or(&*word, |(_, name)| name).to_owned()
         });
+        let tls = description.tls.iter().flat_map(|tls| [&tls.ca, &tls.cert, &tls.key]).flatten();
+        let named = named.chain(tls.map(|path| path.trim_start_matches("{here}/").to_owned()));
         let named = named.filter(|word| self.beside(word).is_some());
         let templates =
             description.files.values().chain(&description.keep).map(|name| name.get_ref().clone());
@@ -83,7 +87,7 @@ impl Configuration for System {
         let mut chosen = setting.map(|setting| filled(&setting.options)).unwrap_or_default();
         let expect = setting.and_then(|setting| setting.expect.as_ref());
         chosen.extend(expect.map(|outcome| format!("--expect={outcome}")));
-        over(&filled(&self.description.options), &over(&chosen, typed))
+        over(&self.applicable_options(over(&filled(&self.description.options), &chosen)), typed)
     }
 
     /// A fault that the description defines can be named without `custom:`.
@@ -113,7 +117,22 @@ impl Configuration for System {
     fn secrets(&self) -> Vec<&str> {
         let names = [self.kept_files(), vec![self.description.name.get_ref().into()]].concat();
         let is_public = |value: &str| names.iter().any(|name| name.to_string_lossy().contains(value));
-        self.secrets.0.values().map(String::as_str).filter(|value| !is_public(value)).collect()
+        let of_access = self.access.secrets().filter(|value| !NO_RUN.contains(value));
+        self.secrets
+            .0
+            .values()
+            .map(String::as_str)
+            .chain(of_access)
+            .filter(|value| !is_public(value))
+            .collect()
+    }
+
+    fn chosen_access(&self) -> Option<&AccessOptions> {
+        Some(&self.choice.access)
+    }
+
+    fn skips_verification(&self) -> bool {
+        self.each_role().any(|role| role.access.tls.options.insecure)
     }
 
     fn with_secrets(&self, word: &str) -> String {

@@ -105,7 +105,7 @@ impl System {
         let mut values = self.common().of(node).at(address).with("node", address);
         if let Some(addresses) = self.addresses() {
             let number: usize = index(node).parse().ok()?;
-            values = values.with("node", addresses.get(number - 1)?);
+            values = values.existing_at(addresses.get(number - 1)?);
         }
         if let Some(NodeProcess { pid, data }) = process {
             values =

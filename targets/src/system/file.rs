@@ -16,6 +16,7 @@ use toml::Spanned;
 use toml::de::DeTable;
 use workloads::own::Operation;
 
+use super::access::ClientAccess;
 use super::action::Action;
 use super::faults::FaultTable;
 use super::joins::Workdir;
@@ -25,6 +26,7 @@ use super::running::Nodes;
 use super::status_patterns::Pattern;
 use super::template::Template;
 use crate::StopSignal;
+use crate::access::TlsOptions;
 use crate::declared::{Protocol, Table};
 
 /// The words of a command.
@@ -144,6 +146,9 @@ pub(super) struct Description {
     #[serde(default)]
     pub(super) fault: BTreeMap<String, FaultTable>,
     pub(super) client: Client,
+    #[serde(default)]
+    pub(super) client_access: Vec<ClientAccess>,
+    pub(super) tls: Option<TlsOptions>,
     #[serde(skip)]
     pub(super) role: RoleContext,
 }
@@ -212,7 +217,7 @@ impl TryFrom<String> for Ready {
 
     fn try_from(text: String) -> Result<Self, String> {
         match text.split_once(':') {
-            Some(("http", _)) => Template::try_from(text).map(Self::Http),
+            Some(("http" | "https", _)) => Template::try_from(text).map(Self::Http),
             Some(("tcp", rest)) => Template::try_from(rest.trim_start_matches('/').to_owned()).map(Self::Tcp),
             Some(("log", rest)) if !rest.trim().is_empty() => Ok(Self::Log(rest.trim().to_owned())),
             _ => Err("write `http://{ip}:PORT/PATH`, `tcp://{ip}:PORT`, or `log: TEXT`".to_owned()),

@@ -6,7 +6,9 @@
 //!
 //! Start reading at [`System`], then `file` and `target`.
 
+mod access;
 mod action;
+mod admission;
 mod check;
 mod clients;
 mod configuration;
@@ -41,9 +43,10 @@ use toml::Spanned;
 use workloads::Feature;
 
 use self::file::{Client, Description, TextError};
-use self::running::NO_RUN;
 use self::setting::Choice;
 use self::template::{Template, Values};
+use crate::access::Access;
+use crate::existing::NO_RUN;
 use crate::program::Offer;
 use crate::template::{RUN, Secrets, own_value, variable};
 use crate::{Configuration, IsolationLevel, Ports};
@@ -62,6 +65,7 @@ pub struct System {
     /// The templates of the files of a node.
     files: Vec<(PathBuf, Template)>,
     secrets: Secrets,
+    access: Access,
     ports: Ports,
     features: Vec<Feature>,
     /// Whether the client has a set, but that of all runs.
@@ -124,7 +128,7 @@ impl System {
     }
 
     fn checked(source: &DescriptionFile<'_>) -> Result<Self, TextError> {
-        let table = file::parse(source.text)?;
+        let table = access::applicable(file::parse(source.text)?, &source.choice.access)?;
         if table.contains_key("role") {
             return Self::with_roles(source, &table);
         }
@@ -132,10 +136,11 @@ impl System {
     }
 
     /// The system of a file without roles, or of one role.
-    fn described(source: &DescriptionFile<'_>, description: Description) -> Result<Self, TextError> {
+    fn described(source: &DescriptionFile<'_>, mut description: Description) -> Result<Self, TextError> {
         let DescriptionFile { path, here, text, supervisor, choice } = source.clone();
         check_name(description.name.get_ref())
             .map_err(|reason| TextError::at(description.name.span(), reason))?;
+        let access = description.take_access(&choice.access, &here)?;
         description.check_nodes()?;
         if description.command.get_ref().is_empty() && !description.lacks_command() {
             return Err(TextError::at(description.command.span(), "name the program and its arguments"));
@@ -152,6 +157,7 @@ impl System {
             let wrong = |reason| TextError::at(template.span(), format!("{}: {reason}", template.get_ref()));
             let text = limited(&here.join(template.get_ref())).map_err(wrong)?;
             let text = roles::template(description.role.shipped.as_ref(), template.get_ref(), text);
+            secrets.add_private_keys(name.get_ref(), &text);
             // Other programs read these files: what is no known placeholder is text.
             let text = Template(text.into());
             secrets.add_set_variables(&text.0);
@@ -162,6 +168,7 @@ impl System {
             here,
             files,
             secrets,
+            access,
             ports: Ports::default(),
             features: Vec::new(),
             shares_set: false,
@@ -193,6 +200,7 @@ impl System {
                 None => system.is_client_missing = true,
             },
         }
+        system.check_setting_of_existing()?;
         system.check_workloads()?;
         let shared = system.shared_features();
         system.shares_set = system.features.contains(&Feature::Set) && shared.contains(&Feature::Set);

@@ -4,7 +4,6 @@
 //! Whatever needs processes, files or the network of the nodes is a mistake in such a description.
 
 use std::fmt;
-use std::net::SocketAddr;
 
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -12,14 +11,13 @@ use workloads::Feature;
 use workloads::own::interned;
 
 use super::System;
+use super::access::ClientAccess;
 use super::file::{Client, Description, Ready};
 use super::joins::Workdir;
 use super::template::names;
+use crate::access::{AddressList, Wire};
 use crate::template::RUN;
 use crate::{Configuration, StopSignal};
-
-/// What a client program gets as the name of the run when it is only asked for its functions.
-pub(super) const NO_RUN: &str = "shakedown-0";
 
 /// The nodes of a cluster: how many to start, or the addresses of those that run already.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,10 +43,10 @@ impl<'de> Deserialize<'de> for Nodes {
             fn visit_seq<A: SeqAccess<'de>>(self, mut listed: A) -> Result<Nodes, A::Error> {
                 let mut addresses: Vec<String> = Vec::new();
                 while let Some(address) = listed.next_element::<String>()? {
-                    let wrong = |what| A::Error::custom(format!("`{address}` {what}"));
-                    port(&address).ok_or_else(|| wrong("is no address; write `HOST:PORT`"))?;
+                    let list = AddressList::from(address.as_str());
+                    list.addresses(Wire::Unknown, None).map_err(A::Error::custom)?;
                     if addresses.contains(&address) {
-                        return Err(wrong("is there twice"));
+                        return Err(A::Error::custom(format!("`{list}` is there twice")));
                     }
                     addresses.push(address);
                 }
@@ -62,19 +60,11 @@ impl<'de> Deserialize<'de> for Nodes {
     }
 }
 
-/// The port of `HOST:PORT`.
-fn port(address: &str) -> Option<u16> {
-    let (host, port) = address.rsplit_once(':')?;
-    let is_host = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    let is_valid = address.parse::<SocketAddr>().is_ok() || !host.is_empty() && host.chars().all(is_host);
-    port.parse().ok().filter(|port| is_valid && *port > 0)
-}
-
 impl Description {
     /// The port for clients; of nodes that run already, that of the first one.
     pub(super) fn port(&self) -> u16 {
         let Nodes::Running(addresses) = &self.nodes else { return self.port.unwrap_or_default() };
-        port(&addresses[0]).unwrap_or_default()
+        addresses[0].rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or_default()
     }
 
     /// Whether it does not say how to start a node.
@@ -142,7 +132,9 @@ impl System {
     /// What the client would do with data of other runs, because neither a key nor the name of the run separates it: with a cluster that
     /// runs already it is not offered.
     pub(super) fn shared_features(&self) -> Vec<Feature> {
-        if self.addresses().is_none() {
+        let is_program = matches!(self.description.client, Client::Program(_));
+        let uses_prefix = is_program && self.description.client_access.contains(&ClientAccess::Prefix);
+        if self.addresses().is_none() || uses_prefix {
             return Vec::new();
         }
         let shared: Vec<&str> = match &self.description.client {
@@ -158,7 +150,6 @@ impl System {
                 without_keys.flat_map(|workload| workload.functions()).collect()
             }
         };
-        let is_program = matches!(self.description.client, Client::Program(_));
         let shares_set = is_program || shared.iter().any(|name| ["add", "elements"].contains(name));
         let functions = shared.into_iter().map(|name| Feature::Function(interned(name)));
         functions.chain(shares_set.then_some(Feature::Set)).collect()

@@ -5,6 +5,7 @@ use internal::spelling;
 use super::System;
 use super::file::Setting;
 use crate::Configuration;
+use crate::access::AccessOptions;
 
 /// The options whose values are passed on to the nodes.
 pub(super) const NODE_OPTIONS: [&str; 2] = ["--node-arg", "--node-env"];
@@ -16,6 +17,7 @@ pub(super) struct Choice {
     pub(super) setting: Option<String>,
     /// The server in place of the one that the description names.
     pub(super) server: Option<std::path::PathBuf>,
+    pub(super) access: AccessOptions,
 }
 
 impl System {

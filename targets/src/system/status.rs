@@ -13,6 +13,7 @@ use internal::cluster::Reply;
 use internal::cluster::RequestError::Unanswered;
 use internal::text::shortened;
 use parking_lot::Mutex;
+use reqwest::Method;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use workloads::outcome::Exchange;
@@ -21,6 +22,7 @@ use super::System;
 use super::action::{Action, Parties, SHOWN_CHARS};
 use super::file::{Members, Question, Ready, Status};
 use super::template::Values;
+use crate::access::{Connector, HttpPool};
 use crate::target::{Membership, StatusProbe};
 use crate::{Leadership, Peer, Replica, ReportedStatus, StatusPoll, http};
 
@@ -37,7 +39,9 @@ const ACCEPTED_AFTER: Duration = Duration::from_millis(50);
 
 /// Asks nodes for their state.
 struct Probe {
-    http: reqwest::Client,
+    http: HttpPool,
+    /// The time limit of a request, unless the file sets one.
+    limit: Duration,
     values: Values,
     here: PathBuf,
     ready: Option<Ready>,
@@ -66,9 +70,15 @@ impl Answers {
 
 impl System {
     /// Asks nodes for their state. `advertised` has what each node advertises to the others, by the address at which it is asked.
-    pub(super) fn probe(&self, advertised: BTreeMap<SocketAddr, (NodeId, IpAddr)>) -> Box<dyn StatusProbe> {
+    pub(super) fn probe(
+        &self,
+        connector: Connector,
+        advertised: BTreeMap<SocketAddr, (NodeId, IpAddr)>,
+    ) -> Box<dyn StatusProbe> {
+        let limit = connector.allowing_for_distance(LIMIT);
         Box::new(Arc::new(Probe {
-            http: http::client(LIMIT),
+            http: HttpPool::new(connector, limit),
+            limit,
             values: self.common(),
             here: self.here.clone(),
             ready: self.description.ready.as_ref().map(|ready| ready.get_ref().clone()),
@@ -93,7 +103,12 @@ impl System {
 
 impl Probe {
     fn values(&self, node: SocketAddr) -> Values {
-        let values = self.values.clone().at(node);
+        let destination = self.http.connector.at(node);
+        let values = self.values.clone().reaching(&destination);
+        if let Some(existing) = self.http.connector.hosts.node_at(node) {
+            return values.of(existing).with("advertised", destination.address.ip());
+        }
+
         match self.advertised.get(&node) {
             Some((name, advertised)) => values.of(name).with("advertised", advertised),
             None => values.with("advertised", node.ip()),
@@ -122,7 +137,7 @@ impl Probe {
         let mut sent = Instant::now();
         let answer = match &status.ask {
             Question::Url(url) => {
-                self.get(&self.values(node).fill(url), status.timeout.unwrap_or(LIMIT)).await
+                self.get(node, &self.values(node).fill(url), status.timeout.unwrap_or(self.limit)).await
             }
             Question::Command(words) => {
                 _one_at_a_time = answers.asking.lock().await;
@@ -143,9 +158,10 @@ impl Probe {
         answer
     }
 
-    async fn get(&self, url: &str, limit: Duration) -> Result<String, String> {
+    async fn get(&self, node: SocketAddr, url: &str, limit: Duration) -> Result<String, String> {
         let failed = |exchange: Exchange| format!("{url}: {exchange}");
-        let answer = http::exchange(self.http.get(url).timeout(limit)).await.map_err(failed)?;
+        let request = self.http.request(node, Method::GET, url)?;
+        let answer = http::exchange(request.timeout(limit)).await.map_err(failed)?;
         match answer.status {
             200..300 => Ok(String::from_utf8_lossy(&answer.body).into_owned()),
             _ => Err(failed(answer.rejected())),
@@ -179,7 +195,7 @@ async fn accepts(address: SocketAddr) -> bool {
 
 /// The address in a URL, which must have an IP address.
 pub(super) fn address(url: &str) -> Result<SocketAddr, String> {
-    let place = url.strip_prefix("http://").unwrap_or(url);
+    let place = url.strip_prefix("http://").or(url.strip_prefix("https://")).unwrap_or(url);
     let place = place.split(['/', '?']).next().unwrap_or_default();
     place.parse().map_err(|_| format!("`{place}` is no address with a port; write `{{ip}}:PORT`"))
 }
@@ -231,13 +247,15 @@ impl StatusProbe for Arc<Probe> {
 
     async fn is_ready(&self, node: SocketAddr) -> bool {
         match &self.ready {
-            Some(Ready::Http(url)) => self.get(&self.values(node).fill(url), LIMIT).await.is_ok(),
+            Some(Ready::Http(url)) => self.get(node, &self.values(node).fill(url), self.limit).await.is_ok(),
             Some(Ready::Tcp(place)) => match self.values(node).fill(place).parse() {
                 Ok(address) => accepts(address).await,
                 Err(_) => false,
             },
             // A role may have no port.
-            Some(Ready::Log(_)) | None => node.port() == 0 || accepts(node).await,
+            Some(Ready::Log(_)) | None => {
+                node.port() == 0 || accepts(self.http.connector.at(node).address).await
+            }
         }
     }
 }

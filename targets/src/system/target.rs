@@ -11,6 +11,7 @@ use super::file::{Client, Ready};
 use super::running::Nodes;
 use super::setting::Choice;
 use super::{Missing, System, is_path};
+use crate::access::AccessOptions;
 use crate::shipped::Shipped;
 use crate::template::RUN;
 use crate::{
@@ -114,12 +115,19 @@ impl Target for System {
             path.canonicalize().map_err(|error| format!("--binary {}: {error}", path.display()))
         };
 
-        let choice =
-            Choice { setting: setting.map(str::to_owned), server: server.map(absolute).transpose()? };
+        let choice = Choice {
+            setting: setting.map(str::to_owned),
+            server: server.map(absolute).transpose()?,
+            access: self.choice.access.clone(),
+        };
         if choice == Choice::default() {
             return Ok(None);
         }
         Ok(Some(Arc::new(self.with_choice(choice)?)))
+    }
+
+    fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
+        Ok(Arc::new(self.with_choice(Choice { access: options.clone(), ..self.choice.clone() })?))
     }
 
     fn for_run(&self, run: &str) -> Option<Arc<dyn Target>> {

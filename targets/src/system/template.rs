@@ -12,6 +12,7 @@ use toml::Spanned;
 
 use super::check::PLACES;
 use super::roles;
+use crate::access::{Destination, host_of};
 use crate::template::{self, own_value, variable};
 
 /// A text with known placeholders.
@@ -55,12 +56,26 @@ impl Values {
 
     /// Adds the address at which it is reached.
     pub(super) fn at(self, address: SocketAddr) -> Self {
-        self.with("ip", address.ip()).with("port", address.port())
+        self.with("ip", address.ip()).with("host", address.ip()).with("port", address.port())
+    }
+
+    /// Adds the `HOST:PORT` of an existing node.
+    pub(super) fn existing_at(self, authority: &str) -> Self {
+        self.with("node", authority).with("host", host_of(authority))
+    }
+
+    /// Adds the present address of a node, and its name.
+    pub(super) fn reaching(self, node: &Destination) -> Self {
+        self.at(node.address).with("host", node.host())
     }
 
     /// A text with these values. A placeholder without a value keeps its name.
     pub(super) fn fill(&self, template: &Template) -> String {
-        template.0.fill(|name| self.texts.get(name).cloned())
+        let is_ipv6 = |name: &str| {
+            ["ip", "host", "advertised"].contains(&name)
+                && self.texts.get(name).is_some_and(|ip| ip.contains(':'))
+        };
+        template.0.with_brackets(is_ipv6).fill(|name| self.texts.get(name).cloned())
     }
 
     /// The words of a command. `{peers...}` alone stands for one word for each node.
@@ -122,6 +137,13 @@ mod tests {
     fn placeholder_without_a_value_stays() {
         let values = Values::default().with("ip", 1);
         assert_eq!(values.fill(&Template("{idx} {ip}".to_owned().into())), "{idx} 1");
+    }
+
+    #[test]
+    fn ipv6_address_has_brackets_only_where_it_needs_them() {
+        let values = Values::default().at("[::1]:80".parse().unwrap());
+        let template = Template("{ip} {ip}:{port} http://{host}/ [{ip}]:1".to_owned().into());
+        assert_eq!(values.fill(&template), "::1 [::1]:80 http://[::1]/ [::1]:1");
     }
 
     #[test]

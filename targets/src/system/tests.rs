@@ -94,7 +94,11 @@ expect  = "violation"
 #[test]
 fn setting_changes_values_and_options() {
     let (dir, system) = read(&with_settings());
-    let choice = Choice { setting: Some("async".to_owned()), server: Some("/other/build".into()) };
+    let choice = Choice {
+        setting: Some("async".to_owned()),
+        server: Some("/other/build".into()),
+        ..Choice::default()
+    };
     let chosen = system.with_choice(choice).unwrap();
     assert!(system.command(&launch()).args[1].ends_with("/shakedown/mykv/release"));
     assert_eq!(system.command(&launch()).args[2], "sync");
@@ -104,7 +108,7 @@ fn setting_changes_values_and_options() {
     assert_eq!(system.with_options(&typed), ["--workload", "set", "mykv.toml", "--rate=9"]);
     let expected = ["--nemesis", &scenario, "--workload=log", "--expect=violation", "mykv.toml", "--rate=9"];
     assert_eq!(chosen.with_options(&typed), expected);
-    let misspelled = Choice { setting: Some("asinc".to_owned()), server: None };
+    let misspelled = Choice { setting: Some("asinc".to_owned()), server: None, ..Choice::default() };
     assert!(system.with_choice(misspelled).unwrap_err().ends_with("did you mean `async`?"));
 }
 
@@ -187,7 +191,9 @@ fn setting_changes_requests_of_clients_and_the_promise() {
     let keys = "values = { level = \"all\" }\npromise = \"Reads are current.\"\npromise_source = \"https://kv.test\"\n";
     let setting = "[settings.fast]\nabout = \"one replica\"\nvalues = { level = \"one & only\" }\npromise = \"Reads may be stale.\"";
     let (_dir, system) = read(&format!("{keys}{client}{setting}"));
-    let fast = system.with_choice(Choice { setting: Some("fast".to_owned()), server: None }).unwrap();
+    let fast = system
+        .with_choice(Choice { setting: Some("fast".to_owned()), server: None, ..Choice::default() })
+        .unwrap();
     for (system, sent, promise) in [
         (&system, "GET /k1?level=all", "Reads are current."),
         (&fast, "GET /k1?level=one%20%26%20only", "Reads may be stale."),
@@ -229,7 +235,10 @@ fn probe(ask: &str, more: &str) -> (TempDir, Box<dyn StatusProbe>, SocketAddr) {
     let status = format!("[status]\nask = {ask}\nleader = \"leader 10.0.0.9\"\n{more}");
     let (dir, system) = read(&(FILE.to_owned() + &status));
     let node = SocketAddr::from(([127, 0, 0, 9], 8001));
-    let probe = system.probe([(node, (NodeId::numbered(1), [10, 0, 0, 9].into()))].into());
+    let probe = system.probe(
+        crate::access::Connector::default(),
+        [(node, (NodeId::numbered(1), [10, 0, 0, 9].into()))].into(),
+    );
     (dir, probe, node)
 }
 

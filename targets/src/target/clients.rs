@@ -9,12 +9,18 @@ use history::NodeId;
 use workloads::{Client, Reads, Transcript};
 
 use super::IsolationLevel;
+use crate::access::{Hosts, NotAdmitted};
 
 /// Creates the clients of one cluster.
 #[async_trait]
 pub trait Clients: Send + Sync {
     /// Creates the client of a process. It does not connect yet.
     fn client(&self, options: &ClientOptions) -> Box<dyn Client>;
+
+    /// Tests TLS and the login at a node before the load, where there are any. The route bypasses the links.
+    async fn check_admission(&self, _node: &NodeId, _route: SocketAddr) -> Result<(), NotAdmitted> {
+        Ok(())
+    }
 
     /// Does in advance what would delay the first requests of so many clients of a node.
     async fn prepare(&self, _node: &NodeId, _clients: usize) -> Result<(), String> {
@@ -54,6 +60,8 @@ pub struct Routes {
     pub endpoints: BTreeMap<NodeId, SocketAddr>,
     /// The addresses that nodes advertise, and that drivers learn when they ask one node for the others.
     pub advertised: BTreeMap<NodeId, SocketAddr>,
+    /// The names of existing nodes.
+    pub hosts: Hosts,
     /// The folder for the messages of client programs.
     pub logs: PathBuf,
 }

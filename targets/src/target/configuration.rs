@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use workloads::own::Definition;
 
+use crate::access::AccessOptions;
+
 /// The default of each method is the result for a target with nothing to set.
 pub trait Configuration: Send + Sync {
     /// The folder in which relative paths begin, and for which `{here}` stands.
@@ -70,6 +72,16 @@ pub trait Configuration: Send + Sync {
     /// The secrets that must not appear in the files of a run.
     fn secrets(&self) -> Vec<&str> {
         Vec::new()
+    }
+
+    /// What was given to [`Target::with_access`](crate::Target::with_access).
+    fn chosen_access(&self) -> Option<&AccessOptions> {
+        None
+    }
+
+    /// Whether clients accept any certificate.
+    fn skips_verification(&self) -> bool {
+        false
     }
 
     /// An argument with the values of the secrets that it names.

@@ -14,18 +14,32 @@ pub(super) struct RoleControl {
     membership: Option<Box<dyn Membership>>,
 }
 
-/// The clients of each role, by its name. The routes bypass the links.
-pub(super) fn open(target: &dyn Target, roles: &Roles, routes: &Routes) -> BTreeMap<String, RoleControl> {
-    let of_role = |role: &Role| {
+/// The clients for each node. The routes bypass the links.
+pub(super) fn open(
+    target: &dyn Target,
+    roles: &Roles,
+    routes: &Routes,
+) -> BTreeMap<NodeId, Arc<RoleControl>> {
+    let mut all = BTreeMap::new();
+    for role in roles.all() {
         let control = target.control_of(&role.name);
-        let clients = RoleControl {
-            probe: control.status_probe(routes).into(),
-            operator: control.operator(),
-            membership: control.membership(),
+        let open = |routes: &Routes| {
+            Arc::new(RoleControl {
+                probe: control.status_probe(routes).into(),
+                operator: control.operator(),
+                membership: control.membership(),
+            })
         };
-        (role.name.clone(), clients)
-    };
-    roles.all().iter().map(of_role).collect()
+
+        let shared = open(routes);
+        for node in &role.nodes {
+            // A probe knows a node by its address, and existing nodes may differ only in their names.
+            let own = || open(&Routes { hosts: routes.hosts.preferring(node), ..routes.clone() });
+            let is_existing = routes.hosts.all().contains_key(node);
+            all.insert(node.clone(), if is_existing { own() } else { shared.clone() });
+        }
+    }
+    all
 }
 
 impl RunCluster {
@@ -43,14 +57,14 @@ impl RunCluster {
     }
 
     pub(crate) fn probe_of(&self, node: &NodeId) -> &Arc<dyn StatusProbe> {
-        &self.controls[&self.planned[node].role].probe
+        &self.controls[node].probe
     }
 
     pub(super) fn operator_of(&self, node: &NodeId) -> Option<&dyn Operator> {
-        self.controls[&self.planned[node].role].operator.as_deref()
+        self.controls[node].operator.as_deref()
     }
 
     pub(super) fn membership_of(&self, node: &NodeId) -> Option<&dyn Membership> {
-        self.controls[&self.planned[node].role].membership.as_deref()
+        self.controls[node].membership.as_deref()
     }
 }

@@ -60,7 +60,7 @@ impl Cluster for RunCluster {
     }
 
     fn address(&self, node: &NodeId) -> Option<SocketAddr> {
-        self.direct.get(node).copied()
+        self.direct.get(node).map(|first| self.hosts.current(node, *first))
     }
 
     fn upgrade(&self) -> Option<Upgrade> {
@@ -192,7 +192,7 @@ impl Cluster for RunCluster {
     }
 
     async fn wait_ready(&self, node: &NodeId, limit: Duration) -> Result<(), String> {
-        let address = self.peer(node)?.client;
+        let address = self.shown_address(&self.peer(node)?.node);
         let mut patience = Patience::new(limit.max(self.part_of(node).start_timeout()));
         while !self.is_ready(node).await {
             if !self.processes.is_running(node) {

@@ -17,6 +17,7 @@ use anyhow::{Context, bail};
 use history::NodeId;
 use nemesis::Links;
 use nemesis::links::{ANY_PORT, Unattributed};
+use targets::access::{self, Hosts};
 use targets::{Node, Peering, Ports, Transport};
 
 /// The port of the socket that reserves a block, on its last address.
@@ -33,6 +34,7 @@ type PeerAddresses = BTreeMap<NodeId, SocketAddr>;
 
 #[derive(Default)]
 pub(super) struct Network {
+    pub(super) hosts: Hosts,
     pub(super) listens: BTreeMap<NodeId, ListenAddresses>,
     /// For clients, through the links.
     pub(super) endpoints: BTreeMap<NodeId, SocketAddr>,
@@ -63,7 +65,7 @@ impl Network {
                 Transport::AnyPort(peering) => host.with_any_port(*peering).await?,
                 Transport::FixedPorts(ports) => host.with_fixed_ports(ports).await?,
                 Transport::Stdio => host.with_messages().await?,
-                Transport::Address(address) => look_up(id, address).await?,
+                Transport::Address(address) => look_up(id, address, &mut network.hosts).await?,
             };
 
             network.listens.insert(id.clone(), addresses.listens);
@@ -83,16 +85,34 @@ impl Network {
         }
         Ok(network)
     }
+
+    /// Puts proxies between the clients and the existing nodes.
+    pub(super) async fn intercept_clients(
+        &mut self,
+        links: &Links,
+        block: &AddressBlock,
+    ) -> anyhow::Result<()> {
+        for (position, node) in self.hosts.all().keys().enumerate() {
+            let upstream = self.direct[node];
+            let ip = block.side(Side::Clients, position);
+
+            // A client program may assume the node's port, but that can be privileged or taken.
+            let proxy = match links.listen_for_existing((ip, upstream.port()).into(), node, upstream).await {
+                Ok(proxy) => proxy,
+                Err(_) => links.listen_for_existing((ip, 0).into(), node, upstream).await?,
+            };
+            self.endpoints.insert(node.clone(), proxy);
+        }
+        Ok(())
+    }
 }
 
 /// The addresses of an existing node. Nothing is between it and the clients.
-async fn look_up(node: &NodeId, address: &str) -> anyhow::Result<NodeAddresses> {
-    let found = tokio::net::lookup_host(address).await;
-    let found = found.with_context(|| format!("{node}: cannot look up {address}"))?;
-
-    // `localhost` has two addresses, and many servers listen only at that of IPv4.
-    let found = found.min_by_key(SocketAddr::is_ipv6);
-    let at = found.with_context(|| format!("{node}: {address} has no IP address"))?;
+async fn look_up(node: &NodeId, address: &str, hosts: &mut Hosts) -> anyhow::Result<NodeAddresses> {
+    let host = access::Host::look_up(address).await;
+    let host = host.with_context(|| format!("{node}: cannot look up {address}"))?;
+    let at = host.address();
+    hosts.insert(node.clone(), host);
 
     let listens = ListenAddresses { clients: at, peers: at };
     Ok(NodeAddresses { listens, endpoint: at, direct: at, advertised: at })

@@ -58,7 +58,10 @@ impl NodeClient {
         let completion = client.invoke(request).await;
         let took = start.elapsed();
 
-        let transcript = client.transcript(request);
+        let mut transcript = client.transcript(request);
+        if !self.target.properties().clients.declares_functions {
+            transcript = summarized(request, &completion);
+        }
         let explanation = client.explanation(request);
         let leader_hint = client.leader_hint().filter(|_| !completion.is_ok()).map(|hint| {
             let node = self.node_names.find(&hint);
@@ -95,6 +98,16 @@ impl NodeClient {
     pub(crate) fn is_too_late(&self, exchange: &Exchange) -> bool {
         exchange.took >= 2 * self.timeout()
     }
+}
+
+/// Built-in clients keep no transcript.
+fn summarized(request: &Request, completion: &Completion) -> Transcript {
+    let received = match completion {
+        Completion::Ok(result) => result.to_string(),
+        Completion::Fail(error) | Completion::Info(error) => error.clone(),
+    };
+    let sent = format!("{} {}", request.key().unwrap_or_default(), request.argument());
+    Transcript { sent: sent.trim().to_owned(), received }
 }
 
 impl RunCluster {
@@ -137,6 +150,7 @@ impl RunCluster {
         let clients = target.clients(&Routes {
             endpoints: endpoints.clone(),
             advertised,
+            hosts: self.hosts.clone(),
             logs: self.paths.dir.clone(),
         });
         clients.prepare(node, 1).await.map_err(anyhow::Error::msg)?;

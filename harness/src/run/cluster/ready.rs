@@ -139,7 +139,7 @@ impl RunCluster {
             return missing;
         }
         match self.missing_text(node) {
-            _ if self.processes.is_external(node) => format!("{} does not answer", self.direct[node]),
+            _ if self.processes.is_external(node) => format!("{} does not answer", self.shown_address(node)),
             _ if !self.listens(node) => "it does not listen on its port".to_owned(),
             Some(text) => format!("no log has the text `{text}`"),
             None => "it is not ready".to_owned(),

@@ -19,6 +19,10 @@ const SILENT_START: Duration = Duration::from_secs(1);
 impl RunCluster {
     /// Starts all roles, and waits until they are ready. Returns the time by which the cluster has to serve.
     pub(crate) async fn initialize(&self) -> anyhow::Result<Instant> {
+        self.admitted(Box::pin(self.start_roles())).await
+    }
+
+    async fn start_roles(&self) -> anyhow::Result<Instant> {
         let ready = watch::Sender::new(BTreeSet::new());
 
         let starts = self.roles.all().iter().map(|role| self.start_in_turn(role, &ready));

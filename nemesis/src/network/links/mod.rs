@@ -156,6 +156,23 @@ impl Links {
         self.listen(at, destination, upstream, Attribution::Always(Endpoint::Clients)).await
     }
 
+    /// Opens the address `at` at which clients reach a node that may be on another machine. It never refuses
+    /// connections, because only the sockets of this machine are known.
+    pub async fn listen_for_existing(
+        &self,
+        at: SocketAddr,
+        destination: &NodeId,
+        upstream: SocketAddr,
+    ) -> io::Result<SocketAddr> {
+        self.redirect(destination, upstream);
+        self.listen_clients(at, destination, upstream).await
+    }
+
+    /// Sends new connections of a node's proxies to the address that the node has moved to.
+    pub fn redirect(&self, node: &NodeId, upstream: SocketAddr) {
+        self.0.table.existing.lock().insert(node.clone(), upstream);
+    }
+
     /// Opens the address `at` at which a node is reached without the links, and so without any fault.
     pub async fn listen_past(&self, at: SocketAddr, upstream: SocketAddr) -> io::Result<SocketAddr> {
         let relay = |mut client: TcpStream, upstream: Upstream| async move {
@@ -214,7 +231,9 @@ impl Links {
         }
         let (listener, address) = bind(at).await?;
         // While the listener is closed, the kernel may assign an ephemeral port to another socket.
-        let refuses = at.port() != 0 && matches!(attribution, Attribution::Always(Endpoint::Clients));
+        let is_existing = self.0.table.existing.lock().contains_key(node);
+        let refuses =
+            at.port() != 0 && !is_existing && matches!(attribution, Attribution::Always(Endpoint::Clients));
         let proxy = Proxy {
             refuses,
             destination: node.clone(),

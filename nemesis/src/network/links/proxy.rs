@@ -130,9 +130,9 @@ impl Proxy {
                 Err(detail) => return self.table.report_unattributed(detail),
             };
             let link = Link::new(source, node);
-            Route::new(&self.table, &link, self.upstream.clone(), self.framing, !is_counted)
-                .serve(client)
-                .await;
+            let address = self.table.existing.lock().get(node).copied().unwrap_or(self.upstream.address);
+            let upstream = Upstream { address, ..self.upstream.clone() };
+            Route::new(&self.table, &link, upstream, self.framing, !is_counted).serve(client).await;
         }
     }
 

@@ -1,6 +1,7 @@
 //! The rules and counters of all links of a cluster, and the view of them that a connection has.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -68,6 +69,8 @@ pub(super) struct Table {
     unattributed: Mutex<Vec<String>>,
     /// The counters when the load began.
     before_load: OnceLock<BTreeMap<Link, LinkStats>>,
+    /// The present addresses of nodes that the run has not started.
+    pub(super) existing: Mutex<BTreeMap<NodeId, SocketAddr>>,
     next_seed: AtomicU64,
     tap: Arc<Tap>,
     operations: OpenOperations,

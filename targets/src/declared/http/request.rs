@@ -7,6 +7,7 @@ use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 
 use super::HttpCall;
+use crate::access::HttpServer;
 use crate::declared::values::{Unsendable, Values, is_constant, names, percent_encoded};
 use crate::template::{Secrets, Template};
 
@@ -101,8 +102,8 @@ pub(super) struct FilledRequest {
 
 impl FilledRequest {
     /// The request to an origin such as `http://127.0.0.1:8001`.
-    pub(super) fn build(self, http: &reqwest::Client, origin: &str) -> RequestBuilder {
-        let request = http.request(self.method, format!("{origin}{}", self.path)).headers(self.headers);
+    pub(super) fn build(self, server: &HttpServer) -> RequestBuilder {
+        let request = server.request(self.method, &self.path).headers(self.headers);
         match self.body {
             Some(body) => request.body(body),
             None => request,
