@@ -342,6 +342,12 @@ impl Draft {
         let at_event =
             matches!(&step, Step::Single(first) | Step::Both(first, _) if first.trigger().is_some());
         let after = if at_event { self.seconds(GAP_AFTER_EVENT_UNITS) } else { 0.0 };
+        let keeps_processes = |kind: Kind| kind == Kind::Pause || kind.affects_links();
+        let gap = match &step {
+            Step::Single(fault) if self.is_brief && keeps_processes(fault.kind()) => visits::VISIT_GAP_UNITS,
+            _ => GAP_UNITS,
+        };
+
         let end = match step {
             Step::Single(kind) => self.single(begin, kind),
             Step::StaleMinority(kind, selector) => self.stale_minority(begin, kind, selector),
@@ -354,7 +360,7 @@ impl Draft {
         self.steps += 1;
         self.time = match self.setting.timing.interval {
             Some(interval) => begin + interval.draw(&mut self.rng),
-            None => end + after + self.seconds(GAP_UNITS),
+            None => end + after + self.seconds(gap),
         };
     }
 

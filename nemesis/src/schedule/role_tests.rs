@@ -26,17 +26,17 @@ fn selectors(fault: &str, setting: &Setting) -> String {
 }
 
 #[test]
-fn half_a_minute_visits_every_role_and_as_many_links_as_expected() {
+fn every_role_and_link_is_visited_also_if_the_description_does_not_suggest_the_link() {
     for seed in 0..200 {
         let mut roles = BTreeSet::new();
         let mut links = BTreeSet::new();
-        for fault in planned(DEFAULTS, &setting(seed, 30)) {
+        for fault in planned(DEFAULTS, &setting(seed, 40)) {
             match Visit::split(&fault.selector).1.unwrap() {
                 Visit::Role(name) => roles.extend((fault.kind != "partition").then_some(name)),
-                Visit::BusyLink(number) => _ = links.insert(number % 4),
+                Visit::BusyLink(number) => links.extend((fault.kind == "partition").then_some(number % 6)),
             }
         }
-        assert_eq!((roles.len(), links.len()), (3, 4), "seed {seed}");
+        assert_eq!((roles.len(), links.len()), (3, 6), "seed {seed}");
     }
 }
 

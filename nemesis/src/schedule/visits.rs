@@ -16,6 +16,13 @@ use crate::{Aim, Kind, Nemesis};
 
 /// The shortest and the longest fault where no election has to be waited for, in election timeouts.
 pub(super) const VISIT_UNITS: (f64, f64) = (1.0, 2.5);
+/// The gap after such a fault, unless nodes have to start in it.
+pub(super) const VISIT_GAP_UNITS: (f64, f64) = (0.2, 0.7);
+/// The additional pauses of a round for a role whose nodes coordinate through other roles. A lock or lease expires
+/// only if a pause begins while the node holds it, so several pauses find more than a long one.
+const EXTRA_PAUSES: usize = 3;
+/// A round has room for at most so many links that the description does not suggest.
+const UNDECLARED_LINKS_LIMIT: usize = 4;
 /// To visit all roles and links, faults are shortened to this part of their length at most.
 const LEAST_SCALE: f64 = 0.5;
 /// The number of the first busy link is below this. It is a multiple of most numbers of links.
@@ -87,8 +94,15 @@ impl Setting {
             && !self.selectors_at(nemesis, &Aim::Nodes(role.name.clone())).is_empty()
     }
 
-    /// The number of links that the description suggests. If more carry traffic, the next round goes on with
-    /// them.
+    /// The number of links if all roles talk to each other, and all that have several nodes among themselves.
+    fn possible_links(&self) -> usize {
+        let of_role = |(earlier, role): (usize, &Role)| {
+            earlier + usize::from(role.serves_clients) + usize::from(role.nodes.len() > 1)
+        };
+        self.roles.all().iter().enumerate().map(of_role).sum()
+    }
+
+    /// The number of links that the description suggests.
     fn expected_links(&self) -> usize {
         let of_role = |role: &Role| {
             role.needs.len() + usize::from(role.serves_clients) + usize::from(self.elects(role))
@@ -136,6 +150,12 @@ impl Draft {
         for role in whole.roles.all() {
             self.enter(Some(Visit::Role(role.name.clone())), whole);
             let here = those(&|nemesis| whole.visits_role(nemesis, role));
+            let pause = Nemesis::from(Kind::Pause);
+            if here.contains(&pause) && role.nodes.len() > 1 && !role.needs.is_empty() && !whole.elects(role)
+            {
+                placed.extend(std::iter::repeat_n((Step::Single(pause), self.visit.clone()), EXTRA_PAUSES));
+            }
+
             let steps = match whole.elects(role) || here.iter().any(Nemesis::waits_long) {
                 true => self.steps_of(&here),
                 false => here.into_iter().map(Step::Single).collect(),
@@ -143,14 +163,26 @@ impl Draft {
             placed.extend(steps.into_iter().map(|step| (step, self.visit.clone())));
         }
 
+        placed.extend(self.link_steps(&those(&visits_links), whole));
+        placed
+    }
+
+    /// Each fault for as many links as the description suggests, and the first one for some more. The next round
+    /// begins with those.
+    fn link_steps(&mut self, nemeses: &[Nemesis], whole: &Setting) -> Vec<Placed> {
         if self.steps == 0 {
             self.next_link = self.rng.below(FIRST_LINK_LIMIT);
         }
-        for _ in 0..whole.expected_links().max(1) {
-            let visit = Some(Visit::BusyLink(self.next_link));
-            placed.extend(those(&visits_links).into_iter().map(|fault| (Step::Single(fault), visit.clone())));
-            self.next_link += 1;
+        let expected = whole.expected_links().max(1);
+        let visited = whole.possible_links().clamp(expected, expected + UNDECLARED_LINKS_LIMIT);
+
+        let mut placed = Vec::new();
+        for link in 0..visited {
+            let visit = Some(Visit::BusyLink(self.next_link + link));
+            let faults = nemeses.iter().take(if link < expected { nemeses.len() } else { 1 });
+            placed.extend(faults.map(|fault| (Step::Single(fault.clone()), visit.clone())));
         }
+        self.next_link += expected;
         placed
     }
 
@@ -185,9 +217,10 @@ fn by_urgency(steps: Vec<Placed>) -> Vec<(Urgency, Placed)> {
                 _ => continue,
             };
 
-            // A fault of its links does not hit the processes of a role.
+            // A fault of its links does not hit the processes of a role, and a link may have no replies.
             let is_of_links = nemesis.kind().affects_links();
             let place = visit.clone().filter(|visit| matches!(visit, Visit::BusyLink(_)) == is_of_links);
+            let place = place.filter(|_| nemesis.kind() != Kind::LostReply);
             let is_new = match wanted {
                 Urgency::NewKind => kinds.insert(nemesis.clone()),
                 _ => place.as_ref().is_some_and(|place| !places.contains(place)),
