@@ -193,8 +193,12 @@ impl Scope {
             return Self { nodes, choice, detail: selector, leaves_quorum };
         }
 
-        let aim = request.aim.map(|aim| format!(" of {aim}")).unwrap_or_default();
-        let detail = format!("{selector}{aim}: {}", choice.selector().unwrap_or_default());
+        let chosen = match request.aim {
+            Some(aim) if ["one", "all"].contains(&selector.as_str()) => aim.to_string(),
+            Some(aim) => format!("{aim}, {selector}"),
+            None => selector,
+        };
+        let detail = format!("{chosen}: {}", choice.selector().unwrap_or_default());
         Self { nodes, choice, detail, leaves_quorum }
     }
 

@@ -10,12 +10,13 @@ use crate::common::{Folder, Running, SHAKEDOWN, has_server, within};
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What is typed, and the arguments that it is completed to.
-const LINES: [(&str, &str); 12] = [
+const LINES: [(&str, &str); 13] = [
     ("shakedown ru\tkaf\t", "run kafka"),
     ("shakedown run --workl\tlist-a\t", "run --workload list-append"),
     ("shakedown run --nemesis kill,pau\t", "run --nemesis kill,pause"),
     ("shakedown run --nemesis=kill,pau\t", "run --nemesis=kill,pause"),
     ("shakedown run --nemesis scenario:late-ack\t", "run --nemesis scenario:late-acknowledgements"),
+    ("shakedown run --nemesis 'pause,kill lea\t", "run --nemesis pause,kill leader"),
     ("shakedown run --nemesis=kill kaf\t", "run --nemesis=kill kafka"),
     ("shakedown run kafka --setting unc\t", "run kafka --setting unclean-election"),
     ("shakedown campaign --nemesis kill+pau\t", "campaign --nemesis kill+pause"),

@@ -75,6 +75,7 @@ fn fault_hits_only_its_node_and_one_that_hits_nothing_is_not_valid() {
     let dir = system("once", &["kill n2", "partition front1 <-> front2"]);
     dir.run(3, &format!("{RUN} --time-limit 3s --extend 0"));
     assert_has(&dir.verdict().reason, &["`partition front1 <-> front2`", "nothing was sent over its links"]);
+    assert_has(&dir.verdict().reason, &["`--accept-missing partition`"]);
     assert_has(&dir.read("store/latest/report.html"), &["<strong>not hit</strong>"]);
 
     let killed = |event: RunEvent| match event {

@@ -37,7 +37,7 @@ impl<'a> Caveats<'a> {
     /// The kinds of the faults without which the run cannot be valid.
     pub(super) fn required_faults(self) -> Vec<&'a str> {
         let required = self.missing_faults().filter(|missing| missing.required);
-        distinct(required.filter_map(|missing| missing.fault.split([':', '@']).next()))
+        distinct(required.filter_map(|missing| missing.fault.split([':', '@', ' ']).next()))
     }
 
     pub(super) fn first_untested(self) -> Option<&'a str> {

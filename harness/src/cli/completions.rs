@@ -71,7 +71,22 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 /// Completes a command line if a shell asks for it, and then ends the process.
 pub(super) fn answer_shell() {
     let command = || with_names(Cli::command());
-    CompleteEnv::with_factory(command).var(VARIABLE).shells(Shells(&[&Bash, &Zsh, &Fish])).complete();
+    let completer = CompleteEnv::with_factory(command).var(VARIABLE).shells(Shells(&[&Bash, &Zsh, &Fish]));
+
+    let words = std::env::args_os().map(without_open_quote);
+    let answered = completer.try_complete(words, std::env::current_dir().ok().as_deref());
+    if answered.unwrap_or_else(|error| error.exit()) {
+        std::process::exit(0);
+    }
+}
+
+/// Zsh and fish pass `'kill ap` with its quote, but expect completions without it.
+fn without_open_quote(word: OsString) -> OsString {
+    const QUOTES: [char; 2] = ['\'', '"'];
+    match word.to_str() {
+        Some(text) if text.starts_with(QUOTES) && text.matches(QUOTES).count() == 1 => text[1..].into(),
+        _ => word,
+    }
 }
 
 /// A command together with the names that its arguments accept.

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use history::ScheduledFault;
+use history::{Role, ScheduledFault};
 use nemesis::scenario::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::schedule::{Quorum, Setting, Timing};
 use nemesis::{Event, Kind, Nemesis, UnknownNemesis};
@@ -208,7 +208,8 @@ impl Plan {
     /// Plans the faults from the seed.
     pub(crate) fn with_schedule(mut self) -> anyhow::Result<Self> {
         let setting = self.setting()?;
-        if setting.scripts.change_members() && self.target.control().membership().is_none() {
+        let has_members = |role: &Role| self.target.control_of(&role.name).membership().is_some();
+        if setting.scripts.change_members() && !setting.roles.all().iter().any(has_members) {
             let target = self.target.name();
             return Err(usage(format!(
                 "--nemesis: a scenario changes the members, which the target `{target}` does not support"

@@ -32,8 +32,8 @@ use super::stall::StallDetector;
 use super::stop::{Reason, Stop};
 use super::{fail_fast, sought};
 use crate::judge::Unrecorded;
-use crate::plan::Plan;
 use crate::plan::binary::Binaries;
+use crate::plan::{Plan, aims};
 use crate::progress::Progress;
 use crate::store::Record;
 
@@ -129,6 +129,10 @@ impl Run<'_> {
             let advice = "test them with `--workload list-append` or `rw-register`";
             let what = format!("`{}` leaves out transactions that have an isolation level", workload.name());
             self.progress.line("note:", &format!("{what}; {advice}"));
+        }
+
+        for detail in self.plan.nemesis.iter().filter_map(|nemesis| aims::hint(self.plan, nemesis)) {
+            self.sink.caveat(Caveat::Remark { detail });
         }
 
         let cluster = &self.cluster;

@@ -6,6 +6,5 @@ pub(crate) fn kind(fault: &str) -> &str {
 
 /// Whether `--accept-missing` names a fault. The name of a kind stands for all of its forms.
 pub(crate) fn is_accepted(accepted: &[String], fault: &str) -> bool {
-    let without_argument = fault.split(':').next().unwrap_or(fault);
-    accepted.iter().any(|name| [fault, without_argument, kind(fault)].contains(&name.as_str()))
+    accepted.iter().any(|name| name == fault || name == kind(fault))
 }
