@@ -137,7 +137,13 @@ mod tests {
             ("options = ['--nemesis', 'pause leader,kill']", "--seed=1"),
             ("faults = ['kill n4']", "--nemesis=kill n4"),
         ];
-        expect![[""]].assert_eq(&cases.map(mistake).concat());
+        expect![[r#"
+            /kv.toml:8: `kill n1|n4`: `n4` is not a node; expected one of n1, n2, n3
+            /kv.toml:5: `partition n1 -> db`: `db` is not a node; expected one of n1, n2, n3
+            /kv.toml:5: `kill n1 -> n2`: `kill` cannot be aimed at `n1 -> n2`: it affects nodes; name a node or a role (see `shakedown list nemeses`)
+            /kv.toml:5: `pause leader`: `leader` is never known: these nodes report no leader (see [status])
+            --nemesis kill n4: `n4` is not a node; expected one of n1, n2, n3
+        "#]].assert_eq(&cases.map(mistake).concat());
     }
 
     #[test]
@@ -146,7 +152,8 @@ mod tests {
         assert_eq!(plan.nemesis[0].argument(), Some("n3"));
 
         let hints: String = plan.nemesis.iter().filter_map(|nemesis| hint(&plan, nemesis)).collect();
-        expect![[""]].assert_eq(&hints);
+        expect![[r#"
+            In `kill:n3` the text after the colon is a pattern for log lines. To choose nodes, write `kill n3`."#]].assert_eq(&hints);
     }
 
     #[test]
