@@ -187,7 +187,9 @@ impl Table {
             _ => vec![("value", argument)],
         };
         arguments.extend(request.key().map(|key| ("key", Value::from(key))));
-        Some((*function, call, Values { constants: &self.constants, arguments }))
+
+        let function = Function { reads: request.is_read(), ..*function };
+        Some((function, call, Values { constants: &self.constants, arguments }))
     }
 }
 
@@ -254,6 +256,8 @@ pub(crate) struct Function {
     /// The placeholders that its request must have. Without `{key}`, for example, all keys would be one register.
     placeholders: &'static [&'static str],
     returns: Returns,
+    /// Whether the workload says that it changes nothing.
+    reads: bool,
 }
 
 /// What the answer of a function says.
@@ -272,17 +276,17 @@ enum Returns {
 
 /// The functions that are no user's.
 pub(crate) const FUNCTIONS: [Function; 11] = [
-    Function { name: "read", placeholders: &["key"], returns: Returns::Integer },
-    Function { name: "write", placeholders: &["key", "value"], returns: Returns::Nothing },
-    Function { name: "cas", placeholders: &["key", "expected", "new"], returns: Returns::Condition },
-    Function { name: "delete", placeholders: &["key"], returns: Returns::Nothing },
-    Function { name: "create", placeholders: &["key", "value"], returns: Returns::Condition },
-    Function { name: "add", placeholders: &["value"], returns: Returns::Nothing },
-    Function { name: "elements", placeholders: &[], returns: Returns::Elements },
-    Function { name: "enqueue", placeholders: &["key", "value"], returns: Returns::Nothing },
-    Function { name: "dequeue", placeholders: &["key"], returns: Returns::Integer },
-    Function { name: "grant-lease", placeholders: &["key", "seconds"], returns: Returns::Nothing },
-    Function { name: "renew-lease", placeholders: &["key", "seconds"], returns: Returns::Condition },
+    Function::new("read", &["key"], Returns::Integer),
+    Function::new("write", &["key", "value"], Returns::Nothing),
+    Function::new("cas", &["key", "expected", "new"], Returns::Condition),
+    Function::new("delete", &["key"], Returns::Nothing),
+    Function::new("create", &["key", "value"], Returns::Condition),
+    Function::new("add", &["value"], Returns::Nothing),
+    Function::new("elements", &[], Returns::Elements),
+    Function::new("enqueue", &["key", "value"], Returns::Nothing),
+    Function::new("dequeue", &["key"], Returns::Integer),
+    Function::new("grant-lease", &["key", "seconds"], Returns::Nothing),
+    Function::new("renew-lease", &["key", "seconds"], Returns::Condition),
 ];
 
 /// The functions that a table needs for a feature.
@@ -297,22 +301,25 @@ const FEATURES: [(Feature, &[&str]); 7] = [
 ];
 
 impl Function {
+    const fn new(name: &'static str, placeholders: &'static [&'static str], returns: Returns) -> Self {
+        Self { name, placeholders, returns, reads: false }
+    }
+
     /// The function with this key in the table.
     fn named(name: &str) -> Self {
-        let own =
-            || Self { name: interned(name), placeholders: &["key", "value"], returns: Returns::Anything };
+        let own = || Self::new(interned(name), &["key", "value"], Returns::Anything);
         FUNCTIONS.into_iter().find(|known| known.name == name).unwrap_or_else(own)
     }
 
     /// Whether it has no effect.
     fn is_read(self) -> bool {
-        matches!(self.name, "read" | "elements")
+        self.reads || matches!(self.name, "read" | "elements")
     }
 
     /// Checks that a request uses all placeholders of the function, and no others. Those of a user's function depend on its
     /// workload.
     fn check(self, call: &Call) -> Result<(), String> {
-        let Self { name, placeholders: needed, returns } = self;
+        let Self { name, placeholders: needed, returns, .. } = self;
         let whole = |name| if part(name).is_some() { "value" } else { name };
         let used: Vec<&str> = call.arguments().into_iter().map(whole).collect();
 

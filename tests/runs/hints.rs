@@ -72,7 +72,7 @@ fn try_explains_responses_and_shows_the_first_one_that_was_misunderstood() {
             about = "anything is allowed"
             check = ["awk", 'END { print "{\"checked\": " NR "}" }']
             keys = 1
-            operations = [{ f = "pay", value = { cents = 75 } }, { f = "paid", weight = 0, final = true }]
+            operations = [{ f = "pay", value = { cents = 75 } }, { f = "paid", weight = 0, reads = true, final = true }]
         "#,
     );
     let text = ended(1, &dir.command("try system.toml").env("TMPDIR", dir.path()).output().unwrap());
@@ -80,5 +80,9 @@ fn try_explains_responses_and_shows_the_first_one_that_was_misunderstood() {
 
     assert_has(&text, &[r#"[Expected: 1] [New: 2] ← 200 {"k1": "1"}"#, "the status 200 means `mismatch`"]);
     assert_has(&text, &["n2 cas", "it has a hint, and `fail` does not name it", "/k12` names n3"]);
-    assert_has(&text, &["n1 pay", "n3 paid", r#"counts as `ok` with "75""#, "Found a bug"]);
+    assert_has(
+        &text,
+        &["[New: 75] ← 307 {} counts as `info`", "n1 paid → GET /k80001 ← 307 {} counts as `fail`"],
+    );
+    assert_has(&text, &["n3 paid", r#"counts as `ok` with "75""#, "Found a bug"]);
 }

@@ -85,6 +85,9 @@ pub struct Operation {
     /// Whether it is also performed through every node after the faults.
     #[serde(default, rename = "final", skip_serializing_if = "std::ops::Not::not")]
     is_final: bool,
+    /// Whether it changes nothing, so that it fails without a response.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    reads: bool,
     /// Whether it takes what it returns, so that an early call would leave less for the final one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     consumes: bool,
@@ -122,7 +125,12 @@ impl Operation {
     /// The request; `None` if its argument depends on an operation that the worker has not performed.
     fn request(&self, key: Option<&str>, draw: Draw, last: &LastResults) -> Option<Request> {
         let value = self.argument.value(draw, |name, part| last.get(name, key, part))?;
-        Some(Request::Own { function: self.function(), key: key.map(str::to_owned), value })
+        Some(Request::Own {
+            function: self.function(),
+            key: key.map(str::to_owned),
+            value,
+            reads: self.reads,
+        })
     }
 }
 

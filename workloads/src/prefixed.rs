@@ -134,6 +134,7 @@ mod tests {
             function: "sell",
             key: key.map(str::to_owned),
             value: json!("k1"),
+            reads: false,
         };
         assert_eq!(client.sent(&own(Some("k1"))), own(Some("run-k1")));
         assert_eq!(client.sent(&own(None)), own(None));

@@ -125,7 +125,7 @@ pub enum Request {
     /// A message of Maelstrom's protocol.
     Call(Call),
     /// Calls a function that a user has defined. It has a `key` if there are several objects, and `null` if it takes no `value`.
-    Own { function: &'static str, key: Option<String>, value: Value },
+    Own { function: &'static str, key: Option<String>, value: Value, reads: bool },
     /// Executes all steps atomically if all guards hold, else none.
     Transaction { guards: Vec<Guard>, steps: Vec<Step> },
 }
@@ -352,8 +352,8 @@ impl Request {
             | Self::Poll { .. } => true,
             Self::Transaction { steps, .. } => steps.iter().all(|step| matches!(step, Step::Read { .. })),
             Self::Call(call) => call.result.is_some(),
-            // Only this name says what a function does.
-            Self::Own { function, .. } => *function == "read",
+            // Of all names, only this one says what a function does.
+            Self::Own { function, reads, .. } => *reads || *function == "read",
             _ => false,
         }
     }

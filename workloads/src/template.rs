@@ -279,7 +279,7 @@ impl Observed {
                 Some(value) => self.last.insert(key, value),
                 None => self.last.remove(key),
             },
-            (Request::Own { function, key, value }, result) => {
+            (Request::Own { function, key, value, .. }, result) => {
                 self.own.learn(function, key.as_deref(), value, result);
             }
             (Request::Scan { key }, read) => self.has_seen(key, &read[0]),

@@ -458,7 +458,7 @@ mod tests {
                 assert_eq!(invocation.is_read(), expected, "{request:?}");
             }
         }
-        let own = |function| Request::Own { function, key: None, value: json!(null) };
+        let own = |function| Request::Own { function, key: None, value: json!(null), reads: false };
         assert!(own("read").is_read() && !own("reserve").is_read());
     }
 }

@@ -310,7 +310,8 @@ mod tests {
         let table = toml::Deserializer::parse("grant-lease = 'SET {key} 1 EX {seconds}'").unwrap();
         let table = Protocol::Redis.deserialize(table).unwrap();
         let client = table.client(std::net::SocketAddr::from(([127, 0, 0, 1], 0)), Duration::ZERO);
-        let request = Request::Own { function: "grant-lease", key: Some("k".into()), value: 5.into() };
+        let request =
+            Request::Own { function: "grant-lease", key: Some("k".into()), value: 5.into(), reads: false };
         assert_eq!(client.transcript(&request).sent, "SET k 1 EX 5");
     }
 }

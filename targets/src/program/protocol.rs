@@ -331,7 +331,12 @@ mod tests {
             Request::Dequeue { key: key() },
             Request::Send { partition: key(), value: 5 },
             Request::Poll { positions: [(key(), 2)].into() },
-            Request::Own { function: "reserve", key: Some(key()), value: json!({"seats": [7]}) },
+            Request::Own {
+                function: "reserve",
+                key: Some(key()),
+                value: json!({"seats": [7]}),
+                reads: false,
+            },
             Request::transaction(steps.clone()),
             Request::Transaction { guards: vec![Guard { key: "a".into(), expected: None }], steps },
         ];
@@ -362,7 +367,7 @@ mod tests {
         let guards = vec![Guard { key: key(), expected: Some(1) }];
         let done = |read: Value, written: i64| json!([["r", "k", read], ["w", "b", written]]);
         let poll = Request::Poll { positions: [(key(), 3)].into() };
-        let own = Request::Own { function: "owner", key: None, value: Value::Null };
+        let own = Request::Own { function: "owner", key: None, value: Value::Null, reads: false };
         let table = [
             (Request::Read { key: key() }, json!([5, null]), json!(["5", 5.5, [5], true])),
             (Request::Cas { key: key(), expected: 1, new: 2 }, json!([true, false]), json!([null, 1])),

@@ -96,7 +96,7 @@ const PAY: &str = r#"
 "#;
 
 fn pay(value: Value) -> Request {
-    Request::Own { function: "pay", key: None, value }
+    Request::Own { function: "pay", key: None, value, reads: false }
 }
 
 #[tokio::test]

@@ -57,7 +57,12 @@ fn placeholders_have_values_of_their_own_type() {
 #[test]
 fn operation_waits_for_the_result_that_it_needs() {
     let mut observed = Observed::default();
-    let request = |function, key: &str, value: Value| Request::Own { function, key: Some(key.into()), value };
+    let request = |function, key: &str, value: Value| Request::Own {
+        function,
+        key: Some(key.into()),
+        value,
+        reads: false,
+    };
     let release = |observed: &Observed, part: &str| {
         let operations = json!([{"f": "reserve"}, {"f": "release", "weight": 0, "value": format!("{{last.reserve{part}}}")}]);
         let definition = definition(&json!({"keys": 1, "operations": operations}).to_string()).unwrap();
