@@ -78,14 +78,18 @@ fn synchronous_copies_are_linearizable_under_faults() {
     run(&Folder::in_memory(), Valid, "$ROOT/examples/python-kv/sync.toml", "kill,partition");
 }
 
-/// A folder with the store in Go, its client program and its file; `None` without Go.
 fn go_store() -> Option<Folder> {
+    go_example("go-kv", "bin/", "gokv.toml")
+}
+
+/// A folder with the programs and the description of an example; `None` without Go.
+fn go_example(name: &str, output: &str, description: &str) -> Option<Folder> {
     let dir = has_server("go", "golang-go").then(Folder::in_memory)?;
-    let sources = Path::new(ROOT).join("examples/go-kv");
+    let sources = Path::new(ROOT).join("examples").join(name);
     let mut build = Command::new("go");
-    build.args(["build", "-o"]).arg(dir.join("bin/")).arg("./...").current_dir(&sources);
+    build.args(["build", "-o"]).arg(dir.join(output)).arg("./...").current_dir(&sources);
     assert!(build.status().unwrap().success());
-    std::fs::copy(sources.join("gokv.toml"), dir.join("gokv.toml")).unwrap();
+    std::fs::copy(sources.join(description), dir.join(description)).unwrap();
     Some(dir)
 }
 
@@ -94,6 +98,15 @@ fn store_behind_a_client_program_is_linearizable_unless_reads_are_local() {
     let Some(dir) = go_store() else { return };
     run(&dir, Valid, "gokv.toml", "kill,partition");
     run(&dir, Violation, "gokv.toml --node-arg=-reads=local", "partition");
+}
+
+#[test]
+fn store_on_hashicorp_raft_is_linearizable_without_namespaces() {
+    let Some(dir) = go_example("hashicorp-raft", "bin/raftkv", "raftkv.toml") else { return };
+    dir.judged(
+        Valid,
+        "run raftkv.toml --seed 1 --time-limit 12s --rate 200 --net links --nemesis kill,partition",
+    );
 }
 
 #[test]

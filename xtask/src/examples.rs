@@ -40,10 +40,14 @@ pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks the format of the programs in Go, and lints the example. The program of dqlite needs a library for that.
+/// Checks the format of the programs in Go, and lints the examples. The program of dqlite needs a library for that.
 pub(crate) fn check_go(root: &Path) -> anyhow::Result<()> {
     let difference =
         bounded::printed(Command::new("gofmt").args(["-d", "examples", SYSTEMS]).current_dir(root))?;
     ensure!(difference.is_empty(), "gofmt -d:\n{difference}");
-    execute(Command::new("go").args(["vet", "./..."]).current_dir(root.join("examples/go-kv")))
+
+    for module in entries(&root.join("examples"))?.iter().filter(|folder| folder.join("go.mod").exists()) {
+        execute(Command::new("go").args(["vet", "./..."]).current_dir(module))?;
+    }
+    Ok(())
 }
