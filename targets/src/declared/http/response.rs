@@ -142,7 +142,7 @@ impl Response<'_> {
             // A text in the body says more than a status: some servers answer 200 to everything.
             (None, Some((meaning, text))) => Rule::Text(meaning, text),
             (None, None) => match self.call.meaning_of_status(status) {
-                Meaning::Unlisted if has_hint() => Rule::UnlistedHint,
+                Meaning::Unlisted if !self.function.is_read() && has_hint() => Rule::UnlistedHint,
                 Meaning::Unlisted => Rule::Unlisted,
                 meaning => Rule::Status(meaning, status),
             },
