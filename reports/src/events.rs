@@ -26,7 +26,9 @@ pub(crate) fn describe(event: &RunEvent) -> Option<String> {
             format!("the nodes have exchanged {count} messages")
         }
         RunEvent::LogsSearched { lines, .. } => format!("{lines} log lines searched"),
-        RunEvent::Leader { node: Some(node), term, .. } => format!("{node} is the leader, term {term}"),
+        RunEvent::Leader { node: Some(node), term, .. } => {
+            format!("{node} is the leader{}", term_suffix(*term))
+        }
         RunEvent::Leader { node: None, .. } => "no leader detected".to_owned(),
         RunEvent::FirstAcknowledged { .. } => "first acknowledged write".to_owned(),
         RunEvent::Asked { functions, .. } => format!("asked after healing: {}", functions.join(", ")),
@@ -77,4 +79,9 @@ pub(crate) fn leaders(events: &[RunEvent]) -> impl Iterator<Item = (Nanos, Optio
         RunEvent::Leader { time, node, term } => Some((*time, node.as_ref(), *term)),
         _ => None,
     })
+}
+
+/// The term of a leader after a comma. An event has the term 0 if it is unknown.
+pub(crate) fn term_suffix(term: u64) -> String {
+    if term == 0 { String::new() } else { format!(", term {term}") }
 }

@@ -69,8 +69,9 @@ fn phases_and_leaders(run: &Recording, tracks: &mut Tracks<'_>) -> io::Result<()
     });
     let mut rows = vec![("phase", "phase".to_owned(), Vec::from_iter(phases))];
     for track in &run.leaders {
-        let changes = leaders(&track.events)
-            .map(|(time, node, term)| (time, node.map(|node| format!("{node}, term {term}"))));
+        let changes = leaders(&track.events).map(|(time, node, term)| {
+            (time, node.map(|node| format!("{node}{}", crate::events::term_suffix(term))))
+        });
         rows.push(("leader", track.title(), changes.collect()));
     }
 

@@ -191,7 +191,7 @@ impl Rows<'_> {
                 continue;
             };
             let long = if term > 0 { &format!("{node} (term {term})") } else { node };
-            let tooltip = || format!("{node} is the leader, term {term}, from {from}");
+            let tooltip = || format!("{node} is the leader{}, from {from}", crate::events::term_suffix(term));
             self.bar((from, to), "leads", &[&shortened(long, 30), &shortened(node, 30)], &tooltip);
         }
     }
