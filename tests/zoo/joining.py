@@ -23,9 +23,9 @@ SHARED = Path(Path("shared.conf").read_text())
 OWN = Path("cluster")
 
 
-def enter(cluster: str) -> None:
-    with OWN.open("w") as file:
-        file.write(cluster)
+def save(path: Path, text: str) -> None:
+    with path.open("w") as file:
+        file.write(text)
         file.flush()
         os.fsync(file)
 
@@ -34,13 +34,13 @@ def create() -> None:
     cluster = tempfile.mkdtemp(prefix="cluster-", dir=SHARED)
     Path(cluster, f"member-{NAME}").touch()
     Path(cluster, "terms").touch()
-    enter(cluster)
+    save(OWN, cluster)
 
 
 def join(ip: str) -> None:
     connection = HTTPConnection(ip, 8001)
     connection.request("POST", f"/add/{NAME}")
-    enter(connection.getresponse().read().decode())
+    save(OWN, connection.getresponse().read().decode())
 
 
 class Node:
@@ -91,7 +91,7 @@ class Node:
             case ["kv", key] if (cluster / key).exists():
                 return (cluster / key).read_text()
             case ["kv", key, value]:
-                Path("last-write").write_text(value)
+                save(Path("last-write"), value)
                 (cluster / NAME).write_text(value)
                 (cluster / NAME).rename(cluster / key)
             case _:

@@ -4,6 +4,7 @@
 mod common;
 
 mod endings;
+mod joins;
 mod latency;
 mod machine;
 mod missing_faults;

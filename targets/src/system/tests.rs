@@ -64,6 +64,52 @@ fn node_gets_its_own_values() {
 }
 
 #[test]
+fn each_start_gets_its_own_arguments() {
+    let keys = "first_node = ['first']\nother_nodes = ['other']\nfirst_start = ['new']\nbootstrap = ['bootstrap']\n\
+                join = ['{first.index0}@{first.ip}']";
+    let (_dir, system) =
+        read(&format!("{keys}{}", FILE.replace("{others...}", "{start_args...}\", \"{index0}")));
+
+    for (node, is_empty, was_wiped, expected) in [
+        (1, true, false, "first new bootstrap 0"),
+        (1, false, false, "first 0"),
+        (2, true, false, "other new 0@127.0.0.51 1"),
+        (2, false, false, "other 1"),
+        (1, true, true, "other 2@127.0.0.53 0"),
+        (1, false, true, "other 0"),
+    ] {
+        let joins = was_wiped.then(|| [1, 2, 3].map(NodeId::numbered).into());
+        let contact = was_wiped.then(|| NodeId::numbered(3));
+        let launch = Launch { node: NodeId::numbered(node), is_empty, joins, contact, ..launch() };
+        assert_eq!(system.command(&launch).args[3..].join(" "), expected);
+    }
+}
+
+#[test]
+fn mistakes_in_joins_and_operations_are_named_with_their_line() {
+    let lines = [
+        "workdir = 'data'",
+        "join = ['{first.address}']",
+        "join = ['{start_args...}']",
+        "join_request = 'curl /join'",
+        "join_request = ['POST /a', 'POST /b']",
+        "join_request = []",
+        "join_request = { send = 'POST /join', bdy = '' }",
+        "join_request = { send = 'POST /join', body = '{data}' }",
+        "join_request = 'POST http://{ip}/join'",
+        "join_request = 'POST http://{first.ip}:8001/join'",
+        "operations.transfer = 'POST /transfer'",
+        "operations.'a,b' = ['true']",
+        "members = { list = ['true'], add = ['true'] }",
+        "status = { ask = ['true'], leader = '{nme}' }",
+        "status = { ask = ['true'], leader = 'x', raft_terms = true }",
+    ];
+    let errors =
+        lines.map(|line| format!("{line}\n    {}\n", try_read(&format!("{line}{FILE}")).1.unwrap_err()));
+    expect_file!["snapshots/joins.txt"].assert_eq(&errors.concat());
+}
+
+#[test]
 fn run_keeps_description_scripts_and_templates() {
     let kept = |text: &str| read(text).1.kept_files();
     assert_eq!(kept(FILE), ["mykv.toml", "mykv.py", "node.template"].map(PathBuf::from));
