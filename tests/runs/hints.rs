@@ -72,7 +72,10 @@ fn try_explains_responses_and_shows_the_first_one_that_was_misunderstood() {
             about = "anything is allowed"
             check = ["awk", 'END { print "{\"checked\": " NR "}" }']
             keys = 1
-            operations = [{ f = "pay", value = { cents = 75 } }, { f = "paid", weight = 0, reads = true, final = true }]
+            operations = [
+                { f = "pay", value = { cents = 75 } },
+                { f = "paid", weight = 0, reads = true, final = true },
+            ]
         "#,
     );
     let text = ended(1, &dir.command("try system.toml").env("TMPDIR", dir.path()).output().unwrap());

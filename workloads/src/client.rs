@@ -89,7 +89,7 @@ pub trait Client: Send {
         Transcript::default()
     }
 
-    /// Why the response to the last request, which was `request`, has its outcome, if a description decides that.
+    /// Why the response to the last request, which was `request`, has its outcome by the description.
     fn explanation(&self, _request: &Request) -> Option<String> {
         None
     }

@@ -4,7 +4,7 @@
 //! always as a new process: the guarantees of a session hold on one node only. Clients that ignore hints about the leader stay
 //! longer, because a node that does not know its successor yet may still answer them.
 //!
-//! A refusal that names another node, as the `leader_hint` of a description finds it, sends the client there at once.
+//! A refusal that names another node (`leader_hint` in a description) sends the client there at once.
 //!
 //! Later a client tries its own node again. Otherwise a node that has lost its clients would not be tested any more, not even
 //! when it starts to serve as a cluster of its own.

@@ -75,7 +75,7 @@ fn check_table(table: &Table, workloads: &[Definition], own: &[&'static str]) ->
             let Some(entry) = table.entry(operation.function()) else { continue };
             if let Some(path) = entry.call.parts().find(|path| operation.lacks_part(path)) {
                 let reason = format!(
-                    "it uses {{arg.{path}}}, but the value of the operation in the workload `{name}` has no `{path}`"
+                    "it uses {{arg.{path}}}, but the operation of the workload `{name}` has no `{path}`"
                 );
                 return Err(TextError::at(entry.place.clone(), reason));
             }

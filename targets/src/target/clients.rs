@@ -32,7 +32,7 @@ pub trait Clients: Send + Sync {
         ProbeFailure::NotServing
     }
 
-    /// What [hints](Client::leader_hint) call the serving node at this position, if the system has its own names.
+    /// What [hints](Client::leader_hint) call the serving node at this position, if not by its name.
     fn name_in_hints(&self, _position: usize) -> Option<String> {
         None
     }

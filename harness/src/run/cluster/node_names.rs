@@ -184,7 +184,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn address_is_read_from_any_url(ip: IpAddr, port: u16, start in "((https?:)?//)?", end in "([/?].*)?") {
+        fn any_url_has_its_address(ip: IpAddr, port: u16, start in "((https?:)?//)?", end in "([/?].*)?") {
             prop_assume!(!ip.is_unspecified() && !end.starts_with("//"));
             let parsed = Address::parse(&format!("{start}{}{end}", SocketAddr::new(ip, port)));
             prop_assert_eq!(parsed, Address { host: Host::Ip(ip.to_canonical()), port: Some(port) });
