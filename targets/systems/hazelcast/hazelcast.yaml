@@ -32,7 +32,8 @@ hazelcast:
         member-list: [{peers}]
 
   cp-subsystem:
-    cp-member-count: 3
+    # Only CP members log the line that `ready` waits for.
+    cp-member-count: {nodes}
     # A node does not replicate an operation again whose outcome is unknown.
     fail-on-indeterminate-operation-state: true
     raft-algorithm:

@@ -7,7 +7,7 @@ restapi:
   connect_address: {advertised}:8008
 
 etcd3:
-  host: {ip}:2379
+  hosts: {etcd}
 
 bootstrap:
   dcs:

@@ -1,4 +1,7 @@
-"""A client of Redis that asks the Sentinel of its node for the master."""
+"""A client of Redis that asks the Sentinels for the master, first the one with the index of its node.
+
+client.py SENTINEL,… ADVERTISED=REACHED,… INDEX
+"""
 
 import sys
 
@@ -7,14 +10,15 @@ from redis.sentinel import Sentinel
 from redis_commands import COMMANDS, certain, once
 from shakedown_client import serve
 
-NODE = sys.argv[1]
+SENTINELS = [(address, 26379) for address in sys.argv[1].split(",")]
+FIRST = (int(sys.argv[3]) - 1) % len(SENTINELS)
 # The address at which a client reaches each node, by the one that the node advertises.
 REACHED = dict(pair.split("=") for pair in sys.argv[2].split(",") if pair)
 
 
 def connect(timeout_s: float) -> Redis:
     options = once(timeout_s)
-    host, port = Sentinel([(NODE, 26379)], **options).discover_master("main")
+    host, port = Sentinel(SENTINELS[FIRST:] + SENTINELS[:FIRST], **options).discover_master("main")
     # `master_for` would make `READONLY` a lost connection, after which it is unknown whether a command was executed.
     master = Redis(REACHED[host], port, **options)
     # The driver connects with the first command. If that fails, no operation was sent.

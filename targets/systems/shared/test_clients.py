@@ -288,7 +288,7 @@ class Redis(unittest.TestCase):
                 "redis.retry": MagicMock(),
                 "redis.sentinel": SimpleNamespace(Sentinel=MagicMock(return_value=sentinel)),
             }
-            arguments = ["10.0.0.1", "10.0.0.1=127.0.0.1"]
+            arguments = ["10.0.0.1", "10.0.0.1=127.0.0.1", "1"]
             written = answer("redis-sentinel", arguments, drivers, {"f": "write", "key": "k", "value": 5})
             self.assertEqual(written["type"], "fail", refused)
 
