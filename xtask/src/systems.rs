@@ -276,6 +276,24 @@ what an application would see.
 const FOOT: &str = "
 `cargo xtask systems NAME` runs a system again and writes this page. [bench/systems.json](../bench/systems.json) has
 the dates, seeds and verdicts.
+
+## Without namespaces
+
+Where a machine forbids namespaces, and with `--net links`, partitions need [proxies](your-system.md#without-a-switch).
+Each node then advertises the address of its proxy, and listens on another. A connection between nodes that bypasses
+the proxies ends the run as `infrastructure`; connections are listed every 2 s.
+
+| system | partitions without namespaces |
+|---|---|
+| cassandra, dqlite, hazelcast, kafka, mongodb, nats, patroni, redis-cluster, redis-sentinel | yes; tried in at least one short run. The tables above count runs with namespaces |
+| cockroachdb, redpanda, scylladb, tidb | configured, but never run |
+| galera | no: a node takes the address of a peer from the source of its connection, and passes it on to the others |
+| rabbitmq | no: all nodes would share one `epmd`, and a node refuses to start if its port for peers is in use at any address |
+| zookeeper | no: a node listens on its own `server.N` address, and in elections tells the others to connect there |
+| neo4j, redis | not needed: there is one node |
+
+The three reasons come from the systems' source code. Runs of these systems report partitions as
+[missing](verdicts.md#missing-faults), and are at best `unknown`.
 ";
 
 fn page(root: &Path) -> anyhow::Result<String> {
