@@ -77,6 +77,11 @@ pub trait Cluster: Send + Sync + 'static {
         Roles::uniform(self.processes().nodes())
     }
 
+    /// The nodes of other roles that are usually deployed on one host with this node of the main role.
+    fn colocated(&self, _node: &NodeId) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     /// The links between nodes, and between clients and nodes.
     fn links(&self) -> &Links;
 

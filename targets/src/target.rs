@@ -100,6 +100,8 @@ pub struct Properties<'a> {
     pub serves_one_workload: bool,
     /// Whether its description was never run against the real server.
     pub is_never_run: bool,
+    /// Of a role: whether scenarios keep each of its nodes with the main node of the same index.
+    pub is_colocated: bool,
     /// Whether a run with faults is at best `unknown` without a leader change.
     pub needs_failover: bool,
     pub clients: ClientProperties,
@@ -123,6 +125,7 @@ impl Properties<'static> {
         has_late_messages: false,
         serves_one_workload: false,
         is_never_run: false,
+        is_colocated: false,
         needs_failover: false,
         clients: ClientProperties { declares_functions: false, is_concurrent: false, shares_set: false },
     };

@@ -22,4 +22,5 @@ mod reach;
 mod recovery;
 mod running;
 mod settle;
+mod shipped;
 mod tls;

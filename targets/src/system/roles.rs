@@ -76,6 +76,7 @@ pub(super) struct RoleContext {
     all: Arc<[Outline]>,
     /// Whether another role serves the clients. This one then has no client.
     pub(super) is_background: bool,
+    pub(super) is_colocated: bool,
     /// How this role writes the list of another.
     pub(super) lists: BTreeMap<Spanned<String>, Peers>,
     /// The `init` beside `from`.
@@ -154,6 +155,8 @@ fn describe(
         name: draft.name.get_ref().clone(),
         all: all.clone(),
         is_background,
+        // What `from` adds is colocated with that part, which need not be the main role of this file.
+        is_colocated: table::take(&mut table, "colocated")? == Some(true) && draft.added_by.is_none(),
         lists: table::take(&mut table, "lists")?.unwrap_or_default(),
         preparation: draft.preparation.clone().map(table::read).transpose()?.unwrap_or_default(),
         built_in: draft.built_in,

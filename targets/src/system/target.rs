@@ -37,6 +37,7 @@ impl Target for System {
                 .unwrap_or_default(),
             request_timeout: self.description.request_timeout,
             claim: self.description.claim,
+            is_colocated: self.description.role.is_colocated,
             is_never_run: self.description.never_run,
             offers: &self.features,
             isolation_levels: self.isolation.as_slice(),

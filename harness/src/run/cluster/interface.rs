@@ -47,6 +47,16 @@ impl Cluster for RunCluster {
         self.roles.clone()
     }
 
+    fn colocated(&self, node: &NodeId) -> Vec<NodeId> {
+        let Some(position) = self.roles.serving_nodes().iter().position(|main| main == node) else {
+            return Vec::new();
+        };
+
+        let same_index = self.roles.all().iter().filter_map(|role| role.nodes.get(position));
+        let others = same_index.filter(|other| *other != node);
+        others.filter(|other| self.part_of(other).properties().is_colocated).cloned().collect()
+    }
+
     fn processes(&self) -> &Processes {
         &self.processes
     }

@@ -48,6 +48,8 @@ pub(super) struct State {
     /// Holds the event of the last wait until the next change.
     held: Option<Trap>,
     rng: SeededRng,
+    /// Whether link steps include colocated nodes. A script that names no role could not reach them otherwise.
+    pub(super) names_hosts: bool,
 }
 
 /// What has to be undone of a node.
@@ -112,11 +114,7 @@ impl Execution<'_> {
                 Ok(self.state.named_nodes())
             }
             Step::Links(change, ways) => self.change_links(*change, self.links(ways)).await,
-            Step::Isolate(names) => {
-                let (nodes, all) = (self.nodes(names), self.cluster.processes().nodes());
-                let links = nodes.iter().flat_map(|node| grudges::isolate(node, &all)).collect();
-                self.change_links(LinkChange::Cut, links).await
-            }
+            Step::Isolate(names) => self.change_links(LinkChange::Cut, self.isolating(names)).await,
             Step::Process(change, names) => self.change_processes(*change, &self.nodes(names)).await,
             Step::Members(change) => self.change_members(change).await,
             Step::Sleep(span) => {
@@ -422,7 +420,28 @@ impl Execution<'_> {
     /// The ends on one side of an arrow.
     fn side(&self, names: &[String]) -> Vec<Endpoint> {
         let clients = names.iter().any(|name| name == CLIENTS).then_some(Endpoint::Clients);
-        self.nodes(names).into_iter().map(Endpoint::Node).chain(clients).collect()
+        let nodes = self.nodes(names).into_iter().flat_map(|node| self.host(node));
+        nodes.map(Endpoint::Node).chain(clients).collect()
+    }
+
+    /// A node, and those that share its side of every link.
+    fn host(&self, node: NodeId) -> Vec<NodeId> {
+        let mut host = if self.state.names_hosts { self.cluster.colocated(&node) } else { Vec::new() };
+        host.push(node);
+        host
+    }
+
+    /// The links between the host of each named node and all other nodes.
+    fn isolating(&self, names: &[String]) -> BTreeSet<Link> {
+        let mut links = BTreeSet::new();
+        for named in self.nodes(names) {
+            let host = self.host(named);
+            let mut outside = self.cluster.processes().nodes();
+            outside.retain(|node| !host.contains(node));
+
+            links.extend(host.iter().flat_map(|node| grudges::isolate(node, &outside)));
+        }
+        links
     }
 
     fn links(&self, ways: &Ways) -> BTreeSet<Link> {

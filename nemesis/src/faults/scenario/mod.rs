@@ -190,7 +190,9 @@ impl Fault for Scenario {
             false => script.harms(nodes.len()) + absent.count() <= minority(nodes.len()),
         };
 
-        let state = State::new(request.seed, script.named_nodes(&roles));
+        let mut state = State::new(request.seed, script.named_nodes(&roles));
+        state.names_hosts = script.places.is_empty();
+
         let mut fault = Self { id: request.id, script, state, done: 0, halted: None };
         let opening = opening(cluster);
         while !fault.next().step.changes() {

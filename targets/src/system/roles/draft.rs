@@ -10,8 +10,19 @@ use crate::system::file::TextError;
 use crate::system::{DescriptionFile, limited};
 
 /// The keys that only files with roles have.
-pub(super) const ROLE_KEYS: &[&str] =
-    &["from", "setting", "schema", "args", "after", "min_up", "data", "lists", "clients", "role"];
+pub(super) const ROLE_KEYS: &[&str] = &[
+    "from",
+    "setting",
+    "schema",
+    "args",
+    "after",
+    "min_up",
+    "data",
+    "colocated",
+    "lists",
+    "clients",
+    "role",
+];
 /// The keys that make no sense as defaults of all roles.
 const OWN_KEYS: &[&str] = &["nodes", "init", "from", "setting", "schema", "args", "after", "min_up"];
 /// The top-level keys that also apply to a role with `from`. The others are about the user's programs.
