@@ -11,7 +11,11 @@ use std::sync::Arc;
 use history::NodeId;
 use parking_lot::RwLock;
 
+use crate::Endpoint;
 use crate::process::procfs::{self, Identity};
+
+/// Neither a pid nor a session.
+const NO_PROCESS: i32 = -1;
 
 /// The shared table. Clones refer to the same table.
 #[derive(Debug, Clone, Default)]
@@ -44,7 +48,7 @@ impl Registry {
     }
 
     /// Whether a program that the harness started itself holds a socket, such as `init` or a client program.
-    /// It cannot be a node that has yet to be registered, because nodes descend from the guardian.
+    /// It cannot be a node that has yet to be registered.
     pub(crate) fn is_of_own_program(&self, inode: u64) -> bool {
         let mut children = procfs::children(procfs::own_pid());
 
@@ -52,7 +56,11 @@ impl Registry {
         let Some(guardian) = children.iter().position(|pid| *pid == self.guardian) else { return false };
         children.swap_remove(guardian);
 
-        let programs = procfs::with_descendants(children);
+        // The guardian runs `init` under the name of the clients, which have no main process.
+        let clients = NodeId(Endpoint::Clients.to_string());
+        let mut programs = procfs::strays(&clients, NO_PROCESS, self.guardian);
+
+        programs.extend(procfs::with_descendants(children));
         programs.iter().any(|program| procfs::sockets(program.pid).contains(&inode))
     }
 
@@ -72,6 +80,7 @@ impl Registry {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read;
     use std::os::fd::OwnedFd;
     use std::os::unix::net::UnixStream;
     use std::process::{Command, Stdio};
@@ -94,6 +103,30 @@ mod tests {
 
         drop(connection);
         program.wait().unwrap();
+    }
+
+    #[test]
+    fn init_is_an_own_program_but_an_unregistered_node_is_not() {
+        for (host, expected) in [("clients", true), ("n1", false)] {
+            let (connection, socket) = UnixStream::pair().unwrap();
+            let inode = rustix::fs::fstat(&socket).unwrap().st_ino;
+
+            // The shell stands in for the guardian, and its child holds the socket.
+            let script = format!("{}={host} sh -c 'echo; read line'; true", procfs::NODE_VARIABLE);
+            let mut guardian = Command::new("sh")
+                .args(["-c", &script])
+                .stdin(OwnedFd::from(socket))
+                .stdout(Stdio::piped())
+                .spawn()
+                .unwrap();
+            guardian.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+
+            let registry = Registry::below(guardian.id().cast_signed());
+            assert_eq!(registry.is_of_own_program(inode), expected, "{host}");
+
+            drop(connection);
+            guardian.wait().unwrap();
+        }
     }
 
     #[test]
