@@ -3,6 +3,8 @@ hazelcast:
   properties:
     hazelcast.phone.home.enabled: false
     hazelcast.socket.bind.any: false
+    # `interfaces` accepts only the address of an interface, which most loopback addresses are not.
+    hazelcast.local.localAddress: {ip}
     hazelcast.wait.seconds.before.join: 0
     hazelcast.partition.count: 7
     # The cluster splits after some seconds without a heartbeat, and looks for its other part every 2 s. By default these take minutes.
@@ -18,9 +20,6 @@ hazelcast:
     port:
       port: {port}
       auto-increment: false
-    interfaces:
-      enabled: true
-      interfaces: [{ip}]
     # Nodes contact only each other. Auto-detection would ask the metadata services of cloud providers.
     join:
       auto-detection:
