@@ -10,6 +10,7 @@ mod applicable;
 pub(crate) mod arguments;
 pub(crate) mod binary;
 pub(crate) mod build_digest;
+mod failover;
 mod faults;
 mod machine;
 pub(crate) mod missing;

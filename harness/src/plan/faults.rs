@@ -231,6 +231,11 @@ impl Plan {
             )));
         }
         self.schedule = nemesis::schedule::plan(&self.nemesis, &setting);
+        if self.target.properties().needs_failover
+            && let Some(schedule) = super::failover::schedule(&self.nemesis, &setting)
+        {
+            self.schedule = schedule;
+        }
         self.every_nemesis_fits(&setting)?;
         Ok(self)
     }

@@ -66,7 +66,7 @@ impl Plan {
             key_prefix: target.key_prefix(),
             own_workload: self.own_workload(),
             unused_functions: unused.into_iter().map(str::to_owned).collect(),
-            needs_failover: target.properties().needs_failover && self.nodes.len() > 1,
+            needs_failover: target.properties().needs_failover && self.roles().serving_nodes().len() > 1,
             offers_registers: target.offers().contains(&Feature::Registers),
             evidence: Some(self.evidence()),
             left_out: self.left_out.clone(),
