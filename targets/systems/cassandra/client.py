@@ -5,20 +5,26 @@ have none. Updates then read, decide, and write, as applications do that ignore 
 """
 
 import sys
+from threading import Event
 from typing import Any
 
 from cassandra import ConsistencyLevel, Unavailable
+from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile, NoHostAvailable
 from cassandra.policies import FallthroughRetryPolicy, NoSpeculativeExecutionPolicy, WhiteListRoundRobinPolicy
 from cassandra.query import SimpleStatement
-from shakedown_client import Disconnected, Functions, NotDone, Operation, serve
+from shakedown_client import ACCESS, Disconnected, Functions, NotDone, Operation, serve, tls_context
 
 IP, PORT, LEVEL = sys.argv[1:]
 IS_SERIAL = LEVEL == "SERIAL"
-READ = "SELECT value FROM shakedown.registers WHERE key = %s"
-WRITE = "UPDATE shakedown.registers SET value = %s WHERE key = %s"
+# The replication of a keyspace depends on the cluster, so on an existing one the run gets a table in the user's keyspace.
+TABLE = f"{ACCESS.database or 'shakedown'}.{ACCESS.schema or 'registers'}"
+READ = f"SELECT value FROM {TABLE} WHERE key = %s"
+WRITE = f"UPDATE {TABLE} SET value = %s WHERE key = %s"
 # Nothing writes this value, so the condition `IF value != NEVER` always holds.
 NEVER = -(2**63)
+
+has_table = Event()
 
 
 class Connection:
@@ -38,6 +44,8 @@ class Connection:
             [IP],
             int(PORT),
             protocol_version=4,
+            ssl_context=tls_context(),
+            auth_provider=PlainTextAuthProvider(ACCESS.user, ACCESS.password) if ACCESS.user else None,
             connect_timeout=timeout_s,
             control_connection_timeout=timeout_s,
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
@@ -46,6 +54,9 @@ class Connection:
         )
         try:
             self.session = self.cluster.connect()
+            if ACCESS.schema and not has_table.is_set():
+                self.session.execute(f"CREATE TABLE IF NOT EXISTS {TABLE} (key text PRIMARY KEY, value bigint)")
+                has_table.set()
         except BaseException:
             self.cluster.shutdown()
             raise

@@ -6,8 +6,8 @@ Arguments: address, port, user, isolation level, and a clause for reads outside 
 import sys
 
 from postgres_commands import COMMANDS, Session
-from shakedown_client import serve
+from shakedown_client import ACCESS, serve
 
 ADDRESS, PORT, USER, ISOLATION, AS_OF = sys.argv[1:]
 
-serve(lambda timeout_s: Session(timeout_s, ADDRESS, int(PORT), USER, ISOLATION, AS_OF), COMMANDS)
+serve(lambda timeout_s: Session(timeout_s, ACCESS.home(ADDRESS, int(PORT)), USER, ISOLATION, AS_OF), COMMANDS)

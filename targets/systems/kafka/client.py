@@ -25,11 +25,13 @@ from kafka.protocol.metadata import MetadataRequest
 from kafka.protocol.parser import KafkaProtocol
 from kafka.protocol.producer import ProduceRequest
 from kafka.record import MemoryRecords, MemoryRecordsBuilder
-from shakedown_client import Disconnected, NotDone, Operation, run_prefix, serve
+from shakedown_client import ACCESS, Disconnected, Endpoint, NotDone, Operation, run_prefix, serve, tls_context
 
-HOME, PORT = sys.argv[1].split(":")
+IP, PORT = sys.argv[1].rsplit(":", 1)
+HOME = ACCESS.home(IP, int(PORT))
 # The address at which a client reaches each node, by the one that the node advertises.
 REACHED = dict(pair.split("=") for pair in sys.argv[2].split(",") if pair)
+NODES = list(ACCESS.nodes) or [Endpoint(ip, HOME.port) for ip in REACHED.values()]
 ACKS = -1 if sys.argv[3] == "all" else int(sys.argv[3])
 # Topics are created in blocks, long before they are used, because that takes all nodes.
 BLOCK = 32
@@ -41,9 +43,11 @@ served: set[str] = set()
 class Node:
     """A connection to a node."""
 
-    def __init__(self, address: str, timeout_s: float) -> None:
-        self.socket = socket.create_connection((address, int(PORT)), timeout_s)
+    def __init__(self, address: Endpoint, timeout_s: float) -> None:
+        self.socket = socket.create_connection((address.ip, address.port), timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if context := tls_context(address.server_name):
+            self.socket = context.wrap_socket(self.socket)
         self.protocol = KafkaProtocol(client_id="shakedown")
         # A proxy accepts connections to a node that is down. An answer shows that the node is there before anything is written.
         self.ask(metadata_of([]), time.monotonic() + timeout_s)
@@ -82,19 +86,19 @@ class Kafka:
         for address in list(self.nodes):
             self.drop(address)
 
-    def drop(self, address: str) -> None:
+    def drop(self, address: Endpoint) -> None:
         if node := self.nodes.pop(address, None):
             node.socket.close()
 
-    def node(self, address: str) -> Node:
+    def node(self, address: Endpoint) -> Node:
         if address not in self.nodes:
             self.nodes[address] = Node(address, remaining(self.deadline))
         return self.nodes[address]
 
-    def ask(self, address: str, request: object) -> Any:  # noqa: ANN401
+    def ask(self, address: Endpoint, request: object) -> Any:  # noqa: ANN401
         return self.node(address).ask(request, self.deadline)
 
-    def metadata(self, address: str, topics: list[str]) -> Any:  # noqa: ANN401
+    def metadata(self, address: Endpoint, topics: list[str]) -> Any:  # noqa: ANN401
         """What a node knows of topics. One that is paused or cut off must not use up the time for the others."""
         limit_s = min(remaining(self.deadline), self.timeout_s / 4)
         if address not in self.nodes:
@@ -128,7 +132,7 @@ class Kafka:
     def poll(self, operation: Operation) -> list[list[Any]]:
         self.deadline = time.monotonic() + self.timeout_s
         positions: dict[str, int] = operation["value"]
-        leaders = self.leaders(list(positions), views=len(REACHED) // 2 + 1)
+        leaders = self.leaders(list(positions), views=len(NODES) // 2 + 1)
         messages: list[list[Any]] = []
         for leader in set(leaders.values()):
             messages += self.read(leader, {topic: offset for topic, offset in positions.items() if leaders[topic] == leader})
@@ -164,10 +168,10 @@ class Kafka:
         answer = self.ask(HOME, CreateTopicsRequest[4](topics=topics, timeout_ms=timeout_ms, validate_only=False))
         return all(for_code(topic.error_code) in (NoError, TopicAlreadyExistsError) for topic in answer.topics)
 
-    def leaders(self, topics: list[str], views: int) -> dict[str, str]:
+    def leaders(self, topics: list[str], views: int) -> dict[str, Endpoint]:
         """The leaders of topics, as that many nodes know them. The latest counts: one that was deposed may not know it yet."""
-        latest = dict.fromkeys(topics, (-1, ""))
-        for address in sorted(REACHED.values(), key=lambda address: address != HOME):
+        latest = dict.fromkeys(topics, (-2, HOME))
+        for address in sorted(NODES, key=lambda address: address != HOME):
             try:
                 answer = self.metadata(address, topics)
             except OSError:
@@ -175,7 +179,7 @@ class Kafka:
                     raise
                 self.drop(address)
                 continue
-            addresses = {broker.node_id: REACHED[broker.host] for broker in answer.brokers}
+            addresses = {broker.node_id: ACCESS.advertised(broker.host, broker.port, REACHED) for broker in answer.brokers}
             for topic in answer.topics:
                 check(topic.error_code)
                 partition = topic.partitions[0]
@@ -186,7 +190,7 @@ class Kafka:
                 return {topic: address for topic, (_, address) in latest.items()}
         raise ConnectionError("too few nodes answer")
 
-    def read(self, leader: str, positions: dict[str, int]) -> list[list[Any]]:
+    def read(self, leader: Endpoint, positions: dict[str, int]) -> list[list[Any]]:
         """All messages of topics with this leader, from these offsets on."""
         ends = self.ends(leader, list(positions))
         messages = []
@@ -199,7 +203,7 @@ class Kafka:
                         positions[topic] = received.offset + 1
         return messages
 
-    def ends(self, leader: str, topics: list[str]) -> dict[str, int]:
+    def ends(self, leader: Endpoint, topics: list[str]) -> dict[str, int]:
         """The offsets behind the last committed messages."""
         latest = ListOffsetsRequest.ListOffsetsTopic.ListOffsetsPartition(partition_index=0, timestamp=-1)
         requested = [ListOffsetsRequest.ListOffsetsTopic(name=topic, partitions=[latest]) for topic in topics]
@@ -208,7 +212,7 @@ class Kafka:
             check(topic.partitions[0].error_code)
         return {topic.name: topic.partitions[0].offset for topic in answer.topics}
 
-    def fetch(self, leader: str, positions: dict[str, int]) -> list[tuple[str, bytes]]:
+    def fetch(self, leader: Endpoint, positions: dict[str, int]) -> list[tuple[str, bytes]]:
         limits = {"current_leader_epoch": -1, "log_start_offset": -1, "partition_max_bytes": 1 << 20}
         topics = []
         for topic, offset in positions.items():

@@ -12,7 +12,7 @@ import pymongo
 from bson import ObjectId
 from pymongo import MongoClient
 from pymongo.errors import DuplicateKeyError, NotPrimaryError, ServerSelectionTimeoutError
-from shakedown_client import Disconnected, NotDone, Operation, run_prefix, serve, without_effect
+from shakedown_client import ACCESS, Disconnected, Endpoint, NotDone, Operation, run_prefix, serve, without_effect
 
 NODE, PORT, ADDRESSES, WRITE_CONCERN, READ_CONCERN = sys.argv[1:]
 REACHED = dict(pair.split("=") for pair in ADDRESSES.split(",") if pair)
@@ -22,6 +22,7 @@ W = int(WRITE_CONCERN) if WRITE_CONCERN.isdecimal() else WRITE_CONCERN
 REFUSED = (10107, 13435)
 # The document of the set. Only reads of a single document can be linearizable. It can have 16 MiB, a million elements.
 MEMBERS = "members"
+DATABASE = ACCESS.database or "test"
 
 Document = dict[str, Any]
 
@@ -31,24 +32,28 @@ class Session:
 
     def __init__(self, timeout_s: float) -> None:
         self.timeout_ms = int(timeout_s * 1000)
-        self.node = self.primary = self.connect(NODE)
+        self.node = self.primary = self.connect(ACCESS.home(NODE, int(PORT)))
         try:
             hello = self.node.admin.command("hello")
             if not hello["isWritablePrimary"]:
                 # Without a primary this fails, and no operation was sent.
-                self.primary = self.connect(REACHED[hello["primary"].split(":")[0]])
+                host, port = hello["primary"].rsplit(":", 1)
+                self.primary = self.connect(ACCESS.advertised(host, int(port), REACHED))
             self.primary.admin.command("ping")
         except Exception:
             self.close()
             raise
-        self.writes = self.primary.test
-        self.reads = (self.node if READ_CONCERN == "local" else self.primary).test
+        self.writes = self.primary.get_database(DATABASE)
+        self.reads = (self.node if READ_CONCERN == "local" else self.primary).get_database(DATABASE)
 
-    def connect(self, address: str) -> MongoClient[Document]:
+    def connect(self, node: Endpoint) -> MongoClient[Document]:
         """A driver that sends every operation once, to this address only."""
         return MongoClient(
-            address,
-            int(PORT),
+            f"[{node.ip}]" if ":" in node.ip else node.ip,
+            node.port,
+            username=ACCESS.user,
+            password=ACCESS.password,
+            authSource=ACCESS.database or "admin",
             directConnection=True,
             retryWrites=False,
             retryReads=False,

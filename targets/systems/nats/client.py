@@ -9,7 +9,7 @@ from typing import Any
 
 import nats
 from nats.js.errors import APIError, NoStreamResponseError, NotFoundError
-from shakedown_client import NotDone, Operation, run_prefix, serve, without_effect
+from shakedown_client import ACCESS, NotDone, Operation, run_prefix, serve, without_effect
 
 ADDRESS, READS, REFUSALS = sys.argv[1:]
 STREAM = "shakedown"
@@ -35,6 +35,7 @@ class Connection:
         self.prefix = ""
         # The driver would keep what is published without a connection, and send it later.
         options = {"allow_reconnect": False, "max_reconnect_attempts": 1, "reconnect_time_wait": 0, "error_cb": ignore}
+        options |= {"user": ACCESS.user, "password": ACCESS.password}
         self.nats = self.wait(nats.connect(f"nats://{ADDRESS}", connect_timeout=timeout_s, **options))
         self.stream = self.nats.jetstream(timeout=timeout_s)
 

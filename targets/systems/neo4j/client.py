@@ -8,23 +8,28 @@ https://neo4j.com/docs/operations-manual/5/database-internals/concurrent-data-ac
 import asyncio
 import sys
 from collections.abc import Coroutine
+from threading import Event
 from typing import Any, TypeVar
 
 from neo4j import AsyncGraphDatabase
 from neo4j.exceptions import ClientError, TransientError
-from shakedown_client import Functions, NotDone, Operation, serve, without_effect
+from shakedown_client import ACCESS, Functions, NotDone, Operation, serve, tls_context, without_effect
 
 T = TypeVar("T")
 Steps = list[Any]
 ADDRESS, LOCK = sys.argv[1:]
+LABEL = ACCESS.schema or "Register"
+CONSTRAINT = f"CREATE CONSTRAINT {LABEL} IF NOT EXISTS FOR (r:{LABEL}) REQUIRE r.key IS UNIQUE"
 # Sorted keys prevent deadlocks.
 READ = {
-    "write": "UNWIND $keys AS key MERGE (r:Register {key: key}) SET r.locked = true RETURN key, r.value AS value",
-    "none": "UNWIND $keys AS key MERGE (r:Register {key: key}) RETURN key, r.value AS value",
+    "write": f"UNWIND $keys AS key MERGE (r:{LABEL} {{key: key}}) SET r.locked = true RETURN key, r.value AS value",
+    "none": f"UNWIND $keys AS key MERGE (r:{LABEL} {{key: key}}) RETURN key, r.value AS value",
 }[LOCK]
-WRITE = "UNWIND $changes AS change MATCH (r:Register {key: change[0]}) SET r.value = change[1]"
+WRITE = f"UNWIND $changes AS change MATCH (r:{LABEL} {{key: change[0]}}) SET r.value = change[1]"
 # Adding to the property itself takes the lock, and the list is not sent.
-ADD = "MERGE (r:Register {key: 'set'}) SET r.value = coalesce(r.value, []) + $value"
+ADD = f"MERGE (r:{LABEL} {{key: 'set'}}) SET r.value = coalesce(r.value, []) + $value"
+
+has_constraint = Event()
 
 
 class Connection:
@@ -33,7 +38,13 @@ class Connection:
     def __init__(self, timeout_s: float) -> None:
         self.timeout_s = timeout_s
         self.runner = asyncio.Runner()
-        self.driver = AsyncGraphDatabase.driver(f"bolt://{ADDRESS}", connection_timeout=timeout_s, max_connection_pool_size=1)
+        self.driver = AsyncGraphDatabase.driver(
+            f"bolt://{ADDRESS}",
+            auth=(ACCESS.user or "neo4j", ACCESS.password) if ACCESS.password else None,
+            ssl_context=tls_context(),
+            connection_timeout=timeout_s,
+            max_connection_pool_size=1,
+        )
 
     def wait(self, work: Coroutine[Any, Any, T]) -> T:
         return self.runner.run(asyncio.wait_for(work, self.timeout_s))
@@ -49,6 +60,10 @@ def connect(timeout_s: float) -> Connection:
     connection = Connection(timeout_s)
     try:
         connection.wait(connection.driver.verify_connectivity())
+        # No `init` runs on an existing cluster.
+        if ACCESS.schema and not has_constraint.is_set():
+            connection.wait(connection.driver.execute_query(CONSTRAINT, database_=ACCESS.database))
+            has_constraint.set()
     except BaseException:
         connection.close()
         raise
@@ -67,7 +82,7 @@ def once(connection: Connection, work: Coroutine[Any, Any, T]) -> T:
 async def transact(connection: Connection, operation: Operation, steps: Steps, guards: Steps) -> Steps | None:
     """Executes the steps and returns them with the values that were read, or nothing if a guard does not hold."""
     keys = sorted({key for _, key, _ in steps} | {key for key, _ in guards})
-    async with connection.driver.session() as session:
+    async with connection.driver.session(database=ACCESS.database) as session:
         with without_effect(operation):  # the server rolls back what is not committed
             transaction = await session.begin_transaction()
             values = dict(await (await transaction.run(READ, keys=keys)).values())
@@ -89,7 +104,7 @@ async def transact(connection: Connection, operation: Operation, steps: Steps, g
 
 
 async def add_element(connection: Connection, operation: Operation) -> None:
-    async with connection.driver.session() as session:
+    async with connection.driver.session(database=ACCESS.database) as session:
         with without_effect(operation):
             transaction = await session.begin_transaction()
             await (await transaction.run(ADD, value=operation["value"])).consume()

@@ -5,10 +5,10 @@ from collections.abc import Callable
 
 from redis import Redis
 from redis.exceptions import MovedError
-from redis_commands import COMMANDS, certain, once
-from shakedown_client import Operation, serve
+from redis_commands import COMMANDS, certain, open_server
+from shakedown_client import ACCESS, Endpoint, Operation, serve
 
-NODE = sys.argv[1]
+NODE = ACCESS.home(sys.argv[1], int(sys.argv[3]) if sys.argv[3:] else 6379)
 # The address at which a client reaches each node, by the one that the node advertises.
 REACHED = dict(pair.split("=") for pair in sys.argv[2].split(",") if pair)
 
@@ -18,13 +18,13 @@ class Cluster:
 
     def __init__(self, timeout_s: float) -> None:
         self.timeout_s = timeout_s
-        self.nodes: dict[str, Redis] = {}
+        self.nodes: dict[Endpoint, Redis] = {}
         # The driver connects with the first command. If that fails, no operation was sent.
         self.node(NODE).ping()
 
-    def node(self, host: str) -> Redis:
+    def node(self, host: Endpoint) -> Redis:
         if host not in self.nodes:
-            self.nodes[host] = Redis(host, **once(self.timeout_s))
+            self.nodes[host] = open_server(host, self.timeout_s)
         return self.nodes[host]
 
     def close(self) -> None:
@@ -39,7 +39,7 @@ def redirected(command: Callable[[Redis, Operation], object]) -> Callable[[Clust
         try:
             return command(cluster.node(NODE), operation)
         except MovedError as moved:
-            return command(cluster.node(REACHED[moved.host]), operation)
+            return command(cluster.node(ACCESS.advertised(moved.host, moved.port, REACHED)), operation)
 
     return call
 

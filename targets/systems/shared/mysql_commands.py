@@ -3,18 +3,20 @@
 The client program of a system says after which errors an operation certainly had no effect.
 """
 
-from functools import partial
+from functools import cache, partial
 from typing import TypeAlias
 
 import pymysql
 from pymysql.constants import CLIENT
 from pymysql.cursors import Cursor
-from shakedown_client import Functions, NotDone, Operation, without_effect
+from shakedown_client import ACCESS, Functions, NotDone, Operation, tls_context, without_effect
 
+INIT_TIMEOUT_S = 600
+DATABASE = ACCESS.schema or "test"
 SCHEMA = (
-    "create database if not exists test",
-    "create table test.objects (id varchar(64) primary key, value bigint, elements longtext)",
-    "create table test.members (element bigint primary key)",
+    f"create database if not exists {DATABASE}",
+    f"create table if not exists {DATABASE}.objects (id varchar(64) primary key, value bigint, elements longtext)",
+    f"create table if not exists {DATABASE}.members (element bigint primary key)",
 )
 READ = "select value, elements from objects where id = %s "
 WRITE = "insert into objects (id, value) values (%s, %s) on duplicate key update value = %s"
@@ -25,17 +27,31 @@ Session: TypeAlias = "pymysql.Connection[Cursor]"
 
 
 def create_tables(address: str, port: int) -> None:
-    with pymysql.connect(host=address, port=port, user="root", autocommit=True) as session:
+    create_once(address, port, INIT_TIMEOUT_S)
+
+
+@cache
+def create_once(address: str, port: int, timeout_s: float) -> None:
+    with open_session(address, port, timeout_s, None) as session:
         for statement in SCHEMA:
             session.cursor().execute(statement)
 
 
 def connect(address: str, port: int, timeout_s: float) -> Session:
+    # No `init` runs on an existing cluster.
+    if ACCESS.schema:
+        create_once(address, port, timeout_s)
+    return open_session(address, port, timeout_s, DATABASE)
+
+
+def open_session(address: str, port: int, timeout_s: float, database: str | None) -> Session:
     return pymysql.connect(
         host=address,
         port=port,
-        user="root",
-        database="test",
+        user=ACCESS.user or "root",
+        password=ACCESS.password or "",
+        ssl=tls_context(),
+        database=database,
         autocommit=True,
         client_flag=CLIENT.FOUND_ROWS,  # counts rows that matched, even if the new value is the old one
         connect_timeout=timeout_s,

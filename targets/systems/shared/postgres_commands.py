@@ -1,25 +1,49 @@
 """The operations of the tests in SQL, with psycopg. PostgreSQL and CockroachDB understand them.
 
-`schema.sql` creates the tables.
+`schema.sql` creates the tables. On an existing cluster the clients do, in a schema of the run.
 """
 
 import math
 import os
 import socket
+import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from threading import Timer
+from threading import Event, Timer
+from typing import Any
 
 import psycopg
-from shakedown_client import Functions, NotDone, Operation, without_effect
+from shakedown_client import ACCESS, Endpoint, Functions, NotDone, Operation, without_effect
 
-READ = "select value, elements from objects {} where key = %s"
-WRITE = "insert into objects (key, value) values (%s, %s) on conflict (key) do update set value = excluded.value"
+# Each statement names the schema, because a connection pooler would not keep a search path.
+SCHEMA = f"{ACCESS.schema}." if ACCESS.schema else ""
+READ = f"select value, elements from {SCHEMA}objects {{}} where key = %s"
+WRITE = f"insert into {SCHEMA}objects (key, value) values (%s, %s) on conflict (key) do update set value = excluded.value"
 APPEND = (
-    "insert into objects (key, elements) values (%s, array[%s::bigint]) "
+    f"insert into {SCHEMA}objects (key, elements) values (%s, array[%s::bigint]) "
     "on conflict (key) do update set elements = objects.elements || excluded.elements"
 )
+
+has_tables = Event()
+
+
+def connection_options(node: Endpoint, user: str) -> dict[str, Any]:
+    """libpq connects to `hostaddr`, and verifies the name `host`."""
+    options: dict[str, Any] = {
+        "host": node.server_name or node.ip,
+        "hostaddr": node.ip,
+        "port": node.port,
+        "user": ACCESS.user or user,
+        "password": ACCESS.password,
+        "dbname": ACCESS.database or "postgres",
+        "sslmode": "disable",
+    }
+    if tls := ACCESS.tls:
+        options |= {"sslmode": "require", "sslcert": tls["cert"], "sslkey": tls["key"] or tls["cert"]}
+        if not tls["insecure"]:
+            options |= {"sslmode": "verify-full", "sslrootcert": tls["ca"] or ssl.get_default_verify_paths().cafile}
+    return options
 
 
 class Session:
@@ -28,14 +52,14 @@ class Session:
     `as_of` is a clause for reads outside of transactions, which may be empty.
     """
 
-    def __init__(self, timeout_s: float, address: str, port: int, user: str, isolation: str, as_of: str = "") -> None:
+    def __init__(self, timeout_s: float, node: Endpoint, user: str, isolation: str, as_of: str = "") -> None:
         self.timeout_s = timeout_s
         self.isolation = isolation
         self.as_of = as_of
-        limit = math.ceil(timeout_s)
-        self.connection = psycopg.connect(
-            host=address, port=port, user=user, dbname="postgres", sslmode="disable", connect_timeout=limit, autocommit=True
-        )
+        options = connection_options(node, user)
+        self.connection = psycopg.connect(**options, connect_timeout=math.ceil(timeout_s), autocommit=True)
+        if ACCESS.schema and not has_tables.is_set():
+            perform(create_tables, self, {})
 
     def execute(self, statement: str, *values: object) -> psycopg.Cursor:
         return self.connection.execute(statement, values)
@@ -49,10 +73,17 @@ class Session:
         self.connection.close()
 
 
+def create_tables(session: Session, _: Operation) -> None:
+    session.execute(f"create schema if not exists {ACCESS.schema}")
+    session.execute(f"create table if not exists {SCHEMA}objects (key text primary key, value bigint, elements bigint[])")
+    session.execute(f"create table if not exists {SCHEMA}members (element bigint primary key)")
+    has_tables.set()
+
+
 def read(session: Session, operation: Operation) -> object:
     if "key" in operation:
         return value_of(session, operation["key"], session.as_of)
-    return [element for (element,) in session.execute(f"select element from members {session.as_of}")]
+    return [element for (element,) in session.execute(f"select element from {SCHEMA}members {session.as_of}")]
 
 
 def value_of(session: Session, key: str, as_of: str = "") -> object:
@@ -67,12 +98,12 @@ def write(session: Session, operation: Operation) -> None:
 
 def cas(session: Session, operation: Operation) -> bool:
     expected, new = operation["value"]
-    statement = "update objects set value = %s where key = %s and value = %s"
+    statement = f"update {SCHEMA}objects set value = %s where key = %s and value = %s"
     return bool(session.execute(statement, new, operation["key"], expected).rowcount)
 
 
 def add(session: Session, operation: Operation) -> None:
-    session.execute("insert into members values (%s)", operation["value"])
+    session.execute(f"insert into {SCHEMA}members values (%s)", operation["value"])
 
 
 def txn(session: Session, operation: Operation) -> object:

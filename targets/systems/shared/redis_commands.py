@@ -1,15 +1,17 @@
 """The operations of the tests as commands of Redis."""
 
+import socket
 from collections.abc import Callable
 from functools import wraps
 from typing import Any, TypeVar
 
-from redis import BusyLoadingError, ReadOnlyError, Redis, ResponseError
+from redis import BusyLoadingError, Connection, ConnectionPool, ReadOnlyError, Redis, ResponseError
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from shakedown_client import Disconnected, NotDone, Operation
+from shakedown_client import ACCESS, Disconnected, Endpoint, NotDone, Operation, tls_context
 
 S = TypeVar("S")
+SET = f"{ACCESS.prefix}all"
 # A script is executed atomically.
 CAS = """
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
@@ -21,6 +23,23 @@ return 1
 def once(timeout_s: float) -> dict[str, Any]:
     """The options of a connection that sends a command once. By default the driver repeats it after an error."""
     return {"socket_timeout": timeout_s, "socket_connect_timeout": timeout_s, "retry": Retry(NoBackoff(), 0)}
+
+
+def open_server(node: Endpoint, timeout_s: float) -> Redis:
+    """The driver connects with the first command."""
+    options = once(timeout_s) | {"username": ACCESS.user, "password": ACCESS.password, "db": int(ACCESS.database or 0)}
+    context = tls_context(node.server_name)
+    if context is None:
+        return Redis(node.ip, node.port, **options)
+    secure = context.wrap_socket
+
+    class TlsConnection(Connection):  # type: ignore[misc, unused-ignore]
+        """That of the driver would verify the IP address instead of the name."""
+
+        def _connect(self) -> socket.socket:
+            return secure(super()._connect())
+
+    return Redis.from_pool(ConnectionPool(TlsConnection, host=node.ip, port=node.port, **options))
 
 
 def certain(command: Callable[[S, Operation], object]) -> Callable[[S, Operation], object]:
@@ -41,7 +60,7 @@ def certain(command: Callable[[S, Operation], object]) -> Callable[[S, Operation
 
 def read(server: Redis, operation: Operation) -> object:
     if operation.get("key") is None:
-        return [int(element) for element in server.smembers("all")]
+        return [int(element) for element in server.smembers(SET)]
     value = server.get(operation["key"])
     return None if value is None else value.decode()
 
@@ -62,7 +81,7 @@ def delete(server: Redis, operation: Operation) -> None:
 
 
 def add(server: Redis, operation: Operation) -> None:
-    server.sadd("all", operation["value"])
+    server.sadd(SET, operation["value"])
 
 
 COMMANDS = {"read": read, "write": write, "cas": cas, "cas-null": cas, "delete": delete, "text": read, "add": add}

@@ -6,6 +6,7 @@ python3 test_clients.py
 import io
 import json
 import runpy
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -253,7 +254,9 @@ class MongoDB(unittest.TestCase):
 
         client = MagicMock()
         client.admin.command.return_value = {"isWritablePrimary": True}
-        client.test.__getitem__.return_value = MagicMock(update_one=update_one, find_one=MagicMock(side_effect=timeout))
+        client.get_database().__getitem__.return_value = MagicMock(
+            update_one=update_one, find_one=MagicMock(side_effect=timeout)
+        )
         names = ("DuplicateKeyError", "NotPrimaryError", "ServerSelectionTimeoutError")
         drivers = {
             "bson": SimpleNamespace(ObjectId=object),
@@ -283,7 +286,7 @@ class Redis(unittest.TestCase):
                 "BusyLoadingError": loading,
             }
             drivers = {
-                "redis": SimpleNamespace(**names),
+                "redis": MagicMock(**names),
                 "redis.backoff": MagicMock(),
                 "redis.retry": MagicMock(),
                 "redis.sentinel": SimpleNamespace(Sentinel=MagicMock(return_value=sentinel)),
@@ -324,6 +327,7 @@ class Cassandra(unittest.TestCase):
         drivers = {
             "cassandra": MagicMock(Unavailable=error("Unavailable")),
             "cassandra.cluster": MagicMock(Cluster=cluster, NoHostAvailable=no_host),
+            "cassandra.auth": MagicMock(),
             "cassandra.policies": MagicMock(),
             "cassandra.query": MagicMock(),
         }
@@ -386,13 +390,64 @@ class ExistingCluster(unittest.TestCase):
         arguments = ["127.0.0.1", "27017", "", "majority", "linearizable"]
         self.perform("mongodb", arguments, ["bson", "pymongo", "pymongo.errors"], "write")
 
-        database = self.driver.MongoClient.return_value.test
+        database = self.driver.MongoClient().get_database()
         self.assert_prefixed([call.args[0] for call in database.__getitem__.call_args_list])
 
     def test_queue_of_rabbitmq(self) -> None:
         rabbitmq = RabbitMq()
         rabbitmq.answer("publish", f"{self.PREFIX}q0")
         self.assert_prefixed([call.args[0] for call in rabbitmq.channel.queue_declare.call_args_list])
+
+
+class Access(unittest.TestCase):
+    """What drivers get of `SHAKEDOWN_ACCESS`."""
+
+    SCHEMA = "shakedown_0123456789ab"
+
+    def setUp(self) -> None:
+        node = {"ip": "127.0.0.1", "port": 7, "server_name": "db.test", "known_as": [["db.test", 9]]}
+        tls = {"ca": None, "cert": None, "key": None, "insecure": False}
+        given = {"prefix": ExistingCluster.PREFIX, "user": "app", "password": "pw", "tls": tls, "node": node, "nodes": [node]}
+        self.enterContext(patch.object(shakedown_client, "ACCESS", shakedown_client.Access(given)))
+
+        shakedown_client.tls_context.cache_clear()
+        self.addCleanup(shakedown_client.tls_context.cache_clear)
+        self.driver = MagicMock()
+
+    def write(self, system: str, arguments: list[str], modules: list[str]) -> None:
+        written = answer(system, arguments, dict.fromkeys(modules, self.driver), {"f": "write", "key": "k", "value": 5})
+        self.assertEqual(written["type"], "ok", written)
+
+    def assert_in_schema(self, execute: MagicMock) -> None:
+        self.assertGreater(execute.call_count, 1)
+        self.assertEqual([call for call in execute.call_args_list if self.SCHEMA not in call.args[0]], [])
+
+    def test_libpq_verifies_the_name_and_uses_the_schema_of_the_run(self) -> None:
+        self.write("patroni", ["127.0.0.1", ""], ["psycopg"])
+
+        expected = {"host": "db.test", "hostaddr": "127.0.0.1", "port": 7, "sslmode": "verify-full", "password": "pw"}
+        self.assertLessEqual(expected.items(), self.driver.connect.call_args.kwargs.items())
+        self.assert_in_schema(self.driver.connect().execute)
+
+    def test_mysql_verifies_certificates_and_uses_the_database_of_the_run(self) -> None:
+        self.write("tidb", ["127.0.0.1", "7", ""], ["pymysql", "pymysql.constants", "pymysql.cursors"])
+
+        options = self.driver.connect.call_args.kwargs
+        self.assertEqual(options["database"], self.SCHEMA)
+        self.assertEqual(options["ssl"].verify_mode, ssl.CERT_REQUIRED)
+        self.assert_in_schema(self.driver.connect().__enter__().cursor().execute)
+
+    def test_cassandra_verifies_certificates_and_uses_the_table_of_the_run(self) -> None:
+        modules = ["cassandra", "cassandra.auth", "cassandra.cluster", "cassandra.policies", "cassandra.query"]
+        self.driver.SimpleStatement.side_effect = lambda text, **_: text
+        self.write("cassandra", ["127.0.0.1", "7", "QUORUM"], modules)
+
+        self.assertTrue(self.driver.Cluster.call_args.kwargs["ssl_context"].check_hostname)
+        self.assert_in_schema(self.driver.Cluster().connect().execute)
+
+    def test_only_listed_nodes_are_contacted(self) -> None:
+        self.assertEqual(shakedown_client.ACCESS.advertised("db.test", 9, {}).port, 7)
+        self.assertRaises(LookupError, shakedown_client.ACCESS.advertised, "db.test", 10, {})
 
 
 class CassandraJava(unittest.TestCase):
