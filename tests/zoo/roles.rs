@@ -40,7 +40,7 @@ fn worker_finds_the_schema_and_the_results_of_every_init_also_without_namespaces
         schema = 'schema.sql'
 
         [role.worker]
-        command = ['sh', '-ec', 'cd; cat kv other; psql -h {db.ip} -U shop -c "table members"; exec sleep 600']
+        command = ['sh', '-ec', 'cd; cat kv other; psql -h {db.ip} -U shop -c "table members"; sleep 600']
         port    = false
         ready   = 'log: (0 rows)'
         after   = ['kv', 'other', 'db']"#;

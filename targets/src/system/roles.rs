@@ -94,7 +94,7 @@ impl RoleContext {
     pub(super) fn has_peers(&self) -> bool {
         let own = self.all.iter().filter(|role| role.name == self.name);
         let mut used = own.flat_map(|role| &role.placeholders);
-        used.any(|name| ["peers", "others", "first.ip"].contains(&name.trim_end_matches("...")))
+        used.any(|name| ["peers", "others", "first.ip", "member.ip"].contains(&name.trim_end_matches("...")))
     }
 }
 

@@ -283,10 +283,14 @@ impl Membership for System {
 /// The nodes whose name or address occurs in a text as a whole word.
 fn named(text: &str, nodes: &[Peer]) -> BTreeSet<NodeId> {
     let is_separator = |c: char| !(c.is_ascii_alphanumeric() || c == '.');
-    let words: BTreeSet<&str> = text.split(is_separator).collect();
-    let is_named = |peer: &&Peer| {
-        words.contains(peer.node.0.as_str()) || words.contains(peer.address.ip().to_string().as_str())
+    let words: Vec<&str> = text.split(is_separator).collect();
+
+    // The name of a node can have separators too: `my-db1`.
+    let has = |name: &str| {
+        let parts: Vec<&str> = name.split(is_separator).collect();
+        words.windows(parts.len()).any(|found| found == parts)
     };
+    let is_named = |peer: &&Peer| has(&peer.node.0) || has(&peer.address.ip().to_string());
     nodes.iter().filter(is_named).map(|peer| peer.node.clone()).collect()
 }
 
@@ -322,5 +326,8 @@ mod tests {
         let names = |text: &str| named(text, &nodes).into_iter().map(|node| node.0).collect::<Vec<_>>();
         assert_eq!(names(r#"["http://10.0.0.1:80", "10.0.0.11:80"]"#), ["n1", "n11"]);
         assert_eq!(names("n2, n11\n"), ["n11", "n2"]);
+
+        let of_role = [1, 11].map(|n| Peer { node: NodeId(format!("s3-{n}")), ..peer(n) });
+        assert_eq!(named("s3-11=voter", &of_role), [of_role[1].node.clone()].into());
     }
 }

@@ -12,8 +12,8 @@ use tokio::sync::watch;
 
 use super::RunCluster;
 
-/// How long a node has to run at its first start if nothing shows that it is ready. Otherwise a mistake in its
-/// command would count as a crash during the load.
+/// How long a node has to run at its first start if nothing shows that it is ready. Otherwise a mistake in
+/// its command would count as a crash during the load.
 const SILENT_START: Duration = Duration::from_secs(1);
 
 impl RunCluster {

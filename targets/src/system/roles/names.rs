@@ -40,8 +40,8 @@ pub(super) fn check(names: &[&Spanned<String>]) -> Result<(), TextError> {
     for (name, text) in names.iter().zip(&all) {
         if !is_valid(text) {
             let reason = format!(
-                "`{text}` is not a name for a role: use up to {NAME_LIMIT} lower-case letters, digits, `-` and \
-                 `_`, beginning with a letter"
+                "`{text}` is not a name for a role: use up to {NAME_LIMIT} lower-case letters, digits, \
+                 `-` and `_`, beginning with a letter"
             );
             return Err(TextError::at(name.span(), reason));
         }

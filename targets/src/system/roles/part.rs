@@ -204,7 +204,7 @@ impl ShippedPart {
         let renamed = |name: &str| self.roles.get(name).map_or(name, String::as_str).to_owned();
         let placed = |name: &Spanned<String>| Spanned::new(span.clone(), renamed(name.get_ref()));
 
-        let kept = table::filtered(&draft.table, |key| !["fault", "keep", "beside"].contains(&key));
+        let kept = table::filtered(&draft.table, |key| !["fault", "keep"].contains(&key));
         let mut table = table::moved(kept, span, &|text| self.located(self.written_out(text)));
         if let Some(DeValue::Table(lists)) = table.get_mut("lists").map(Spanned::get_mut) {
             let entries = lists.clone().into_iter();

@@ -67,15 +67,15 @@ fn order_clients_data_and_needs_follow_from_the_keys() {
 
 #[test]
 fn lists_of_other_roles_are_in_the_order_of_their_numbers() {
-    let (_dir, system) = read(&format!(
-        "{HEAD}
-        role.s3 = {{ nodes = 11, port = 9, command = ['s', '{{index}}/{{nodes}}', '{{others}}'], peers.each = '{{peer.index}}' }}
-        role.kv = {{ nodes = 2, port = 5, command = ['kv'] }}
+    let keys = "
+        peers.each = '{peer.index}'
+        role.s3 = { nodes = 11, port = 9, command = ['s', '{index}/{nodes}', '{others}'] }
+        role.kv = { nodes = 2, port = 5, command = ['kv'] }
         [role.api]
         port     = 80
-        lists.s3 = {{ each = '{{peer.index}}:{{port}}', join = ' ' }}
-        command  = ['api', '{{s3}}', '{{s3-10.ip}}', '{{kv}}', '{{kv.ip...}}', '{{kv.port}}', '{{kv2}}']"
-    ));
+        lists.s3 = { each = '{peer.index}:{port}', join = ' ' }
+        command  = ['api', '{s3}', '{s3-10.ip}', '{kv}', '{kv.ip...}', '{kv.port}', '{kv2}']";
+    let (_dir, system) = read(&format!("{HEAD}{keys}"));
 
     assert_eq!(command(&system, "s3-10").args, ["10/11", "1,2,3,4,5,6,7,8,9,11"]);
     expect![[r#"
@@ -135,7 +135,11 @@ fn part_has_its_own_values_which_a_setting_of_the_user_can_change() {
     let keys = "
         values = { log = 'of the user', mode = '' }
         settings.fast = { about = '', values.mode = 'everysec' }
-        role.cache = { from = 'redis', setting = '{value.mode}', port = 7000, args = ['--x', '{value.log}'] }";
+        [role.cache]
+        from    = 'redis'
+        setting = '{value.mode}'
+        port    = 7000
+        args    = ['--x', '{value.log}']";
     let (_dir, system) = read(&format!("{HEAD}{keys}"));
     let fast = system.with_choice(Choice { setting: Some("fast".to_owned()), ..Choice::default() }).unwrap();
 
@@ -264,12 +268,16 @@ proptest! {
         let names = ["a", "b", "c", "d"];
         let mut text = format!("{HEAD}role.api = {{ command = ['x'], port = 1 }}\n");
         for (role, name) in names.iter().enumerate() {
-            let after: Vec<_> = awaits.iter().filter(|edge| edge.0 == role).map(|edge| names[edge.1]).collect();
-            text += &format!("role.{name} = {{ command = ['{{{}}}'], after = {after:?} }}\n", names[named[role]]);
+            let edges = awaits.iter().filter(|edge| edge.0 == role);
+            let after: Vec<_> = edges.map(|edge| names[edge.1]).collect();
+            let used = names[named[role]];
+            text += &format!("role.{name} = {{ command = ['{{{used}}}'], after = {after:?} }}\n");
         }
 
         // Only a cycle has a path that is longer than the number of roles.
-        let step = |ends: Vec<usize>| awaits.iter().filter(|edge| ends.contains(&edge.0)).map(|edge| edge.1).collect();
+        let step = |ends: Vec<usize>| {
+            awaits.iter().filter(|edge| ends.contains(&edge.0)).map(|edge| edge.1).collect()
+        };
         let has_cycle = !names.iter().fold(vec![0, 1, 2, 3], |ends, _| step(ends)).is_empty();
 
         let system = try_read(&text).1;
