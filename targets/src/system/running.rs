@@ -112,6 +112,7 @@ impl Description {
             ("members", self.members.is_some()),
             ("refuses_root", self.refuses_root),
             ("stop_signal", self.stop_signal != StopSignal::default()),
+            ("restart", self.restart != crate::Restart::No),
             ("ready = \"log: …\"", reads_log),
             ("bootstrap_request", self.bootstrap_request.is_some()),
             ("join_request", self.join_request.is_some()),
