@@ -40,7 +40,7 @@ const LOSSES_LIMIT: usize = 32;
 /// requests would not be hit otherwise.
 const HALVINGS_PER_UNIT: u32 = 8;
 const COUNT_INTERVAL: Duration = Duration::from_millis(10);
-/// The time for one probe, without the delays of its link.
+/// The time for the first probe, without the delays of its link.
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
 
 struct LostReply(AffectedLinks);
@@ -154,14 +154,18 @@ async fn probe_until(
     let deadline = Deadline::after(EVIDENCE_LIMIT);
     let can_show = |link: &Link| expected == ReplyProbe::ReplyLost || links.rule(link) == Rule::OPEN;
 
+    let mut limit = PROBE_LIMIT;
     while let Some(link) = open_ones(links, among).into_iter().find(can_show) {
-        let what = match links.probe_reply(&link, PROBE_LIMIT).await? {
+        let what = match links.probe_reply(&link, limit).await? {
             seen if seen == expected => return Ok(Some(link)),
             ReplyProbe::Answered => "was answered",
             ReplyProbe::ReplyLost => "still lost its reply",
             ReplyProbe::Inconclusive => "was neither answered nor reset",
         };
         deadline.wait_or(FaultError::NotVerified(format!("a request over {link} {what}"))).await?;
+
+        // On a busy machine, no probe may fit into the first limit.
+        limit = EVIDENCE_LIMIT.min(2 * limit);
     }
     Ok(None)
 }

@@ -2,8 +2,8 @@
 //!
 //! [`crate::Processes`] updates it. Links use it to find the node that made a connection, and the audit to find the
 //! nodes at both ends. A socket is known by its inode and found among the open descriptors of the nodes' processes.
-//! This scan is needed for every accepted connection that must be attributed, which is rare: connections between
-//! servers are long-lived.
+//! This scan is needed for every accepted connection that must be attributed. An application makes many of
+//! them during a fault, so the search starts where it is cheapest.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -44,6 +44,16 @@ impl Registry {
 
     /// The node that holds a socket.
     pub fn owner(&self, inode: u64) -> Option<NodeId> {
+        let holds = |pid: i32| procfs::sockets(pid).contains(&inode);
+        let mains = self.mains.read().clone();
+
+        let has_holder = |main: i32| procfs::descendants(main).iter().any(|process| holds(process.pid));
+        let by_main = mains.iter().find(|(_, main)| holds(*main));
+        if let Some((node, _)) = by_main.or_else(|| mains.iter().find(|(_, main)| has_holder(*main))) {
+            return Some(node.clone());
+        }
+
+        // The search for adopted processes compares each child of the guardian with each node.
         self.sockets().find(|(socket, _)| *socket == inode).map(|(_, node)| node)
     }
 
