@@ -69,7 +69,8 @@ pub struct Node {
 pub(crate) fn member(text: &str) -> Result<(String, SocketAddr), String> {
     let (id, address) =
         text.split_once('=').ok_or_else(|| format!("`{text}` is not of the form n1=127.0.0.1:7001"))?;
-    let address = address.parse().map_err(|_| format!("`{address}` is no address such as 127.0.0.1:7001"))?;
+    let address =
+        address.parse().map_err(|_| format!("`{address}` is not an address such as 127.0.0.1:7001"))?;
     Ok((id.to_owned(), address))
 }
 

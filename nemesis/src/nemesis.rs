@@ -70,7 +70,7 @@ impl Nemesis {
         if let Some(event) = rest.strip_prefix('@') {
             if !kind.may_wait_for_event() {
                 let possible = list(Kind::ALL.into_iter().filter(|kind| kind.may_wait_for_event()));
-                return Err(format!("`{kind}` cannot wait for an event; possible are {possible}"));
+                return Err(format!("`{kind}` cannot wait for an event; expected one of {possible}"));
             }
             let trigger = event.parse().map_err(|error| format!("{kind}@…: {error}"))?;
             return Ok(Self { trigger: Some(trigger), ..kind.into() });
@@ -175,7 +175,7 @@ impl fmt::Display for Nemesis {
 /// A text that names no fault.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownNemesis {
-    #[error("unknown nemesis {0:?}; possible are {names}", names = list(Kind::ALL.map(Kind::usage)))]
+    #[error("unknown nemesis {0:?}; expected one of {names}", names = list(Kind::ALL.map(Kind::usage)))]
     Kind(String),
     /// Its argument or its event does not fit the kind.
     #[error("{0}")]
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn each_invalid_name_has_its_own_error() {
         let message = |text: &str| text.parse::<Nemesis>().unwrap_err().to_string();
-        assert!(message("flood").starts_with("unknown nemesis \"flood\"; possible are kill[:REGEX], "));
+        assert!(message("flood").starts_with("unknown nemesis \"flood\"; expected one of kill[:REGEX], "));
         assert!(message("flood@acked").starts_with("unknown nemesis \"flood@acked\""));
         let wrong = ["command", "command:", "pause:n1", "kill:a(b", "kill@died", "clock@acked", "hold"];
         expect_test::expect![[r#"
@@ -224,8 +224,8 @@ mod tests {
             `command` needs an argument: command:FILE
             `pause` takes no argument, but got "n1"; a node, a role or a link follows after a space
             kill:a(b: what comes after the colon must be a regular expression, in which `.` stands for a comma
-            kill@…: "died" is no event; possible are acked, sync, names, hub, answer, bulk, back, asked, each with a number such as `acked:3` for the third
-            `clock` cannot wait for an event; possible are kill, pause, partition, black-hole, power, hold
+            kill@…: "died" is not an event; expected one of acked, sync, names, hub, answer, bulk, back, asked, each with a number such as `acked:3` for the third
+            `clock` cannot wait for an event; expected one of kill, pause, partition, black-hole, power, hold
             `hold` needs an event, as in `hold@acked`"#]].assert_eq(&wrong.map(message).join("\n"));
     }
 }

@@ -199,7 +199,7 @@ async fn each_mistake_of_a_program_is_reported_once() {
         }
     }
     expect_test::expect![[r#"
-        n1 printed a line that is no message (standard output is for messages, one JSON object a line; print anything else to standard error): `debugging`
+        n1 printed a line that is not a message (standard output is for messages, one JSON object a line; print anything else to standard error): `debugging`
         n1 sent a message to `n9`, which does not exist: `{"src":"n1","dest":"n9","body":{"in_reply_to":1}}`
         n1 answered without `in_reply_to`, which must be the `msg_id` of the request: `{"src":"n1","dest":"c7","body":{"type":"answer"}}`
     "#]].assert_eq(&mistakes);

@@ -26,7 +26,8 @@ pub(crate) const NARROW: f64 = 358.0;
 const MAX_OPERATIONS: usize = 60;
 
 /// Explains the part of a bar in which an answer was held.
-const HELD: &str = " Light part of a bar: its answer was under way, and was held until the fault was active.";
+const HELD: &str =
+    " Light part of a bar: its response was in flight, and was held until the fault was active.";
 
 pub(crate) struct Diagram {
     /// The SVG elements for both widths.

@@ -177,7 +177,7 @@ fn text(operation: &Operation) -> String {
     let words = operation.error.as_deref().unwrap_or_default().split_whitespace();
     match words.collect::<Vec<_>>().join(" ") {
         text if !text.is_empty() => shortened(&text, TEXT_CHARACTERS),
-        _ if operation.ret.is_none() => "no answer before the end of the run".to_owned(),
+        _ if operation.ret.is_none() => "no response before the end of the run".to_owned(),
         _ => "no reason recorded".to_owned(),
     }
 }

@@ -72,7 +72,7 @@ const MEANINGS: &[(&[&str], &str)] = &[
         "money appeared or vanished; an account is overdrawn, missing, or there twice.",
     ),
     (&["wrong-sum"], "the final sum of a counter lacks acknowledged additions or contains unknown ones."),
-    (&["wrong-echo"], "an answer does not repeat its request."),
+    (&["wrong-echo"], "a response does not repeat its request."),
     (&["nonmonotonic"], "a later identifier is smaller."),
     (
         &[
@@ -98,7 +98,7 @@ const MEANINGS: &[(&[&str], &str)] = &[
             "wrong-delete",
             "wrong-count",
         ],
-        "an answer contradicts the revisions of the store.",
+        "a response contradicts the revisions of the store.",
     ),
     (
         &[

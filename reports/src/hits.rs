@@ -36,7 +36,7 @@ impl Hits {
         [
             (
                 if has_roles { "Role" } else { "Node" },
-                "Verified faults of processes, disks and clocks.",
+                "Verified process, disk and clock faults.",
                 &self.roles,
             ),
             ("Link", "Links with traffic, and the faults that disturbed it.", &self.links),

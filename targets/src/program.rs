@@ -67,7 +67,7 @@ pub(crate) enum ProgramError {
     NoAnswer(Duration),
     #[error("the client program exited ({status}); its last message is {message}")]
     Exited { status: String, message: String },
-    #[error("the client program wrote {0}, which is no JSON; its own messages belong to standard error")]
+    #[error("the client program wrote {0}, which is not JSON; its own messages belong to standard error")]
     NoJson(String),
     #[error("the client program wrote a line of more than {LINE_LIMIT_MIB} MiB that begins with {0}")]
     LongLine(String),

@@ -91,7 +91,7 @@ fn correct_program_is_valid_also_under_partitions() {
 fn mistakes_are_explained_with_their_line() {
     let print = |what: &str| ECHO.replace("    body =", &format!("    {what}\n    body ="));
     for (program, words) in [
-        (print("print('got it', flush=True)"), "n0 printed a line that is no message"),
+        (print("print('got it', flush=True)"), "n0 printed a line that is not a message"),
         (ECHO.replace(r#", in_reply_to=body["msg_id"]"#, ""), "answered without `in_reply_to`"),
         (ECHO.replace(r#"message["src"], "#, r#""n7", "#), "sent a message to `n7`, which does not exist"),
         (print("if 'echo' in line: raise KeyError('neighbours')"), "KeyError: 'neighbours'"),

@@ -68,7 +68,7 @@ pub(crate) fn echo() -> Calls {
             checks: &[repeats],
             functions: &[("echo", 10)],
             readers: &["echo"],
-            ..properties("echo", "send texts to a node, which has to send them back")
+            ..properties("echo", "send strings to a node, which has to send them back")
         },
         change: |_, number| {
             let argument = json!(format!("Please echo {number}"));

@@ -84,7 +84,7 @@ pub fn unreadable_reads(operations: &Operations) -> Option<Finding> {
     let first = answers.next()?;
     let all = 1 + answers.count();
     let doubt = format!(
-        "{} got an answer that is neither a value nor a known error, so data may be corrupt; the first was `{first}`",
+        "{} got a response that is neither a value nor a known error, so data may be corrupt; the first was `{first}`",
         count(all, "read")
     );
     Some(Finding::new("answers", all as u64, Vec::new(), Some(doubt)))

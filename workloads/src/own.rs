@@ -63,7 +63,7 @@ impl<'de> Deserialize<'de> for FunctionName {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
         if name.is_empty() || !name.chars().all(is_plain) {
             let rule = "use letters, digits, `-` and `_`";
-            return Err(D::Error::custom(format!("`{name}` is no name of a function: {rule}")));
+            return Err(D::Error::custom(format!("`{name}` is not a valid function name: {rule}")));
         }
         if RESERVED.contains(&name.as_str()) {
             return Err(D::Error::custom(format!("`{name}` has a fixed meaning; choose another name")));
@@ -404,7 +404,7 @@ fn filled(text: &str, value: &mut Filler<'_>) -> Result<Value, String> {
         let end = if inner.starts_with('{') { "}}" } else { "}" };
         let Some((name, after)) = inner.split_once(end) else {
             return Err(format!(
-                "a brace is not closed in `{text}`; write `{{{{` and `}}}}` for braces in a text"
+                "a brace is not closed in `{text}`; write `{{{{` and `}}}}` for braces in a string"
             ));
         };
         rest = after;

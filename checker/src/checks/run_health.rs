@@ -232,10 +232,10 @@ mod tests {
     #[test]
     fn broken_protocol_is_a_violation_with_the_line() {
         let (time, node) = (Nanos::from_millis(1200), NodeId::numbered(2));
-        let detail = "n2 printed a line that is no message: `got 17`".to_owned();
+        let detail = "n2 printed a line that is not a message: `got 17`".to_owned();
         let found = protocol(&[RunEvent::Protocol { time, node, detail }]).unwrap();
         assert_eq!(found.result.outcome, CheckOutcome::Violation);
-        expect!["Node n2 printed a line that is no message: `got 17` (at 1.2 s)."]
+        expect!["Node n2 printed a line that is not a message: `got 17` (at 1.2 s)."]
             .assert_eq(&found.anomalies[0].explanation);
         assert!(protocol(&[]).is_none());
     }

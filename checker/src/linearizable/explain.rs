@@ -273,7 +273,7 @@ impl Explanation<'_> {
                 format!("{by} had completed {call} at {end}, before {began}{}", self.loss(last))
             }
             Outcome::Ok => format!("{by} completed {call} at {end}, and {began}"),
-            Outcome::Info | Outcome::Fail => format!("{by} got no answer to {call}, and {began}"),
+            Outcome::Info | Outcome::Fail => format!("{by} got no response to {call}, and {began}"),
         })
     }
 

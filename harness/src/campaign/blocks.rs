@@ -126,7 +126,9 @@ impl Block {
                     Value::String(text) => format!("--{name}={text}"),
                     Value::Integer(number) => format!("--{name}={number}"),
                     Value::Float(number) => format!("--{name}={number}"),
-                    _ => bail!(usage(format!("options: `{name}` must be a text, a number, a list or true"))),
+                    _ => {
+                        bail!(usage(format!("options: `{name}` must be a string, a number, a list or true")))
+                    }
                 });
             }
         }

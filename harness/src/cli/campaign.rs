@@ -130,7 +130,7 @@ struct RunOptions {
     /// Start no run that would not end within this time, such as 1h
     #[arg(long, value_parser = duration, value_name = "TIME")]
     budget: Option<Duration>,
-    /// How many runs at once [default: the number of processors]
+    /// How many runs at once [default: the number of CPUs]
     #[arg(long)]
     jobs: Option<NonZeroUsize>,
     /// The directory of the campaign [default: a new one in `campaigns`, or that of the interrupted campaign]
@@ -148,7 +148,7 @@ struct SubmitArgs {
     /// The number of parts, each of which runs on one machine
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=SHARD_LIMIT))]
     shards: u32,
-    /// How many runs at once in each part, and the processors that it gets
+    /// How many runs at once in each part, and the CPUs that it gets
     #[arg(long, default_value = "2")]
     jobs: NonZeroUsize,
     /// Slurm: the directory of the campaign, which all machines can write to [default: a new one in `campaigns`]

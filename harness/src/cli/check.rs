@@ -32,7 +32,7 @@ pub(super) struct Args {
     /// The memory limit of the search, in MiB
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..))]
     check_memory_limit: u64,
-    /// How many threads read and check a history. The result does not depend on it [default: the number of processors]
+    /// How many threads read and check a history. The result does not depend on it [default: the number of CPUs]
     #[arg(long)]
     jobs: Option<NonZeroUsize>,
     /// Write an SVG drawing of each cycle of transactions that proves an anomaly into this directory

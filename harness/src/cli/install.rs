@@ -22,7 +22,7 @@ pub(super) struct Args {
     /// The system: a name of `shakedown list targets`, or the path of a file that describes your own
     #[arg(value_name = "NAME")]
     target: Named<dyn Target>,
-    /// Run the lines without a question
+    /// Run the lines without asking
     #[arg(long)]
     yes: bool,
 }

@@ -14,7 +14,7 @@ const LONG_DASHES: [char; 5] = ['\u{2010}', '\u{2011}', '\u{2013}', '\u{2014}', 
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// A command line of Maelstrom, such as `test -w echo --bin ./echo.py --node-count 1 --time-limit 10`
+    /// A Maelstrom command line, such as `test -w echo --bin ./echo.py --node-count 1 --time-limit 10`
     #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
     words: Vec<String>,
 }

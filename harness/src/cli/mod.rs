@@ -70,7 +70,7 @@ enum Command {
     Logs(logs::Args),
     /// Repeat a run with the same operations and faults, or search for a smaller one with the same violation
     Rerun(rerun::Args),
-    /// Run a command line of Maelstrom, such as those of the Gossip Glomers challenges
+    /// Run a Maelstrom command line, such as those of the Gossip Glomers challenges
     Maelstrom(maelstrom::Args),
     /// Show documented bugs of released servers, such as a stale read of etcd
     Reproduce(reproduce::Args),

@@ -18,7 +18,7 @@ const BUGS: &str = include_str!("reproduce/bugs.toml");
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Install what is missing without a question
+    /// Install what is missing without asking
     #[arg(long)]
     yes: bool,
     /// Run a release with the fix, in which the same test must find nothing

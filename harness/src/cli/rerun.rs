@@ -44,7 +44,7 @@ pub(super) struct Args {
     /// Another build for the fault `upgrade` [default: that of the run]
     #[arg(long, value_name = "PATH")]
     upgrade_to: Option<PathBuf>,
-    /// Load a cluster that runs already on other machines, as for `run`
+    /// Load an existing cluster on other machines, as for `run`
     #[arg(long)]
     yes: bool,
     /// The directory for run directories [default: that of the run]

@@ -62,7 +62,7 @@ pub(super) struct Args {
     /// With --score: what a user spends on a test
     #[arg(long, requires = "score", value_delimiter = ',', default_values = ["default", "mix", "directed"])]
     effort: Vec<Effort>,
-    /// How many runs at a time [default: 1; with --score, twice the number of processors]
+    /// How many runs at a time [default: 1; with --score, twice the number of CPUs]
     #[arg(long)]
     jobs: Option<NonZeroUsize>,
     /// With --score: write the results to this Markdown page

@@ -27,7 +27,7 @@ pub(super) struct Args {
     node_env: Vec<NodeVariable>,
     #[command(flatten)]
     access: AccessArguments,
-    /// Use a cluster that runs already on other machines, as for `run`
+    /// Use an existing cluster on other machines, as for `run`
     #[arg(long)]
     yes: bool,
 }

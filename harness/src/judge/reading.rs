@@ -147,13 +147,13 @@ fn model(name: &str) -> Result<Model, String> {
     match fs::metadata(name) {
         // The name lives as long as the process, like those of the other models.
         Ok(file) if file.is_file() => Ok(Model::Own(Own::Program(Box::leak(name.into())))),
-        Ok(_) => Err(format!("{name} is no file")),
+        Ok(_) => Err(format!("{name} is not a file")),
         Err(error) => Err(format!("{name}: {error}")),
     }
 }
 
 fn json_value(text: &str) -> Result<Value, String> {
-    serde_json::from_str(text).map_err(|error| format!("{error}; put quotes around a text, as in '\"a\"'"))
+    serde_json::from_str(text).map_err(|error| format!("{error}; put quotes around a string, as in '\"a\"'"))
 }
 
 #[cfg(test)]

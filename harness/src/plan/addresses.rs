@@ -93,7 +93,7 @@ mod tests {
             (["--nemesis", "power"], "does not control its disks"),
             (["--nemesis", "clock"], "does not control its clocks"),
             (["--nemesis", "custom:reboot"], "has no [fault.reboot]; there are restart"),
-            (["--net", "switch"], "it has no effect, because `kv` runs already"),
+            (["--net", "switch"], "it has no effect, because `kv` is an existing cluster"),
         ] {
             let error = plan_of("'127.0.0.1:80'", &options).unwrap_err();
             assert!(error.contains(reason), "{error}");

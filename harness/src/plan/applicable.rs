@@ -55,13 +55,13 @@ fn external(plan: &Plan) -> anyhow::Result<()> {
     };
     if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| !is_possible(nemesis)) {
         bail!(
-            "--nemesis {nemesis}: `{target}` runs already, so shakedown does not control {}; write a command for the fault as \
+            "--nemesis {nemesis}: `{target}` is an existing cluster, so shakedown does not control {}; write a command for the fault as \
              [fault.NAME]",
             needed_control(nemesis)
         );
     }
 
-    let why = format!("it has no effect, because `{target}` runs already");
+    let why = format!("it has no effect, because `{target}` is an existing cluster");
     ensure!(plan.binary.is_none(), "--binary: {why}");
     ensure!(plan.options.node_args.is_empty(), "--node-arg: {why}");
     ensure!(plan.options.node_env.is_empty(), "--node-env: {why}");
@@ -112,7 +112,7 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
     let native = workload.native().map(|native| format!(", nor {native} instead")).unwrap_or_default();
     let (missing, possible) = (missing.join(" and no "), supported(target));
     let why = format!("the target `{}` offers no {missing}{native}", target.name());
-    let possible = if possible.is_empty() { possible } else { format!("; possible are {possible}") };
+    let possible = if possible.is_empty() { possible } else { format!("; expected one of {possible}") };
 
     let is_own = target.configuration().own_workload(workload.name()).is_some();
     let needs_run = is_own && target.key_prefix().is_some();
@@ -230,7 +230,7 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
         );
     }
     if options.disk.is_some() && !plan.needs_disks() {
-        bail!("--disk: only faults of disks use it; add one to --nemesis, such as `power`");
+        bail!("--disk: only disk faults use it; add one to --nemesis, such as `power`");
     }
     // The fault and the executable come together, where nodes execute it without a launcher.
     let has_launcher = matches!(plan.main_node().process().start, Start::Launcher(_));

@@ -93,7 +93,7 @@ pub(crate) struct Arguments {
     /// Check the history during the run and end the load at the first violation. With few cores this slows the cluster down
     #[arg(long)]
     fail_fast: bool,
-    /// Load a cluster that runs already on other machines. Without it, a run accepts only addresses of this machine
+    /// Load an existing cluster on other machines. Without it, a run accepts only addresses of this machine
     #[arg(long)]
     yes: bool,
     /// Print what would be run, and which events faults can wait for. Nothing is started

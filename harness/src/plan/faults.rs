@@ -40,7 +40,7 @@ pub(crate) fn parse_nemeses(names: &[String]) -> anyhow::Result<Vec<Nemesis>> {
     let parse = |name: &String| {
         Nemesis::parse_each(name).map_err(|error| match error {
             UnknownNemesis::Kind(name) if name == "none" => {
-                anyhow!("`none` means no faults and stands alone")
+                anyhow!("`none` means no faults and cannot be combined with others")
             }
             UnknownNemesis::Kind(name) => {
                 let kind = fault_name::kind(&name);

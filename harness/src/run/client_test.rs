@@ -188,7 +188,7 @@ async fn verify_joins(cluster: &RunCluster, output: &Output<'_>) -> anyhow::Resu
 async fn further(target: &dyn Target, cluster: &RunCluster, output: &Output<'_>) {
     for finding in cluster.clients.take_findings() {
         let ClientFinding::AmbiguousResponse(sentence) = finding else { continue };
-        let advice = "That is correct for a refusal. If it is a result, use texts that tell the two apart";
+        let advice = "That is correct for a refusal. If it is a result, use strings that tell the two apart";
         output.line("Warning", &format!("{sentence} {advice}"));
     }
     if target.control().reports().leader {

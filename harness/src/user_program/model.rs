@@ -207,7 +207,9 @@ impl ModelProgram {
             part.operations.retain(|row| violated.contains(&None) || violated.contains(&row.key.as_deref()));
             let again = linearizable_as(&other, &part, budget)?;
             if again.result.outcome != CheckOutcome::Violation && other.failure.get().is_none() {
-                return Ok(Some("found no violation in a second process, so its answers differ".to_owned()));
+                return Ok(Some(
+                    "found no violation in a second process, so its responses differ".to_owned(),
+                ));
             }
         }
         Ok(other.failure.get().cloned())

@@ -62,7 +62,7 @@ impl Event {
     /// When it happens, as the end of a sentence.
     pub fn summary(self) -> &'static str {
         match self {
-            Self::Acked => "a node answers a client's write; the answer arrives after the fault has begun",
+            Self::Acked => "a node answers a client's write; the response arrives after the fault has begun",
             Self::Sync => "a node waits for an fsync",
             Self::Names => "a node has created, renamed, removed or truncated a file",
             Self::Hub => "a node begins to lead, as far as the traffic between nodes shows it",
@@ -118,7 +118,7 @@ impl FromStr for Trigger {
         let (Some(event), Some(number)) = (event, number) else {
             let names = Event::VARIANTS.iter().copied().map(Event::name).collect::<Vec<_>>().join(", ");
             return Err(format!(
-                "{text:?} is no event; possible are {names}, each with a number such as `acked:3` for the third"
+                "{text:?} is not an event; expected one of {names}, each with a number such as `acked:3` for the third"
             ));
         };
         Ok(Self { event, number })
@@ -139,7 +139,7 @@ mod tests {
         }
         for wrong in ["", "asked?", "acked:", "acked:0", "acked:-1", "acked:x", "acked:1:2", ":1"] {
             let error = wrong.parse::<Trigger>().unwrap_err().to_string();
-            assert!(error.contains("possible are acked"), "{error}");
+            assert!(error.contains("expected one of acked"), "{error}");
         }
     }
 }

@@ -127,9 +127,9 @@ impl HttpCall {
             return Err(format!("`{key}` has no meaning in `{name}`"));
         }
         if returns == Returns::Condition && self.mismatch.is_empty() && self.previous.is_none() {
-            let other = if compares { "; or `previous`: where the answer has the old value" } else { "" };
+            let other = if compares { "; or `previous`: where the response has the old value" } else { "" };
             return Err(format!(
-                "`{name}` needs `mismatch`: the answer when the key has another value, such as 409{other}"
+                "`{name}` needs `mismatch`: the response when the key has another value, such as 409{other}"
             ));
         }
         let statuses = || self.answers().flat_map(|(_, answers)| &answers.statuses);

@@ -207,7 +207,7 @@ fn outcome(request: &Request, answer: &Value) -> Result<Completion, String> {
         return result(request, answer).map(Completion::Ok).map_err(|reason| format!("`{kind}`: {reason}"));
     }
     if kind != "error" {
-        return Err(format!("the answer has the type `{kind}`, not `{expected}`"));
+        return Err(format!("the response has the type `{kind}`, not `{expected}`"));
     }
     let code = answer["code"].as_i64().ok_or("the error has no `code`, which must be a number")?;
     let reason = || format!("error {code}: {}", answer["text"].as_str().unwrap_or("without a text"));

@@ -193,7 +193,7 @@ fn deliver(line: Vec<u8>, in_flight: &mut InFlight<Waiting>) -> Result<(), Progr
     let answer: Answer = parse(&line, unexpected)?;
     match in_flight.answer(answer.id) {
         Some(mut waiting) => waiting.finish(Ok((answer, line))),
-        None => return Err(unexpected("its `id` is not that of an operation without an answer".to_owned())),
+        None => return Err(unexpected("its `id` is not that of an operation without a response".to_owned())),
     }
     Ok(())
 }

@@ -174,7 +174,7 @@ impl Answer {
                     text => sized::number(text.as_str()?).map(Value::from),
                 };
                 let value = self.value.map(|text| number(&text).unwrap_or(false.into()));
-                expect(value, is_register, "a text that was written, or null if the key is absent")
+                expect(value, is_register, "a string that was written, or null if the key is absent")
                     .map(Completion::Ok)
                     .map_err(|error| error.to_string())
             }

@@ -136,10 +136,10 @@ async fn program_that_breaks_the_protocol_is_replaced_and_each_problem_is_report
     let (_dir, programs, _) = started(false).await;
     breaks(&programs, "exits", "its last message is `no route to the node`").await;
     breaks(&programs, "other-type", "unknown variant `okay`").await;
-    breaks(&programs, "chatty", "`connected`, which is no JSON").await;
+    breaks(&programs, "chatty", "`connected`, which is not JSON").await;
     breaks(&programs, "endless", "more than 1 MiB").await;
     for _ in 0..2 {
-        breaks(&programs, "other-id", "its `id` is not that of an operation without an answer").await;
+        breaks(&programs, "other-id", "its `id` is not that of an operation without a response").await;
     }
     let problems = programs.problems();
     assert!(matches!(&problems[..], [_, _, _, _, last] if last.ends_with("(2 times)")), "{problems:?}");

@@ -88,7 +88,7 @@ pub(super) fn check_characters(text: &str) -> Result<(), String> {
     let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if text.is_empty() || text.len() > NAME_LIMIT || !text.chars().all(fits) || text.starts_with('-') {
         return Err(format!(
-            "`{text}` is no name: use up to {NAME_LIMIT} lower-case letters, digits and hyphens"
+            "`{text}` is not a valid name: use up to {NAME_LIMIT} lower-case letters, digits and hyphens"
         ));
     }
     Ok(())

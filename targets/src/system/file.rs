@@ -180,7 +180,7 @@ impl TryFrom<String> for Source {
     fn try_from(text: String) -> Result<Self, String> {
         let url = Url::parse(&text).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
         url.map(|url| Self(url.into()))
-            .ok_or_else(|| format!("`{text}` is no URL that begins with http:// or https://"))
+            .ok_or_else(|| format!("`{text}` is not a URL that begins with http:// or https://"))
     }
 }
 

@@ -86,7 +86,7 @@ impl Description {
         }
         if let Some((key, _)) = self.keys_of_started_nodes().iter().find(|(_, is_there)| *is_there) {
             return Err(format!(
-                "{key}: has no meaning for nodes that run already; leave it out, or write their number in `nodes`"
+                "{key}: has no meaning for an existing cluster; leave it out, or write their number in `nodes`"
             ));
         }
         Ok(())

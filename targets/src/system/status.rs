@@ -197,7 +197,7 @@ async fn accepts(address: SocketAddr) -> bool {
 pub(super) fn address(url: &str) -> Result<SocketAddr, String> {
     let place = url.strip_prefix("http://").or(url.strip_prefix("https://")).unwrap_or(url);
     let place = place.split(['/', '?']).next().unwrap_or_default();
-    place.parse().map_err(|_| format!("`{place}` is no address with a port; write `{{ip}}:PORT`"))
+    place.parse().map_err(|_| format!("`{place}` is not an address with a port; write `{{ip}}:PORT`"))
 }
 
 #[async_trait]
@@ -240,7 +240,7 @@ impl StatusProbe for Arc<Probe> {
     fn why_no_leader(&self, client: SocketAddr) -> Option<String> {
         let leader = self.status.as_ref()?.leader.shown(&self.values(client));
         Some(match self.answers(client).within(Duration::MAX)? {
-            Ok(answer) => format!("`{leader}` is not in the answer: {answer}"),
+            Ok(answer) => format!("`{leader}` is not in the response: {answer}"),
             Err(error) => error,
         })
     }
@@ -303,7 +303,7 @@ mod tests {
     #[test]
     fn address_of_a_url_needs_an_ip_address_and_a_port() {
         assert_eq!(address("http://127.0.0.1:80/health?x"), Ok("127.0.0.1:80".parse().unwrap()));
-        expect!["`localhost` is no address with a port; write `{ip}:PORT`"]
+        expect!["`localhost` is not an address with a port; write `{ip}:PORT`"]
             .assert_eq(&address("http://localhost/health").unwrap_err());
     }
 

@@ -295,7 +295,7 @@ async fn status_command_gets_the_advertised_address() {
     let (_dir, probe, node) = self::probe(r#"["echo", "no leader"]"#, "");
     assert!(!probe.leadership(node).await.unwrap().leads);
     let why = probe.why_no_leader(node).unwrap();
-    assert_eq!(why, "`leader 10.0.0.9` is not in the answer: no leader");
+    assert_eq!(why, "`leader 10.0.0.9` is not in the response: no leader");
 }
 
 #[tokio::test]

@@ -97,7 +97,7 @@ pub(super) fn replace(nodes: &Nodes, old: &str, new: &NewMember) -> anyhow::Resu
     if !is_member(old) {
         let advice = "`members` lists them, `add` and `promote` add one without replacing another";
         ensure!(votes, usage(format!("{old} is not a member; {advice}")));
-        let said = format!("{id} is a voter and {old} is no member; nothing was changed");
+        let said = format!("{id} is a voter and {old} is not a member; nothing was changed");
         return Ok((json!({ "changed": false }), said));
     }
     let is_new = !is_member(id);

@@ -38,7 +38,7 @@ pub(super) fn reason(answer: &Answer) -> String {
 /// The body of a success. A refusal, which had no effect, becomes an error.
 pub(super) fn accepted(answer: &Answer) -> anyhow::Result<Value> {
     ensure!(answer.status == 200, usage(reason(answer)));
-    serde_json::from_slice(&answer.body).context("the answer is not JSON; is this a node of shakedown?")
+    serde_json::from_slice(&answer.body).context("the response is not JSON; is this a node of shakedown?")
 }
 
 pub(super) struct Nodes {
@@ -117,7 +117,7 @@ impl Nodes {
             let (mut hints, mut failed) = (BTreeSet::new(), None);
             for address in &self.at {
                 if !is_read && self.is_frozen(address) {
-                    failed = Some(format!("no answer from {address}"));
+                    failed = Some(format!("no response from {address}"));
                     continue;
                 }
                 match self.ask(address, method.clone(), path, body) {
@@ -132,9 +132,9 @@ impl Nodes {
                         failed = Some(format!("cannot reach {address}: {}", cause(error)))
                     }
                     Err(error) if is_read => {
-                        failed = Some(format!("no answer from {address}: {}", cause(error)))
+                        failed = Some(format!("no response from {address}: {}", cause(error)))
                     }
-                    Err(error) => return Err(unknown(address, &format!("no answer: {}", cause(error)))),
+                    Err(error) => return Err(unknown(address, &format!("no response: {}", cause(error)))),
                 }
             }
             let named_by_all = hints.first().filter(|_| hints.len() == 1 && failed.is_none());

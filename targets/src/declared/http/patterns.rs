@@ -53,7 +53,7 @@ impl<'de> Visitor<'de> for AnswersVisitor {
     type Value = Answers;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a status such as 404, a text in the answer such as \"not found\", or a list of them")
+        f.write_str("a status such as 404, a string in the response such as \"not found\", or a list of them")
     }
 
     fn visit_i64<E: Error>(self, status: i64) -> Result<Answers, E> {

@@ -409,7 +409,7 @@ impl From<serde_json::Error> for MistakeKind {
         Self::NoMessage(match reason.split(" at line ").next().filter(|_| error.is_data()) {
             Some(reason) => format!("a message that is incomplete ({reason})"),
             None => {
-                "a line that is no message (standard output is for messages, one JSON object a line; print \
+                "a line that is not a message (standard output is for messages, one JSON object a line; print \
                      anything else to standard error)"
                     .to_owned()
             }

@@ -11,7 +11,7 @@ fn sentence_has_the_node_the_reason_and_the_line() {
         Mistake::new(error.into(), &NodeId::numbered(2), line.as_bytes()).sentence
     };
     expect_test::expect![[r#"
-        n2 printed a line that is no message (standard output is for messages, one JSON object a line; print anything else to standard error): `got� 17`
+        n2 printed a line that is not a message (standard output is for messages, one JSON object a line; print anything else to standard error): `got� 17`
         n2 printed a message that is incomplete (missing field `dest`): `{"src": "n2", "body": {}}`"#]]
         .assert_eq(&[of("got\x07 17\n"), of(r#"{"src": "n2", "body": {}}"#)].join("\n"));
     let long = of(&"é".repeat(1000));
