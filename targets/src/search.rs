@@ -38,3 +38,32 @@ pub fn located(program: &str) -> Option<PathBuf> {
         false => find_in_path(program),
     }
 }
+
+/// The absolute path of an existing file or folder. A link to a file of another name is not followed, because
+/// programs act on their name: Debian's `redis-server` is a link to `redis-check-rdb`.
+///
+/// # Errors
+/// When it does not exist.
+pub fn absolute_with_name(path: &Path) -> std::io::Result<PathBuf> {
+    let resolved = path.canonicalize()?;
+    if resolved.is_dir() || resolved.file_name() == path.file_name() {
+        return Ok(resolved);
+    }
+    std::path::absolute(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn program_keeps_the_name_of_its_link() {
+        let dir = tempfile::tempdir().unwrap();
+        let link = dir.path().join("server");
+        std::os::unix::fs::symlink("check", &link).unwrap();
+        assert!(absolute_with_name(&link).is_err());
+
+        std::fs::write(dir.path().join("check"), "").unwrap();
+        assert_eq!(absolute_with_name(&link).unwrap(), link);
+    }
+}

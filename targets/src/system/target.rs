@@ -12,6 +12,7 @@ use super::running::Nodes;
 use super::setting::Choice;
 use super::{Missing, System, is_path};
 use crate::access::AccessOptions;
+use crate::search::absolute_with_name;
 use crate::shipped::Shipped;
 use crate::template::RUN;
 use crate::{
@@ -113,7 +114,7 @@ impl Target for System {
         // Without the key `server`, --binary replaces the program of the command instead.
         let server = server.filter(|_| self.server().is_some());
         let absolute = |path: &Path| {
-            path.canonicalize().map_err(|error| format!("--binary {}: {error}", path.display()))
+            absolute_with_name(path).map_err(|error| format!("--binary {}: {error}", path.display()))
         };
 
         let choice = Choice {
