@@ -24,3 +24,4 @@ mod running;
 mod settle;
 mod shipped;
 mod tls;
+mod tutorial;

@@ -32,6 +32,9 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     printed(Command::new(&program).arg("manual-pages").arg(folder.join("man1")))?;
     let minor = oldest_glibc(&fs::read(&program)?).context("the program names no version of glibc")?;
     fs::write(folder.join("README"), readme(minor))?;
+    fs::copy(root.join("docs/tutorial.md"), folder.join("tutorial.md"))?;
+    fs::create_dir_all(folder.join("images"))?;
+    fs::copy(root.join("docs/images/report.png"), folder.join("images/report.png"))?;
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
         fs::copy(root.join(licence), folder.join(licence))?;
     }
@@ -48,6 +51,7 @@ fn readme(minor: u32) -> String {
         "shakedown {} for Linux on x86-64 with glibc 2.{minor} or newer\n\n\
          ./shakedown run                        test the included Raft server: 5 nodes, 30 s of faults\n\
          ./shakedown new mykv                   begin the description of your own system\n\
+         less tutorial.md                       find and fix a first bug (links refer to the source)\n\
          man -l man1/shakedown.1                the manual page\n\
          source <(./shakedown completions bash) completion; also for zsh and fish\n",
         env!("CARGO_PKG_VERSION")
