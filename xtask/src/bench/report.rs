@@ -154,7 +154,7 @@ impl Report {
         let mut page = format!(
             "# {title}\n\nBy `{command}`, on {machine}. [README.md](README.md) says how to repeat it and how to read it.\n\n\
              {method}\n{}",
-            self.goals()
+            self.summary()
         );
         for table in distinct(figures.iter().map(|figure| &figure.table)) {
             let figures = || figures.iter().filter(|figure| figure.table == *table);
@@ -172,7 +172,16 @@ impl Report {
         page
     }
 
-    /// The table of the goals, if there are any.
+    /// The values that have a goal. Readers of the page need the figure, not what it was meant to be.
+    fn summary(&self) -> String {
+        let head = if self.goals.is_empty() { "" } else { "\n| summary | |\n|---|--:|\n" };
+        let rows = self.goals.iter().map(|Goal { name, what, value, unit, .. }| {
+            line([format!("`{name}` {what}"), shown(value.unwrap_or(f64::NAN), unit)])
+        });
+        [head.to_owned()].into_iter().chain(rows).collect()
+    }
+
+    /// The table of the goals for the terminal, if there are any.
     pub(crate) fn goals(&self) -> String {
         let head = if self.goals.is_empty() { "" } else { "\n| | | goal | |\n|---|--:|--:|---|\n" };
         let rows = self.goals.iter().map(|Goal { name, what, value, unit, bound }| {
@@ -286,7 +295,8 @@ mod tests {
         let mut report = Report::new("x", "X", "");
         report.goal("rate", "operations per second", 1_200_000.0, "", Bound::AtLeast(1e6));
         report.goal("latency", "median", f64::NAN, "s", Bound::AtMost(0.25));
-        assert!(report.page().ends_with(
+        assert!(report.page().ends_with("| `latency` median | – |\n"));
+        assert!(report.goals().ends_with(
             "| `rate` operations per second | 1,200,000 | at least 1,000,000 | met |\n\
              | `latency` median | – | at most 250 ms | **missed** |\n"
         ));

@@ -31,7 +31,7 @@ const SPECS: [(Spec, &str, f64); 2] = [(Spec::ListAppend, "list", 1e6), (Spec::R
 const CLIENTS: u32 = 10;
 /// Keys that are in use at a time.
 const KEYS: u64 = 10;
-/// Of a hundred transactions, so many get no answer.
+/// Of a hundred transactions, so many get no response.
 const UNKNOWN_PERCENT: f64 = 1.0;
 const SEED: u64 = 42;
 /// A history that is judged sooner is judged again until a round has taken so long.
@@ -55,9 +55,9 @@ pub(crate) struct Arguments {
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let method = format!(
         "Strict serializability of simulated databases that keep it, under {CLIENTS} clients that always have a transaction open; \
-         {UNKNOWN_PERCENT} % get no answer. Memory is for each transaction. The goals are those of the longest history."
+         {UNKNOWN_PERCENT} % get no response. Memory is for each transaction. The summary is for the longest history."
     );
-    let mut report = Report::new("transactions", "Judging transactions", &method);
+    let mut report = Report::new("transactions", "Checking transactions", &method);
     for (spec, ..) in SPECS {
         for size in &arguments.sizes {
             let words = [CHILD, spec.name(), &size.to_string(), &arguments.rounds.to_string()];
