@@ -39,8 +39,9 @@ postgresql:
   connect_address: {advertised}:5432
   data_dir: {data}/postgres
   pgpass: {dir}/pgpass
-  basebackup:
-    - checkpoint: fast
+  create_replica_methods: [copy]
+  copy:
+    command: sh "{here}/copy.sh"
   authentication:
     superuser:
       username: postgres
