@@ -128,7 +128,7 @@ pub(crate) async fn chosen(
     match SeededRng::new(request.seed).shuffled(&candidates).get(..count) {
         Some([]) => Err(Skip("no node can be chosen, or the cluster is too small".into())),
         Some(first) => Ok(first.to_vec()),
-        None => Err(Skip(format!("{count} nodes are needed, but only {} are up", candidates.len()))),
+        None => Err(Skip(format!("too few nodes are up: {} instead of {count}", candidates.len()))),
     }
 }
 
