@@ -44,7 +44,7 @@ enum Command {
     /// Write the plan of a campaign, for several machines
     Plan {
         #[command(flatten)]
-        what: PlanOptions,
+        what: Box<PlanOptions>,
         /// The file to write
         #[arg(long, default_value = "plan.jsonl", value_name = "FILE")]
         out: PathBuf,

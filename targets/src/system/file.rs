@@ -284,7 +284,7 @@ pub(super) struct OwnWorkload {
 #[derive(Debug, Clone)]
 pub(super) enum Client {
     Program(Words),
-    Table(Table),
+    Table(Box<Table>),
 }
 
 fn three() -> Nodes {
@@ -370,7 +370,7 @@ impl<'de> Deserialize<'de> for Client {
                     "redis" => Protocol::Redis,
                     other => return Err(A::Error::unknown_field(other, &["http", "redis"])),
                 };
-                let client = Client::Table(table.next_value_seed(protocol)?);
+                let client = Client::Table(Box::new(table.next_value_seed(protocol)?));
                 match table.next_key::<String>()? {
                     None => Ok(client),
                     Some(_) => Err(A::Error::custom("name one kind of client")),
