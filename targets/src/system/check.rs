@@ -30,7 +30,7 @@ const OF_NODE: &[&str] = &[
     "peers...",
     "others",
     "others...",
-    "nodes",
+    "peers.count",
     "first.ip",
     "first.name",
     "first.index",
@@ -42,7 +42,7 @@ const OF_LOG: &[&str] = &["index", "index0", "name", "data", "dir"];
 /// Those of one peer.
 const OF_PEER: &[&str] = &["peer.ip", "peer.name", "peer.index", "peer.index0"];
 /// Those of the command that initializes the cluster.
-const OF_CLUSTER: &[&str] = &["ip", "peers", "peers...", "nodes"];
+const OF_CLUSTER: &[&str] = &["ip", "peers", "peers...", "peers.count"];
 /// Those of a client program.
 const OF_CLIENT: &[&str] = &["index", "index0", "name", "ip", "host", "addresses", "timeout_ms", RUN];
 /// Those of questions about a node.

@@ -111,7 +111,7 @@ impl System {
             let nodes = launch.members().filter(|(node, _)| Some(*node) != left_out).map(one).collect();
             values = values.with_list(name, nodes, &peers.join);
         }
-        self.with_references(values.with("nodes", launch.peers.len()), &launch.cluster)
+        self.with_references(values.with("peers.count", launch.peers.len()), &launch.cluster)
     }
 
     /// The values of one entry in a list of nodes.

@@ -32,7 +32,7 @@ hazelcast:
 
   cp-subsystem:
     # Only CP members log the line that `ready` waits for.
-    cp-member-count: {nodes}
+    cp-member-count: {peers.count}
     # A node does not replicate an operation again whose outcome is unknown.
     fail-on-indeterminate-operation-state: true
     raft-algorithm:

@@ -69,7 +69,7 @@ fn order_clients_data_and_needs_follow_from_the_keys() {
 fn lists_of_other_roles_are_in_the_order_of_their_numbers() {
     let keys = "
         peers.each = '{peer.index}'
-        role.s3 = { nodes = 11, port = 9, command = ['s', '{index}/{nodes}', '{others}'] }
+        role.s3 = { nodes = 11, port = 9, command = ['s', '{index}/{peers.count}', '{others}'] }
         role.kv = { nodes = 2, port = 5, command = ['kv'] }
         [role.api]
         port     = 80
