@@ -7,5 +7,6 @@ pub mod cluster;
 pub mod exit_status;
 pub mod lists;
 pub mod output;
+pub mod pem;
 pub mod spelling;
 pub mod text;

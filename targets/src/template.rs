@@ -145,7 +145,7 @@ pub(crate) struct Secrets(pub(crate) BTreeMap<String, String>);
 impl Secrets {
     /// Adds the private keys in a file that nodes get a copy of.
     pub(crate) fn add_private_keys(&mut self, file: &str, text: &str) {
-        let keys: String = crate::access::private_keys(text).collect();
+        let keys: String = internal::pem::private_keys(text).collect();
         if !keys.is_empty() {
             self.0.insert(format!("keys in {file}"), keys);
         }

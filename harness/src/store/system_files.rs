@@ -9,7 +9,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
-use targets::access::private_keys;
+use internal::pem::private_keys;
 
 use crate::digest;
 

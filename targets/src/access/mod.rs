@@ -15,7 +15,7 @@ pub use self::address::{AddressList, Login, is_local};
 pub use self::admission::NotAdmitted;
 pub use self::connection::Destination;
 pub use self::hosts::{Host, Hosts};
-pub use self::tls::{TlsOptions, private_keys};
+pub use self::tls::TlsOptions;
 
 pub(crate) use self::address::{Address, Wire};
 pub(crate) use self::admission::{ADMISSION_TIMEOUT, explained};

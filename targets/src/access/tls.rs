@@ -4,7 +4,6 @@
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
-use regex_lite::Regex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
@@ -158,17 +157,6 @@ fn identity(cert: &str, key: &str) -> Result<SingleCertAndKey, String> {
         return Err(format!("{key} is not the key of the certificate {cert}"));
     }
     Ok(certified.into())
-}
-
-/// The encoded private keys in a text, between their PEM markers.
-pub fn private_keys(text: &str) -> impl Iterator<Item = &str> {
-    static BLOCK: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----(.+?)-----END").expect("invariant: it is valid")
-    });
-
-    // The search for a string is much faster, and most files have no key.
-    let text = if text.contains("PRIVATE KEY-----") { text } else { "" };
-    BLOCK.captures_iter(text).filter_map(|found| Some(found.get(1)?.as_str()))
 }
 
 /// Unlike the verifier of rustls it has its own name, because the URL of a request may name a proxy.
