@@ -85,7 +85,7 @@ impl Client for HttpClient {
 
 /// The request of one function, and what its answers mean.
 #[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a table such as { send = \"GET /kv/{key}\" }")]
 pub(crate) struct HttpCall {
     send: RequestLine,
     body: Option<Template>,
