@@ -183,7 +183,10 @@ impl Samples {
             if is_write {
                 samples.writes.get_or_insert_default().extend(operation.ret.filter(|_| is_ok));
             }
-            if !operation.is_final && operation.call < early_reads {
+
+            // Like the final reads, those during `settle` are not part of the load.
+            let is_early_read = !is_write && operation.call >= early_reads;
+            if !operation.is_final && !is_early_read {
                 let latency = latency(&operation).map(|latency| latency.0);
                 samples.load.add(operation.outcome);
                 samples.requests.push(Request::new(&operation, is_write, run.load.1));
