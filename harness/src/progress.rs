@@ -98,5 +98,5 @@ impl Progress {
 /// `kill n2`, `partition n1 n3 | n2 n4 n5`.
 fn fault_label(kind: &str, nodes: &[NodeId], scope: Option<&FaultScope>) -> String {
     let nodes = || nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(" ");
-    format!("{kind} {}", reports::partition_shape(kind, scope).unwrap_or_else(nodes))
+    format!("{} {}", reports::without_aim(kind), reports::link_shape(kind, scope).unwrap_or_else(nodes))
 }

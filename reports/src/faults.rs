@@ -70,7 +70,7 @@ impl Fault {
     pub(crate) fn details_with_groups(&self, phase: FaultPhase) -> String {
         let details = self.details(phase);
         let scope = self.scope.as_ref();
-        match scope.and_then(FaultScope::selector).zip(partition_shape(&self.kind, scope)) {
+        match scope.and_then(FaultScope::selector).zip(link_shape(&self.kind, scope)) {
             Some((links, shape)) => details.replace(&links, &shape),
             None => details,
         }
@@ -160,7 +160,7 @@ impl Fault {
     pub(crate) fn label(&self) -> String {
         let name = fault_name(&self.kind);
         let injected = self.scope.as_ref().filter(|_| self.reached(FaultPhase::Injected));
-        match partition_shape(&self.kind, injected) {
+        match link_shape(&self.kind, injected) {
             Some(shape) => format!("{} {shape}", without_aim(name)),
             None if self.nodes.is_empty() || name != self.kind => name.to_owned(),
             None => format!("{} {}", without_aim(name), self.node_list()),
@@ -169,7 +169,7 @@ impl Fault {
 }
 
 /// `kill` for `kill db`, and `kill:REGEX` for `kill db:REGEX`.
-fn without_aim(kind: &str) -> String {
+pub fn without_aim(kind: &str) -> String {
     // A blank after a colon belongs to an argument, but an event may have a number: `kill@acked:3 db`.
     let is_name = |text: &str| text.split_once(':').is_none_or(|(name, _)| name.contains('@'));
     match kind.split_once(' ') {
@@ -259,10 +259,14 @@ const CLIENTS: &str = "clients";
 /// The blocked links: sender and receiver.
 type Cut<'a> = [(&'a str, &'a str)];
 
-/// The groups of a partition; `None` for other faults.
-pub fn partition_shape(kind: &str, scope: Option<&FaultScope>) -> Option<String> {
+/// The groups of a partition, or the links whose replies are lost; `None` for other faults.
+pub fn link_shape(kind: &str, scope: Option<&FaultScope>) -> Option<String> {
     let cut = links(scope?)?;
-    matches!(without_aim(kind).as_str(), "partition" | "black-hole").then(|| shape(&cut))
+    match without_aim(kind).as_str() {
+        "partition" | "black-hole" => Some(shape(&cut)),
+        "lost-reply" => Some(by_senders(&cut, |from, to| format!("{from} -> {to}"))),
+        _ => None,
+    }
 }
 
 fn links(scope: &FaultScope) -> Option<Vec<(&str, &str)>> {
@@ -289,13 +293,18 @@ fn groups(cut: &Cut<'_>) -> Option<String> {
     is_split.then(|| groups.iter().map(|group| group.join(" ")).collect::<Vec<_>>().join(" | "))
 }
 
-/// `n1 cannot receive from n2 n3`. Receivers with the same blocked senders are combined.
+/// `n1 cannot receive from n2 n3`.
 fn one_way(cut: &Cut<'_>) -> String {
+    by_senders(cut, |from, to| format!("{to} cannot receive from {from}"))
+}
+
+/// Describes links by their senders and receivers. Receivers with the same senders are combined.
+fn by_senders(cut: &Cut<'_>, describe: fn(&str, &str) -> String) -> String {
     let receivers = distinct(cut.iter().map(|(_, to)| *to));
     let senders = |to: &str| distinct(cut.iter().filter(|link| link.1 == to).map(|link| link.0));
     let parts = distinct(receivers.iter().map(|to| senders(to))).into_iter().map(|from| {
         let to: Vec<&str> = receivers.iter().copied().filter(|to| senders(to) == from).collect();
-        format!("{} cannot receive from {}", to.join(" "), from.join(" "))
+        describe(&from.join(" "), &to.join(" "))
     });
     parts.collect::<Vec<_>>().join(", ")
 }
@@ -370,6 +379,12 @@ mod tests {
 
         let steps: Vec<String> = fault.script().into_iter().map(|(_, step)| step).collect();
         assert_eq!(steps, ["isolate n1", "kill n2 n3"]);
+    }
+
+    #[test]
+    fn lost_reply_is_described_by_its_links() {
+        let scope = FaultScope::of_selector("links clients→api1 clients→api2");
+        assert_eq!(link_shape("lost-reply", scope.as_ref()).unwrap(), "clients -> api1 api2");
     }
 
     #[test]

@@ -56,7 +56,7 @@ use crate::metrics::Metrics;
 use crate::plots::Drawing;
 
 pub use evidence::traced::raft_traces;
-pub use faults::partition_shape;
+pub use faults::{link_shape, without_aim};
 pub use hits::{HitRow, Hits};
 pub use load::StoredVerdict;
 pub use order::{KnownKinds, first_of_each_kind};

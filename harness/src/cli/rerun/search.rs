@@ -151,7 +151,7 @@ impl Search<'_> {
             let at = fault.at.as_secs_f64();
             let duration = fault.duration.as_secs_f64();
             let scope = history::FaultScope::of_selector(&fault.selector);
-            let shape = reports::partition_shape(&fault.kind, scope.as_ref());
+            let shape = reports::link_shape(&fault.kind, scope.as_ref());
             let what = shape.as_ref().unwrap_or(&fault.selector);
             println!("{:>12} at {at:.3} s for {duration:.3} s: {} {what}", "", fault.kind);
         }
