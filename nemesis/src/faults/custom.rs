@@ -254,6 +254,9 @@ impl Affected {
         let processes = cluster.processes();
         std::fs::create_dir_all(log.parent().unwrap_or(directory)).map_err(|error| error.to_string())?;
 
+        // The guardian appends, and the output of an earlier attempt must not be quoted for this one.
+        std::fs::write(log, "").map_err(|error| error.to_string())?;
+
         // The shell only finds the program, or has it built in, as `kill`. It does not interpret the arguments.
         let shell = processes.open("/bin/sh".as_ref()).await.map_err(|error| error.to_string())?;
         let arguments = [&["sh", "-c", "\"$@\"", "sh"].map(str::to_owned)[..], words].concat();

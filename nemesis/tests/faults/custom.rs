@@ -41,7 +41,10 @@ async fn broken_connections_are_an_effect() {
     let pid = scene.process(1).pid;
     let kill = format!("kill -9 {pid}; while kill -0 {pid} 2>/dev/null; do sleep 0.01; done");
     let events = run(&mut scene, [&kill, "", ""], LIMIT).await;
-    assert_eq!(details(&events, Effect), ["connections of n1 broke"]);
+
+    // The exit is named before it, if the guardian has reported that already.
+    let effects = details(&events, Effect);
+    assert!(effects.len() == 1 && effects[0].ends_with("connections of n1 broke"), "{effects:?}");
 }
 
 #[tokio::test]
