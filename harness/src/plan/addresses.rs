@@ -95,7 +95,7 @@ mod tests {
             (["--nemesis", "custom:reboot"], "has no [fault.reboot]; there are restart"),
             (["--net", "switch"], "it has no effect, because `kv` is an existing cluster"),
         ] {
-            let error = plan_of("'127.0.0.1:80'", &options).unwrap_err();
+            let error = plan_of("'127.0.0.1:80', '127.0.0.1:81'", &options).unwrap_err();
             assert!(error.contains(reason), "{error}");
         }
         assert_eq!(plan_of("'127.0.0.1:80'", &["--nemesis", "none"]).unwrap().schedule, []);

@@ -149,7 +149,8 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
 async fn start_once(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, FaultError> {
     let processes = cluster.processes();
     let identity = start(cluster, node).await?;
-    let (is_alone, wait) = (|| lacks_others(cluster, node), || cluster.wait_ready(node, READY_LIMIT));
+    let is_alone = || lacks_others(cluster, node);
+    let wait = || cluster.wait_ready(node, READY_LIMIT);
     let was_alone = is_alone();
     let mut ready = if processes.is_paused(node) { Ok(()) } else { wait().await };
     // Its majority may have returned only now.

@@ -175,7 +175,7 @@ async fn wiped_node_restarts_with_empty_data() {
         scene.run_one(at_once(Kind::Wipe, "leader")).await;
         assert_ne!(scene.processes.identity(&n(1)), Some(before));
         assert!(!trace.exists());
-        assert_eq!(arguments(&scene, 1).contains("joins"), scene.offers_membership());
+        assert!(arguments(&scene, 1).contains("joins"), "it must not create a second cluster");
     }
 }
 
