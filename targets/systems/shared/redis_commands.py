@@ -27,7 +27,9 @@ def once(timeout_s: float) -> dict[str, Any]:
 
 def open_server(node: Endpoint, timeout_s: float) -> Redis:
     """The driver connects with the first command."""
-    options = once(timeout_s) | {"username": ACCESS.user, "password": ACCESS.password, "db": int(ACCESS.database or 0)}
+    options = once(timeout_s)
+    options.update(username=ACCESS.user, password=ACCESS.password, db=int(ACCESS.database or 0))
+
     context = tls_context(node.server_name)
     if context is None:
         return Redis(node.ip, node.port, **options)
@@ -37,7 +39,7 @@ def open_server(node: Endpoint, timeout_s: float) -> Redis:
         """That of the driver would verify the IP address instead of the name."""
 
         def _connect(self) -> socket.socket:
-            return secure(super()._connect())
+            return secure(super()._connect())  # type: ignore[no-untyped-call]
 
     return Redis.from_pool(ConnectionPool(TlsConnection, host=node.ip, port=node.port, **options))
 
@@ -62,7 +64,7 @@ def read(server: Redis, operation: Operation) -> object:
     if operation.get("key") is None:
         return [int(element) for element in server.smembers(SET)]
     value = server.get(operation["key"])
-    return None if value is None else value.decode()
+    return value.decode() if isinstance(value, bytes) else value
 
 
 def write(server: Redis, operation: Operation) -> None:
