@@ -1,6 +1,6 @@
 //! What clients need to reach a cluster: its addresses, a login, and TLS.
 //!
-//! [`AccessOptions`] is what the user has written, and may be stored. [`Access`] has the values of
+//! [`AccessOptions`] is what the user has written, and may be stored. `Access` has the values of
 //! environment variables and the contents of files, and is in memory only.
 
 mod address;
