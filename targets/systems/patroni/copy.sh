@@ -9,6 +9,9 @@ for argument; do
   esac
 done
 
+# The short timeout of patroni.yaml is meant for standbys. It would abort the copy on a busy machine.
+export PGOPTIONS="-c wal_sender_timeout=60s"
+
 rm -rf "$data.unfinished"
 pg_basebackup --pgdata="$data.unfinished" --dbname="$primary" --wal-method=stream --checkpoint=fast
 mv -T "$data.unfinished" "$data"
