@@ -64,6 +64,7 @@ pub use import::{
     EdnWriter, EventReader, Format, ModelGuess, ReadOptions, guess_model, read_history_as, read_history_with,
     write_edn,
 };
+pub use memory::spare_memory_bytes;
 pub use merge::{MergeError, Merger};
 pub use message::Message;
 pub use names::{NameId, Names};

@@ -69,6 +69,12 @@ impl BufRead for MemoryGuard {
     }
 }
 
+/// How much more memory this process and its children may use.
+#[doc(hidden)]
+pub fn spare_memory_bytes() -> u64 {
+    allowance(own_bytes("VmRSS:").unwrap_or_default())
+}
+
 /// By how many bytes the process may grow.
 fn allowance(resident_bytes: u64) -> u64 {
     let of_machine = number_after("/proc/meminfo", "MemAvailable:").map(|kib| kib << 10);

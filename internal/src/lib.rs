@@ -4,6 +4,7 @@
 //! Code that only one crate needs stays in that crate.
 
 pub mod cluster;
+pub mod crash;
 pub mod exit_status;
 pub mod lists;
 pub mod output;

@@ -11,6 +11,7 @@
 
 pub mod campaign;
 mod code_spans;
+pub mod crashes;
 mod cycle;
 mod diagram;
 mod errors;

@@ -1,0 +1,125 @@
+//! `crashes.json`: which crash states were tried, and what failed.
+
+use std::path::PathBuf;
+
+use checker::{Anomaly, Counts};
+use history::{Nanos, NodeId, RunPaths};
+use internal::crash::{Crash, FileOperation};
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Sweep {
+    pub schema: u32,
+    /// False while the sweep runs, and if its process was killed.
+    pub is_finished: bool,
+    /// The time from the end of the first recording.
+    pub elapsed_ms: u64,
+    /// The clusters that ran side by side.
+    pub jobs: usize,
+    pub recordings: usize,
+    /// What the first recording consists of. The run directory has its history and logs.
+    pub steps: Vec<Step>,
+    /// The operations of the clients in that recording.
+    pub operations: Counts,
+    /// One row for each kind of crash that the recordings have states for, the weakest first.
+    pub crashes: Vec<CrashTally>,
+    /// How many of the tried states are from before the first acknowledged write.
+    pub first_start_states: u64,
+    /// The violations come first.
+    pub findings: Vec<CrashFinding>,
+    /// Sentences with the reasons why the outcome is at best `unknown`.
+    pub untested: Vec<String>,
+    /// Sentences that do not change the outcome.
+    pub remarks: Vec<String>,
+    /// Why the sweep could not be carried out.
+    pub error: Option<String>,
+}
+
+impl Sweep {
+    pub const SCHEMA: u32 = 1;
+
+    pub fn path(run: &RunPaths) -> PathBuf {
+        run.dir.join("crashes.json")
+    }
+
+    pub fn total(&self, of: fn(&CrashTally) -> u64) -> u64 {
+        self.crashes.iter().map(of).sum()
+    }
+
+    /// In the order of the verdict's anomalies.
+    pub fn violations(&self) -> impl Iterator<Item = &CrashFinding> {
+        self.findings.iter().filter(|finding| finding.standing == Standing::Violation)
+    }
+}
+
+/// A part of a recording, which lasts until the next one begins.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    /// `first start`, `load`, ``operation `compact` ``, …
+    pub name: String,
+    pub began: Nanos,
+    pub file_operations: usize,
+    /// Some of the files that got a name, with `#` for numbers. In a cluster each follows its node: `n2:wal/#.log`.
+    pub new_files: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CrashTally {
+    pub crash: Crash,
+    pub classes: u64,
+    pub classes_tried: u64,
+    /// The tried states with distinct contents.
+    pub states: u64,
+    pub failed: u64,
+}
+
+/// What a failure means for the verdict.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Standing {
+    Violation,
+    /// An exit without a panic or a signal that did not happen again. The outcome is at best `unknown`.
+    Unconfirmed,
+    /// The crash came before the first acknowledged write, and `--first-start` was not given.
+    FirstStart,
+    /// A refusal to start after a torn write, which the description allows.
+    Allowed,
+}
+
+/// One symptom, with the weakest crash that has shown it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct CrashFinding {
+    /// Its folder in the run directory, such as `findings/F1`. That has `start.sh`, `history.jsonl`, and for each
+    /// node `nodes/NODE/data` and its logs.
+    pub directory: String,
+    pub standing: Standing,
+    /// Its operations are those of the history in the folder. Beside the kinds of the checkers there are `crash`,
+    /// `torn-write-refusal`, `not-recovered`, `forbidden-log` and `replicas-diverged`.
+    pub anomaly: Anomaly,
+    /// A sentence that says after which crash, where, and at which start it happened.
+    pub circumstances: String,
+    /// `None` for a failure of the recording itself, or of the start after its orderly end.
+    pub cut: Option<Cut>,
+    /// The crash after the first start, if only the second start failed.
+    pub second_crash: Option<Crash>,
+    /// The number of states with this symptom.
+    pub states: u64,
+    /// Whether it happened again when the state was tried again.
+    pub was_repeated: bool,
+    /// Whether the data in the folder is from before the failing start. If not, it is what the first crash left.
+    pub has_failing_data: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Cut {
+    pub crash: Crash,
+    pub time: Nanos,
+    /// The name of the step of the recording.
+    pub step: String,
+    /// The node for whose disk the moment was chosen. All nodes crash.
+    pub node: NodeId,
+    /// The nodes that were started before the others; empty if all start together.
+    pub majority: Vec<NodeId>,
+    /// The operations of that node around the cut, and earlier ones that were not synced. Their numbers may have gaps.
+    pub operations: Vec<FileOperation>,
+}
