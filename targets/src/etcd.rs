@@ -30,9 +30,9 @@ use self::login::{EtcdClients, Token};
 use crate::access::{AccessOptions, Connector, HttpPool, Wire};
 use crate::existing::{Existing, Shareable};
 use crate::{
-    ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand,
-    Operator, Peer, Peering, ProcessOptions, Promise, Properties, Provider, Replica, Routes, Server,
-    StatusFields, StatusProbe, Target, http,
+    ClientOptions, Clients, Control, CrashPolicy, Executable, IsolationLevel, Launch, Leadership, Membership,
+    NodeCommand, Operator, Peer, Peering, ProcessOptions, Promise, Properties, Provider, Replica, Routes,
+    Server, StatusFields, StatusProbe, Target, http,
 };
 
 /// With the default heartbeat interval of 100 ms, short runs would spend most of their time in elections.
@@ -40,13 +40,14 @@ const HEARTBEAT_MS: u64 = 50;
 /// Ten heartbeats, as etcd's documentation recommends.
 const ELECTION_MS: u64 = 500;
 /// The log is compacted after so many entries, so that short runs also cover that. The default is 10,000 or more.
-const SNAPSHOT_ENTRIES: u64 = 500;
+const SNAPSHOT_ENTRIES: u32 = 500;
 /// Older revisions are compacted every five minutes.
 const KEPT_REVISIONS: u64 = 100_000;
 /// The most that etcd's documentation suggests.
 const QUOTA_BYTES: u64 = 8 << 30;
-/// A member that lacks more entries than this gets a snapshot. The default is 5000.
-const KEPT_ENTRIES: u64 = 100;
+/// A member that lacks more entries than this gets a snapshot.
+const KEPT_ENTRIES: u32 = 100;
+const DEFAULT_KEPT_ENTRIES: u32 = 5000;
 /// The setting of 3.5.14 and later, and its name since 3.6. Versions without it ignore the variable, but would reject an option.
 const CATCH_UP_ENTRIES: [&str; 2] =
     ["ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES", "ETCD_SNAPSHOT_CATCHUP_ENTRIES"];
@@ -105,6 +106,12 @@ impl Target for Etcd {
 
     fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
         Existing::target(Self, options)
+    }
+
+    fn crash_policy(&self, version: &str) -> CrashPolicy {
+        let numbers: Vec<u32> = version.split(['.', '-']).map_while(|number| number.parse().ok()).collect();
+        let kept = if numbers[..] >= [3, 5, 14][..] { KEPT_ENTRIES } else { DEFAULT_KEPT_ENTRIES };
+        CrashPolicy { snapshot_lag: Some(kept + SNAPSHOT_ENTRIES), ..CrashPolicy::default() }
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {

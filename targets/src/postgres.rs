@@ -26,9 +26,9 @@ use self::connection::{PostgresClients, Schema, connect};
 use crate::access::{AccessOptions, Connector, Destination, Wire};
 use crate::existing::{Existing, Shareable};
 use crate::{
-    ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, NodeCommand, Operator,
-    Peer, Peering, ProcessOptions, Promise, Properties, Provider, Routes, Server, Start, StatusFields,
-    StatusProbe, Target,
+    ClientOptions, Clients, Control, CrashPolicy, Executable, IsolationLevel, Launch, Leadership,
+    NodeCommand, Operator, Peer, Peering, ProcessOptions, Promise, Properties, Provider, Routes, Server,
+    Start, StatusFields, StatusProbe, Target,
 };
 use async_trait::async_trait;
 use checker::Isolation;
@@ -107,6 +107,12 @@ impl Target for Postgres {
 
     fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
         Existing::target(Self, options)
+    }
+
+    /// The server deletes the files of its dynamic shared memory at every start (`dsm_cleanup_for_mmap`).
+    fn crash_policy(&self, _version: &str) -> CrashPolicy {
+        let mapped = "*/pg_dynshmem/*".to_owned().try_into().expect("invariant: it is a pattern");
+        CrashPolicy { scratch: vec![mapped], ..CrashPolicy::default() }
     }
 
     fn promise(&self, isolation: Option<IsolationLevel>) -> Option<Promise> {

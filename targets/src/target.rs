@@ -7,6 +7,7 @@
 mod clients;
 mod configuration;
 mod control;
+mod crash_policy;
 mod executable;
 mod nodes;
 mod server;
@@ -27,6 +28,7 @@ pub use self::control::{
     CatchUp, Control, Joins, Leadership, Membership, NodeProcess, Operator, Peer, Replica, ReportedStatus,
     StatusFields, StatusPoll, StatusProbe, Terms,
 };
+pub use self::crash_policy::{CrashPolicy, FilePattern};
 pub use self::executable::{Diagnosis, Executable, NotFound};
 pub use self::nodes::{FixedCount, NODE_LIMIT, Node, Peering, Ports, Provider, Readiness, Transport};
 pub use self::server::{Launch, NodeCommand, ProcessOptions, Restart, Server, Start, StopSignal};
@@ -236,6 +238,16 @@ pub trait Target: Send + Sync {
     /// The target whose clients work for the run of this unique name; `None` if they do not use the name.
     fn for_run(&self, _run: &str) -> Option<Arc<dyn Target>> {
         None
+    }
+
+    /// The target as `shakedown crashes` uses it; `None` if it stays the same.
+    fn for_sweep(&self) -> Result<Option<Arc<dyn Target>>, String> {
+        Ok(None)
+    }
+
+    /// `version` is what the server prints.
+    fn crash_policy(&self, _version: &str) -> CrashPolicy {
+        CrashPolicy::default()
     }
 
     /// What all keys of that run begin with, if others may have data in the cluster.

@@ -70,6 +70,11 @@ impl ClientPrograms {
         Ok(())
     }
 
+    /// Ends the programs that no client uses, with whatever their drivers remember.
+    pub(crate) fn end_free(&self) {
+        self.0.free.lock().clear();
+    }
+
     /// Whether one program serves all clients of a node.
     pub fn are_concurrent(&self) -> bool {
         self.0.offer.is_concurrent

@@ -15,7 +15,7 @@ use toml::de::{DeTable, DeValue};
 use super::System;
 use super::file::{Client, Description, TextError};
 use super::running::Nodes;
-use super::setting::over;
+use super::setting::without;
 use super::template::names;
 use crate::access::{Access, AccessOptions, Destination, Wire};
 use crate::template::own_value;
@@ -190,10 +190,7 @@ impl System {
             return options;
         }
 
-        let replaced = OPTIONS_OF_STARTED_NODES.map(|name| format!("{name}="));
-        let mut kept = over(&options, &replaced);
-        kept.truncate(kept.len() - replaced.len());
-        kept
+        without(&options, &OPTIONS_OF_STARTED_NODES)
     }
 
     /// The environment of the client program of a node.

@@ -194,7 +194,7 @@ pub(super) fn commands(description: &Description) -> Vec<(&[Spanned<Template>], 
 pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextError> {
     let Description { logs, options, peers, server, install, .. } = description;
     let mut all = commands(description);
-    all.extend([(&logs[..], OF_LOG), (options, &[])]);
+    all.extend([(&logs[..], OF_LOG), (options, &[]), (&description.crashes.options, &[])]);
     all.extend(description.settings.values().map(|setting| (&setting.options[..], &[][..])));
     all.extend(description.env.values().map(|value| (slice::from_ref(value), OF_NODE)));
     all.extend([

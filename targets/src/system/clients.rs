@@ -71,6 +71,10 @@ impl Clients for ProgramClients {
         Prefixed::around(self.programs.client(&options.home), &self.key_prefix)
     }
 
+    fn end_sessions(&self) {
+        self.programs.end_free();
+    }
+
     async fn prepare(&self, node: &NodeId, clients: usize) -> Result<(), String> {
         self.programs.prepare(node, clients).await
     }

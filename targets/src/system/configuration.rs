@@ -7,8 +7,9 @@ use std::time::Duration;
 use toml::Spanned;
 use workloads::own::Definition;
 
+use super::crashes::OPTIONS_OF_RUNS;
 use super::file::{OwnWorkload, Words};
-use super::setting::{NODE_OPTIONS, joined, over};
+use super::setting::{NODE_OPTIONS, joined, over, without};
 use super::{System, check};
 use crate::Configuration;
 use crate::access::AccessOptions;
@@ -70,6 +71,7 @@ impl Configuration for System {
 
     fn values(&self) -> BTreeMap<String, String> {
         let mut values = self.description.values.clone();
+        values.extend(self.crashes().into_iter().flat_map(|table| table.values.clone()));
         values.extend(self.setting().into_iter().flat_map(|setting| setting.values.clone()));
         values
     }
@@ -87,7 +89,13 @@ impl Configuration for System {
         let mut chosen = setting.map(|setting| filled(&setting.options)).unwrap_or_default();
         let expect = setting.and_then(|setting| setting.expect.as_ref());
         chosen.extend(expect.map(|outcome| format!("--expect={outcome}")));
-        over(&self.applicable_options(over(&filled(&self.description.options), &chosen)), typed)
+
+        let mut usual = filled(&self.description.options);
+        if let Some(table) = self.crashes() {
+            usual = over(&without(&usual, &OPTIONS_OF_RUNS), &filled(&table.options));
+            chosen = without(&chosen, &OPTIONS_OF_RUNS);
+        }
+        over(&self.applicable_options(over(&usual, &chosen)), typed)
     }
 
     /// A fault that the description defines can be named without `custom:`.

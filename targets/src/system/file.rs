@@ -18,6 +18,7 @@ use workloads::own::Operation;
 
 use super::access::ClientAccess;
 use super::action::Action;
+use super::crashes::Crashes;
 use super::faults::FaultTable;
 use super::joins::Workdir;
 use super::operations::Operations;
@@ -139,6 +140,8 @@ pub(super) struct Description {
     pub(super) members: Option<Members>,
     #[serde(default)]
     pub(super) operations: Operations,
+    #[serde(default)]
+    pub(super) crashes: Crashes,
     /// The workloads of the user.
     #[serde(default)]
     pub(super) workload: BTreeMap<Spanned<String>, OwnWorkload>,
@@ -313,7 +316,7 @@ pub(super) fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Er
         .ok_or_else(|| D::Error::custom("must be positive"))
 }
 
-fn optional_time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
+pub(super) fn optional_time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
     time(from).map(Some)
 }
 

@@ -13,6 +13,7 @@ mod check;
 mod clients;
 mod configuration;
 mod control;
+mod crashes;
 mod faults;
 mod file;
 mod installed;

@@ -51,6 +51,7 @@ const SYSTEM_KEYS: &[&str] = &[
     "request_timeout",
     "settle",
     "never_run",
+    "crashes",
 ];
 
 /// What all roles know about one of them.

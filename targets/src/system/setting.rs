@@ -18,14 +18,19 @@ pub(super) struct Choice {
     /// The server in place of the one that the description names.
     pub(super) server: Option<std::path::PathBuf>,
     pub(super) access: AccessOptions,
+    /// Whether `[crashes]` applies.
+    pub(super) is_sweep: bool,
 }
 
 impl System {
     /// Checks that the chosen setting exists, and that settings change known values.
     pub(super) fn check_settings(&self) -> Result<(), String> {
         let settings = &self.description.settings;
+        let is_unknown = |key: &&String| !self.description.values.contains_key(*key);
+        if let Some(unknown) = self.description.crashes.values.keys().find(is_unknown) {
+            return Err(format!("crashes.values: `{unknown}` needs a value in [values]"));
+        }
         for (name, setting) in settings {
-            let is_unknown = |key: &&String| !self.description.values.contains_key(*key);
             if let Some(unknown) = setting.values.keys().find(is_unknown) {
                 return Err(format!("settings.{name}: `{unknown}` needs a value in [values]"));
             }
@@ -59,16 +64,25 @@ pub(super) fn joined(words: &[String]) -> Vec<String> {
 
 /// The words `base`, without the options that are also in `more`, and then `more`.
 pub fn over(base: &[String], more: &[String]) -> Vec<String> {
-    let option = |word: &String| word.starts_with("--").then(|| word.split('=').next().map(str::to_owned))?;
-    let given: Vec<String> = joined(more).iter().filter_map(option).collect();
+    let later = joined(more);
+    let given: Vec<&str> = later.iter().filter_map(|word| option_name(word)).collect();
+    [&without(base, &given), more].concat()
+}
+
+/// The words without these options and their values.
+pub(super) fn without(words: &[String], options: &[&str]) -> Vec<String> {
     let mut is_kept = true;
-    let kept = joined(base).into_iter().filter(|word| {
-        if let Some(option) = option(word) {
-            is_kept = !given.contains(&option);
+    let kept = joined(words).into_iter().filter(|word| {
+        if let Some(option) = option_name(word) {
+            is_kept = !options.contains(&option);
         }
         is_kept
     });
-    kept.chain(more.iter().cloned()).collect()
+    kept.collect()
+}
+
+fn option_name(word: &str) -> Option<&str> {
+    word.split('=').next().filter(|name| name.starts_with("--"))
 }
 
 #[cfg(test)]

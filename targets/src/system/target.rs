@@ -16,8 +16,8 @@ use crate::search::absolute_with_name;
 use crate::shipped::Shipped;
 use crate::template::RUN;
 use crate::{
-    ClientProperties, Clients, Configuration, Control, DefaultFaults, FaultPolicy, IsolationLevel, Node,
-    Promise, Properties, Provider, Routes, Situation, Target,
+    ClientProperties, Clients, Configuration, Control, CrashPolicy, DefaultFaults, FaultPolicy,
+    IsolationLevel, Node, Promise, Properties, Provider, Routes, Situation, Target,
 };
 
 impl Target for System {
@@ -120,7 +120,7 @@ impl Target for System {
         let choice = Choice {
             setting: setting.map(str::to_owned),
             server: server.map(absolute).transpose()?,
-            access: self.choice.access.clone(),
+            ..self.choice.clone()
         };
         if choice == Choice::default() {
             return Ok(None);
@@ -138,6 +138,14 @@ impl Target for System {
             table.constants.0.insert(RUN.to_owned(), run.to_owned());
         }
         Some(Arc::new(system))
+    }
+
+    fn for_sweep(&self) -> Result<Option<Arc<dyn Target>>, String> {
+        Ok(Some(Arc::new(self.with_choice(Choice { is_sweep: true, ..self.choice.clone() })?)))
+    }
+
+    fn crash_policy(&self, _version: &str) -> CrashPolicy {
+        self.described_crash_policy()
     }
 
     fn key_prefix(&self) -> Option<String> {

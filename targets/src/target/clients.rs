@@ -27,6 +27,9 @@ pub trait Clients: Send + Sync {
         Ok(())
     }
 
+    /// Forgets the connections and sessions of earlier clients, which must all be dropped.
+    fn end_sessions(&self) {}
+
     /// What it means if a request fails that tests whether a node serves.
     fn classify(&self, _error: &str, _transcript: &Transcript) -> ProbeFailure {
         ProbeFailure::NotServing

@@ -28,7 +28,7 @@ const OWN_KEYS: &[&str] = &["nodes", "init", "from", "setting", "schema", "args"
 /// The top-level keys that also apply to a role with `from`. The others are about the user's programs.
 const PART_DEFAULTS: &[&str] = &["env", "lists", "fault", "keep", "start_timeout", "election_timeout"];
 /// The keys of the whole system from which the placeholders of every role get their values.
-const SHARED_KEYS: &[&str] = &["name", "values", "settings", "python"];
+const SHARED_KEYS: &[&str] = &["name", "values", "settings", "python", "crashes"];
 /// The keys whose placeholders are not given to a node.
 const OUTSIDE_KEYS: &[&str] = &["logs", "fault", "forbidden_log", "allowed_log", "lists"];
 

@@ -1,0 +1,58 @@
+//! The table `[crashes]`: what is different in `shakedown crashes`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::System;
+use super::file::{Words, optional_time};
+use crate::{CrashPolicy, FilePattern};
+
+/// The options of runs that do not carry over to a sweep: its recording has its own length, size and faults.
+pub(super) const OPTIONS_OF_RUNS: [&str; 11] = [
+    "--time-limit",
+    "--extend",
+    "--nodes",
+    "--clients",
+    "--concurrency",
+    "--nemesis-interval",
+    "--quiet",
+    "--availability",
+    "--accept-missing",
+    "--upgrade-to",
+    "--fail-fast",
+];
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Crashes {
+    pub(super) options: Words,
+    pub(super) values: BTreeMap<String, String>,
+    scratch: Vec<FilePattern>,
+    allow_torn_write_refusal: bool,
+    #[serde(deserialize_with = "optional_time")]
+    start_timeout: Option<Duration>,
+    snapshot_lag: Option<u32>,
+}
+
+impl System {
+    /// The table, if this is a sweep.
+    pub(super) fn crashes(&self) -> Option<&Crashes> {
+        self.choice.is_sweep.then_some(&self.description.crashes)
+    }
+
+    pub(super) fn described_crash_policy(&self) -> CrashPolicy {
+        let table = &self.description.crashes;
+        let built_in = self.each_role().filter_map(|role| role.description.role.built_in);
+
+        let mut scratch = table.scratch.clone();
+        scratch.extend(built_in.flat_map(|server| server.target().crash_policy("").scratch));
+        CrashPolicy {
+            scratch,
+            allows_torn_write_refusal: table.allow_torn_write_refusal,
+            start_timeout: table.start_timeout,
+            snapshot_lag: table.snapshot_lag,
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! What `shakedown crashes` has to know about a target beside its nodes and clients.
+
+use std::path::Path;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+#[derive(Debug, Clone, Default)]
+pub struct CrashPolicy {
+    /// The files whose contents no start depends on, by their path from the node's directory or from the root.
+    pub scratch: Vec<FilePattern>,
+    pub allows_torn_write_refusal: bool,
+    /// The time limit of a start from a crash state, if it is not that of other starts.
+    pub start_timeout: Option<Duration>,
+    /// After how many missed writes a node needs a snapshot, if that is known.
+    pub snapshot_lag: Option<u32>,
+}
+
+impl CrashPolicy {
+    pub fn is_scratch(&self, file: &Path) -> bool {
+        self.scratch.iter().any(|pattern| pattern.0.matches_path(file))
+    }
+}
+
+/// A shell pattern in which `*` matches `/` too.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+pub struct FilePattern(glob::Pattern);
+
+impl TryFrom<String> for FilePattern {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let relative = text.trim_start_matches("{dir}/").replacen("{data}/", "data/", 1);
+        let pattern = glob::Pattern::new(&relative);
+        pattern.map(Self).map_err(|error| format!("`{text}` is not a file pattern: {}", error.msg))
+    }
+}
