@@ -10,17 +10,13 @@ from typing import Any
 import nats
 from nats.js.errors import APIError, NoStreamResponseError, NotFoundError
 from shakedown_client import ACCESS, NotDone, Operation, run_prefix, serve, without_effect
+from stream import CONFIGURATION, REPLICAS, STREAM, SUBJECTS
 
-ADDRESS, READS, REFUSALS = sys.argv[1:]
-STREAM = "shakedown"
-SUBJECTS = ["register.*", "set.*", "check"]
-CONFIGURATION = {
-    "num_replicas": 3,
-    "max_msgs_per_subject": 1,
-    "allow_direct": True,
-}
+ADDRESS, READS, REFUSALS, CREATOR = sys.argv[1:]
 # The errors of a conditional write whose condition does not hold.
 WRONG_LAST_SEQUENCE = (10071, 10164)
+STREAM_NOT_FOUND = 10059
+REPLICAS_NEED_CLUSTER = 10074
 
 LOOP = asyncio.new_event_loop()
 threading.Thread(target=LOOP.run_forever, daemon=True).start()
@@ -42,13 +38,25 @@ class Connection:
     def wait(self, result: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401
         return asyncio.run_coroutine_threadsafe(asyncio.wait_for(result, self.timeout_s), LOOP).result()
 
-    def create_stream(self) -> None:
+    def create_stream(self, replicas: int = REPLICAS) -> None:
         """Creates the stream if there is none, as applications do. Otherwise this changes nothing."""
         names = [self.prefix + subject for subject in SUBJECTS]
+        stream = {"name": self.prefix + STREAM, "subjects": names, "num_replicas": replicas}
         try:
-            self.wait(self.stream.add_stream(name=self.prefix + STREAM, subjects=names, **CONFIGURATION))
+            self.wait(self.stream.add_stream(**stream, **CONFIGURATION))
         except Exception as error:
-            print("cannot create the stream:", repr(error), file=sys.stderr)
+            if getattr(error, "err_code", None) == REPLICAS_NEED_CLUSTER:
+                self.create_stream(replicas=1)
+            else:
+                print("cannot create the stream:", repr(error), file=sys.stderr)
+
+    def lacks_stream(self) -> bool:
+        """Whether the server says so. A publisher gets the same error from a stream without a leader."""
+        try:
+            self.wait(self.stream.stream_info(self.prefix + STREAM))
+        except Exception as error:
+            return getattr(error, "err_code", None) == STREAM_NOT_FOUND
+        return False
 
     def close(self) -> None:
         self.wait(self.nats.close())
@@ -67,7 +75,9 @@ async def last(connection: Connection, subject: str) -> tuple[int, str | None]:
     """The number of the last message of a subject, and its value."""
     try:
         message = await connection.stream.get_last_msg(connection.prefix + STREAM, subject, direct=READS == "direct")
-    except NotFoundError:
+    except NotFoundError as error:
+        if CREATOR == "init" and error.err_code == STREAM_NOT_FOUND:
+            raise NotDone("stream not found") from error
         return 0, None
     return message.seq, message.data.decode()
 
@@ -153,7 +163,10 @@ def certain(
         try:
             return connection.wait(function(connection, operation))
         except NoStreamResponseError as error:
-            connection.create_stream()
+            if CREATOR == "client":
+                connection.create_stream()
+            elif connection.lacks_stream():
+                raise NotDone("stream not found") from error
             raise NotDone("there is no stream, or it has no leader") from error
         except APIError as error:
             # A former leader may refuse a message that the new leader stores: docs/findings/nats-refused-write.md of shakedown.

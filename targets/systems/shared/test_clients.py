@@ -28,6 +28,7 @@ def answer(system: str, arguments: list[str], drivers: dict[str, Any], operation
     with (
         patch.dict(sys.modules, drivers),
         patch.object(sys, "argv", ["client.py", *arguments]),
+        patch.object(sys, "path", [*sys.path, str(SYSTEMS / system)]),
         patch.object(shakedown_client, "serve") as serve,
     ):
         runpy.run_path(str(SYSTEMS / system / "client.py"), run_name="__main__")
@@ -47,6 +48,9 @@ def lost() -> AsyncMock:
 
 class Nats(unittest.TestCase):
     APIError = error("APIError")
+    NoStreamResponseError = error("NoStreamResponseError")
+    NotFoundError = error("NotFoundError")
+    creator = "client"
 
     def answer(self, operation: shakedown_client.Operation, refusals: str = "doubted", **replaced: object) -> dict[str, Any]:
         """The answer of a client whose driver has these functions."""
@@ -54,13 +58,13 @@ class Nats(unittest.TestCase):
         connection = MagicMock(close=AsyncMock(), jetstream=MagicMock(return_value=stream))
         for name, function in replaced.items():
             setattr(connection if name == "request" else stream, name, function)
-        names = ("NoStreamResponseError", "NotFoundError")
+        errors = (self.APIError, self.NoStreamResponseError, self.NotFoundError)
         drivers = {
             "nats": SimpleNamespace(connect=AsyncMock(return_value=connection)),
             "nats.js": SimpleNamespace(JetStreamContext=object),
-            "nats.js.errors": SimpleNamespace(APIError=self.APIError, **{name: error(name) for name in names}),
+            "nats.js.errors": SimpleNamespace(**{kind.__name__: kind for kind in errors}),
         }
-        return answer("nats", ["127.0.0.1:4222", "confirmed", refusals], drivers, operation)
+        return answer("nats", ["127.0.0.1:4222", "confirmed", refusals, self.creator], drivers, operation)
 
     def read_set(self, pages: list[list[int]]) -> dict[str, Any]:
         """Reads a set from a server that lists 3 subjects at a time. Its elements at the time of each page are given."""
@@ -71,6 +75,19 @@ class Nats(unittest.TestCase):
             return SimpleNamespace(data=json.dumps({"total": len(elements), "state": {"last_seq": 9, "subjects": subjects}}))
 
         return self.answer({"f": "read"}, request=request)
+
+    def test_lost_stream_of_a_sweep_is_an_error_and_is_not_created_again(self) -> None:
+        self.creator = "init"
+        missing: Any = self.NotFoundError()
+        missing.err_code = 10059
+        driver = {name: AsyncMock(side_effect=missing) for name in ("get_last_msg", "stream_info")}
+        driver["publish"] = AsyncMock(side_effect=self.NoStreamResponseError)
+        driver["add_stream"] = AsyncMock()
+
+        for operation in ({"f": "read", "key": "k"}, {"f": "read"}, {"f": "add", "value": "1"}):
+            result = self.answer(operation, "doubted", **driver)
+            self.assertEqual(result, {"type": "fail", "error": "stream not found"})
+        driver["add_stream"].assert_not_called()
 
     def test_set_of_several_pages_is_read_completely(self) -> None:
         elements = [1, 2, 3, 4, 5, 6, 7]
@@ -375,8 +392,9 @@ class ExistingCluster(unittest.TestCase):
         stream = AsyncMock(publish=AsyncMock(side_effect=self.driver.NoStreamResponseError))
         stream.get_last_msg.return_value = SimpleNamespace(seq=5, data=b"1")
         self.driver.connect = AsyncMock(return_value=MagicMock(jetstream=MagicMock(return_value=stream)))
+        arguments = ["127.0.0.1:4222", "confirmed", "doubted", "client"]
         for function in ("read", "write"):
-            self.perform("nats", ["127.0.0.1:4222", "confirmed", "doubted"], ["nats", "nats.js.errors"], function)
+            self.perform("nats", arguments, ["nats", "nats.js.errors"], function)
 
         created = stream.add_stream.call_args.kwargs
         self.assert_prefixed([created["name"], *created["subjects"], *stream.get_last_msg.call_args.args])
