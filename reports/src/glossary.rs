@@ -118,6 +118,10 @@ const MEANINGS: &[(&[&str], &str)] = &[
          again; or a message queue answered no client after a fault.",
     ),
     (&["crash", "restart-failed"], "a node exited although no fault asked for it, or did not start again."),
+    (
+        &["torn-write-refusal"],
+        "a node refused to start after a power failure had torn a write that was never acknowledged.",
+    ),
     (&["forbidden-log"], "a node logged a panic or a failed assertion."),
     (
         &["protocol"],

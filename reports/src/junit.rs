@@ -6,6 +6,7 @@
 //! quick-junit drops characters that XML does not allow.
 
 use std::fmt::Write as _;
+use std::path::Path;
 use std::time::Duration;
 
 use checker::{Anomaly, RunOutcome};
@@ -13,9 +14,12 @@ use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::campaign::Cell;
+use crate::crashes::entry::Entry;
+use crate::crashes::{Sweep, plain};
 use crate::errors::{self, Errors};
 use crate::expect::{self, Expectation};
 use crate::load::Run;
+use crate::logs::Log;
 use crate::op::OpRow;
 use crate::order;
 use crate::text::{clip, more, prefixed, printable};
@@ -30,29 +34,82 @@ const MAX_CHARACTERS: usize = 4000;
 
 pub(crate) fn render(run: &Run) -> Result<String, quick_junit::SerializeError> {
     let verdict = &run.verdict;
-    let cell = Cell::new(&verdict.target, &verdict.workload, verdict.nemesis.clone(), run.info.nodes.len());
-    let mut case = test_case(&cell, status(run), run.end.into());
+    let mut case = test_case(&cell(run), status(run, || description(run)), run.end.into());
     if verdict.outcome != RunOutcome::Valid {
-        let attachment = |report| printable(&format!("[[ATTACHMENT|{report}]]\n"));
-        let mut output = run.origin.report.as_ref().map(attachment).unwrap_or_default();
+        let mut output = attachment(run);
         // An expected violation passes, and so has no failure that could name the other kinds.
         if matches!(case.status, TestCaseStatus::Success { .. }) {
             output += &printable(&description(run));
         }
         case.system_out = (!output.is_empty()).then(|| output.into());
-        case.system_err = Some(system_err(run)).filter(|logs| !logs.is_empty()).map(Into::into);
+        case.system_err = system_err(run.logs.iter().filter(|log| log.file == "stderr.log")).map(Into::into);
     } else if !run.missing_faults.is_empty() || verdict.nemesis.is_empty() {
         // CI systems show the output of a test that passed, but few show its properties.
         case.system_out = Some(printable(&verdict.reason).into());
     }
+    document(run, case, properties(run))
+}
+
+/// A sweep is one test case too. Findings that are not violations are only part of its text.
+pub(crate) fn of_sweep(
+    run: &Run,
+    sweep: &Sweep,
+    entries: &[Entry<'_>],
+) -> Result<String, quick_junit::SerializeError> {
+    let verdict = &run.verdict;
+    let details = plain::details(sweep, entries, "", Path::new(""), None);
+    let description = format!("Tried {}.\n{details}\nrepeat: {}\n", sweep.tried(), verdict.repro);
+
+    let time = Duration::from(run.end) + sweep.elapsed();
+    let mut case = test_case(&cell(run).swept(), status(run, || description.clone()), time);
+
+    let mut output = attachment(run);
+    if matches!(case.status, TestCaseStatus::Success { .. }) {
+        output += &printable(&description);
+    }
+    case.system_out = (!output.is_empty()).then(|| output.into());
+
+    let logs = match (verdict.outcome, entries.first()) {
+        (RunOutcome::Valid, _) => &[][..],
+        (RunOutcome::Violation, Some(first)) => &first.logs,
+        _ => &run.logs,
+    };
+    case.system_err = system_err(logs.iter()).map(Into::into);
+
+    let mut properties = properties(run);
+    properties.extend([
+        ("states", sweep.total(|tally| tally.states).to_string()),
+        ("classes", sweep.total(|tally| tally.classes).to_string()),
+        ("classes_tried", sweep.total(|tally| tally.classes_tried).to_string()),
+    ]);
+    document(run, case, properties)
+}
+
+fn cell(Run { verdict, info, .. }: &Run) -> Cell {
+    Cell::new(&verdict.target, &verdict.workload, verdict.nemesis.clone(), info.nodes.len())
+}
+
+fn attachment(run: &Run) -> String {
+    let line = |report| printable(&format!("[[ATTACHMENT|{report}]]\n"));
+    run.origin.report.as_ref().map(line).unwrap_or_default()
+}
+
+fn document(
+    run: &Run,
+    case: TestCase,
+    properties: Vec<(&str, String)>,
+) -> Result<String, quick_junit::SerializeError> {
+    let verdict = &run.verdict;
+    let time = case.time.unwrap_or_default();
+
     let mut suite = TestSuite::new(printable(&format!("{} × {}", verdict.target, verdict.workload)));
-    suite.set_time(Duration::from(run.end));
-    for (name, value) in properties(run) {
+    suite.set_time(time);
+    for (name, value) in properties {
         suite.add_property(Property::new(name, printable(&value)));
     }
     suite.add_test_case(case);
     let mut report = Report::new("shakedown");
-    report.set_time(Duration::from(run.end));
+    report.set_time(time);
     report.add_test_suite(suite);
     report.to_string()
 }
@@ -97,7 +154,7 @@ fn properties(run: &Run) -> Vec<(&'static str, String)> {
     all
 }
 
-fn status(run: &Run) -> TestCaseStatus {
+fn status(run: &Run, description: impl FnOnce() -> String) -> TestCaseStatus {
     let verdict = &run.verdict;
     match expect::compare(&run.info.expect, verdict) {
         Some(Expectation { is_met: true, .. }) => return TestCaseStatus::success(),
@@ -116,7 +173,7 @@ fn status(run: &Run) -> TestCaseStatus {
         }
         _ => (NonSuccessKind::Error, outcome),
     };
-    with_finding(TestCaseStatus::non_success(kind), type_, &verdict.reason, &description(run))
+    with_finding(TestCaseStatus::non_success(kind), type_, &verdict.reason, &description())
 }
 
 fn description(run: &Run) -> String {
@@ -151,10 +208,9 @@ fn describe(run: &Run, Anomaly { id, kind, key, explanation, operations, .. }: &
     out + &prefixed("  ", &more(operations.len(), MAX_OPERATIONS, "in report.html")) + "\n"
 }
 
-/// The last lines of each node's standard error. All nodes have an equal share of the limit.
-fn system_err(run: &Run) -> String {
-    let logs: Vec<_> =
-        run.logs.iter().filter(|log| log.file == "stderr.log" && !log.tail.is_empty()).collect();
+/// The last lines of logs, if there are any. All logs have an equal share of the limit.
+fn system_err<'a>(logs: impl Iterator<Item = &'a Log>) -> Option<String> {
+    let logs: Vec<_> = logs.filter(|log| !log.tail.is_empty()).collect();
     let share = MAX_SYSTEM_ERR_BYTES / logs.len().max(1);
     let mut out = String::new();
     for log in logs {
@@ -166,5 +222,5 @@ fn system_err(run: &Run) -> String {
         });
         out.extend(log.tail[log.tail.len() - fitting.count()..].iter().flat_map(|line| [line, "\n"]));
     }
-    printable(&out)
+    (!out.is_empty()).then(|| printable(&out))
 }

@@ -1,5 +1,6 @@
 //! Renders the report of a run directory: `report.html`, `junit.xml`, `metrics.json` and `plots/*.svg`. [`history_page`] renders
 //! the page of a single history, and [`campaign`] those of many runs. [`merged`] writes a run as text or as a trace.
+//! The directory of a crash sweep gets the reports of [`crashes`].
 //!
 //! **Invariants.** The output depends only on the content of the run directory: it has no current time, no random order and no
 //! absolute paths. `report.html` needs no scripts, no network and no other files. Everything that the system under test wrote
@@ -95,6 +96,10 @@ pub fn render_with(
     sources: Sources,
 ) -> Result<Vec<String>, ReportError> {
     let mut run = Run::load(dir, history, sources)?;
+    if let Some(sweep) = crashes::Sweep::read(dir)? {
+        return crashes::render(dir, run, &sweep);
+    }
+
     let metrics = Metrics::of(&run);
     let drawings = plots::draw_all(&run, &metrics);
     write(dir.metrics(), &(generated("metrics.json", serde_json::to_string_pretty(&metrics))? + "\n"))?;

@@ -75,6 +75,16 @@ pub(crate) struct TimedLine {
 
 /// Reads the last lines of the logs, in the order of the sources. Those that cannot be read are problems.
 pub(crate) fn read_all(dir: &RunPaths, sources: &Sources, problems: &mut Vec<String>) -> Vec<Log> {
+    read_files(dir, &sources.logs, sources, problems)
+}
+
+/// The same for other files of the same system.
+pub(crate) fn read_files(
+    dir: &RunPaths,
+    files: &[LogFile],
+    sources: &Sources,
+    problems: &mut Vec<String>,
+) -> Vec<Log> {
     let read = |log: &LogFile| {
         let file = log.name(dir);
         let tail = tail(log, sources).unwrap_or_else(|error| {
@@ -83,7 +93,7 @@ pub(crate) fn read_all(dir: &RunPaths, sources: &Sources, problems: &mut Vec<Str
         });
         Log { node: log.node.0.clone(), file, tail, excerpt: OnceCell::new() }
     };
-    sources.logs.iter().take(MAX_LOGS).map(read).collect()
+    files.iter().take(MAX_LOGS).map(read).collect()
 }
 
 /// The sorted names in a directory; none if it cannot be read.

@@ -7,6 +7,7 @@
 mod anomaly;
 mod campaign;
 mod context;
+mod crashes;
 mod moments;
 mod near;
 mod tables;
@@ -33,6 +34,7 @@ use crate::proof::Proof;
 use crate::text::{self, by_outcome, clip, printable};
 
 pub(crate) use self::campaign::render as campaign;
+pub(crate) use self::crashes::render as of_sweep;
 
 /// How many anomalies have one line each, after those that are shown in full.
 const MAX_SHORT_ANOMALIES: usize = 200;

@@ -39,10 +39,15 @@ pub struct Proof {
 impl Proof {
     /// Takes the operations from a history, without line numbers.
     pub fn new(verdict: &Verdict, history: &History) -> Self {
+        Self::of_anomalies(&verdict.anomalies, history)
+    }
+
+    pub(crate) fn of_anomalies(anomalies: &[Anomaly], history: &History) -> Self {
         let all = &history.operations;
-        let around = surroundings::of_all(all, verdict.anomalies.iter().take(MAX_ANOMALIES));
-        let found =
-            indices(verdict).into_iter().filter_map(|index| Some((index, all.get(all.position_of(index)?))));
+        let around = surroundings::of_all(all, anomalies.iter().take(MAX_ANOMALIES));
+        let found = indices(anomalies)
+            .into_iter()
+            .filter_map(|index| Some((index, all.get(all.position_of(index)?))));
         let mut proof = Self { around, ..Self::default() };
         proof.operations.extend(found);
         proof
@@ -52,7 +57,7 @@ impl Proof {
     /// a verdict can be shown without them.
     pub(crate) fn of_run(verdict: &Verdict, dir: &RunPaths) -> Self {
         let mut proof = Self::default();
-        let indices = indices(verdict);
+        let indices = indices(&verdict.anomalies);
         if !indices.is_empty()
             && let Ok(reader) = EventReader::open(&dir.history(), Some(Format::Jsonl))
             && let Ok(found) = locate(reader, &indices)
@@ -141,8 +146,8 @@ struct SerializedOperation<'a> {
 }
 
 /// The distinct indices of the operations of the first anomalies.
-fn indices(verdict: &Verdict) -> Vec<u64> {
-    let first = verdict.anomalies.iter().take(MAX_ANOMALIES);
+fn indices(anomalies: &[Anomaly]) -> Vec<u64> {
+    let first = anomalies.iter().take(MAX_ANOMALIES);
     distinct(first.flat_map(|anomaly| shown(anomaly, MAX_OPERATIONS)))
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use checker::{Anomaly, FaultTally, RunOutcome, Verdict};
 use history::RunPaths;
 
+use crate::crashes::{self, Sweep};
 use crate::errors::{self, Errors};
 use crate::evidence::Evidence;
 use crate::evidence::terminal::Records;
@@ -15,13 +16,13 @@ use crate::order;
 use crate::proof::{self, Proof};
 use crate::text::{by_outcome, bytes, clip, grouped, more, or_dash, plural, prefixed, printable, wrapped};
 
-const MAX_ANOMALIES: usize = 5;
+pub(crate) const MAX_ANOMALIES: usize = 5;
 /// How many operations are shown for each anomaly.
 const MAX_OPERATIONS: usize = 12;
 /// Below a violation, more lines of missing coverage than these are only counted.
 const MAX_MISSING: usize = 2;
 /// The maximum length of an explanation, in characters.
-const EXPLANATION_CHARACTERS: usize = 1200;
+pub(crate) const EXPLANATION_CHARACTERS: usize = 1200;
 
 /// The summary of a run: the outcome and its reason, anomalies, missing coverage, checks, faults, the path of the report, and the
 /// command that repeats the run. If the outcome is `unknown`, or if fewer than half of the operations succeeded, it has the most
@@ -41,6 +42,12 @@ pub fn summary_with(
     proof: &Proof,
     width: Option<usize>,
 ) -> String {
+    if let Some(dir) = dir
+        && let Ok(Some(sweep)) = Sweep::read(dir)
+    {
+        return crashes::plain::summary(verdict, dir, &sweep, width);
+    }
+
     let labelled = |label: &str, text: &str| wrapped(&format!("{label:8}"), "        ", text, width);
     let Verdict { run_id, target, workload, nemesis, seed, operations, anomalies, .. } = verdict;
     let mut out = reason(verdict, width);
@@ -103,7 +110,7 @@ pub fn headline(verdict: &Verdict) -> String {
     printable(&reason(verdict, None))
 }
 
-fn reason(verdict: &Verdict, width: Option<usize>) -> String {
+pub(crate) fn reason(verdict: &Verdict, width: Option<usize>) -> String {
     // The symbols can be distinguished without colours.
     let mark = match verdict.outcome {
         RunOutcome::Valid => '✓',
@@ -132,16 +139,27 @@ fn anomaly(
     records: &Records,
     width: Option<usize>,
 ) -> String {
-    let key = anomaly.key.as_ref().map_or_else(String::new, |key| format!(", key {}", clip(key, 60)));
-    let kind = if anomaly.name() == anomaly.kind { "" } else { &format!(" ({})", anomaly.kind) };
-    let mut out = format!("\n{} {}{kind}{key}\n", anomaly.id, anomaly.name());
+    let mut out = format!("\n{}\n", heading(anomaly));
     // The reason of the verdict is already in the first line.
     if !verdict.reason.starts_with(&anomaly.explanation) {
         out += &wrapped("   ", "   ", &clip(&anomaly.explanation, EXPLANATION_CHARACTERS), width);
     }
+    let found: Vec<_> = proof.operations(anomaly).cloned().collect();
+    out + &records.lines(&Evidence::of(anomaly, &found), width) + &operations(anomaly, proof)
+}
+
+/// `A1 stale read (stale), key k7`.
+pub(crate) fn heading(anomaly: &Anomaly) -> String {
+    let key = anomaly.key.as_ref().map_or_else(String::new, |key| format!(", key {}", clip(key, 60)));
+    let kind = if anomaly.name() == anomaly.kind { "" } else { &format!(" ({})", anomaly.kind) };
+    format!("{} {}{kind}{key}", anomaly.id, anomaly.name())
+}
+
+/// The indented table of the operations that prove an anomaly.
+pub(crate) fn operations(anomaly: &Anomaly, proof: &Proof) -> String {
     let operations: Vec<_> = proof.operations(anomaly).cloned().collect();
     let evidence = Evidence::of(anomaly, &operations);
-    out += &records.lines(&evidence, width);
+    let mut out = String::new();
 
     let shown = proof::shown(anomaly, MAX_OPERATIONS);
     let found = proof.operations(anomaly).filter(|found| shown.contains(&found.index));
@@ -176,7 +194,12 @@ fn checks_and_faults(verdict: &Verdict, width: Option<usize>) -> String {
 }
 
 /// A table after an empty line; nothing without rows. The columns `right` are aligned to the right. The last column is wrapped.
-fn table(titles: &[&str], mut rows: Vec<Vec<String>>, right: Range<usize>, width: Option<usize>) -> String {
+pub(crate) fn table(
+    titles: &[&str],
+    mut rows: Vec<Vec<String>>,
+    right: Range<usize>,
+    width: Option<usize>,
+) -> String {
     if rows.is_empty() {
         return String::new();
     }

@@ -1,6 +1,7 @@
 //! Renders complete run directories and checks the contents of the files.
 
 mod context;
+mod crashes;
 mod fixture;
 mod latency;
 

@@ -84,17 +84,36 @@ pub struct Cell {
     /// The kinds of faults.
     pub nemesis: Vec<String>,
     pub nodes: usize,
+    /// Whether its runs are crash sweeps.
+    #[serde(default, rename = "crashes", skip_serializing_if = "std::ops::Not::not")]
+    pub is_sweep: bool,
 }
 
 impl Cell {
     pub fn new(target: &str, workload: &str, nemesis: Vec<String>, nodes: usize) -> Self {
         let name = format!("{target}/{workload}/{}/{nodes}", faults(&nemesis));
-        Self { name, target: target.to_owned(), workload: workload.to_owned(), nemesis, nodes }
+        Self {
+            name,
+            target: target.to_owned(),
+            workload: workload.to_owned(),
+            nemesis,
+            nodes,
+            is_sweep: false,
+        }
+    }
+
+    /// The cell that sweeps the crash states of the same faults: `redis/set/crashes:kill+power/1`.
+    #[must_use]
+    pub fn swept(mut self) -> Self {
+        self.is_sweep = true;
+        self.name = format!("{}/{}/{}/{}", self.target, self.workload, self.faults(), self.nodes);
+        self
     }
 
     /// Its faults as one word.
     pub fn faults(&self) -> String {
-        faults(&self.nemesis)
+        let sweep = if self.is_sweep { "crashes:" } else { "" };
+        format!("{sweep}{}", faults(&self.nemesis))
     }
 
     /// Its name in words: `etcd: set, no faults, 3 nodes`.
@@ -110,7 +129,8 @@ impl Cell {
         };
         let faults = self.nemesis.iter().map(name).collect::<Vec<_>>().join("+");
         let faults = if faults.is_empty() { "no faults" } else { &faults };
-        format!("{}, {faults}, {}", self.workload, plural(self.nodes, "node"))
+        let sweep = if self.is_sweep { "crash states of " } else { "" };
+        format!("{}, {sweep}{faults}, {}", self.workload, plural(self.nodes, "node"))
     }
 
     /// Whether a name, or the beginning of one such as `etcd/register`, means this cell.

@@ -1,5 +1,65 @@
-//! The result of `shakedown crashes`.
+//! The result of `shakedown crashes`, and its reports.
+//!
+//! `sweep` is the stored format. `entry` adds what the folder of a finding contains, and `file_operations`
+//! draws its cut. `plain` and `readme` write text; the page is `crate::page::crashes`.
 
+pub(crate) mod entry;
+pub(crate) mod file_operations;
+pub(crate) mod plain;
+mod readme;
 mod sweep;
 
+use std::time::Duration;
+
+use history::RunPaths;
+
 pub use self::sweep::{CrashFinding, CrashTally, Cut, Standing, Step, Sweep};
+use crate::load::{Run, read_json};
+use crate::text::{grouped, plural};
+use crate::{ReportError, generated, junit, page, write};
+
+impl Sweep {
+    /// `None` for the directory of an ordinary run.
+    ///
+    /// # Errors
+    /// When `crashes.json` exists and cannot be read.
+    pub fn read(run: &RunPaths) -> Result<Option<Self>, ReportError> {
+        let path = Self::path(run);
+        path.exists().then(|| read_json(&path)).transpose()
+    }
+
+    /// `1,204 states, 91 of 93 classes`.
+    pub(crate) fn tried(&self) -> String {
+        let states = plural(self.total(|tally| tally.states) as usize, "state");
+        let tried = grouped(self.total(|tally| tally.classes_tried));
+        let classes = grouped(self.total(|tally| tally.classes));
+
+        format!("{states}, {tried} of {classes} classes")
+    }
+
+    /// Some errors are normal, because a recording includes a restart.
+    pub(crate) fn has_mostly_errors(&self) -> bool {
+        self.operations.ok < self.operations.all().div_ceil(2)
+    }
+
+    pub(crate) fn elapsed(&self) -> Duration {
+        Duration::from_millis(self.elapsed_ms)
+    }
+}
+
+/// Writes `report.html`, `junit.xml` and the `README.txt` of each finding. Returns the problems of the report.
+pub(crate) fn render(dir: &RunPaths, mut run: Run, sweep: &Sweep) -> Result<Vec<String>, ReportError> {
+    let entries = entry::read_all(dir, sweep, &run.verdict, &run.sources, &mut run.problems);
+
+    for entry in &entries {
+        let Some(folder) = &entry.folder else { continue };
+        if let Err(error) = std::fs::write(folder.dir.join(readme::NAME), readme::text(&run, entry)) {
+            let name = format!("{}/{}", entry.finding.directory, readme::NAME);
+            run.problems.push(format!("{name} could not be written: {error}"));
+        }
+    }
+
+    write(dir.junit(), &generated("junit.xml", junit::of_sweep(&run, sweep, &entries))?)?;
+    write(dir.report(), &generated("report.html", page::of_sweep(dir, &run, sweep, &entries))?)?;
+    Ok(run.problems)
+}

@@ -4,6 +4,7 @@ use checker::{Anomaly, Reason, Verdict};
 use history::Operation;
 
 use super::moments::{self, Moment};
+use crate::crashes::entry::Entry;
 use crate::diagram::lanes::{self, Lanes};
 use crate::diagram::{self, Background, Diagram, range};
 
@@ -113,8 +114,16 @@ pub(super) fn of_history<'a>(verdict: &'a Verdict, proof: &Proof) -> Vec<Anomaly
     verdict.anomalies.iter().take(MAX_ANOMALIES).enumerate().map(view).collect()
 }
 
-/// The anomaly at a position. Its drawings are the cycle of transactions, if there is one, and the possible range of a counter or
-/// the operations over time.
+/// A finding of a crash sweep, at a position of its page.
+pub(super) fn of_finding<'a>(entry: &'a Entry<'_>, position: usize) -> AnomalyView<'a> {
+    let Entry { anomaly, proof, outage, .. } = entry;
+    let found = Vec::from_iter(proof.operations(anomaly).cloned());
+    let background = Background { faults: outage.as_slice(), events: &[] };
+
+    drawn(anomaly, position, &found, proof.around.first(), background)
+}
+
+/// The anomaly at a position of a verdict.
 fn view<'a>(
     verdict: &'a Verdict,
     position: usize,
@@ -122,7 +131,20 @@ fn view<'a>(
     around: Option<&Surroundings>,
     background: Background<'_>,
 ) -> AnomalyView<'a> {
-    let anomaly @ Anomaly { id, .. } = &verdict.anomalies[position];
+    let is_reason = position == 0 && matches!(Reason::of(verdict), Some(Reason::Anomaly { .. }));
+    AnomalyView { is_reason, ..drawn(&verdict.anomalies[position], position, found, around, background) }
+}
+
+/// The drawings of an anomaly are the cycle of transactions, if there is one, and the possible range of a counter or
+/// the operations over time.
+fn drawn<'a>(
+    anomaly: &'a Anomaly,
+    position: usize,
+    found: &[Operation],
+    around: Option<&Surroundings>,
+    background: Background<'_>,
+) -> AnomalyView<'a> {
+    let id = &anomaly.id;
     let (anchor, lanes_id) = (format!("anomaly-{}", position + 1), format!("around-{}", position + 1));
     let cycle = cycle::draw_anomaly(position, anomaly).map(|(_, cycle)| (format!("Cycle of {id}"), cycle));
     let range = anomaly.range.as_ref().zip(decisive(anomaly, found));
@@ -134,7 +156,7 @@ fn view<'a>(
     AnomalyView {
         anomaly,
         anchor,
-        is_reason: position == 0 && matches!(Reason::of(verdict), Some(Reason::Anomaly { .. })),
+        is_reason: false,
         has_errors: operations.iter().any(|row| !row.error.is_empty()),
         has_nodes: found.iter().any(|operation| operation.node.is_some()),
         has_lines: false,

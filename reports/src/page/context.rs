@@ -8,6 +8,7 @@ use checker::{Counts, RunOutcome};
 use history::{Nanos, RunInfo, RunPaths};
 
 use crate::campaign::CampaignLink;
+use crate::crashes::Sweep;
 use crate::load::Run;
 use crate::logs::names;
 use crate::metrics::Metrics;
@@ -59,7 +60,7 @@ pub(super) fn facts(run: &Run, metrics: &Metrics) -> Vec<Fact> {
 }
 
 /// The tested system. `maelstrom` is only the protocol that a program speaks.
-fn target(info: &RunInfo) -> String {
+pub(super) fn target(info: &RunInfo) -> String {
     match info.target_binary.rsplit('/').next() {
         Some(program) if info.target == "maelstrom" => format!("{program} (Maelstrom protocol)"),
         _ => versioned(&info.target, &info.target_version),
@@ -122,11 +123,16 @@ pub(super) fn environment(run: &Run) -> Vec<Fact> {
 /// are written after the page is rendered.
 pub(super) fn files(dir: &RunPaths) -> BTreeMap<String, String> {
     let mut files = BTreeMap::new();
-    files.insert("plots".into(), "directory, generated".into());
-    files.extend(["junit.xml", "metrics.json", "report.html"].map(|name| (name.into(), "generated".into())));
+    files.extend(["junit.xml", "report.html"].map(|name| (name.into(), "generated".into())));
+    if !Sweep::path(dir).exists() {
+        files.insert("plots".into(), "directory, generated".into());
+        files.insert("metrics.json".into(), "generated".into());
+    }
+
     let recorded =
         ["run.json", "verdict.json", "nemesis.jsonl", "messages.jsonl", "history.jsonl", "history.jsonl.gz"];
     let mut paths = recorded.map(str::to_owned).to_vec();
+    paths.extend(["crashes.json", "findings"].map(str::to_owned));
     for node in names(&dir.nodes()) {
         paths.extend(names(&dir.nodes().join(&node)).iter().map(|name| format!("nodes/{node}/{name}")));
     }

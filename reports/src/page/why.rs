@@ -6,6 +6,7 @@ use history::{FaultPhase, RunEvent};
 
 use super::SENTENCE_CHARACTERS;
 use crate::campaign::Build;
+use crate::crashes::Sweep;
 use crate::errors::{ErrorRow, Errors};
 use crate::load::Run;
 use crate::text::clip;
@@ -53,11 +54,27 @@ pub(super) fn of_run(run: &Run, errors: &Errors) -> Option<NoResult> {
         RunOutcome::Unknown => ((Cause::Undecided, advice(run)), missing(&run.verdict)),
         RunOutcome::Infrastructure => (without_test(run), failures(run)),
     };
-    if let Some(ErrorRow { share, text, .. }) = errors.rows.first().filter(|_| cause == Cause::Undecided) {
-        reasons.push(format!("Clients: {}. The most frequent error ({share}): {text}", errors.total()));
-    }
+    reasons.extend(client_errors(errors).filter(|_| cause == Cause::Undecided));
     reasons.truncate(MAX_REASONS);
     Some(NoResult { cause, reasons, next })
+}
+
+pub(super) fn of_sweep(run: &Run, sweep: &Sweep, errors: &Errors) -> Option<NoResult> {
+    if run.verdict.outcome != RunOutcome::Unknown {
+        return of_run(run, errors);
+    }
+
+    let untested = sweep.untested.iter().take(MAX_REASONS);
+    let mut reasons = Vec::from_iter(untested.map(|reason| clip(reason, SENTENCE_CHARACTERS)));
+    reasons.extend(client_errors(errors).filter(|_| sweep.has_mostly_errors()));
+
+    let next = "Fix the cause above, and repeat the sweep.".to_owned();
+    Some(NoResult { cause: Cause::Undecided, reasons, next })
+}
+
+fn client_errors(errors: &Errors) -> Option<String> {
+    let ErrorRow { share, text, .. } = errors.rows.first()?;
+    Some(format!("Clients: {}. The most frequent error ({share}): {text}", errors.total()))
 }
 
 /// What the verdict advises after the missing requirement.

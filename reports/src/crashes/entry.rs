@@ -1,0 +1,211 @@
+//! A finding together with the history and logs in its folder, and the sentences that all outputs share.
+
+use std::collections::HashSet;
+use std::path::{Component, Path};
+use std::slice;
+
+use checker::{Anomaly, Verdict};
+use history::{History, NodeId, RunPaths, read_history};
+use internal::lists::distinct;
+
+use super::{CrashFinding, Cut, Standing, Sweep};
+use crate::faults::Fault;
+use crate::load::or_empty;
+use crate::logs::sources::{LogFile, Sources};
+use crate::logs::{self, Log};
+use crate::proof::Proof;
+use crate::text::plural;
+
+const START_SCRIPT: &str = "start.sh";
+
+pub(crate) struct Entry<'a> {
+    pub(crate) finding: &'a CrashFinding,
+    /// The anomaly of the finding, identified by the name of its folder: `F1`.
+    pub(crate) anomaly: Anomaly,
+    /// `None` if it is missing.
+    pub(crate) folder: Option<RunPaths>,
+    pub(crate) proof: Proof,
+    /// The crash, for the drawings of operations over time.
+    pub(crate) outage: Option<Fault>,
+    /// Those that are not empty. The node of the cut comes first.
+    pub(crate) logs: Vec<Log>,
+}
+
+/// The findings by standing. Violations are ordered as in [`crate::order`].
+pub(crate) fn read_all<'a>(
+    dir: &RunPaths,
+    sweep: &'a Sweep,
+    verdict: &Verdict,
+    sources: &Sources,
+    problems: &mut Vec<String>,
+) -> Vec<Entry<'a>> {
+    let mut kinds = HashSet::new();
+    let mut ranked = Vec::new();
+    for finding in &sweep.findings {
+        let kind = &finding.anomaly.kind;
+        let rank = (finding.standing == Standing::Violation).then(|| {
+            let is_repeat = !kinds.insert(kind);
+            (is_repeat, verdict.anomalies.iter().position(|anomaly| anomaly.kind == *kind))
+        });
+        ranked.push((rank, finding));
+    }
+    ranked.sort_by_key(|(rank, finding)| (finding.standing, *rank));
+
+    ranked.into_iter().map(|(_, finding)| Entry::read(dir, finding, sources, problems)).collect()
+}
+
+impl<'a> Entry<'a> {
+    fn read(
+        dir: &RunPaths,
+        finding: &'a CrashFinding,
+        sources: &Sources,
+        problems: &mut Vec<String>,
+    ) -> Self {
+        let id = finding.directory.rsplit('/').next().unwrap_or_default();
+        let anomaly = Anomaly { id: id.to_owned(), ..finding.anomaly.clone() };
+        let mut entry =
+            Self { finding, anomaly, folder: None, proof: Proof::default(), outage: None, logs: Vec::new() };
+
+        // A file is written there, and `crashes.json` may come from another machine.
+        let is_inside =
+            Path::new(&finding.directory).components().all(|part| matches!(part, Component::Normal(_)));
+        let folder = RunPaths::new(dir.dir.join(&finding.directory));
+        if !is_inside || !folder.dir.is_dir() {
+            problems.push(format!("The run directory has no folder {}.", finding.directory));
+            return entry;
+        }
+
+        if !entry.anomaly.operations.is_empty() {
+            let what = format!("The history of {id}");
+            let (history, _) = or_empty(read_history(&folder.history()), &what, dir, problems);
+            entry.proof = Proof::of_anomalies(slice::from_ref(&entry.anomaly), &history);
+            entry.outage = finding.cut.as_ref().map(|cut| outage(cut, &history));
+        }
+
+        entry.logs = logs::read_files(&folder, &log_files(dir, &folder, sources), sources, problems);
+        entry.logs.retain(|log| !log.tail.is_empty());
+        entry.logs.sort_by_key(|log| finding.cut.as_ref().is_some_and(|cut| cut.node.0 != log.node));
+
+        Self { folder: Some(folder), ..entry }
+    }
+
+    pub(crate) fn is_of_first_node(&self, log: &Log) -> bool {
+        self.logs.first().is_some_and(|first| first.node == log.node)
+    }
+
+    /// Whether its folder has a file.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.folder.as_ref().is_some_and(|folder| folder.dir.join(name).exists())
+    }
+
+    /// The command that starts the server on its data, for a shell in which `folder` is the path of its folder.
+    pub(crate) fn command(&self, folder: impl AsRef<Path>) -> Option<String> {
+        let script = folder.as_ref().join(START_SCRIPT).display().to_string();
+        let quoted = shlex::try_quote(&script).ok()?;
+
+        self.has(START_SCRIPT).then(|| format!("sh {quoted}"))
+    }
+
+    /// Names and values.
+    pub(crate) fn facts(&self) -> Vec<(&'static str, String)> {
+        let finding = self.finding;
+        let Some(cut) = &finding.cut else { return Vec::new() };
+
+        let mut facts = vec![("Weakest crash", cut.crash.description().to_owned())];
+        facts.push(("Moment", format!("{}, at {}", cut.step, cut.time)));
+        facts.extend(finding.second_crash.map(|crash| ("Second crash", crash.description().to_owned())));
+        if !cut.majority.is_empty() {
+            let nodes = Vec::from_iter(cut.majority.iter().map(|node| node.0.as_str()));
+            facts.push(("Started first", nodes.join(", ")));
+        }
+        facts.push(("Seen in", self.frequency()));
+        facts
+    }
+
+    pub(crate) fn frequency(&self) -> String {
+        let again = if self.finding.was_repeated { "confirmed" } else { "not confirmed" };
+        format!("{}, {again} by a second try", plural(self.finding.states as usize, "state"))
+    }
+
+    /// What the kept data is, and what it takes besides a start to see the failure.
+    pub(crate) fn about_data(&self) -> String {
+        let data = match self.finding.second_crash {
+            _ if self.finding.has_failing_data => {
+                "The data is from just before the failing start.".to_owned()
+            }
+            Some(crash) => format!(
+                "The data is what the first crash left. The failure came after a start, a write, {}, and \
+                 another start.",
+                crash.description()
+            ),
+            None => "The data is not from just before the failure, so a start may not show it.".to_owned(),
+        };
+
+        if self.anomaly.operations.is_empty() {
+            return data;
+        }
+        data + " To see the wrong result, repeat the failing operation with any client."
+    }
+}
+
+impl Standing {
+    pub(crate) fn heading(self) -> &'static str {
+        match self {
+            Self::Violation => "Violations",
+            Self::Unconfirmed => "Unconfirmed failures",
+            Self::FirstStart => "Failures before the first acknowledged write",
+            Self::Allowed => "Allowed refusals to start",
+        }
+    }
+
+    /// Why such findings are not violations.
+    pub(crate) fn explanation(self) -> Option<&'static str> {
+        match self {
+            Self::Violation => None,
+            Self::Unconfirmed => Some(
+                "These did not happen again from the same state, so the machine may have caused them. They \
+                 are not violations, but the outcome cannot be valid.",
+            ),
+            Self::FirstStart => Some(
+                "No acknowledged data was at risk, and many systems promise nothing about a crash during \
+                 their first start. These are violations only with `--first-start`.",
+            ),
+            Self::Allowed => Some(
+                "The server refused to start after a torn write that it had never acknowledged. Its \
+                 description allows that with `allow_torn_write_refusal`.",
+            ),
+        }
+    }
+}
+
+/// The time from the cut to the first operation after the restart.
+fn outage(cut: &Cut, history: &History) -> Fault {
+    let operations = &history.operations;
+    let calls = (0..operations.len()).map(|at| operations.call(at));
+    let end = calls.filter(|call| *call > cut.time).min().unwrap_or(cut.time);
+
+    let mut fault = Fault::default();
+    fault.kind = if cut.crash.is_power_failure() { "power" } else { "kill" }.to_owned();
+    fault.window = Some((cut.time, end));
+    fault.healed = Some(end);
+    fault
+}
+
+/// The logs in the folder of a finding: `*.log`, and files that are logs in the run directory too.
+fn log_files(dir: &RunPaths, folder: &RunPaths, sources: &Sources) -> Vec<LogFile> {
+    let mut files = Vec::new();
+    for node in logs::names(&folder.nodes()).into_iter().map(NodeId) {
+        let mut names = logs::names(&folder.node(&node));
+        names.retain(|name| name.ends_with(".log"));
+        names.extend(sources.logs.iter().filter(|log| log.node == node).map(|log| log.name(dir)));
+
+        // The data is from before the failing start, so a log in it does not show the failure.
+        names.retain(|name| Path::new(name).is_relative() && !Path::new(name).starts_with("data"));
+
+        let paths = distinct(names).into_iter().map(|name| folder.node(&node).join(name));
+        files.extend(paths.map(|path| LogFile { node: node.clone(), path, exits: Vec::new() }));
+    }
+
+    files.retain(|log| log.path.is_file());
+    files
+}
