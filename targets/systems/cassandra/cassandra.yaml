@@ -14,6 +14,7 @@ num_tokens: 1
 auto_bootstrap: false
 
 commitlog_sync: {value.sync}
+{value.log_format}
 
 # Recommended by the file cassandra_latest.yaml of Cassandra 5.
 paxos_variant: v2

@@ -1,12 +1,26 @@
 #!/bin/sh
-# One node of Galera. $1 is the server, $2 the data directory, $3 the number of the node, and all others are arguments of the
-# server.
+# One node of Galera. $1 is the server, $2 the data directory, $3 the number of the node, $4 the number of
+# nodes, and all others are arguments of the server.
 set -eu
-server=$1 data=$2 index=$3
-shift 3
+server=$1 data=$2 index=$3 nodes=$4
+shift 4
 mariadb=$(dirname "$0")/mariadb.sh
 # The server looks for `wsrep_sst_slow` there.
 PATH=$PATH:$(dirname "$0")
+
+# As `galera_recovery` does: with the position of its last commit, a node needs only the later transactions, not a full copy.
+recover_position() {
+  position=
+  if [ -e "$data/database/grastate.dat" ]; then
+    position=$("$mariadb" "$server" "$data" "$@" --wsrep-recover 2>&1 | sed -n 's/.*WSREP: Recovered position: *//p')
+  fi
+}
+
+# A single node has no cluster to join.
+if [ "$nodes" = 1 ]; then
+  recover_position "$@"
+  exec "$mariadb" "$server" "$data" "$@" --wsrep-new-cluster ${position:+"--wsrep-start-position=$position"}
+fi
 
 # Only the first start of the first node creates a cluster. A later one would create a second cluster beside the first.
 if [ "$index" = 1 ] && [ ! -e "$data/database" ]; then
@@ -16,11 +30,7 @@ fi
 
 # The server ends if a state transfer is interrupted. It is started again, as by a service manager.
 while true; do
-  # As `galera_recovery` does: with the position of its last commit, a node needs only the later transactions, not a full copy.
-  position=
-  if [ -e "$data/database/grastate.dat" ]; then
-    position=$("$mariadb" "$server" "$data" "$@" --wsrep-recover 2>&1 | sed -n 's/.*WSREP: Recovered position: *//p')
-  fi
+  recover_position "$@"
   "$mariadb" "$server" "$data" "$@" ${position:+"--wsrep-start-position=$position"} && exit
   echo "the server ended with exit status $?" >&2
   sleep 1

@@ -8,6 +8,9 @@ import time
 from typing import Any
 
 from pymongo import MongoClient
+from pymongo.errors import OperationFailure
+
+ALREADY_INITIALIZED = 23
 
 nodes = sys.argv[1:]
 members = [{"_id": i, "host": node} for i, node in enumerate(nodes)]
@@ -16,7 +19,13 @@ settings = {"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500}
 
 client: MongoClient[dict[str, Any]] = MongoClient(nodes[0], directConnection=True)
 with client:
-    client.admin.command("replSetInitiate", {"_id": "rs0", "members": members, "settings": settings})
+    try:
+        client.admin.command("replSetInitiate", {"_id": "rs0", "members": members, "settings": settings})
+    except OperationFailure as error:
+        # A sweep runs this again after a crash during the first start.
+        if error.code != ALREADY_INITIALIZED:
+            raise
+
     while True:
         states = [member["stateStr"] for member in client.admin.command("replSetGetStatus")["members"]]
         if sorted(states) == ["PRIMARY"] + ["SECONDARY"] * (len(nodes) - 1):

@@ -1,7 +1,8 @@
 # The configuration of the cluster, which Redpanda reads at its first start.
-default_topic_replications: 3
+default_topic_replications: {value.replicas} {peers.count}
 write_caching_default: "false"
 auto_create_topics_enabled: false
 storage_min_free_bytes: 10485760
 # By default each replica reserves 32 MiB, which is 6 GiB for the topics of a run.
 segment_fallocation_step: 32768
+{value.thresholds}

@@ -62,7 +62,7 @@ def main(name: str, server: str, file: Path) -> None:
     each = description["peers"]["each"]
     peers = [fill(each, {"peer.index": i, "peer.ip": ip}) for i, ip in enumerate(node["peers"], start=1)]
     values = {f"value.{key}": value for key, value in description["values"].items()}
-    values |= node | {"peers": ",".join(peers), "dir": file.parent, "server": server}
+    values |= node | {"peers": ",".join(peers), "peers.count": len(peers), "dir": file.parent, "server": server}
     for target, template in description["files"].items():
         (file.parent / target).write_text(fill((folder / template).read_text(), values))
     command = [fill(word, values) for word in description["command"]]

@@ -487,7 +487,8 @@ class CockroachDB(unittest.TestCase):
             program = Path(folder) / "cockroach"
             program.write_text('#!/bin/sh\ncase "$*" in *isolation*) echo serializable;; *) echo 0;; esac\n')
             program.chmod(0o755)
-            command = [str(SYSTEMS / "cockroachdb/init.sh"), str(program), "127.0.0.1:26257", "schema.sql", isolation]
+            script = str(SYSTEMS / "cockroachdb/init.sh")
+            command = [script, str(program), "127.0.0.1:26257", "schema.sql", isolation, "3"]
             return subprocess.run(command, capture_output=True, text=True)
 
     def test_level_that_needs_a_licence_is_reported(self) -> None:

@@ -11,9 +11,16 @@ from urllib.request import urlopen
 
 from mysql_commands import create_tables
 
+REPLICAS = 3
+
+
+def count(driver: str, path: str) -> int:
+    return int(json.load(urlopen(f"http://{driver}/pd/api/v1/{path}"))["count"])
+
+
 address, port, *pd = sys.argv[1:]
 
 create_tables(address, int(port))
 
-while pd and json.load(urlopen(f"http://{pd[0]}/pd/api/v1/regions/check/miss-peer"))["count"] > 0:
+while pd and count(pd[0], "stores") >= REPLICAS and count(pd[0], "regions/check/miss-peer") > 0:
     time.sleep(1)
