@@ -26,6 +26,7 @@ pub enum Crash {
     /// Stands in for a kill where the disk has not seen everything that a kill keeps.
     Kept,
     Lost,
+    Reordered,
     Torn,
     Scattered,
     /// This one and the next two need `--disk strict`.
@@ -43,17 +44,13 @@ impl Crash {
         self >= Self::StrictData
     }
 
-    /// Whether it can keep a part of a write.
-    pub fn tears(self) -> bool {
-        matches!(self, Self::Kept | Self::Torn | Self::Scattered)
-    }
-
     /// A noun with its article.
     pub fn description(self) -> &'static str {
         match self {
             Self::Kill => "a kill",
             Self::Kept => "a power failure that keeps all that had reached the file system",
             Self::Lost => "a power failure that loses unsynced data",
+            Self::Reordered => "a power failure that keeps unsynced data only in the file written last",
             Self::Torn => "a power failure that keeps the first sectors of unsynced data",
             Self::Scattered => "a power failure that keeps some pages of unsynced data",
             Self::StrictData => "a power failure that loses unsynced data of renamed and resized files too",

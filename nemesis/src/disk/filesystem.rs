@@ -8,6 +8,7 @@
 //! It never accesses the mount point. Limits: `sync`, `syncfs` and `sync_file_range` are not passed on and save
 //! nothing; `fuser` does not pass on `O_TMPFILE`; the backing directory must be on one file system.
 
+mod metadata;
 mod requests;
 
 use std::collections::HashMap;
@@ -16,23 +17,35 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::thread;
 use std::time::Instant;
 
-use fuser::{FileAttr, INodeNo, ReplyEmpty, Request};
+use fuser::{FileAttr, INodeNo};
 use parking_lot::Mutex;
-use rustix::fs::{AtFlags, DirEntry, FallocateFlags, Gid, Mode, OFlags, RenameFlags, Uid};
+use rustix::fs::{AtFlags, DirEntry, FallocateFlags, Mode, OFlags, RenameFlags};
 use rustix::io::Errno;
 
+pub(super) use self::metadata::{Attributes, NewEntry, Owner};
 use super::failure::{Failures, Operation, PROBE_FILE, Subject};
+use super::image;
 use super::inodes::{Inode, Inodes};
-use super::journal::{Journal, Place};
+use super::journal::{Journal, Mark, Place};
+use super::recording::DiskLog;
 use super::usage::Access;
+
+#[derive(Debug, Clone, Default)]
+pub(super) enum Purpose {
+    #[default]
+    Faults,
+    Recording(DiskLog),
+    /// The node recovers from a crash state. No fault comes while it runs, so an fsync takes no time.
+    Recovery,
+}
 
 /// A mounted disk.
 pub(super) struct DiskFilesystem {
-    inodes: Arc<Inodes>,
+    pub(super) inodes: Arc<Inodes>,
     failures: Arc<Failures>,
+    pub(super) purpose: Purpose,
     /// Open directories, as they were when they were last read from the beginning.
     listings: Mutex<HashMap<u64, Vec<DirEntry>>>,
     next_listing: AtomicU64,
@@ -40,10 +53,16 @@ pub(super) struct DiskFilesystem {
 
 impl DiskFilesystem {
     pub(super) fn new(inodes: Arc<Inodes>, failures: Arc<Failures>) -> Self {
-        Self { inodes, failures, listings: Mutex::default(), next_listing: AtomicU64::new(1) }
+        Self {
+            inodes,
+            failures,
+            purpose: Purpose::Faults,
+            listings: Mutex::default(),
+            next_listing: AtomicU64::new(1),
+        }
     }
 
-    fn place(&self, parent: INodeNo, name: &OsStr) -> io::Result<Place> {
+    pub(super) fn place(&self, parent: INodeNo, name: &OsStr) -> io::Result<Place> {
         Ok(Place { directory: self.inodes.get(parent.0)?, name: name.to_owned() })
     }
 
@@ -56,28 +75,32 @@ impl DiskFilesystem {
         Ok(self.inodes.attributes(number.0, &self.inodes.get(number.0)?.stat()?))
     }
 
-    /// Creates an entry in a directory, for a new inode or another name of one, and looks it up. This fails on a full disk
-    /// too.
-    fn make(
+    /// Creates an entry in a directory, and looks it up. This fails on a full disk too.
+    pub(super) fn make(
         &self,
-        request: &Request,
-        (parent, name): (INodeNo, &OsStr),
-        is_new: bool,
-        make: &dyn Fn(&Inode) -> rustix::io::Result<()>,
+        owner: Owner,
+        parent: INodeNo,
+        name: &OsStr,
+        entry: &NewEntry<u64>,
     ) -> io::Result<FileAttr> {
         if self.failures.is_full() {
             return Err(Errno::NOSPC.into());
         }
         let directory = self.inodes.get(parent.0)?;
-        make(&directory)?;
-        let owner = (Uid::from_raw(request.uid()), Gid::from_raw(request.gid()));
+        let created = entry.create(&self.inodes, &directory, name)?;
+        let is_new = !matches!(entry, NewEntry::Link(_));
         if owner != (rustix::process::geteuid(), rustix::process::getegid()) {
             let (uid, gid) = (Some(owner.0), Some(owner.1));
             rustix::fs::chownat(&*directory, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW)?;
         }
         let made = self.look_up(parent, name)?;
+        let inode = self.inodes.get(made.ino.0)?;
+        if let Some(file) = created {
+            inode.created_by(file);
+        }
+
         self.inodes.usage.names_changed();
-        self.inodes.record(made.ino.0, &*self.inodes.get(made.ino.0)?, Access::Write);
+        self.inodes.record(made.ino.0, &inode, Access::Write);
         if let Some(journal) = &self.inodes.journal {
             journal.named(self.place(parent, name)?, is_new)?;
         }
@@ -88,7 +111,7 @@ impl DiskFilesystem {
         Ok(made)
     }
 
-    fn resize(&self, inode: &Arc<Inode>, length: u64) -> io::Result<()> {
+    pub(super) fn resize(&self, inode: &Arc<Inode>, length: u64) -> io::Result<()> {
         let file = inode.file()?;
         let mut image = inode.image();
         let size = file.metadata()?.len();
@@ -113,7 +136,7 @@ impl DiskFilesystem {
     }
 
     /// Writes as much as there is space for. `may_be_short` tells whether a process could write the rest.
-    fn write_file(
+    pub(super) fn write_file(
         &self,
         number: INodeNo,
         offset: u64,
@@ -150,7 +173,7 @@ impl DiskFilesystem {
         Ok(data.len())
     }
 
-    fn allocate(&self, inode: &Inode, offset: u64, length: u64, mode: i32) -> io::Result<()> {
+    pub(super) fn allocate(&self, inode: &Inode, offset: u64, length: u64, mode: i32) -> io::Result<()> {
         let known = FallocateFlags::KEEP_SIZE | FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE;
         let flags = u32::try_from(mode).ok().and_then(FallocateFlags::from_bits);
         let flags = flags.filter(|flags| known.contains(*flags)).ok_or(Errno::OPNOTSUPP)?;
@@ -178,7 +201,7 @@ impl DiskFilesystem {
         place.stat().map_or(Ok(None), |stat| self.inodes.existing(stat.st_ino))
     }
 
-    fn remove(&self, parent: INodeNo, name: &OsStr, flags: AtFlags) -> io::Result<()> {
+    pub(super) fn remove(&self, parent: INodeNo, name: &OsStr, flags: AtFlags) -> io::Result<()> {
         let _removed = self.keep_open(&self.place(parent, name)?)?;
         match &self.inodes.journal {
             Some(journal) => journal.remove(self.place(parent, name)?, flags)?,
@@ -188,7 +211,7 @@ impl DiskFilesystem {
         Ok(())
     }
 
-    fn rename_file(&self, from: Place, to: Place, flags: RenameFlags) -> io::Result<()> {
+    pub(super) fn rename_file(&self, from: Place, to: Place, flags: RenameFlags) -> io::Result<()> {
         let moved = [self.keep_open(&from)?, self.keep_open(&to)?];
         if let Some(journal) = &self.inodes.journal {
             journal.rename(from, to, flags)?;
@@ -215,29 +238,33 @@ impl DiskFilesystem {
         Ok(())
     }
 
-    /// Saves a file or a directory, and answers after the simulated duration.
-    fn save(&self, number: INodeNo, data_only: bool, reply: ReplyEmpty) {
-        match self.begin_save(number, data_only) {
-            Ok(finish) => {
-                thread::spawn(move || match finish() {
-                    Ok(()) => reply.ok(),
-                    Err(error) => reply.error(error.into()),
-                });
-            }
-            Err(error) => reply.error(self.refusal(error)),
+    pub(super) fn close(&self, number: INodeNo) {
+        // Killed processes close their files too, but then nothing is written.
+        if let Ok(inode) = self.inodes.get(number.0)
+            && self.failures.has_power()
+            && self.inodes.journal.is_none()
+        {
+            inode.image().closed();
         }
     }
 
-    /// Begins an fsync; the returned function waits for its end.
+    /// Begins an fsync, which saves what was changed until now.
+    pub(super) fn begin_sync(&self, number: INodeNo, data_only: bool) -> io::Result<PendingSync> {
+        let inode = self.inodes.get(number.0)?;
+        self.inodes.record(number.0, &inode, Access::Sync);
+
+        let layers = inode.image().begin_sync();
+        let mark = self.inodes.journal.as_ref().map(Journal::mark);
+        Ok(PendingSync { inode, layers, mark, data_only })
+    }
+
+    /// The same with its simulated duration and faults; the returned function waits for its end.
     fn begin_save(
         &self,
         number: INodeNo,
         data_only: bool,
     ) -> io::Result<impl FnOnce() -> io::Result<()> + use<>> {
-        let inode = self.inodes.get(number.0)?;
-        self.inodes.record(number.0, &inode, Access::Sync);
-        let sync = inode.image().begin_sync();
-        let mark = self.inodes.journal.as_ref().map(Journal::mark);
+        let sync = self.begin_sync(number, data_only)?;
         let (written_at, end) = (self.failures.written_at(), Instant::now() + self.failures.delay());
         let (failures, inodes) = (Arc::clone(&self.failures), Arc::clone(&self.inodes));
         Ok(move || {
@@ -245,21 +272,10 @@ impl DiskFilesystem {
             if !failures.wait(end) {
                 return Err(Errno::IO.into());
             }
-            let path = || inodes.path(&inode);
+            let path = || inodes.path(&sync.inode);
             let well = !failures.fails(Operation::Sync, &Subject { number: number.0, path: &path });
-            let stat = inode.stat()?;
-            inode.image().end_sync(sync, well, u64::try_from(stat.st_size).unwrap_or_default());
-            if !well {
-                return Err(Errno::IO.into());
-            }
+            sync.end(&inodes, well)?;
             failures.saved(written_at);
-            if let (Some(journal), Some(mark)) = (&inodes.journal, mark) {
-                // Only now a removed file has lost its last name, in the trash directory.
-                journal
-                    .save(stat.st_ino, mark, data_only)
-                    .into_iter()
-                    .for_each(|number| inodes.forget(number, 0));
-            }
             Ok(())
         })
     }
@@ -271,6 +287,33 @@ impl DiskFilesystem {
         let mut entries = rustix::fs::Dir::read_from(opened)?.collect::<Result<Vec<_>, _>>()?;
         entries.retain(|entry| entry.file_name().to_bytes() != PROBE_FILE.as_bytes());
         Ok(entries)
+    }
+}
+
+/// An fsync that has begun.
+pub(super) struct PendingSync {
+    inode: Arc<Inode>,
+    layers: image::Sync,
+    mark: Option<Mark>,
+    data_only: bool,
+}
+
+impl PendingSync {
+    /// Fails with `EIO` unless it goes `well`.
+    pub(super) fn end(self, inodes: &Inodes, well: bool) -> io::Result<()> {
+        let stat = self.inode.stat()?;
+        self.inode.image().end_sync(self.layers, well, u64::try_from(stat.st_size).unwrap_or_default());
+        if !well {
+            return Err(Errno::IO.into());
+        }
+
+        if let (Some(journal), Some(mark)) = (&inodes.journal, self.mark) {
+            // Only now a removed file has lost its last name, in the trash directory.
+            for number in journal.save(stat.st_ino, mark, self.data_only) {
+                inodes.forget(number, 0);
+            }
+        }
+        Ok(())
     }
 }
 

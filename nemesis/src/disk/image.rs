@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use internal::text::count;
@@ -26,7 +27,7 @@ use crate::rng::SeededRng;
 pub(super) const PAGE_BYTES: u64 = 4096;
 const PAGE_LENGTH: usize = PAGE_BYTES as usize;
 /// The unit in which a disk writes.
-const SECTOR_BYTES: usize = 512;
+pub(super) const SECTOR_BYTES: usize = 512;
 /// The number of later fsyncs that must have saved other pages. The first one after a start may only have cleaned up.
 const SAVES_AFTER: u64 = 2;
 /// The maximum number of pages whose previous contents are kept.
@@ -90,6 +91,8 @@ pub struct Loss {
     pub kept: u64,
     /// The lost length of files.
     pub bytes: u64,
+    /// Files that have kept a part of their unsaved data.
+    pub torn: u64,
     /// Undone changes of names, and undone truncations.
     pub names: u64,
 }
@@ -102,7 +105,7 @@ impl Loss {
 
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { files, pages, kept, bytes, names } = self;
+        let Self { files, pages, kept, bytes, names, .. } = self;
         if self.is_none() && *kept == 0 {
             return f.write_str("there was no unsaved data");
         }
@@ -125,6 +128,8 @@ enum Progress {
     Nothing,
     /// The pages before this one were written, and this one partly.
     UpTo(u64),
+    /// The sectors before this offset were written.
+    Before(u64),
     /// Every page can have any state.
     Scattered,
 }
@@ -242,6 +247,7 @@ impl Image {
     pub(super) fn settle(&mut self) {
         let layers = std::mem::take(&mut self.layers);
         self.save(layers);
+        self.number += 1;
     }
 
     /// The process that saw a failed fsync has exited: its unsaved data is saved by the next fsync. A restarted server
@@ -280,12 +286,51 @@ impl Image {
 
     /// Applies a power failure: gives the backing file one of its possible contents, or that of the last fsync without a
     /// generator.
-    pub(super) fn cut(&mut self, file: &File, mut rng: Option<&mut SeededRng>) -> io::Result<Loss> {
+    pub(super) fn cut(&mut self, file: &File, rng: Option<&mut SeededRng>) -> io::Result<Loss> {
+        match rng.filter(|_| !self.is_clean()) {
+            Some(rng) => self.cut_at(file, Progress::draw(&self.unsaved_pages(0..u64::MAX), rng), rng),
+            None => self.cut_at(file, Progress::Nothing, &mut SeededRng::default()),
+        }
+    }
+
+    /// Applies a power failure that keeps the first changed sectors, but not all of them.
+    pub(super) fn tear(&mut self, file: &File, rng: &mut SeededRng) -> io::Result<Loss> {
+        let changed = self.changed_sectors(file, 0..u64::MAX)?;
+        let first_lost = rng.pick(changed.get(1..).unwrap_or_default());
+        self.cut_at(file, first_lost.copied().map_or(Progress::Nothing, Progress::Before), rng)
+    }
+
+    /// The offsets of the sectors that differ from what is saved, in the pages of these bytes.
+    pub(super) fn changed_sectors(&self, file: &File, bytes: Range<u64>) -> io::Result<Vec<u64>> {
+        let size = file.metadata()?.len();
+        let mut changed = Vec::new();
+        for page in self.unsaved_pages(bytes.start / PAGE_BYTES..bytes.end.div_ceil(PAGE_BYTES)) {
+            let oldest = self.layers.iter().find_map(|layer| layer.pages.get(&page));
+            let saved = oldest.expect("invariant: a layer has the page").bytes();
+            let present = Page::read(file, size, page)?.bytes();
+
+            let differs = |at: &usize| saved[*at..][..SECTOR_BYTES] != present[*at..][..SECTOR_BYTES];
+            let sectors = (0..PAGE_LENGTH).step_by(SECTOR_BYTES).filter(differs);
+            changed.extend(sectors.map(|at| page * PAGE_BYTES + at as u64));
+        }
+        Ok(changed)
+    }
+
+    /// The numbers of the layers that are not saved. Its last one is that of the last change.
+    pub(super) fn unsaved(&self) -> Range<u64> {
+        self.layers.first().map_or(0..0, |oldest| oldest.number..self.number + 1)
+    }
+
+    fn unsaved_pages(&self, among: Range<u64>) -> BTreeSet<u64> {
+        self.layers.iter().flat_map(|layer| layer.pages.range(among.clone()).map(|(page, _)| *page)).collect()
+    }
+
+    fn cut_at(&mut self, file: &File, progress: Progress, rng: &mut SeededRng) -> io::Result<Loss> {
+        let pages = self.unsaved_pages(0..u64::MAX);
         let layers = std::mem::take(&mut self.layers);
         let Some(oldest) = layers.first() else { return Ok(Loss::default()) };
         let before = file.metadata()?.len();
-        let pages: BTreeSet<u64> = layers.iter().flat_map(|layer| layer.pages.keys().copied()).collect();
-        let progress = rng.as_deref_mut().map(|rng| Progress::draw(&pages, rng));
+        let mut keeps_some = false;
         let mut loss = Loss::default();
         let mut size = oldest.size;
         for page in pages {
@@ -296,11 +341,9 @@ impl Image {
             if versions.iter().all(|version| **version == present) {
                 continue;
             }
-            let left = match (progress, rng.as_deref_mut()) {
-                (Some(progress), Some(rng)) if !lost => progress.left(page, &versions, rng),
-                _ => versions[0].clone(),
-            };
+            let left = if lost { versions[0].clone() } else { progress.left(page, &versions, rng) };
             if left != *versions[0] {
+                keeps_some = true;
                 size = size.max(before.min((page + 1) * PAGE_BYTES));
             }
             if left == present {
@@ -313,6 +356,7 @@ impl Image {
         file.set_len(size)?;
         loss.bytes = before.saturating_sub(size);
         loss.files = u64::from(loss.pages > 0 || size != before);
+        loss.torn = u64::from(loss.pages > 0 && keeps_some);
         Ok(loss)
     }
 
@@ -359,13 +403,17 @@ impl Page {
     pub(super) fn read(file: &File, size: u64, page: u64) -> io::Result<Self> {
         let begin = page * PAGE_BYTES;
         let present = size.saturating_sub(begin).min(PAGE_BYTES);
+        if present == 0 {
+            return Ok(Self::Zero);
+        }
+
         let mut bytes = vec![0; PAGE_LENGTH];
         read_up_to(file, &mut bytes[..present as usize], begin)?;
         Ok(Self::of(bytes))
     }
 
     fn of(bytes: Vec<u8>) -> Self {
-        if bytes.iter().all(|&byte| byte == 0) { Self::Zero } else { Self::Bytes(bytes.into()) }
+        if bytes == [0; PAGE_LENGTH] { Self::Zero } else { Self::Bytes(bytes.into()) }
     }
 
     pub(super) fn bytes(&self) -> Vec<u8> {
@@ -402,6 +450,10 @@ impl Progress {
             Self::UpTo(limit) if page < limit => newest.clone(),
             Self::UpTo(limit) if page == limit => Page::torn(newest, oldest, rng.below(sectors + 1)),
             Self::Nothing | Self::UpTo(_) => oldest.clone(),
+            Self::Before(offset) => {
+                let written = offset.saturating_sub(page * PAGE_BYTES).min(PAGE_BYTES);
+                Page::torn(newest, oldest, written as usize / SECTOR_BYTES)
+            }
             Self::Scattered => {
                 let version = versions[rng.below(versions.len())];
                 let written = if rng.one_in(4) { rng.below(sectors + 1) } else { sectors };

@@ -9,6 +9,7 @@ use std::collections::{HashMap, VecDeque};
 use std::ffi::OsString;
 use std::fs;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -176,8 +177,19 @@ impl Journal {
 
     /// Applies a power failure: undoes all changes after a random one. Returns their number.
     pub(super) fn cut(&self, rng: &mut SeededRng) -> io::Result<u64> {
+        let unsaved = self.state.lock().entries.len();
+        self.cut_after(if rng.one_in(2) { 0 } else { rng.below(unsaved + 1) })
+    }
+
+    /// The numbers of the unsaved changes. Its end is that of the next one.
+    pub(super) fn unsaved(&self) -> Range<u64> {
+        let state = self.state.lock();
+        state.next - state.entries.len() as u64..state.next
+    }
+
+    /// Saves so many changes, and undoes the others. Returns their number.
+    pub(super) fn cut_after(&self, kept: usize) -> io::Result<u64> {
         let mut entries = std::mem::take(&mut self.state.lock().entries);
-        let kept = if rng.one_in(2) { 0 } else { rng.below(entries.len() + 1) };
         let lost = entries.split_off(kept.min(entries.len()));
         let count = lost.len() as u64;
         let mut remade = Remade::new();

@@ -6,6 +6,7 @@
 //!   `journal` the saved names, `failure` has the active faults, and `corruption` the corrupt bytes.
 //! * `disk_fault`, `damage` and `wrong_page` are the faults, with `probes` as their evidence.
 //! * `usage` records whether the node uses the disk at all.
+//! * [`recording`] logs all changes, and builds the states that a crash could have left from the log.
 //!
 //! In a power failure the processes are killed first. Then the disk is unmounted, so that the kernel writes mapped
 //! pages; unsaved changes are undone in the backing files; and the disk is mounted again. [`Promises`] defines what is
@@ -20,6 +21,8 @@ mod image;
 mod inodes;
 mod journal;
 pub(crate) mod probes;
+pub mod recording;
+pub mod tree;
 pub(crate) mod unsupported;
 mod usage;
 pub(crate) mod wrong_page;
@@ -37,7 +40,7 @@ use tokio::task::spawn_blocking;
 
 use crate::guardian::{Guardian, GuardianError, Mounter};
 use crate::rng::SeededRng;
-use filesystem::DiskFilesystem;
+use filesystem::{DiskFilesystem, Purpose};
 use usage::Access;
 
 pub(crate) use corruption::{Corruption, Form};
@@ -82,6 +85,7 @@ pub struct Disk {
     by_helper: bool,
     pub(crate) failures: Arc<Failures>,
     pub(crate) usage: Arc<Usage>,
+    purpose: parking_lot::Mutex<Purpose>,
     mounted: Mutex<Option<Mounted>>,
 }
 
@@ -118,14 +122,14 @@ impl Disk {
         self.usage.node_starts();
         match &*mounted {
             Some(present) => present.inodes.images().iter().for_each(|(_, image)| image.lock().forgive()),
-            None => *mounted = Some(self.begin(guardian).await?),
+            None => *mounted = Some(self.begin(guardian, self.inodes()?).await?),
         }
         Ok(())
     }
 
-    async fn begin(&self, guardian: &Guardian) -> Result<Mounted, DiskError> {
-        let inodes = self.inodes()?;
-        let filesystem = DiskFilesystem::new(Arc::clone(&inodes), Arc::clone(&self.failures));
+    async fn begin(&self, guardian: &Guardian, inodes: Arc<Inodes>) -> Result<Mounted, DiskError> {
+        let mut filesystem = DiskFilesystem::new(Arc::clone(&inodes), Arc::clone(&self.failures));
+        filesystem.purpose = self.purpose.lock().clone();
         let mounted = guardian.mount(&self.mount_point, self.by_helper).await;
         let (device, by) = mounted.map_err(|source| self.mount_error(source))?;
         // A separate thread serves the kernel. The mount has already decided which accounts can use the disk.
@@ -167,20 +171,26 @@ impl Disk {
         change: impl FnOnce(&Inodes) -> io::Result<T> + Send + 'static,
     ) -> Result<T, DiskError> {
         let mut mounted = self.mounted.lock().await;
+        let inodes = self.unmount(guardian, &mut mounted).await?.map_or_else(|| self.inodes(), Ok)?;
+
+        let changed = blocking(move || change(&inodes)).await.map_err(|source| self.io(source))?;
+        *mounted = Some(self.begin(guardian, self.inodes()?).await?);
+        Ok(changed)
+    }
+
+    /// Returns the files, if it was mounted.
+    async fn unmount(
+        &self,
+        guardian: &Guardian,
+        mounted: &mut Option<Mounted>,
+    ) -> Result<Option<Arc<Inodes>>, DiskError> {
         if mounted.is_some() {
             guardian.unmount(&self.mount_point).await.map_err(|source| self.mount_error(source))?;
         }
-        let (inodes, session) = match mounted.take() {
-            Some(Mounted { inodes, session, .. }) => (inodes, Some(session)),
-            None => (self.inodes()?, None),
-        };
-        let end = move || {
-            session.map_or(Ok(()), |session| ended_by_unmount(session.join()))?;
-            change(&inodes)
-        };
-        let changed = blocking(end).await.map_err(|source| self.io(source))?;
-        *mounted = Some(self.begin(guardian).await?);
-        Ok(changed)
+        let Some(Mounted { inodes, session, .. }) = mounted.take() else { return Ok(None) };
+
+        blocking(move || ended_by_unmount(session.join())).await.map_err(|source| self.io(source))?;
+        Ok(Some(inodes))
     }
 
     /// Moves the files to the mount point, where they are expected after the run. All processes must have exited.

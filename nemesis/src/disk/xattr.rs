@@ -5,6 +5,7 @@
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
 use fuser::ReplyXattr;
 use rustix::fs::XattrFlags;
@@ -39,6 +40,20 @@ pub(super) fn list(inode: &Inode) -> io::Result<Vec<u8>> {
     let length = rustix::fs::listxattr(inode.path(), &mut all[..])?;
     let names = all[..length].split_inclusive(|byte| *byte == 0);
     Ok(names.filter(|name| name.starts_with(NAMESPACE)).flatten().copied().collect())
+}
+
+/// Copies them between files of one file system, if that has any.
+pub(super) fn copy(from: &Path, to: &Path) {
+    let mut names = vec![0_u8; LIMIT_BYTES];
+    let length = rustix::fs::listxattr(from, &mut names[..]).unwrap_or(0);
+
+    for name in names[..length].split(|byte| *byte == 0).filter(|name| name.starts_with(NAMESPACE)) {
+        let mut value = vec![0; LIMIT_BYTES];
+        if let Ok(length) = rustix::fs::getxattr(from, name, &mut value[..]) {
+            // A read-only file with a second name has them already.
+            let _ = rustix::fs::setxattr(to, name, &value[..length], XattrFlags::empty());
+        }
+    }
 }
 
 /// Answers a caller whose buffer has `room` bytes. Without a buffer it asks for the length.

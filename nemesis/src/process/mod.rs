@@ -280,6 +280,13 @@ impl Processes {
         self.kill_and(node, Pace::Held, Pace::Powerless).await
     }
 
+    /// Kills a command of [`Self::execute`] whose caller has given up, and waits until its name is free.
+    pub async fn end_command(&self, name: &NodeId) {
+        if self.guardian.signal(name, NodeSignal::Kill).await.is_ok() {
+            self.exit_within(EXIT_LIMIT, &|state| state.commands.get(name).copied().flatten()).await;
+        }
+    }
+
     /// Sends `SIGKILL` with one pace of the disk, and sets another afterwards.
     async fn kill_and(&self, node: &NodeId, during: Pace, after: Pace) -> Result<Identity, ProcessError> {
         let identity = self.must_run(node)?;
@@ -312,7 +319,7 @@ impl Processes {
     }
 
     /// Makes sure that a node has no process.
-    pub(crate) async fn end(&self, node: &NodeId) -> Result<(), ProcessError> {
+    pub async fn end(&self, node: &NodeId) -> Result<(), ProcessError> {
         let Some(identity) = self.identity(node) else { return Ok(()) };
         // The process may exit by itself at the same moment; only its end matters.
         let killed = unless_ended(self.kill(node).await);
@@ -377,6 +384,11 @@ impl Processes {
     /// The last process of a node that exited, and its exit status.
     pub fn last_end(&self, node: &NodeId) -> Option<(Identity, ExitStatus)> {
         self.state.borrow().nodes.get(node).and_then(|state| state.last_end)
+    }
+
+    /// Lets a node that has no process count as one that was never started.
+    pub fn forget_exit(&self, node: &NodeId) {
+        self.modify(node, |state| state.last_end = None);
     }
 
     /// The exit status of a process of a node, if it was the last one that exited.

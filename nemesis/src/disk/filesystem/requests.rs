@@ -1,12 +1,13 @@
 //! Translates the requests of FUSE into operations of the file system, and their results into replies.
+//!
+//! A recording gets each change before the kernel gets the reply, so nothing that depends on it comes earlier.
 
-use std::cell::Cell;
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
+use std::thread;
 use std::time::{Duration, SystemTime};
 
 use fuser::{
@@ -14,12 +15,13 @@ use fuser::{
     LockOwner, OpenFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
     ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
-use rustix::fs::{AtFlags, Gid, Mode, OFlags, RenameFlags, Timestamps, Uid};
+use rustix::fs::{AtFlags, Gid, RenameFlags, Uid};
 use rustix::io::Errno;
 
-use super::DiskFilesystem;
+use super::{Attributes, DiskFilesystem, NewEntry, Purpose};
 use crate::disk::image::read_up_to;
-use crate::disk::inodes::{Inode, ROOT, kind, timestamp};
+use crate::disk::inodes::{ROOT, kind};
+use crate::disk::recording::{Change, DiskLog};
 use crate::disk::usage::Access;
 use crate::disk::xattr;
 
@@ -43,6 +45,67 @@ impl DiskFilesystem {
 
     fn entry(&self, reply: ReplyEntry, found: io::Result<FileAttr>) {
         answer!(self, reply, found, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+    }
+
+    fn log(&self) -> Option<&DiskLog> {
+        match &self.purpose {
+            Purpose::Recording(log) => Some(log),
+            Purpose::Faults | Purpose::Recovery => None,
+        }
+    }
+
+    fn record(&self, request: &Request, number: INodeNo, change: impl FnOnce() -> Change) {
+        if let Some(log) = self.log() {
+            log.changed(request.pid(), number.0, change());
+        }
+    }
+
+    fn make_for(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        entry: &NewEntry<u64>,
+    ) -> io::Result<FileAttr> {
+        let owner = (Uid::from_raw(request.uid()), Gid::from_raw(request.gid()));
+        let made = self.make(owner, parent, name, entry)?;
+        if let Some(log) = self.log() {
+            log.made(request.pid(), made.ino.0, (parent.0, name), entry, owner);
+        }
+        Ok(made)
+    }
+
+    fn remove_for(&self, request: &Request, parent: INodeNo, name: &OsStr, flags: AtFlags) -> io::Result<()> {
+        let removed = self.place(parent, name)?.stat()?.st_ino;
+        self.remove(parent, name, flags)?;
+        if let Some(log) = self.log() {
+            log.removed(request.pid(), removed, (parent.0, name), flags);
+        }
+        Ok(())
+    }
+
+    /// Saves a file or a directory, and answers after the simulated duration.
+    fn save(&self, request: &Request, number: INodeNo, data_only: bool, reply: ReplyEmpty) {
+        if matches!(self.purpose, Purpose::Recovery) && self.failures.has_power() {
+            let sync = self.begin_sync(number, data_only);
+            return self.done(reply, sync.and_then(|sync| sync.end(&self.inodes, true)));
+        }
+
+        let finish = match self.begin_save(number, data_only) {
+            Ok(finish) => finish,
+            Err(error) => return reply.error(self.refusal(error)),
+        };
+        let record_end = self.log().map(|log| log.sync_began(request.pid(), number.0, data_only));
+
+        thread::spawn(move || match finish() {
+            Ok(()) => {
+                if let Some(record_end) = record_end {
+                    record_end();
+                }
+                reply.ok();
+            }
+            Err(error) => reply.error(error.into()),
+        });
     }
 
     /// The error for the node. A lack of descriptors is recorded, because it is not the node's.
@@ -77,7 +140,7 @@ impl Filesystem for DiskFilesystem {
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         mode: Option<u32>,
         uid: Option<u32>,
@@ -97,17 +160,13 @@ impl Filesystem for DiskFilesystem {
             let inode = self.inodes.get(ino.0)?;
             if let Some(length) = size {
                 self.resize(&inode, length)?;
+                self.record(request, ino, || Change::Resize(length));
             }
-            if uid.is_some() || gid.is_some() {
-                let (uid, gid) = (uid.map(Uid::from_raw), gid.map(Gid::from_raw));
-                rustix::fs::chownat(&*inode, "", uid, gid, AtFlags::EMPTY_PATH)?;
-            }
-            if let Some(mode) = mode {
-                std::fs::set_permissions(inode.path(), std::fs::Permissions::from_mode(mode))?;
-            }
-            if atime.is_some() || mtime.is_some() {
-                let times = Timestamps { last_access: timestamp(atime), last_modification: timestamp(mtime) };
-                rustix::fs::utimensat(rustix::fs::CWD, inode.path(), &times, AtFlags::empty())?;
+
+            let attributes = Attributes { mode, uid, gid, atime, mtime };
+            if attributes != Attributes::default() {
+                attributes.set(&inode)?;
+                self.record(request, ino, || Change::Attributes(attributes));
             }
             self.attributes_of(ino)
         };
@@ -130,32 +189,28 @@ impl Filesystem for DiskFilesystem {
         rdev: u32,
         reply: ReplyEntry,
     ) {
-        let (kind, mode) = (rustix::fs::FileType::from_raw_mode(mode), Mode::from_raw_mode(mode));
-        let make = |directory: &Inode| rustix::fs::mknodat(directory, name, kind, mode, rdev.into());
-        self.entry(reply, self.make(request, (parent, name), true, &make));
+        self.entry(reply, self.make_for(request, parent, name, &NewEntry::Special { mode, device: rdev }));
     }
 
     fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
-        let make = |directory: &Inode| rustix::fs::mkdirat(directory, name, Mode::from_raw_mode(mode));
-        self.entry(reply, self.make(request, (parent, name), true, &make));
+        self.entry(reply, self.make_for(request, parent, name, &NewEntry::Directory { mode }));
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        self.done(reply, self.remove(parent, name, AtFlags::empty()));
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.done(reply, self.remove_for(request, parent, name, AtFlags::empty()));
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        self.done(reply, self.remove(parent, name, AtFlags::REMOVEDIR));
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.done(reply, self.remove_for(request, parent, name, AtFlags::REMOVEDIR));
     }
 
     fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
-        let make = |directory: &Inode| rustix::fs::symlinkat(target, directory, name);
-        self.entry(reply, self.make(request, (parent, name), true, &make));
+        self.entry(reply, self.make_for(request, parent, name, &NewEntry::Symlink(target.to_owned())));
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         newparent: INodeNo,
@@ -164,16 +219,29 @@ impl Filesystem for DiskFilesystem {
         reply: ReplyEmpty,
     ) {
         let flags = RenameFlags::from_bits_retain(flags.bits());
-        let rename = || self.rename_file(self.place(parent, name)?, self.place(newparent, newname)?, flags);
+        let rename = || {
+            let from = self.place(parent, name)?;
+            let to = self.place(newparent, newname)?;
+            let moved = from.stat()?.st_ino;
+            let replaced = to.stat().ok().map(|stat| stat.st_ino);
+
+            self.rename_file(from, to, flags)?;
+            if let Some(log) = self.log() {
+                log.renamed(
+                    request.pid(),
+                    moved,
+                    [(parent.0, name), (newparent.0, newname)],
+                    replaced,
+                    flags,
+                );
+            }
+            Ok(())
+        };
         self.done(reply, rename());
     }
 
     fn link(&self, request: &Request, ino: INodeNo, newparent: INodeNo, newname: &OsStr, reply: ReplyEntry) {
-        let make = |directory: &Inode| {
-            let inode = self.inodes.get(ino.0).map_err(|_| Errno::STALE)?;
-            rustix::fs::linkat(rustix::fs::CWD, inode.path(), directory, newname, AtFlags::SYMLINK_FOLLOW)
-        };
-        self.entry(reply, self.make(request, (newparent, newname), false, &make));
+        self.entry(reply, self.make_for(request, newparent, newname, &NewEntry::Link(ino.0)));
     }
 
     fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -191,16 +259,8 @@ impl Filesystem for DiskFilesystem {
         flags: i32,
         reply: ReplyCreate,
     ) {
-        let exclusive = if flags & libc::O_EXCL == 0 { OFlags::empty() } else { OFlags::EXCL };
-        let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC | exclusive;
-        let file = Cell::new(None);
-        let create = |at: &Inode| rustix::fs::openat(at, name, flags, Mode::from_raw_mode(mode));
-        let made = self.make(request, (parent, name), true, &|at| create(at).map(|new| file.set(Some(new))));
-        if let (Ok(attr), Some(file)) = (&made, file.take())
-            && let Ok(inode) = self.inodes.get(attr.ino.0)
-        {
-            inode.created_by(file);
-        }
+        let file = NewEntry::File { mode, is_exclusive: flags & libc::O_EXCL != 0 };
+        let made = self.make_for(request, parent, name, &file);
         answer!(self, reply, made, attr => {
             reply.created(&REMEMBERED, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
         });
@@ -230,7 +290,7 @@ impl Filesystem for DiskFilesystem {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         _: FileHandle,
         offset: u64,
@@ -244,32 +304,31 @@ impl Filesystem for DiskFilesystem {
         let may_be_short = !flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let written = self.write_file(ino, offset, data, may_be_short);
         answer!(self, reply, written, count => {
+            self.record(request, ino, || Change::Write { offset, data: data[..count].into(), is_mapped: !may_be_short });
             reply.written(u32::try_from(count).expect("invariant: no more than was asked for"));
         });
     }
 
     fn flush(&self, _: &Request, ino: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        // Killed processes close their files too, but then nothing is written.
-        if let Ok(inode) = self.inodes.get(ino.0)
-            && self.failures.has_power()
-            && self.inodes.journal.is_none()
-        {
-            inode.image().closed();
+        self.close(ino);
+        if let Some(log) = self.log() {
+            log.closed(ino.0);
         }
         reply.ok();
     }
 
-    fn fsync(&self, _: &Request, ino: INodeNo, _: FileHandle, datasync: bool, reply: ReplyEmpty) {
-        self.save(ino, datasync, reply);
+    fn fsync(&self, request: &Request, ino: INodeNo, _: FileHandle, datasync: bool, reply: ReplyEmpty) {
+        self.save(request, ino, datasync, reply);
     }
 
-    fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        match &self.inodes.journal {
-            // The names are the data of a directory: ext4, XFS and Btrfs save them in an `fdatasync`, too.
-            Some(_) => self.save(ino, false, reply),
-            // Names are saved at once.
-            None => reply.ok(),
+    fn fsyncdir(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        // Without a journal names are saved at once.
+        if self.inodes.journal.is_none() && self.log().is_none() {
+            return reply.ok();
         }
+
+        // The names are the data of a directory: ext4, XFS and Btrfs save them in an `fdatasync`, too.
+        self.save(request, ino, false, reply);
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -331,7 +390,7 @@ impl Filesystem for DiskFilesystem {
 
     fn setxattr(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         name: &OsStr,
         value: &[u8],
@@ -339,16 +398,20 @@ impl Filesystem for DiskFilesystem {
         _: u32,
         reply: ReplyEmpty,
     ) {
-        self.done(reply, self.inodes.get(ino.0).and_then(|inode| xattr::set(&inode, name, value, flags)));
+        let set = self.inodes.get(ino.0).and_then(|inode| xattr::set(&inode, name, value, flags));
+        let change = || Change::Xattr { name: name.to_owned(), value: Some(value.into()) };
+        self.done(reply, set.map(|()| self.record(request, ino, change)));
     }
 
-    fn removexattr(&self, _: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        self.done(reply, self.inodes.get(ino.0).and_then(|inode| xattr::remove(&inode, name)));
+    fn removexattr(&self, request: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let removed = self.inodes.get(ino.0).and_then(|inode| xattr::remove(&inode, name));
+        let change = || Change::Xattr { name: name.to_owned(), value: None };
+        self.done(reply, removed.map(|()| self.record(request, ino, change)));
     }
 
     fn fallocate(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         _: FileHandle,
         offset: u64,
@@ -356,9 +419,8 @@ impl Filesystem for DiskFilesystem {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        self.done(
-            reply,
-            self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode)),
-        );
+        let allocated = self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode));
+        let change = || Change::Allocate { offset, length, mode };
+        self.done(reply, allocated.map(|()| self.record(request, ino, change)));
     }
 }

@@ -1,0 +1,260 @@
+//! Sorts the crash states of a recording into classes of similar ones.
+//!
+//! A class is the kind of crash, the last call, its file, and the *shape* of the disk: which files exist once or
+//! several times, have unsynced data, or are empty. Numbers in names are ignored, so classes do not depend on
+//! the recording. Of successive points with the same state only the last one counts.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::io;
+use std::path::Path;
+
+use history::{Nanos, Roles};
+use internal::crash::Crash;
+
+use super::replay::Replay;
+use super::{Change, CrashState, Entry, FileId, Recording};
+use crate::disk::image::PAGE_BYTES;
+use crate::disk::tree;
+
+/// A word of this length with a digit and both cases is taken for a random id.
+const ID_CHARS: usize = 4;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Class {
+    pub crash: Crash,
+    /// Whether no write was acknowledged yet.
+    pub is_first_start: bool,
+    /// A hash of the node's role, the last call and its file.
+    pub call: u64,
+    pub shape: u64,
+}
+
+/// The states of each class, with the seed 0.
+pub type Classes = BTreeMap<Class, Vec<CrashState>>;
+
+impl Recording {
+    /// Finds the states of all crashes up to the `strongest`, with a replay in the directory `scratch`.
+    ///
+    /// # Errors
+    /// Also when the replay does not end with the files that the disks have. So no state may be restored before.
+    pub fn classes(
+        &self,
+        strongest: Crash,
+        roles: &Roles,
+        first_write: Nanos,
+        scratch: &Path,
+    ) -> io::Result<Classes> {
+        let mut classes = Classes::new();
+        for (disk, (node, real)) in self.disks.iter().enumerate() {
+            let ordered = scratch.join("ordered");
+            let strict =
+                strongest.is_strict().then(|| Replay::new(self, disk, &scratch.join("strict"), true));
+            let mut survey = Survey {
+                ordered: Replay::new(self, disk, &ordered, false)?,
+                strict: strict.transpose()?,
+                files: HashMap::new(),
+                shape: Shape::default(),
+            };
+
+            let role = roles.position_of(node);
+            let mut last_call = 0;
+            let own = self.entries.iter().enumerate().filter(|(_, entry)| entry.disk == disk);
+            for (point, next) in own.map(|(at, entry)| (at, Some(entry))).chain([(self.entries.len(), None)])
+            {
+                let is_set_up = point < self.first_point;
+                let crashes = survey.crashes_before(next, self.gaps.allow_kill(point));
+
+                for crash in crashes.filter(|crash| *crash <= strongest && !is_set_up) {
+                    let class = Class {
+                        crash,
+                        is_first_start: self.time(point) < first_write,
+                        call: last_call,
+                        shape: survey.shape.hash(crash),
+                    };
+                    classes.entry(class).or_default().push(CrashState { point, disk, crash, seed: 0 });
+                }
+
+                let Some(entry) = next else { break };
+                survey.apply(point, entry, is_set_up)?;
+                if entry.change.is_visible() {
+                    last_call = hash((role, entry.change.call(), without_numbers(entry.path_afterwards())));
+                }
+            }
+
+            if let Some(file) = first_difference(&ordered, &real.backing)? {
+                return Err(io::Error::other(format!(
+                    "the replay of {node} differs from its data directory in `{file}`; unless a program has changed \
+                     the folder `disk` of the node, this is a bug of shakedown"
+                )));
+            }
+        }
+
+        tree::remove(scratch)?;
+        Ok(classes)
+    }
+}
+
+fn first_difference(one: &Path, other: &Path) -> io::Result<Option<String>> {
+    let one = tree::digests(one)?;
+    let other = tree::digests(other)?;
+    let differing = one.keys().chain(other.keys()).find(|path| one.get(*path) != other.get(*path));
+    Ok(differing.map(|path| path.display().to_string()))
+}
+
+/// Follows one disk through the recording.
+struct Survey<'a> {
+    ordered: Replay<'a>,
+    strict: Option<Replay<'a>>,
+    files: HashMap<FileId, FileState>,
+    shape: Shape,
+}
+
+struct FileState {
+    /// A hash of its path without numbers, as of its last change.
+    name: u64,
+    is_empty: bool,
+    is_unsynced: bool,
+    /// Whether it relies on what ext4 saves without an fsync.
+    needs_ordered_disk: bool,
+    /// The offsets of the first and the last sector that were changed since it was last saved completely.
+    changed: Option<(u64, u64)>,
+}
+
+impl Survey<'_> {
+    /// The crashes whose state differs from that of weaker ones, and ends with the next change.
+    fn crashes_before(&self, next: Option<&Entry>, allows_kill: bool) -> impl Iterator<Item = Crash> + use<> {
+        let next = next.map(|entry| &entry.change);
+        let changes_contents = next.is_some_and(Change::is_visible);
+        let changes_anything = !matches!(next, Some(Change::BeginSync { .. }));
+        let may_save = changes_anything && !matches!(next, Some(Change::Write { .. }));
+        let ends_sync = matches!(next, Some(Change::EndSync { .. }) | None);
+
+        let unsynced = self.shape.all.unsynced;
+        let last = self.ordered.written_last.and_then(|file| self.files.get(&file)?.changed);
+        let has_sectors = last.is_some_and(|(first, last)| first < last);
+        let has_pages = last.is_some_and(|(first, last)| first / PAGE_BYTES < last / PAGE_BYTES);
+        let names =
+            self.strict.as_ref().and_then(Replay::journal).map_or(0, |journal| journal.unsaved().count());
+
+        let all = [
+            (if allows_kill { Crash::Kill } else { Crash::Kept }, changes_contents),
+            (Crash::Lost, may_save && unsynced > 0),
+            (Crash::Reordered, changes_anything && last.is_some() && unsynced > 1),
+            (Crash::Torn, changes_anything && has_sectors),
+            (Crash::Scattered, may_save && (has_pages || unsynced > 1)),
+            (Crash::StrictData, may_save && self.shape.all.needing_ordered_disk > 0),
+            (Crash::StrictNames, ends_sync && names > 0),
+            (Crash::StrictSomeNames, ends_sync && names > 1),
+        ];
+        all.into_iter().filter_map(|(crash, is_new)| is_new.then_some(crash))
+    }
+
+    fn apply(&mut self, point: usize, entry: &Entry, is_set_up: bool) -> io::Result<()> {
+        for replay in [&mut self.ordered].into_iter().chain(&mut self.strict) {
+            replay.advance_to(point + 1)?;
+        }
+
+        for file in [entry.file].into_iter().chain(entry.unlinked()) {
+            let before = self.files.remove(&file);
+            before.iter().for_each(|state| self.shape.add(state, -1));
+            let Some(inode) = self.ordered.inode(file)? else { continue };
+
+            let is_unsynced = !is_set_up && !inode.image().is_clean();
+            let strict = self.strict.as_ref().map_or(Ok(None), |replay| replay.inode(file))?;
+            let is_strictly_unsynced = !is_set_up && strict.is_some_and(|inode| !inode.image().is_clean());
+
+            let mut changed = before.and_then(|state| state.changed).filter(|_| is_unsynced);
+            if is_unsynced && let Change::Write { offset, data, .. } = &entry.change {
+                for sector in
+                    inode.image().changed_sectors(inode.file()?, *offset..offset + data.len() as u64)?
+                {
+                    let (first, last) = changed.unwrap_or((sector, sector));
+                    changed = Some((first.min(sector), last.max(sector)));
+                }
+            }
+
+            let state = FileState {
+                name: hash(without_numbers(entry.path_afterwards())),
+                is_empty: inode.stat()?.st_size == 0,
+                is_unsynced,
+                needs_ordered_disk: is_strictly_unsynced && !is_unsynced,
+                changed,
+            };
+            self.shape.add(&state, 1);
+            self.files.insert(file, state);
+        }
+        Ok(())
+    }
+}
+
+#[derive(Default)]
+struct FileCounts {
+    files: i64,
+    empty: i64,
+    unsynced: i64,
+    needing_ordered_disk: i64,
+}
+
+/// Its hashes are the exclusive or of one hash for each name, so a change does not visit the other files.
+#[derive(Default)]
+struct Shape {
+    all: FileCounts,
+    by_name: HashMap<u64, FileCounts>,
+    of_names: u64,
+    of_unsynced: u64,
+}
+
+impl Shape {
+    fn add(&mut self, file: &FileState, count: i64) {
+        self.toggle(file.name);
+        for counts in [&mut self.all, self.by_name.entry(file.name).or_default()] {
+            counts.files += count;
+            counts.empty += count * i64::from(file.is_empty);
+            counts.unsynced += count * i64::from(file.is_unsynced);
+            counts.needing_ordered_disk += count * i64::from(file.needs_ordered_disk);
+        }
+        self.toggle(file.name);
+    }
+
+    /// Puts a name into the hashes, or takes it out.
+    fn toggle(&mut self, name: u64) {
+        let Some(counts) = self.by_name.get(&name).filter(|counts| counts.files > 0) else { return };
+        self.of_names ^= hash((name, counts.files > 1, counts.empty > 0));
+        if counts.unsynced > 0 {
+            self.of_unsynced ^= hash(name);
+        }
+    }
+
+    fn hash(&self, crash: Crash) -> u64 {
+        if crash <= Crash::Kept { self.of_names } else { self.of_names ^ self.of_unsynced }
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+/// A path or a message with `#` in place of each number and id.
+pub fn without_numbers(text: &str) -> String {
+    let characters: Vec<char> = text.chars().collect();
+    let mut result = String::new();
+
+    for word in characters.chunk_by(|one, next| one.is_ascii_alphanumeric() && next.is_ascii_alphanumeric()) {
+        let has = |such: fn(&char) -> bool| word.iter().any(such);
+        let is_random =
+            word.len() >= ID_CHARS && has(char::is_ascii_uppercase) && has(char::is_ascii_lowercase);
+        let is_hexadecimal =
+            word.strip_prefix(&['0', 'x']).unwrap_or(word).iter().all(char::is_ascii_hexdigit);
+        let is_id = has(char::is_ascii_digit) && (is_random || is_hexadecimal);
+
+        for character in word {
+            if !is_id && !character.is_ascii_digit() {
+                result.push(*character);
+            } else if !result.ends_with('#') {
+                result.push('#');
+            }
+        }
+    }
+    result
+}

@@ -1,0 +1,183 @@
+//! The file operations around a cut, and what the crash has made of each. That is read from the model and from
+//! the files before and after the crash, so it cannot disagree with the state.
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use internal::crash::{FileOperation, Survival};
+
+use super::replay::Replay;
+use super::{Change, CrashState, Entry, Recording};
+use crate::disk::image::{SECTOR_BYTES, read_up_to};
+use crate::disk::journal::Journal;
+use crate::disk::tree;
+
+/// The operations that are shown right before the cut, and after it.
+const BEFORE: usize = 12;
+const AFTER: usize = 5;
+/// The most operations that are shown of the earlier ones that were not synced.
+const EARLIER: usize = 12;
+
+/// An operation before the cut.
+struct Done<'a> {
+    position: usize,
+    entry: &'a Entry,
+    /// The layer of the file's image that it has changed.
+    layer: Option<u64>,
+    /// Its entry in the journal.
+    journaled: Option<u64>,
+}
+
+impl Recording {
+    /// Builds the state in the directory `scratch`, and removes that again.
+    pub fn excerpt(&self, state: CrashState, scratch: &Path) -> io::Result<Vec<FileOperation>> {
+        let is_strict = state.crash.is_strict();
+        let mut whole = Replay::new(self, state.disk, &scratch.join("whole"), is_strict)?;
+        let mut crashed = Replay::new(self, state.disk, &scratch.join("crashed"), is_strict)?;
+        crashed.advance_to(state.point)?;
+        let lost_names = crashed.crash(state)?.names;
+
+        let is_own_call =
+            |(_, entry): &(usize, &Entry)| entry.disk == state.disk && entry.change.call().is_some();
+        let mut calls = self.entries.iter().enumerate().filter(is_own_call).peekable();
+        let mut done = Vec::new();
+        while let Some((position, entry)) = calls.next_if(|(position, _)| *position < state.point) {
+            done.push(Done::by(&mut whole, position, entry)?);
+        }
+        whole.advance_to(state.point)?;
+
+        let mut operations = Vec::new();
+        for (number, one) in (1..).zip(&done) {
+            let (survival, lost) = one.survival(&whole, &crashed, lost_names)?;
+            operations.push(FileOperation { lost, ..one.entry.operation(number, survival) });
+        }
+        let mut shown = most_telling(operations);
+
+        let later = (done.len() + 1..).zip(calls.take(AFTER));
+        shown.extend(later.map(|(number, (_, entry))| entry.operation(number, Survival::NotReached)));
+        tree::remove(scratch)?;
+        Ok(shown)
+    }
+}
+
+/// The last operations, and before them the first of each kind that was not synced.
+fn most_telling(mut operations: Vec<FileOperation>) -> Vec<FileOperation> {
+    let last = operations.split_off(operations.len().saturating_sub(BEFORE));
+
+    let mut seen = std::collections::HashSet::new();
+    operations.retain(|one| {
+        one.survival != Survival::Synced && seen.insert((one.path.clone(), one.call, one.survival as u8))
+    });
+    operations.sort_by_key(|one| (one.survival != Survival::Torn, one.survival != Survival::Lost));
+    operations.truncate(EARLIER);
+    operations.sort_by_key(|one| one.number);
+
+    [operations, last].concat()
+}
+
+impl<'a> Done<'a> {
+    fn by(replay: &mut Replay<'_>, position: usize, entry: &'a Entry) -> io::Result<Self> {
+        let next_in_journal = |replay: &Replay<'_>| replay.journal().map(|journal| journal.unsaved().end);
+        let before = next_in_journal(replay);
+        replay.advance_to(position + 1)?;
+        let journaled = before.filter(|_| next_in_journal(replay) != before);
+
+        let changes_image = match entry.change {
+            Change::Write { .. } => true,
+            Change::Resize(_) | Change::Allocate { .. } => replay.journal().is_some(),
+            _ => false,
+        };
+        let inode = replay.inode(entry.file)?.filter(|_| changes_image);
+        let layer = inode.and_then(|inode| inode.image().unsaved().next_back());
+        Ok(Self { position, entry, layer, journaled })
+    }
+
+    /// Also returns the lost parts of a torn write.
+    fn survival(
+        &self,
+        whole: &Replay<'_>,
+        crashed: &Replay<'_>,
+        lost_names: u64,
+    ) -> io::Result<(Survival, Vec<Range<u64>>)> {
+        let plain = |survival| Ok((survival, Vec::new()));
+        if whole.syncs.contains_key(&self.position) {
+            return plain(Survival::Unfinished);
+        }
+        if let Some((number, unsaved)) = self.journaled.zip(whole.journal().map(Journal::unsaved)) {
+            return match unsaved.contains(&number) {
+                false => plain(Survival::Synced),
+                true if number < unsaved.end - lost_names => plain(Survival::Kept),
+                true => plain(Survival::Lost),
+            };
+        }
+
+        let before = whole.inode(self.entry.file)?.zip(self.layer);
+        let Some((before, _)) = before.filter(|(inode, layer)| inode.image().unsaved().contains(layer))
+        else {
+            return plain(Survival::Synced);
+        };
+        let (Some(after), Change::Write { offset, data, .. }) =
+            (crashed.inode(self.entry.file)?, &self.entry.change)
+        else {
+            return plain(Survival::Lost);
+        };
+
+        // Sectors that the write has left as they were say nothing.
+        let written = *offset..offset + data.len() as u64;
+        let mut lost: Vec<Range<u64>> = Vec::new();
+        let mut keeps_some = false;
+        for sector in before.image().changed_sectors(before.file()?, written.clone())? {
+            let part = sector.max(written.start)..written.end.min(sector + SECTOR_BYTES as u64);
+            if part.is_empty() {
+                continue;
+            }
+
+            if read(before.file()?, &part)? == read(after.file()?, &part)? {
+                keeps_some = true;
+            } else if let Some(last) = lost.last_mut().filter(|last| last.end == part.start) {
+                last.end = part.end;
+            } else {
+                lost.push(part);
+            }
+        }
+
+        let is_cut_off = after.file()?.metadata()?.len() < written.end.min(before.file()?.metadata()?.len());
+        match (keeps_some, lost.is_empty()) {
+            (true, false) => Ok((Survival::Torn, lost)),
+            (false, false) => plain(Survival::Lost),
+            (false, true) if is_cut_off => plain(Survival::Lost),
+            (_, true) => plain(Survival::Kept),
+        }
+    }
+}
+
+fn read(file: &std::fs::File, part: &Range<u64>) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; (part.end - part.start) as usize];
+    let count = read_up_to(file, &mut bytes, part.start)?;
+    bytes.truncate(count);
+    Ok(bytes)
+}
+
+impl Entry {
+    fn operation(&self, number: usize, survival: Survival) -> FileOperation {
+        let (offset, bytes) = match &self.change {
+            Change::Write { offset, data, .. } => (Some(*offset), Some(data.len() as u64)),
+            Change::Allocate { offset, length, .. } => (Some(*offset), Some(*length)),
+            Change::Resize(length) => (None, Some(*length)),
+            _ => (None, None),
+        };
+
+        FileOperation {
+            number,
+            time_ns: self.time.0,
+            call: self.change.call().expect("invariant: only calls are shown"),
+            path: self.path.to_string(),
+            to: matches!(self.change, Change::Rename { .. }).then(|| self.path_afterwards().to_owned()),
+            offset,
+            bytes,
+            survival,
+            lost: Vec::new(),
+        }
+    }
+}
