@@ -18,6 +18,7 @@ mod not_recovered;
 mod questions;
 mod reading;
 mod roles;
+pub(crate) mod sweep;
 mod terms;
 mod untested;
 
@@ -171,6 +172,10 @@ pub(crate) fn run_as(
     unrecorded: &Unrecorded,
 ) -> anyhow::Result<(CheckReport, Recorded)> {
     let record = Record::read(paths)?;
+    if record.crashes.is_some() {
+        return sweep::report(paths, record.info, claim);
+    }
+
     let workload = recorded_workload(&record, paths)?;
     if let Some(claim) = claim.filter(|_| record.own_workload.is_some()) {
         let name = workload.name();

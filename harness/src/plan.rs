@@ -20,6 +20,7 @@ mod nodes;
 mod options;
 pub(crate) mod own_workload;
 mod recorded;
+pub(crate) mod sweep;
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -39,6 +40,7 @@ use workloads::own::Definition;
 use self::about::Labels;
 use crate::durations::typed_time;
 use crate::shell::{quoted, quoted_path};
+use crate::store::SweepOptions;
 use crate::{digest, spelling};
 pub(crate) use applicable::SHARED_SET;
 pub(crate) use faults::{Missing, events, parse_nemeses, separated};
@@ -105,6 +107,9 @@ pub(crate) struct Plan {
     pub(crate) seed: u64,
     #[serde(flatten)]
     pub(crate) options: Options,
+    /// Set for `shakedown crashes`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sweep: Option<SweepOptions>,
     pub(crate) schedule: Vec<ScheduledFault>,
     pub(crate) expect: Named<Expect>,
     /// Another build of the target.
@@ -191,7 +196,7 @@ impl Plan {
             [] => Scripts::load(&self.nemesis).is_ok_and(|scripts| scripts.need_disks()),
             schedule => schedule.iter().any(nemesis::scenario::needs_disks),
         };
-        scenarios_do || self.nemesis.iter().any(Nemesis::needs_disks)
+        self.sweep.is_some() || scenarios_do || self.nemesis.iter().any(Nemesis::needs_disks)
     }
 
     /// The planned time of the load; what the run has to cover is measured by it.
@@ -297,7 +302,9 @@ impl Plan {
 
         let Self { rate, concurrency, seed, .. } = self;
         let workload = self.target.typed_workload(self.workload.name());
-        let mut command = format!("shakedown run {} --workload {workload}", quoted(&target));
+        let name = if self.sweep.is_some() { "crashes" } else { "run" };
+        let mut command = format!("shakedown {name} {} --workload {workload}", quoted(&target));
+        command.extend(self.sweep.map(sweep::command_line));
         let nodes = NodeCounts::of(&self.roles(), self.nodes.len());
         command += &format!(" --nemesis {} --nodes {nodes}", quoted(&nemesis));
         command += &format!(" --time-limit {} --rate {rate}", typed_time(self.time_limit_ms));

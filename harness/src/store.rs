@@ -21,7 +21,7 @@ use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(crate) use self::record::{Evidence, Record, RecordedAccess, RecordedOptions};
+pub(crate) use self::record::{Evidence, Record, RecordedAccess, RecordedOptions, SweepOptions};
 use crate::files;
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.
@@ -130,7 +130,9 @@ impl OpenRun {
 
 /// Compresses the recorded history and the traces of the nodes.
 pub(crate) fn compress(paths: &RunPaths, nodes: &[NodeId]) -> io::Result<()> {
-    compress_file(&paths.history_plain(), &paths.history_compressed())?;
+    if paths.history_plain().exists() {
+        compress_file(&paths.history_plain(), &paths.history_compressed())?;
+    }
     for node in nodes.iter().filter(|node| paths.trace_plain(node).exists()) {
         compress_file(&paths.trace_plain(node), &paths.trace_compressed(node))?;
     }

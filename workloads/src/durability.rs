@@ -56,11 +56,15 @@ pub struct Written {
     pub outcome: Outcome,
 }
 
+/// The final read for an operation, if that is a write.
+pub fn read_of(function: &str, key: Option<String>) -> Option<Template> {
+    key.filter(|_| function == "write").map(|key| Request::Read { key }.into())
+}
+
 /// The keys of all writes, the acknowledged ones first.
 pub fn written(operations: &Operations) -> Vec<Written> {
-    let writes = operations.iter().filter(|operation| operation.f == "write");
-    let mut keys = Vec::from_iter(writes.filter_map(|write| {
-        Some(Written { read: Request::Read { key: write.key? }.into(), outcome: write.outcome })
+    let mut keys = Vec::from_iter(operations.iter().filter_map(|operation| {
+        Some(Written { read: read_of(&operation.f, operation.key)?, outcome: operation.outcome })
     }));
 
     keys.sort_by_key(|key| key.outcome != Outcome::Ok);

@@ -50,6 +50,9 @@ struct Cli {
 enum Command {
     /// Run a workload against a cluster under faults, check the history, write a report
     Run(Box<Arguments>),
+    /// Record a server, then restart it from the states that a crash could have left
+    #[command(mut_args(crate::plan::sweep::for_help), long_about = None)]
+    Crashes(Box<Arguments>),
     /// Run many combinations of targets, workloads and faults, and write one report
     Campaign(Box<campaign::Args>),
     /// Compare two campaigns or runs: failures, latency, throughput, time without service
@@ -150,6 +153,7 @@ fn parse() -> anyhow::Result<Command> {
 fn perform(command: Command) -> anyhow::Result<u8> {
     match command {
         Command::Run(args) => run::main(*args),
+        Command::Crashes(_) => run::crashes(),
         Command::Campaign(args) => campaign::main(*args),
         Command::Compare(args) => compare::main(&args),
         Command::PlannedRun { parent, run } => run::planned(parent, *run),

@@ -14,7 +14,7 @@ use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_en
 
 use crate::durations::duration;
 use crate::exit::{most_severe, usage};
-use crate::plan::{Plan, addresses, of_the_load};
+use crate::plan::{NodeCounts, Plan, addresses, of_the_load};
 use crate::progress::Progress;
 use crate::run;
 use crate::store::{Record, read_json};
@@ -66,7 +66,20 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     }
 
     addresses::check(&plan, args.yes)?;
-    plan.binary = args.binary.clone().or(plan.binary);
+    let why = "a sweep has no schedule, and its findings have the weakest crash already";
+    ensure!(
+        plan.sweep.is_none() || !(args.shrink || args.resolved),
+        usage(format!("--shrink, --resolved: {why}"))
+    );
+
+    if let Some(binary) = &args.binary {
+        // A description may name its server apart from the command.
+        plan.target =
+            plan.target.with_choice(plan.options.setting.as_deref(), Some(binary)).map_err(usage)?;
+        plan.nodes =
+            NodeCounts::of(&record.origin.roles, plan.nodes.len()).nodes(&*plan.target).map_err(usage)?;
+        plan.binary = Some(binary.clone());
+    }
     let has_upgrade = plan.upgrade_to.is_some();
     ensure!(has_upgrade || args.upgrade_to.is_none(), usage("--upgrade-to: the run has no fault `upgrade`"));
     plan.upgrade_to = args.upgrade_to.clone().or(plan.upgrade_to);

@@ -1,4 +1,4 @@
-//! `shakedown run`: the command line becomes a plan; the plan is run.
+//! `shakedown run` and `shakedown crashes`: the command line becomes a plan; the plan is run.
 
 use std::ffi::OsString;
 
@@ -8,7 +8,7 @@ use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
 use crate::plan::arguments::{Arguments, completed, parsed, plan};
 use crate::plan::binary::Binaries;
-use crate::plan::{Plan, addresses, events, missing};
+use crate::plan::{Plan, addresses, events, missing, sweep};
 use crate::progress::Progress;
 use crate::{exit, run};
 
@@ -17,6 +17,16 @@ const COMMAND_WORDS: usize = 2;
 
 pub(super) fn main(args: Arguments) -> anyhow::Result<u8> {
     after(COMMAND_WORDS, args)
+}
+
+pub(super) fn crashes() -> anyhow::Result<u8> {
+    let mut words = vec![sweep::FLAG.to_owned()];
+    for word in std::env::args_os().skip(COMMAND_WORDS) {
+        words.push(
+            word.into_string().map_err(|word| exit::usage(format!("{} is not UTF-8", word.display())))?,
+        );
+    }
+    line(&words)
 }
 
 /// One run of a campaign, which ends with the process that started it.
@@ -69,6 +79,15 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     }
     for role in plan.roles().all().iter().filter(|role| !role.name.is_empty()) {
         line("Role", &role_summary(role, &binaries));
+    }
+    if plan.sweep.is_some() {
+        let roles = plan.roles();
+        let operations = roles.all().iter().flat_map(|role| plan.target.control_of(&role.name).operations());
+        let operations = operations.collect::<Vec<_>>().join(", ");
+        line("Maintenance", if operations.is_empty() { "none; see [operations]" } else { &operations });
+        line("Crashes", &format!("up to {}", plan.strongest_crash().description()));
+        line("Command", &plan.repro());
+        return Ok(exit::VALID);
     }
     line("Faults", &faults(plan));
     for group in MissingFault::grouped(&plan.left_out) {

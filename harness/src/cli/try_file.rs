@@ -58,6 +58,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         seed: draw_seed(),
         options: Options { net, node_env: args.node_env, ..Options::default() },
         target,
+        sweep: None,
         schedule: Vec::new(),
         binary: None,
         upgrade_to: None,

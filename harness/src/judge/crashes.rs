@@ -26,15 +26,9 @@ fn last_cause(paths: &RunPaths, events: &[RunEvent], node: &NodeId) -> Option<Ru
     let find = |find| logs::first_found(paths, &logs, Some(process), find);
 
     // A program that ends itself often says why in its last line. One that a signal ends does not.
-    let last_line = || find(last_error_or_line).filter(|_| exit_status::code(status).is_some());
+    let last_line = || find(cause::last_error_or_line).filter(|_| exit_status::code(status).is_some());
     let Quote { file, line, text } = find(cause::cause).or_else(last_line)?;
     Some(RunEvent::ForbiddenLog { time, node: node.clone(), file, line, text })
-}
-
-/// The error before an orderly shutdown, or else the last line of a log that is not empty, with its number.
-fn last_error_or_line(lines: &[String]) -> Option<(usize, String)> {
-    let at = lines.iter().rposition(|line| !line.trim().is_empty())?;
-    cause::error_before_shutdown(lines).or_else(|| Some((at + 1, lines[at].clone())))
 }
 
 #[cfg(test)]

@@ -154,6 +154,12 @@ fn wrong_option(lines: &[String]) -> Option<(usize, String)> {
     Some((at + 1, lines[at].trim().to_owned()))
 }
 
+/// The error before an orderly shutdown, or else the last line of a log that is not empty, with its number.
+pub(crate) fn last_error_or_line(lines: &[String]) -> Option<(usize, String)> {
+    let at = lines.iter().rposition(|line| !line.trim().is_empty())?;
+    error_before_shutdown(lines).or_else(|| Some((at + 1, lines[at].clone())))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -21,6 +21,7 @@ use super::faults::{self, every_fault, wants_all};
 use super::machine::Mechanism;
 use super::missing::{self, Origin};
 use super::nodes::{NodeCounts, client_names};
+use super::sweep::{self, SweepArguments};
 use super::{
     CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, own_workload,
     prefers_switch, separated,
@@ -28,6 +29,7 @@ use super::{
 use crate::availability::Limits;
 use crate::durations::{duration, typed_time};
 use crate::exit::usage;
+use crate::store::SweepOptions;
 
 /// The longest run; longer ones belong into several.
 const TIME_LIMIT: Duration = Duration::from_secs(24 * 3600);
@@ -101,6 +103,8 @@ pub(crate) struct Arguments {
     pub(crate) dry_run: bool,
     #[command(flatten)]
     labels: Labels,
+    #[command(flatten)]
+    sweep: SweepArguments,
 }
 
 impl Arguments {
@@ -111,14 +115,35 @@ impl Arguments {
     /// The target with the setting and the server that the options choose.
     pub(crate) fn chosen_target(&self) -> anyhow::Result<Named<dyn Target>> {
         let target = self.target.with_choice(self.options.setting.as_deref(), self.binary.as_deref());
-        target.and_then(|target| target.reached_by(&self.options.access)).map_err(usage)
+        let target = target.and_then(|target| target.reached_by(&self.options.access));
+        target.and_then(|target| target.swept(self.sweep.crashes)).map_err(usage)
+    }
+
+    fn sweep_options(&self) -> anyhow::Result<Option<SweepOptions>> {
+        let SweepArguments { crashes, budget, jobs, first_start } = self.sweep;
+        if !crashes {
+            let message = "--budget, --jobs and --first-start are options of `shakedown crashes`";
+            ensure!(self.sweep == SweepArguments::default(), usage(message));
+            return Ok(None);
+        }
+
+        let budget_ms = milliseconds("--budget", budget.unwrap_or(sweep::DEFAULT_BUDGET))?;
+        ensure!(budget_ms > 0, usage("--budget: must be at least 1ms"));
+        Ok(Some(SweepOptions { budget_ms, jobs, first_start, has_guessed_nodes: self.nodes.is_none() }))
     }
 }
 
 /// The arguments together with the options that the description of a system has.
 pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments> {
+    if args.sweep.crashes {
+        sweep::check_typed(typed)?;
+    }
+
     let target = args.chosen_target()?;
-    let words = target.configuration().with_options(typed);
+    let mut words = target.configuration().with_options(typed);
+    if args.sweep.crashes {
+        words = targets::system::over(&sweep::DEFAULTS.map(str::to_owned), &words);
+    }
     if words == typed {
         binary::installed(&*target)?;
         return Ok(Arguments { target, ..args });
@@ -217,6 +242,9 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
 
     let mut plan = draft(args)?;
     super::aims::check(&plan, &written, origin != Origin::Typed)?;
+    if plan.sweep.is_some() {
+        return sweep::plan(plan, origin == Origin::Typed);
+    }
     if has_default {
         plan.nemesis = faults::default_faults(&plan)?;
     }
@@ -243,16 +271,19 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
 
 /// The plan without its schedule, and without the default faults or those of `--nemesis all`.
 fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
+    let sweep = args.sweep_options()?;
     let given = args.target.provider().executable().given();
     let workload = match args.workload.as_deref() {
         Some(name) => {
             Named::of_target(&*args.target, name).map_err(|why| usage(format!("--workload: {why}")))?
         }
+        None if sweep.is_some() => sweep::noticing_losses(&*args.target, default_workload(&*args.target)?),
         None => default_workload(&*args.target)?,
     };
     applicable::features(&*args.target, &*workload)?;
 
     let counted = args.nodes.map(|counts| counts.nodes(&*args.target));
+    let counted = counted.or_else(|| sweep.map(|_| sweep::fewest_nodes(&*args.target)));
     let nodes = counted.unwrap_or_else(|| args.target.nodes(None)).map_err(usage)?;
     let roles = args.target.roles(&nodes);
     let clients = client_names(separated(&args.options.clients), &roles).map_err(usage)?;
@@ -269,7 +300,8 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         args.options.settle = Some(typed_time(milliseconds("settle", time)?).parse().map_err(usage)?);
     }
 
-    let rate = args.rate.unwrap_or(workload.default_rate());
+    let most_rate = if sweep.is_some() { sweep::MOST_DEFAULT_RATE } else { RATE_LIMIT };
+    let rate = args.rate.unwrap_or(workload.default_rate().min(most_rate));
     if rate != 0.0 && !(LEAST_RATE..=RATE_LIMIT).contains(&rate) {
         return Err(usage(format!(
             "--rate {rate}: must be between {LEAST_RATE} and {RATE_LIMIT} operations per second, or 0 for no limit"
@@ -298,6 +330,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         },
         target: args.target,
         workload,
+        sweep,
         schedule: Vec::new(),
         binary: args.binary.or(given),
         upgrade_to: args.upgrade_to,

@@ -72,6 +72,11 @@ impl Named<dyn Target> {
         Ok(self.replaced(is_given.then(|| self.with_access(&access.options())).transpose()?))
     }
 
+    /// The target as a sweep uses it, or unchanged.
+    pub(crate) fn swept(&self, is_sweep: bool) -> Result<Self, String> {
+        Ok(self.replaced(if is_sweep { self.for_sweep()? } else { None }))
+    }
+
     /// The target for one run, whose clients can use a name that no other run has, also with the same seed.
     pub(crate) fn for_new_run(&self) -> Self {
         let name =

@@ -61,6 +61,7 @@ impl Plan {
             info,
             origin,
             options,
+            crashes: self.sweep,
             has_binary: self.binary.is_some() && target.configuration().folder().is_some(),
             values: target.configuration().values(),
             key_prefix: target.key_prefix(),
@@ -96,6 +97,7 @@ impl Plan {
         let binary = recorded_binary(record, &*target).filter(|_| options.access.at.is_empty());
         let target = target.with_choice(options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
         let target = target.reached_by(&options.access).map_err(usage)?;
+        let target = target.swept(record.crashes.is_some()).map_err(usage)?;
 
         Ok(Self {
             workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
@@ -110,6 +112,7 @@ impl Plan {
             extended_ms: info.load_ms.map_or(0, |load| load.saturating_sub(info.time_limit_ms)),
             seed: info.seed,
             options,
+            sweep: record.crashes,
             schedule: of_the_load(info),
             expect: parse(&info.expect).map_err(invalid)?,
             binary,
@@ -145,9 +148,9 @@ impl Plan {
 fn recorded_target(record: &Record, paths: &RunPaths) -> Result<Named<dyn Target>, String> {
     let Some(files) = record.files() else { return record.info.target.parse() };
 
-    let is_existing_cluster = record.key_prefix.is_some();
-    let description =
-        if is_existing_cluster { files.at_present(&paths.dir) } else { files.again(&paths.dir) };
+    // An existing cluster is where the present file says, and a sweep is repeated to test a repair.
+    let is_present_meant = record.key_prefix.is_some() || record.crashes.is_some();
+    let description = if is_present_meant { files.at_present(&paths.dir) } else { files.again(&paths.dir) };
     description.to_string_lossy().parse()
 }
 

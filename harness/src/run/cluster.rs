@@ -19,6 +19,7 @@ pub(super) mod reach;
 mod ready;
 mod ready_logs;
 mod replicas;
+pub(super) mod restarts;
 mod startup;
 mod terms;
 
@@ -109,7 +110,10 @@ impl RunCluster {
 
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
-        let mut network = Network::open(&plan.nodes, &links, &addresses).await?;
+        let mut network = match (plan.sweep, plan.net()) {
+            (Some(_), Net::Links) => Network::without_links(&plan.nodes, &addresses)?,
+            _ => Network::open(&plan.nodes, &links, &addresses).await?,
+        };
         if plan.nemesis.iter().any(nemesis::Nemesis::concerns_only_clients) {
             network.intercept_clients(&links, &addresses).await?;
         }

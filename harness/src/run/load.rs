@@ -154,7 +154,7 @@ impl Load {
                 }
                 continue;
             };
-            let is_local = matches!(invocation, Invocation::Log(Action::Assign(_) | Action::Crash));
+            let is_local = is_local(&invocation);
             let completion = session.perform(invocation, intended, false).await;
             let now = self.recorder.clock.now();
             match &completion {
@@ -291,6 +291,17 @@ impl Session {
         completion
     }
 
+    /// Performs an operation as a worker does. Returns whether it writes, and its result; `None` if it is skipped.
+    pub(super) async fn perform_once(&mut self, template: &Template) -> Option<(bool, Completion)> {
+        let invocation = self.observed.resolve(template).filter(|_| self.load.is_wanted(template))?;
+        if self.is_needless(&invocation) {
+            return None;
+        }
+
+        let writes = !invocation.is_read() && !is_local(&invocation);
+        Some((writes, self.perform(invocation, self.load.recorder.clock.now(), false).await))
+    }
+
     /// Performs operations in order, each until it succeeds, its attempts or its time are used up, or the caller
     /// `gives_up` at an error. Returns whether all succeeded; the rest is skipped after one that did not.
     pub(super) async fn one_by_one(
@@ -367,6 +378,11 @@ impl Session {
         self.home = node;
         self.client = (self.load.connect)(&self.home, self.follow_hints);
     }
+}
+
+/// Whether only the client performs it.
+fn is_local(invocation: &Invocation) -> bool {
+    matches!(invocation, Invocation::Log(Action::Assign(_) | Action::Crash))
 }
 
 /// The results of all tasks, or the first error.

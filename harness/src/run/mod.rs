@@ -26,6 +26,7 @@ mod short_path;
 mod sought;
 mod stall;
 mod stop;
+mod sweep;
 
 use std::io;
 use std::path::Path;
@@ -67,7 +68,10 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
     let plan = Plan { target: plan.target.for_new_run(), ..plan };
 
     let shown = progress.clone();
-    let rest = "healing, then checking and reporting what was recorded; interrupt again to stop at once";
+    let rest = match plan.sweep {
+        Some(_) => "reporting the states that were tried; interrupt again to stop at once",
+        None => "healing, then checking and reporting what was recorded; interrupt again to stop at once",
+    };
     let interrupted = interrupts::listen(move || shown.line("Interrupted", rest))?;
 
     let binaries = prepare(&plan, &progress)?;
@@ -115,6 +119,26 @@ fn run(
         progress.line("Loading", &load);
     }
 
+    if plan.sweep.is_some() {
+        let swept = sweep::sweep(plan, binaries, &open.paths, &record, progress, interrupted);
+        if let (Err(error), Some(larger)) = (&swept, plan.with_usual_nodes())
+            && error.is::<sweep::NotStarted>()
+        {
+            let why = redact::text(&print::with_causes(error), &plan.secrets());
+            progress.line(
+                "note:",
+                &format!("with {nodes} {why}\nTrying the usual number, as `--nodes` does at once."),
+            );
+            std::fs::remove_dir_all(&open.paths.dir)?;
+            return run(&larger, &Binaries::find(&larger)?, store, progress, interrupted);
+        }
+        return swept.map(|()| Executed {
+            open,
+            info: record.info,
+            unrecorded: judge::Unrecorded::default(),
+        });
+    }
+
     let unrecorded =
         runtime.block_on(execute::execute(plan, binaries, &open.paths, &record, progress, interrupted));
     Ok(Executed { open, info: record.info, unrecorded })
@@ -158,7 +182,7 @@ fn conclude(
     remarks.extend(checked.remarks);
 
     let first_anomaly_seconds = first_anomaly(&recorded.0, &paths, &only_sought(plan, &verdict));
-    let last_operation = last_operation(&recorded.0);
+    let last_operation = last_operation(&recorded.0).filter(|_| plan.sweep.is_none());
 
     // The history in memory still has the secrets, so the report has to read the file again.
     let recorded = secrets.is_empty().then_some(recorded);

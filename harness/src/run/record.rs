@@ -76,7 +76,8 @@ pub(super) async fn begin(
 
 /// The command that repeats the run in a directory: `run` if the seed gives the same schedule, else `rerun`.
 fn repro(plan: &Plan, run: &Path) -> String {
-    let is_seeded = plan.clone().with_schedule().is_ok_and(|planned| planned.schedule == plan.schedule);
+    let is_seeded = plan.sweep.is_some()
+        || plan.clone().with_schedule().is_ok_and(|planned| planned.schedule == plan.schedule);
 
     // `run` would name only the faults that are left, and so could be valid.
     let lacks_faults = plan.left_out.iter().any(|missing| missing.required);

@@ -16,6 +16,7 @@ use history::{
     Clock, Event, EventKind, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths, RunPhase,
 };
 use nemesis::runner::Served;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 /// The queue length. Clients wait if the queue is full.
@@ -40,6 +41,21 @@ pub(crate) struct LiveCounts {
     pub(crate) info: AtomicU64,
     pub(crate) faults: AtomicU64,
     pub(crate) served: Served,
+}
+
+impl LiveCounts {
+    fn count(&self, event: &Event) {
+        if event.kind == EventKind::Ok {
+            self.served.at(event.time);
+        }
+        let counter = match event.kind {
+            EventKind::Invoke => return,
+            EventKind::Ok => &self.ok,
+            EventKind::Fail => &self.fail,
+            EventKind::Info => &self.info,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 #[derive(Clone)]
@@ -143,7 +159,7 @@ impl Files {
     fn write(&mut self, record: Record) -> io::Result<()> {
         match record {
             Record::Client(mut event) => {
-                self.count(&event);
+                self.counts.count(&event);
                 self.history.append(&mut event)
             }
             Record::Flush(done) => {
@@ -159,17 +175,46 @@ impl Files {
             }
         }
     }
+}
 
-    fn count(&self, event: &Event) {
-        if event.kind == EventKind::Ok {
-            self.counts.served.at(event.time);
-        }
-        let counter = match event.kind {
-            EventKind::Invoke => return,
-            EventKind::Ok => &self.counts.ok,
-            EventKind::Fail => &self.counts.fail,
-            EventKind::Info => &self.counts.info,
-        };
-        counter.fetch_add(1, Ordering::Relaxed);
+/// A recorder without files, for the many short histories of a sweep.
+pub(super) struct MemoryRecorder {
+    pub(super) recorder: Recorder,
+    buffer: Arc<Mutex<Buffer>>,
+}
+
+#[derive(Default)]
+pub(super) struct Buffer {
+    pub(super) history: Vec<Event>,
+    pub(super) events: Vec<RunEntry>,
+}
+
+impl MemoryRecorder {
+    pub(super) fn start(clock: Clock) -> Self {
+        let (queue, mut records) = mpsc::channel(QUEUE_RECORDS);
+        let counts = Arc::new(LiveCounts::default());
+        let buffer = Arc::new(Mutex::new(Buffer::default()));
+        let started =
+            Self { recorder: Recorder { queue, counts: counts.clone(), clock }, buffer: buffer.clone() };
+
+        tokio::spawn(async move {
+            while let Some(record) = records.recv().await {
+                match record {
+                    Record::Client(event) => {
+                        counts.count(&event);
+                        buffer.lock().history.push(event);
+                    }
+                    Record::Run(entry) => buffer.lock().events.push(*entry),
+                    Record::Flush(done) => _ = done.send(()),
+                }
+            }
+        });
+        started
+    }
+
+    /// Everything since the last call.
+    pub(super) async fn take(&self) -> Buffer {
+        self.recorder.flush().await;
+        std::mem::take(&mut self.buffer.lock())
     }
 }

@@ -49,6 +49,10 @@ impl Stop {
         self.until(|reasons| !reasons.is_empty()).await;
     }
 
+    pub(super) async fn early(&self) {
+        self.until(|reasons| reasons.iter().any(|reason| *reason != Reason::LoadComplete)).await;
+    }
+
     pub(super) async fn wait_for(&self, reason: Reason) {
         self.until(|reasons| reasons.contains(&reason)).await;
     }

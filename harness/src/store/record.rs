@@ -33,6 +33,10 @@ pub(crate) struct Record {
     #[serde(flatten)]
     pub(crate) options: RecordedOptions,
 
+    /// Set if the run is a sweep over crash states.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) crashes: Option<SweepOptions>,
+
     /// The digests of [`Self::files`].
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) target_files: BTreeMap<PathBuf, String>,
@@ -120,6 +124,22 @@ pub(crate) struct RecordedOptions {
 
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) topology: Option<String>,
+}
+
+/// The options that only `shakedown crashes` has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SweepOptions {
+    pub(crate) budget_ms: u64,
+    pub(crate) jobs: Option<u32>,
+    pub(crate) first_start: bool,
+
+    /// Whether neither the user nor the description has said with how many nodes the system can run.
+    #[serde(skip)]
+    pub(crate) has_guessed_nodes: bool,
+}
+
+impl SweepOptions {
+    pub(crate) const MOST_JOBS: u32 = 64;
 }
 
 /// `--at` and `--tls-…`. Passwords and the values of variables are never among them.

@@ -102,7 +102,10 @@ fn visit(run: &Path, directory: &Path, patterns: &Patterns, unredacted: &mut Vec
     for entry in entries {
         let (path, kind) = (entry.path(), entry.file_type());
         if kind.as_ref().is_ok_and(fs::FileType::is_dir) {
-            if files::name(&path) != "data" || directory.parent() != Some(&run.join("nodes")) {
+            if directory == run.join("findings") {
+                // The directory of a finding has the layout of a run.
+                visit(&path, &path, patterns, unredacted);
+            } else if files::name(&path) != "data" || directory.parent() != Some(&run.join("nodes")) {
                 visit(run, &path, patterns, unredacted);
             }
         } else if kind.is_ok_and(|kind| kind.is_file())

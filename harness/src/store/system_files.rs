@@ -71,7 +71,7 @@ impl SystemFiles {
     }
 
     /// The folder for the copy of the description. If paths have `..`, it is as far below [`FOLDER`] as they lead up.
-    fn copies(&self, run: &Path) -> PathBuf {
+    pub(crate) fn copies(&self, run: &Path) -> PathBuf {
         let up = |name: &PathBuf| name.components().filter(|part| *part == Component::ParentDir).count();
         let depth = self.target_files.keys().map(up).max().unwrap_or(0);
         // The folders keep their names, because a path may lead down again. The root is its own parent.

@@ -10,7 +10,7 @@ pub struct CrashPolicy {
     /// The files whose contents no start depends on, by their path from the node's directory or from the root.
     pub scratch: Vec<FilePattern>,
     pub allows_torn_write_refusal: bool,
-    /// The time limit of a start from a crash state, if it is not that of other starts.
+    /// The time limit of a start with one node of each role, if that needs less time than a cluster.
     pub start_timeout: Option<Duration>,
     /// After how many missed writes a node needs a snapshot, if that is known.
     pub snapshot_lag: Option<u32>,

@@ -153,6 +153,11 @@ impl Launcher {
         Ok(())
     }
 
+    /// As the nodes see it.
+    pub(super) fn run_directory(&self) -> &Path {
+        &self.short_path.paths.dir
+    }
+
     pub(super) fn next(&self, node: &NodeId) -> Launch {
         self.next.lock()[node].clone()
     }

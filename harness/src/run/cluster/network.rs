@@ -86,6 +86,26 @@ impl Network {
         Ok(network)
     }
 
+    /// Lets everyone connect to the nodes themselves, so that their data has no address of a proxy.
+    pub(super) fn without_links(nodes: &[Node], block: &AddressBlock) -> anyhow::Result<Self> {
+        let mut network = Self::default();
+        for (position, node) in nodes.iter().enumerate() {
+            let ip = block.side(Side::Own, position);
+            node.fixed_ports().map(|ports| check_free(ip, ports)).transpose()?;
+
+            let ports = node.fixed_ports().map_or([CLIENT_PORT, PEER_PORT], first_ports);
+            let [clients, peers] = ports.map(|port| SocketAddr::from((ip, port)));
+            network.listens.insert(node.id.clone(), ListenAddresses { clients, peers });
+            network.endpoints.insert(node.id.clone(), clients);
+        }
+
+        let peers: PeerAddresses =
+            network.listens.iter().map(|(node, own)| (node.clone(), own.peers)).collect();
+        network.peers = nodes.iter().map(|node| (node.id.clone(), peers.clone())).collect();
+        network.direct = network.endpoints.clone();
+        Ok(network)
+    }
+
     /// Puts proxies between the clients and the existing nodes.
     pub(super) async fn intercept_clients(
         &mut self,
@@ -169,8 +189,7 @@ impl Host<'_> {
 
     async fn with_fixed_ports(&self, ports: &Ports) -> anyhow::Result<NodeAddresses> {
         let Self { node, links, .. } = self;
-        let client_port = ports.clients.first().copied().unwrap_or(NO_PORT);
-        let peer_port = ports.peers.first().copied().unwrap_or(client_port);
+        let [client_port, peer_port] = first_ports(ports);
         let mut addresses = NodeAddresses {
             listens: ListenAddresses { clients: self.own(client_port), peers: self.own(peer_port) },
             endpoint: self.at(Side::Clients, client_port),
@@ -206,6 +225,12 @@ impl Host<'_> {
         }
         Ok(addresses)
     }
+}
+
+/// The ports in the addresses for clients and for peers.
+fn first_ports(ports: &Ports) -> [u16; 2] {
+    let clients = ports.clients.first().copied().unwrap_or(NO_PORT);
+    [clients, ports.peers.first().copied().unwrap_or(clients)]
 }
 
 /// Reports a port that a node could not use, before the node fails with a message of its own.

@@ -47,7 +47,7 @@ impl RunCluster {
     }
 
     /// One of the harness's requests to a user's function with a new `{unique}`: a system may refuse a number that it has seen.
-    fn renewed(&self, request: &Request) -> Option<Request> {
+    pub(super) fn renewed(&self, request: &Request) -> Option<Request> {
         let at =
             self.own_requests.iter().position(|own| own == request && matches!(own, Request::Own { .. }))?;
         requests_of_own_key(&*self.target, self.attempts.fetch_add(1, Ordering::Relaxed)).into_iter().nth(at)

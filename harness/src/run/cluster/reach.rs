@@ -4,6 +4,7 @@
 //! what was disturbed: the data can be beside the simulated disk, and peers can talk past the links. Such a
 //! fault becomes a [`Caveat`] with the cause and the fix.
 
+mod beside_data;
 mod disks;
 mod storage;
 
@@ -14,6 +15,7 @@ use history::{Caveat, NodeId, ScheduledFault};
 use nemesis::{Area, EventSink, Kind, Link, Nemesis, ServerLocation, scenario};
 
 use self::disks::Disks;
+pub(crate) use self::storage::OWN_ENTRIES;
 use super::RunCluster;
 use crate::plan::Plan;
 

@@ -134,7 +134,7 @@ impl RunCluster {
         (!process.is_some_and(is_found)).then_some(text)
     }
 
-    fn why_not_ready(&self, node: &NodeId) -> String {
+    pub(super) fn why_not_ready(&self, node: &NodeId) -> String {
         if let Some(missing) = self.links.missing_answer(node) {
             return missing;
         }

@@ -59,6 +59,12 @@ fn hash(bytes: &[u8]) -> u64 {
 }
 
 impl ReadyLogs {
+    /// Ignores what the logs of a node have now.
+    pub(super) fn skip_present(&self, node: &NodeId, files: &[PathBuf]) {
+        let present = files.iter().map(|file| Beginning::of(&Log::read(file))).collect();
+        self.0.lock().insert(node.clone(), (None, present));
+    }
+
     /// Whether a process has written the text, behind the place where that of an earlier process was found.
     pub(super) fn found(&self, node: &NodeId, process: Identity, files: &[PathBuf], text: &str) -> bool {
         let mut found = self.0.lock();

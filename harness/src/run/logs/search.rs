@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use history::{Caveat, Nanos, NodeId, RunEvent, RunPaths};
-use nemesis::{ProcessError, Processes};
+use nemesis::{KeptLog, ProcessError, Processes};
 use parking_lot::Mutex;
 use targets::Server;
 
@@ -27,6 +27,8 @@ pub(crate) struct RunLogs {
     servers: BTreeMap<NodeId, Arc<dyn Server>>,
     /// The patterns of `logs` that have not matched a file of any node so far.
     unmatched: Arc<Mutex<BTreeSet<String>>>,
+    /// A sweep searches and deletes the logs after each state instead.
+    are_kept: bool,
 }
 
 #[derive(Default)]
@@ -50,11 +52,16 @@ impl RunLogs {
             secrets: plan.secrets().into_iter().map(str::to_owned).collect(),
             servers,
             unmatched: Arc::new(Mutex::new(patterns)),
+            are_kept: plan.sweep.is_none(),
         }
     }
 
     /// Call it before the first start of a node.
     pub(crate) async fn keep(&self, processes: &Processes, node: &NodeId) -> Result<(), ProcessError> {
+        if !self.are_kept {
+            return Ok(());
+        }
+
         let logs = self.clone();
         let name = node.clone();
         let folder = self.paths.dir.join(KEPT_LOGS).join(&node.0);
@@ -89,6 +96,24 @@ impl RunLogs {
             result.caveats.push(Caveat::Untested { detail });
         }
         Ok(result)
+    }
+
+    /// The first forbidden line in the files that a node has now.
+    pub(crate) fn first_forbidden(&self, node: &NodeId) -> anyhow::Result<Option<String>> {
+        let server = &*self.servers[node];
+        let rules = Rules::new(&server.forbidden_log(), &server.allowed_log())?;
+
+        for path in super::of_node(&self.paths, node, Some(server)) {
+            let found = match rules.search(&KeptLog { path, ..KeptLog::default() }, Nanos::default()) {
+                // The node may rotate its logs meanwhile.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                found => found?,
+            };
+            if let Some(line) = found.forbidden.first() {
+                return Ok(Some(self.quoted(&line.text)));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the number of lines.

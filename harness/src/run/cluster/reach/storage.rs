@@ -22,7 +22,8 @@ const NAMED_FILES: usize = 4;
 /// The descriptors of standard output and standard error.
 const OUTPUTS: [i32; 2] = [1, 2];
 /// The entries of a node's directory that belong to shakedown.
-const OWN_ENTRIES: [&str; 6] = ["data", "disk", "disk.removed", "clock", "stdout.exits", "stderr.exits"];
+pub(crate) const OWN_ENTRIES: [&str; 6] =
+    ["data", "disk", "disk.removed", "clock", "stdout.exits", "stderr.exits"];
 /// The names and extensions of files that only say that a server runs.
 const LOCK_NAMES: [&str; 4] = ["pid", "pidfile", "lock", "lockfile"];
 
@@ -53,6 +54,13 @@ impl Storage {
         let mut files = self.beside.clone();
         files.extend(self.written.iter().map(|(file, _)| Path::new("data").join(file)));
         (!files.is_empty()).then(|| names(&files))
+    }
+
+    /// The changed files that are not on simulated disks.
+    pub(super) fn beside_disks(mut self) -> BTreeSet<PathBuf> {
+        let unsimulated = self.written.iter().filter(|_| !self.is_simulated);
+        self.beside.extend(unsimulated.map(|(file, _)| Path::new("data").join(file)));
+        self.beside
     }
 
     fn add(&mut self, cluster: &RunCluster, node: &NodeId, since: SystemTime) {
@@ -129,7 +137,7 @@ impl Storage {
         })
     }
 
-    fn why_unused(&self) -> Option<String> {
+    pub(super) fn why_unused(&self) -> Option<String> {
         const UNWRITTEN: &str = "no node wrote data to {data} during the load";
         if self.beside.is_empty() {
             return self.written.is_empty().then(|| UNWRITTEN.to_owned());
@@ -152,7 +160,7 @@ impl Storage {
     }
 }
 
-fn is_lock(file: &Path) -> bool {
+pub(super) fn is_lock(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     name.rsplit('.').next().is_some_and(|last| LOCK_NAMES.contains(&last))
 }
@@ -163,7 +171,7 @@ fn has_changed(file: &Path, since: SystemTime) -> bool {
 }
 
 /// The changed files in a directory and below. The node runs, so entries can disappear meanwhile.
-fn changed_files(directory: &Path, since: SystemTime, skipped: &[PathBuf]) -> Vec<PathBuf> {
+pub(super) fn changed_files(directory: &Path, since: SystemTime, skipped: &[PathBuf]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     for entry in entries.filter(|entry| !skipped.contains(&entry.path())) {
@@ -176,11 +184,11 @@ fn changed_files(directory: &Path, since: SystemTime, skipped: &[PathBuf]) -> Ve
     found
 }
 
-fn relative(file: &Path, directory: &Path) -> PathBuf {
+pub(super) fn relative(file: &Path, directory: &Path) -> PathBuf {
     file.strip_prefix(directory).unwrap_or(file).to_owned()
 }
 
-fn names(files: &BTreeSet<PathBuf>) -> String {
+pub(super) fn names(files: &BTreeSet<PathBuf>) -> String {
     let quoted = |file: &PathBuf| format!("`{}`", file.to_string_lossy().escape_debug());
     let named = Vec::from_iter(files.iter().take(NAMED_FILES).map(quoted)).join(", ");
     match files.len().saturating_sub(NAMED_FILES) {

@@ -1,0 +1,204 @@
+//! The plan of `shakedown crashes`. It is that of a run without a schedule: its faults say which crashes the
+//! system has to survive, and its load is what gets recorded.
+
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use checker::{Claim, Expect};
+use clap::Arg;
+use internal::crash::Crash;
+use nemesis::schedule::Quorum;
+use nemesis::{Kind, Nemesis, Promises};
+use targets::{Node, Target};
+use workloads::{Feature, Workload};
+
+use super::machine::Mechanism;
+use super::{Named, Net, Plan, applicable, faults};
+use crate::durations::{duration, typed_time};
+use crate::exit::{self, usage};
+use crate::store::SweepOptions;
+
+/// Makes a sweep of a run. Campaigns and `shakedown crashes` add it.
+pub(crate) const FLAG: &str = "--crashes";
+
+/// Every state replays and checks the recorded load, so that is small.
+pub(super) const DEFAULTS: [&str; 2] = ["--time-limit=4s", "--concurrency=6"];
+pub(super) const MOST_DEFAULT_RATE: f64 = 250.0;
+pub(super) const DEFAULT_BUDGET: Duration = Duration::from_secs(60);
+
+/// The options of `run` that mean nothing for a sweep.
+const OPTIONS_OF_RUNS: [&str; 14] = [
+    "accept-missing",
+    "at",
+    "availability",
+    "clients",
+    "extend",
+    "latency",
+    "latency-dist",
+    "nemesis-interval",
+    "quiet",
+    "quorum",
+    "topology",
+    "upgrade-to",
+    "yes",
+    "ignore-traces",
+];
+
+/// The options that only a sweep has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args)]
+pub(super) struct SweepArguments {
+    #[arg(long, hide = true)]
+    pub(super) crashes: bool,
+    /// How long states are tried after the first recording [default: 60s]
+    #[arg(long, hide = true, value_parser = duration, value_name = "TIME")]
+    pub(super) budget: Option<Duration>,
+    /// The number of clusters that try states side by side [default: enough to use all cores]
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(SweepOptions::MOST_JOBS)))]
+    pub(super) jobs: Option<u32>,
+    /// Count failures after a crash before the first acknowledged write as violations
+    #[arg(long, hide = true)]
+    pub(super) first_start: bool,
+}
+
+/// An option of `run` as `crashes --help` shows it.
+pub(crate) fn for_help(option: Arg) -> Arg {
+    match option.get_long().unwrap_or_default() {
+        "budget" | "jobs" | "first-start" => option.hide(false).display_order(0),
+        "nemesis" => {
+            option.help("The crashes: `kill`, or `power` too [default: those among the faults of a run]")
+        }
+        "nodes" => option.help("The number of nodes, as for `run` [default: 1, if the system can run alone]"),
+        "time-limit" => option.help("How much load is recorded").default_value("4s"),
+        "concurrency" => option.help("The number of workers during the recording [default: 6]"),
+        "seed" => option.help("The seed of the operations and of the order of states [default: random]"),
+        "fail-fast" => option.help("Stop at the first violation"),
+        "dry-run" => option.help("Print what would be recorded and tried. Nothing is started"),
+        name if OPTIONS_OF_RUNS.contains(&name) => option.hide(true),
+        _ => option,
+    }
+}
+
+pub(super) fn check_typed(typed: &[String]) -> anyhow::Result<()> {
+    for option in OPTIONS_OF_RUNS.map(|name| format!("--{name}")) {
+        let is_typed = targets::system::over(std::slice::from_ref(&option), typed).len() == typed.len();
+        ensure!(!is_typed, usage(format!("{option}: only `shakedown run` has this option")));
+    }
+    Ok(())
+}
+
+/// One node of each role, if the description allows that.
+pub(super) fn fewest_nodes(target: &dyn Target) -> Result<Vec<Node>, String> {
+    let ones = target.parts().into_iter().map(|(role, _)| (role.to_owned(), 1)).collect();
+    target.nodes_of_roles(&ones).unwrap_or_else(|| target.nodes(Some(1))).or_else(|_| target.nodes(None))
+}
+
+/// A claim without real-time order lets a new client read any old state, and so hides every loss.
+pub(super) fn noticing_losses(target: &dyn Target, usual: Named<dyn Workload>) -> Named<dyn Workload> {
+    let is_weak = target.properties().claim.is_some_and(|claim| claim != Claim::Linearizable);
+    let is_own = target.configuration().own_workload(usual.name()).is_some();
+
+    let durability = Named::of_target(target, checker::durability::NAME).ok();
+    durability.filter(|workload| is_weak && !is_own && target.lacks(&**workload).is_empty()).unwrap_or(usual)
+}
+
+/// Completes a draft. `is_typed` is whether the user has named its faults.
+pub(super) fn plan(mut plan: Plan, is_typed: bool) -> anyhow::Result<Plan> {
+    check_target(&plan).map_err(usage)?;
+
+    let has_other_faults = plan.has_faults(|kind| ![Kind::Kill, Kind::Power].contains(&kind));
+    plan.nemesis = crashes(&plan, is_typed).map_err(usage)?;
+
+    // What a setting expects may be the result of its other faults.
+    let described = plan.target.configuration().with_options(&[]);
+    if has_other_faults && described.contains(&format!("--expect={}", plan.expect)) {
+        plan.expect = Expect::Valid.into();
+    }
+
+    let is_useless = plan.options.disk.is_some() && plan.strongest_crash() == Crash::Kill;
+    ensure!(!is_useless, usage("--disk: only power failures use it; add `--nemesis power`"));
+
+    plan.options.quorum = None;
+    plan.options.availability = None;
+    applicable::check(&plan)?;
+    Ok(plan)
+}
+
+fn check_target(plan: &Plan) -> anyhow::Result<()> {
+    let target = plan.target.name();
+    ensure!(
+        plan.nodes.iter().all(|node| node.server.is_some()),
+        "`{target}` is an existing cluster; `crashes` has to start the nodes on its simulated disks"
+    );
+    ensure!(plan.net() != Net::Router, "`{target}` is a Maelstrom program, which has no data directory");
+    ensure!(
+        !plan.workload.needs().contains(&Feature::Leases),
+        "--workload {}: a state is restored long after its crash, when all leases have ended",
+        plan.workload.name()
+    );
+    Ok(())
+}
+
+/// `kill`, and `power` if the system has to survive that too.
+fn crashes(plan: &Plan, is_typed: bool) -> anyhow::Result<Vec<Nemesis>> {
+    let is_crash = |nemesis: &Nemesis| [Kind::Kill, Kind::Power].contains(&nemesis.kind());
+    if is_typed && (plan.nemesis.is_empty() || !plan.nemesis.iter().all(is_crash)) {
+        bail!("--nemesis: `crashes` has only `kill` and `power`");
+    }
+    let named =
+        if plan.nemesis.iter().any(is_crash) { &plan.nemesis } else { &faults::default_faults(plan)? };
+
+    // A fault that is aimed at some nodes promises nothing about the others.
+    let roles = plan.roles();
+    let hits_all = |kinds: &[Kind]| {
+        roles.all().iter().filter(|role| role.keeps_data).all(|role| {
+            let mut faults = named.iter().filter(|nemesis| kinds.contains(&nemesis.kind()));
+            faults.any(|nemesis| nemesis.aim().is_none_or(|aim| aim.names() == [&role.name]))
+        })
+    };
+
+    let target = plan.target.name();
+    let refusal = format!("`{target}` does not promise to survive a crash of all its nodes");
+    let way_out = "to test that anyway, use `--nemesis kill`";
+    ensure!(hits_all(&[Kind::Kill, Kind::Power]), "{refusal}: no `kill` or `power` hits them all; {way_out}");
+    ensure!(
+        is_typed || plan.fault_timing().quorum != Quorum::Never,
+        "{refusal} (`--quorum never`); {way_out}"
+    );
+
+    let power = hits_all(&[Kind::Power]).then_some(Kind::Power);
+    Ok([Kind::Kill].into_iter().chain(power).map(Nemesis::from).collect())
+}
+
+/// Also a kill state is built from what the simulated disk has seen.
+pub(super) fn check_machine() -> anyhow::Result<()> {
+    let disks = Mechanism::Disks;
+    let message = format!("`crashes` records file operations, but {}; {}", disks.cause(), disks.fix());
+    ensure!(disks.works()?, exit::with(exit::INFRASTRUCTURE, message));
+    Ok(())
+}
+
+impl Plan {
+    pub(crate) fn strongest_crash(&self) -> Crash {
+        match self.options.disk.as_deref() {
+            _ if !self.has_faults(|kind| kind == Kind::Power) => Crash::Kill,
+            Some(Promises::Strict) => Crash::StrictSomeNames,
+            _ => Crash::Scattered,
+        }
+    }
+
+    /// The same sweep with the usual number of nodes, if it was only a guess that the system can run with fewer.
+    pub(crate) fn with_usual_nodes(&self) -> Option<Self> {
+        let is_guess = self.sweep?.has_guessed_nodes && self.target.faults().is_users_choice;
+        let nodes =
+            self.target.nodes(None).ok().filter(|usual| is_guess && usual.len() > self.nodes.len())?;
+        Some(Self { nodes, ..self.clone() })
+    }
+}
+
+/// The options as they are typed, each after a blank.
+pub(super) fn command_line(options: SweepOptions) -> String {
+    let mut line = format!(" --budget {}", typed_time(options.budget_ms));
+    line.extend(options.jobs.map(|jobs| format!(" --jobs {jobs}")));
+    line.extend(options.first_start.then_some(" --first-start"));
+    line
+}

@@ -1,0 +1,223 @@
+//! Starts and ends some nodes of a cluster, and waits for them. Every wait also looks for exits.
+
+use std::time::{Duration, Instant};
+
+use history::NodeId;
+use internal::crash::Crash;
+use nemesis::ProcessError;
+use nemesis::guardian::ExitStatus;
+use targets::Restart;
+use tokio::time::{sleep, timeout};
+
+use super::failure::{Failure, Setback, Sign};
+use super::job::Job;
+use crate::logs::{self, cause};
+use crate::run::stall::Patience;
+
+/// The pause between two attempts is this part of the wait so far, within these limits.
+const PAUSE_DIVISOR: u32 = 8;
+const PAUSES: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(250)];
+/// How often a node with `restart = "on-failure"` may exit while others start.
+const MOST_RESTARTS: u32 = 10;
+
+/// Repeated attempts with one time limit.
+pub(super) struct Wait {
+    began: Instant,
+    patience: Patience,
+}
+
+impl Wait {
+    pub(super) fn new(limit: Duration) -> Self {
+        Self { began: Instant::now(), patience: Patience::new(limit) }
+    }
+
+    /// Pauses after an attempt that has failed. Returns whether there is time for another one.
+    pub(super) async fn goes_on(&mut self) -> bool {
+        if self.patience.is_over() {
+            return false;
+        }
+        sleep((self.began.elapsed() / PAUSE_DIVISOR).clamp(PAUSES[0], PAUSES[1])).await;
+        true
+    }
+}
+
+pub(super) struct Nodes<'a> {
+    job: &'a Job<'a>,
+    pub(super) limit: Duration,
+    /// Those that should run.
+    pub(super) up: Vec<NodeId>,
+    /// Those of them that have not served yet.
+    starting: Vec<NodeId>,
+    /// Selects the node that gets the next request.
+    contact: usize,
+    restarts: u32,
+    pub(super) longest_wait: Duration,
+}
+
+impl<'a> Nodes<'a> {
+    pub(super) fn new(job: &'a Job<'a>, limit: Duration) -> Self {
+        let mut up = job.cluster.nodes.clone();
+        up.retain(|node| job.cluster.processes.is_running(node));
+        Self { job, limit, up, starting: Vec::new(), contact: 0, restarts: 0, longest_wait: Duration::ZERO }
+    }
+
+    /// Starts those of these nodes that are down, and waits until all are ready and one serves.
+    pub(super) async fn start(&mut self, wanted: &[NodeId]) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        for role in cluster.roles.all() {
+            let needed = wanted.iter().filter(|node| role.after.contains(&cluster.role_of(node).name));
+            self.until_ready(needed).await?;
+
+            for node in wanted.iter().filter(|node| role.nodes.contains(node)) {
+                if !self.up.contains(node) {
+                    cluster.relaunch(node).await?;
+                    self.up.push(node.clone());
+                    self.starting.push(node.clone());
+                }
+            }
+        }
+        self.until_ready(wanted.iter()).await?;
+
+        let mut wait = Wait::new(self.limit);
+        while let Err(error) = cluster.read_through(&self.contact()).await {
+            self.retry(&mut wait, "No read succeeded", &error).await?;
+        }
+        self.starting.clear();
+        Ok(())
+    }
+
+    /// Starts all nodes as an operator does after a first start that did not finish: with the same arguments
+    /// and commands. These may refuse what they had done already, so only the result counts.
+    pub(super) async fn start_with_set_up(&mut self, usual_time: Duration) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        if cluster.has_set_up() {
+            let limit = self.limit + usual_time;
+            let _refused = timeout(limit, Box::pin(cluster.initialize_again())).await;
+
+            self.up = Self::new(self.job, self.limit).up;
+            self.starting.clone_from(&self.up);
+        }
+        self.start(&cluster.nodes).await
+    }
+
+    async fn until_ready(&mut self, nodes: impl Iterator<Item = &NodeId>) -> Result<(), Setback> {
+        let mut wait = Wait::new(self.limit);
+        for node in nodes {
+            while let Err(why) = self.job.cluster.readiness(node).await {
+                self.retry(&mut wait, &format!("Node {node} did not come up"), &why).await?;
+            }
+        }
+        self.longest_wait = self.longest_wait.max(wait.began.elapsed());
+        Ok(())
+    }
+
+    /// The nodes for clients that should run.
+    pub(super) fn serving(&self) -> Vec<NodeId> {
+        self.up.iter().filter(|node| self.job.cluster.serving.contains(node)).cloned().collect()
+    }
+
+    /// The node that has served last, or is to be asked next.
+    pub(super) fn contact(&self) -> NodeId {
+        let mut serving = self.serving();
+        serving.swap_remove(self.contact % serving.len())
+    }
+
+    /// Prepares another attempt, through the next node. `what` and `error` describe a failure at the time limit.
+    pub(super) async fn retry(&mut self, wait: &mut Wait, what: &str, error: &str) -> Result<(), Setback> {
+        let goes_on = wait.goes_on().await;
+        self.longest_wait = self.longest_wait.max(wait.began.elapsed());
+        self.contact += 1;
+
+        self.check_exits().await?;
+        if goes_on { Ok(()) } else { Failure::silence(what, self.limit.as_secs(), error).raise() }
+    }
+
+    pub(super) async fn check_exits(&mut self) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        for node in self.up.iter().filter(|node| !cluster.processes.is_running(node)) {
+            let Some((_, status)) = cluster.processes.last_end(node) else { continue };
+
+            // The restart policy excuses an exit because of other nodes.
+            let is_excused = cluster.process_options(node).restart == Restart::OnFailure
+                && matches!(status, ExitStatus::Code(1..))
+                && cluster.nodes.len() > 1;
+            if !is_excused || self.restarts == MOST_RESTARTS {
+                return self.exit(node, status)?.raise();
+            }
+
+            self.restarts += 1;
+            sleep(PAUSES[1] * self.restarts).await;
+            cluster.relaunch(node).await?;
+        }
+        Ok(())
+    }
+
+    fn exit(&self, node: &NodeId, status: ExitStatus) -> anyhow::Result<Failure> {
+        let Job { cluster, paths, .. } = self.job;
+        let files = logs::by_time(cluster.log_files(node));
+        let find = |find| logs::first_found(paths, &files, None, find).map(|quote| quote.text);
+        let forbidden = cluster.logs.first_forbidden(node)?;
+
+        // The kernel sends `SIGKILL` when the machine lacks memory.
+        let is_bug =
+            forbidden.is_some() || matches!(status, ExitStatus::Signal(_)) && status != ExitStatus::KILLED;
+        let sign = Sign::Exit { is_bug, has_served: !self.starting.contains(node) };
+        let cause = find(cause::cause).or(forbidden).or_else(|| find(cause::last_error_or_line));
+        Ok(Failure::exit(node, status, sign, cause))
+    }
+
+    /// Stops a node in order, or kills it if that takes too long.
+    pub(super) async fn stop(&mut self, node: &NodeId) -> Result<(), Setback> {
+        let processes = &self.job.cluster.processes;
+        self.check_exits().await?;
+
+        if let Ok(process) = processes.terminate(node).await {
+            let _still_running = processes.ended(node, process).await;
+        }
+        self.kill(node).await
+    }
+
+    pub(super) async fn kill(&mut self, node: &NodeId) -> Result<(), Setback> {
+        self.up.retain(|other| other != node);
+        Ok(self.job.cluster.processes.end(node).await?)
+    }
+
+    /// Crashes all nodes, and searches what they have logged.
+    pub(super) async fn crash_all(&mut self, crash: Crash) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        let processes = &cluster.processes;
+        self.check_exits().await?;
+        self.check_logs()?;
+
+        // A node must not outlive those that it needs.
+        for node in self.up.iter().rev() {
+            let killed = match crash.is_power_failure() {
+                true => processes.kill_powerless(node).await,
+                false => processes.kill(node).await,
+            };
+            if !matches!(killed, Err(ProcessError::NotRunning(_))) {
+                killed?;
+            }
+        }
+
+        for node in std::mem::take(&mut self.up) {
+            if let Some(process) = processes.identity(&node) {
+                processes.ended(&node, process).await?;
+            }
+            if crash.is_power_failure() && cluster.role_of(&node).keeps_data {
+                processes.cut_power(&node, None).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_logs(&self) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        for node in &cluster.nodes {
+            if let Some(line) = cluster.logs.first_forbidden(node)? {
+                return Failure::forbidden(node, &line).raise();
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,100 @@
+//! The order in which a job tries the states of its recording: one of each class, and then random ones.
+//!
+//! A budget may end long before the classes do. So every call of the server gets one class before any gets a second
+//! one, the rare ones first, and the kinds of crashes take turns.
+
+use std::collections::HashMap;
+
+use internal::crash::Crash;
+use nemesis::disk::recording::{Class, Classes, CrashState};
+use workloads::Rng;
+
+/// The random states of one recording. A new one follows, which limits what a job has to remember.
+const MOST_DRAWS: u32 = 5000;
+/// How often a point is drawn if the seed selects what its crash keeps.
+const SEEDS_PER_POINT: usize = 3;
+/// So many other classes come between two of the first start, unless these count as violations.
+const FIRST_START_SPACING: usize = 4;
+
+pub(super) struct Queue {
+    /// One state of each class, the next one last.
+    representatives: Vec<(Class, CrashState)>,
+    /// The states that were not drawn yet. No class is empty.
+    pool: Vec<(Class, Vec<CrashState>)>,
+    draws: u32,
+    rng: Rng,
+}
+
+impl Queue {
+    pub(super) fn new(classes: Classes, seed: u64, counts_first_start: bool) -> Self {
+        let mut rng = Rng::of(seed, 0, 0);
+        let mut pool = Vec::from_iter(classes);
+        pool.sort_by_cached_key(|(_, states)| (states.len(), rng.below(u64::MAX)));
+
+        take_turns(&mut pool, |class| (class.is_first_start, class.crash, class.call), |_| 1);
+        take_turns(&mut pool, |class| (class.is_first_start, class.crash), |_| 1);
+        let spacing =
+            |class: &Class| if class.is_first_start && !counts_first_start { FIRST_START_SPACING } else { 1 };
+        take_turns(&mut pool, |class| class.is_first_start, spacing);
+
+        // The last state of a class has the most acknowledged writes to lose.
+        let representatives =
+            pool.iter().rev().filter_map(|(class, states)| Some((*class, *states.last()?))).collect();
+        for (class, states) in &mut pool {
+            if matches!(class.crash, Crash::Torn | Crash::Scattered | Crash::StrictSomeNames) {
+                *states = states.repeat(SEEDS_PER_POINT);
+            }
+        }
+        Self { representatives, pool, draws: 0, rng }
+    }
+
+    /// `claim` reserves a class, and returns false if another job has done so.
+    pub(super) fn next(&mut self, claim: impl Fn(Class) -> bool) -> Option<(Class, CrashState)> {
+        let representative =
+            std::iter::from_fn(|| self.representatives.pop()).find(|(class, _)| claim(*class));
+        let (class, state) = representative.or_else(|| self.draw())?;
+        Some((class, CrashState { seed: self.rng.below(u64::MAX), ..state }))
+    }
+
+    /// In turns, all classes and all states are equally likely: each way finds some bugs sooner than the other.
+    fn draw(&mut self) -> Option<(Class, CrashState)> {
+        self.draws += 1;
+        if self.pool.is_empty() || self.draws > MOST_DRAWS {
+            return None;
+        }
+
+        let by_state = self.draws.is_multiple_of(2);
+        let weights = self.pool.iter().map(|(_, states)| if by_state { states.len() as u64 } else { 1 });
+        let drawn = self.rng.below(weights.clone().sum());
+        let mut sums = weights.scan(0, |sum, weight| {
+            *sum += weight;
+            Some(*sum)
+        });
+        let position = sums.position(|sum| drawn < sum)?;
+
+        let (class, states) = &mut self.pool[position];
+        let chosen = (*class, states.swap_remove(self.rng.below(states.len() as u64) as usize));
+        if states.is_empty() {
+            self.pool.swap_remove(position);
+        }
+        Some(chosen)
+    }
+}
+
+/// Interleaves groups of classes, each in its present order. A group comes once in `spacing` turns.
+fn take_turns<G: Eq + std::hash::Hash>(
+    classes: &mut Vec<(Class, Vec<CrashState>)>,
+    group: impl Fn(&Class) -> G,
+    spacing: impl Fn(&Class) -> usize,
+) {
+    let mut last_turns = HashMap::new();
+    let mut with_turns = Vec::new();
+    for (class, states) in classes.drain(..) {
+        let turn = last_turns.entry(group(&class)).or_insert(0);
+        *turn += spacing(&class);
+        with_turns.push((*turn, (class, states)));
+    }
+
+    with_turns.sort_by_key(|(turn, _)| *turn);
+    classes.extend(with_turns.into_iter().map(|(_, class)| class));
+}

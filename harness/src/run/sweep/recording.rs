@@ -1,0 +1,195 @@
+//! Records a cluster from its first start to its orderly stop, and checks that it was correct meanwhile.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::sync::Arc;
+
+use history::{Event, EventKind, Nanos, RunEventWriter, RunPhase};
+use internal::text::count;
+use nemesis::disk::recording::{DiskRecorder, Recording, without_numbers};
+use reports::crashes::{Standing, Step};
+
+use super::failure::{Failure, Setback};
+use super::job::Job;
+use super::steps::Steps;
+use super::tally::Symptom;
+use crate::files;
+use crate::run::final_reads::follower_refusals;
+use crate::run::load::Load;
+
+/// The new files that are named for each step.
+const NAMED_FILES: usize = 8;
+
+pub(super) struct Recorded {
+    pub(super) disks: Arc<Recording>,
+    pub(super) history: Vec<Event>,
+    pub(super) steps: Vec<Step>,
+    /// For each step, how many templates the busiest worker had used at its end.
+    templates: Vec<u64>,
+    /// When the set-up was complete, with the operations before the load.
+    pub(super) opened: Nanos,
+    /// When a write had been acknowledged, too.
+    pub(super) first_write: Nanos,
+    pub(super) do_followers_serve: bool,
+    /// The resident memory of the nodes.
+    pub(super) memory_bytes: u64,
+}
+
+impl Recorded {
+    fn step_position(&self, time: Nanos) -> usize {
+        self.steps.partition_point(|step| step.began <= time).saturating_sub(1)
+    }
+
+    pub(super) fn step_at(&self, time: Nanos) -> &str {
+        &self.steps[self.step_position(time)].name
+    }
+
+    pub(super) fn templates_at(&self, time: Nanos) -> u64 {
+        self.templates[self.step_position(time)]
+    }
+
+    fn count_calls(&mut self, is_cluster: bool) {
+        let mut new_files = vec![BTreeSet::new(); self.steps.len()];
+        for (time, node, named) in self.disks.calls() {
+            let position = self.step_position(time);
+            self.steps[position].file_operations += 1;
+
+            let prefix = if is_cluster { format!("{node}:") } else { String::new() };
+            new_files[position].extend(named.map(|path| prefix + &without_numbers(path)));
+        }
+
+        for (step, names) in self.steps.iter_mut().zip(new_files) {
+            step.new_files = names.into_iter().take(NAMED_FILES).collect();
+        }
+    }
+}
+
+impl Job<'_> {
+    /// Returns `None` if there is nothing to sweep. The reason is in the tally then.
+    pub(super) async fn record(&self) -> anyhow::Result<Option<Recorded>> {
+        let Self { cluster, shared, .. } = self;
+        let recorder = &self.memory.recorder;
+        let disks = DiskRecorder::attach(&cluster.processes, recorder.clock)?;
+
+        self.show("Recording", "first start");
+        recorder.phase(RunPhase::Start).await;
+        let do_followers_serve = match Box::pin(self.first_start(&disks)).await {
+            Ok(do_followers_serve) => do_followers_serve,
+            Err(error) => {
+                self.take_history().await?;
+                return Err(self.not_started(error));
+            }
+        };
+
+        let opened = recorder.clock.now();
+        recorder.phase(RunPhase::Load).await;
+        let mut steps = Steps::new(self, &disks);
+        let result = Setback::split(Box::pin(steps.under_load()).await);
+        let Steps { done: steps, templates, obstacle, memory_bytes, .. } = steps;
+
+        cluster.end_all().await?;
+        recorder.phase(RunPhase::End).await;
+        let history = self.take_history().await?;
+        let result = result?;
+
+        let policy = &shared.policy;
+        let is_scratch = |path: &str| policy.is_scratch(format!("data/{path}").as_ref());
+        let disks = Arc::new(disks.finish(&cluster.processes, &is_scratch).await?);
+        let first_write = self.first_write(&history).unwrap_or(opened).max(opened);
+        let mut recorded = Recorded {
+            disks,
+            history,
+            steps,
+            templates,
+            opened,
+            first_write,
+            do_followers_serve,
+            memory_bytes,
+        };
+        recorded.count_calls(cluster.nodes.len() > 1);
+
+        let is_usable = self.judge_recording(&recorded, result.err(), obstacle)?;
+        Ok(is_usable.then_some(recorded))
+    }
+
+    /// Returns whether all nodes for clients serve reads.
+    async fn first_start(&self, disks: &DiskRecorder) -> anyhow::Result<bool> {
+        let Self { cluster, plan, .. } = self;
+        cluster.ready().await?;
+        disks.end_set_up();
+        if !self.is_first {
+            self.shared.can_share_machine.get_or_init(|| true);
+        }
+
+        for doubt in cluster.verify_joins().await? {
+            self.shared.tally.lock().untested(doubt);
+        }
+        cluster.prepare_clients(plan.concurrency).await?;
+
+        let load = Load::new(plan, cluster, &self.memory.recorder);
+        let refusals =
+            if cluster.serving.len() > 1 { follower_refusals(&load, cluster).await } else { Vec::new() };
+        load.open(&cluster.serving, &refusals).await?;
+        Ok(refusals.is_empty())
+    }
+
+    /// The first acknowledgement in the history, unless the harness has written before.
+    fn first_write(&self, history: &[Event]) -> Option<Nanos> {
+        let writers = self.plan.workload.properties().writers;
+        let first =
+            history.iter().find(|event| event.kind == EventKind::Ok && writers.contains(&event.f.as_str()));
+        first.filter(|_| !self.cluster.can_write()).map(|event| event.time)
+    }
+
+    /// The recorded history. That of the first recording becomes the run's, with its events and logs.
+    async fn take_history(&self) -> anyhow::Result<Vec<Event>> {
+        let recorded = self.memory.take().await;
+        if self.is_first {
+            let run = self.shared.paths;
+            self.write_history(&run.history_plain(), &recorded.history)?;
+            self.logs()?.iter().try_for_each(|(path, text)| files::write(&run.dir.join(path), text))?;
+
+            let mut events = RunEventWriter::new(File::create(run.nemesis())?);
+            recorded.events.iter().try_for_each(|entry| events.append_entry(entry))?;
+        }
+        Ok(recorded.history)
+    }
+
+    /// Returns whether its states are to be tried.
+    fn judge_recording(
+        &self,
+        recorded: &Recorded,
+        failure: Option<Failure>,
+        obstacle: Option<String>,
+    ) -> anyhow::Result<bool> {
+        self.check_machine()?;
+        let verdict = self.judge.check(&recorded.history)?;
+
+        if self.is_first {
+            let calls = count(recorded.steps.iter().map(|step| step.file_operations).sum(), "file operation");
+            let requests = count(verdict.operations.all() as usize, "request");
+            self.shared.progress.line("Recorded", &format!("{calls} and {requests}"));
+
+            let mut tally = self.shared.tally.lock();
+            tally.sweep.steps.clone_from(&recorded.steps);
+            tally.sweep.operations = verdict.operations;
+            obstacle.iter().for_each(|sentence| tally.untested(sentence.clone()));
+        }
+
+        // A check of the user may need the final operations.
+        let is_complete = self.plan.own_workload().is_none_or(|own| !own.relies_on_final_operations());
+        let Some(failure) = failure.or_else(|| Failure::of_verdict(&verdict).filter(|_| is_complete)) else {
+            return Ok(obstacle.is_none());
+        };
+
+        let symptom = Symptom {
+            standing: Standing::Violation,
+            is_first_start: false,
+            kind: failure.anomaly.kind.clone(),
+            message: failure.message.clone(),
+        };
+        self.copy_nodes()?;
+        self.keep_finding(&symptom, None, self.evidence(failure, recorded.history.clone())?, false)?;
+        Ok(false)
+    }
+}

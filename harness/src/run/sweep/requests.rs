@@ -1,0 +1,209 @@
+//! The history of a crash state: the recorded one up to the cut, and what new clients do after each start.
+
+use std::sync::Arc;
+
+use checker::CheckOutcome;
+use history::{Declined, Event, EventKind, Nanos, NodeId};
+use workloads::{Completion, Feature, Template, durability};
+
+use super::failure::{Failure, Setback, Sign};
+use super::job::Job;
+use super::nodes::{Nodes, Wait};
+use super::recording::Recorded;
+use crate::run::load::{Load, Session};
+use crate::run::stop::Stop;
+
+/// The writes between the two starts.
+const WRITES: u32 = 6;
+/// The templates of one worker that are searched for them. Some workers only read.
+const TEMPLATES_PER_WORKER: u64 = 64;
+/// After so many failures of one read, all reads begin again with a new session.
+const READ_ATTEMPTS: u32 = 3;
+
+pub(super) struct Requests<'a> {
+    job: &'a Job<'a>,
+    load: Arc<Load>,
+    history: Vec<Event>,
+    /// The time between the cut and the trial, which the history leaves out.
+    gap: Nanos,
+    /// The number of the next template. No earlier one has its values.
+    used: u64,
+    /// Whether missing data gets time to appear, where the workload allows that.
+    is_patient: bool,
+    /// Why the last check could not decide.
+    pub(super) doubt: Option<String>,
+}
+
+impl<'a> Requests<'a> {
+    /// Operations that are open at the cut have an unknown outcome, also those that failed later.
+    pub(super) async fn after(job: &'a Job<'a>, recorded: &Recorded, cut: Nanos, is_patient: bool) -> Self {
+        job.memory.take().await;
+
+        let recorder = &job.memory.recorder;
+        Self {
+            job,
+            load: Load::new(&job.plan, &job.cluster, recorder),
+            history: recorded.history.iter().filter(|event| event.time < cut).cloned().collect(),
+            gap: recorder.clock.now() - cut,
+            used: recorded.templates_at(cut),
+            is_patient,
+            doubt: None,
+        }
+    }
+
+    pub(super) async fn into_history(mut self) -> Vec<Event> {
+        self.collect().await;
+        self.history
+    }
+
+    async fn collect(&mut self) {
+        for mut event in self.job.memory.take().await.history {
+            event.time = event.time - self.gap;
+            event.intended = None;
+            self.history.push(event);
+        }
+    }
+
+    async fn session(&mut self, node: NodeId) -> Session {
+        self.collect().await;
+        let last = self.history.iter().map(|event| event.process.0).max().unwrap_or(0);
+        let process = (last + 1).next_multiple_of(self.load.process_stride);
+        Session::open(self.load.clone(), process, node, true)
+    }
+
+    /// Performs the operations before the load.
+    pub(super) async fn open(&mut self, nodes: &mut Nodes<'_>) -> Result<(), Setback> {
+        self.perform_all(nodes, None, &self.load.workload.opening_templates(), false).await
+    }
+
+    /// Performs the final reads of the workload, and checks the history.
+    pub(super) async fn read(&mut self, nodes: &mut Nodes<'_>, through_all: bool) -> Result<(), Setback> {
+        let properties = self.load.workload.properties();
+        let settle = self.job.plan.settle().filter(|time| !time.is_zero());
+        let consumes = properties.is_emptied || properties.native == Some(Feature::Logs);
+        let may_be_late = consumes || properties.reads_back || properties.is_eventual || settle.is_some();
+
+        self.collect().await;
+        self.make_ordinary();
+        let templates = self.final_templates();
+        let asked = if through_all { nodes.serving().into_iter().map(Some).collect() } else { vec![None] };
+
+        let mut wait = Wait::new(settle.unwrap_or(nodes.limit));
+        loop {
+            for node in &asked {
+                self.perform_all(nodes, node.as_ref(), &templates, true).await?;
+            }
+            let Some(failure) = self.check().await? else { return Ok(()) };
+
+            if !may_be_late {
+                return failure.raise();
+            }
+            if !self.is_patient || !wait.goes_on().await {
+                return Failure { sign: Sign::Missing, ..failure }.raise();
+            }
+            if !consumes {
+                self.make_ordinary();
+            }
+        }
+    }
+
+    /// Earlier reads are not final any more.
+    fn make_ordinary(&mut self) {
+        self.history.iter_mut().for_each(|event| event.is_final = false);
+    }
+
+    fn final_templates(&self) -> Vec<Template> {
+        if !self.load.workload.properties().reads_back {
+            return self.load.workload.final_templates(self.used);
+        }
+        let invoked = self.history.iter().filter(|event| event.kind == EventKind::Invoke);
+        invoked.filter_map(|event| durability::read_of(&event.f, event.key.clone())).collect()
+    }
+
+    /// Performs operations in one session, through this node or else through any.
+    async fn perform_all(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        through: Option<&NodeId>,
+        templates: &[Template],
+        is_final: bool,
+    ) -> Result<(), Setback> {
+        let mut wait = Wait::new(nodes.limit);
+        loop {
+            let node = through.cloned().unwrap_or_else(|| nodes.contact());
+            let session = self.session(node.clone()).await;
+            let Err(error) = perform_in(session, templates, is_final).await else { return Ok(()) };
+            nodes.retry(&mut wait, "The data could not be read", &format!("{node}: {error}")).await?;
+        }
+    }
+
+    /// Goes on with the workload until some writes are acknowledged.
+    pub(super) async fn write(&mut self, nodes: &mut Nodes<'_>) -> Result<(), Setback> {
+        let load = self.load.clone();
+        let sequence = load.workload.properties().sequence.unwrap_or(1);
+        self.used = self.used.next_multiple_of(sequence);
+
+        let mut wait = Wait::new(nodes.limit);
+        let mut session = self.session(nodes.contact()).await;
+        let mut written = 0;
+        let mut without_write = 0;
+        while written < WRITES || !self.used.is_multiple_of(sequence) {
+            let worker = (without_write / TEMPLATES_PER_WORKER) as u32;
+            if worker == load.workers {
+                return Err(anyhow::anyhow!("the workload `{}` does not write", load.workload.name()).into());
+            }
+            let template = load.workload.template(load.seed, worker, load.workers, self.used);
+            self.used += 1;
+
+            match session.perform_once(&template).await {
+                Some((_, Completion::Fail(why) | Completion::Info(why)))
+                    if Declined::parse(&why).is_none() =>
+                {
+                    drop(session);
+                    nodes.retry(&mut wait, "No write succeeded", &why).await?;
+                    session = self.session(nodes.contact()).await;
+                    without_write -= without_write % TEMPLATES_PER_WORKER;
+                }
+                Some((true, _)) => {
+                    written += 1;
+                    wait = Wait::new(nodes.limit);
+                }
+                Some((false, _)) | None => without_write += 1,
+            }
+        }
+        Ok(())
+    }
+
+    async fn check(&mut self) -> anyhow::Result<Option<Failure>> {
+        self.collect().await;
+        let verdict = self.job.judge.check(&self.history)?;
+
+        // A part of a workload has nothing to check before its first operation.
+        let mut checks = verdict.checks.iter();
+        let undecided = checks.find(|check| check.outcome == CheckOutcome::Unknown && check.examined > 0);
+        self.doubt =
+            undecided.map(|check| format!("{}: {}", check.name, check.note.as_deref().unwrap_or_default()));
+        Ok(Failure::of_verdict(&verdict))
+    }
+}
+
+/// Returns the last error of the first operation that does not succeed.
+async fn perform_in(mut session: Session, templates: &[Template], is_final: bool) -> Result<(), String> {
+    let never = Stop::default();
+    let error = std::cell::Cell::new(String::new());
+    let gives_up = |why: &str| {
+        error.set(why.to_owned());
+        true
+    };
+
+    for template in templates.chunks(1) {
+        let mut attempts = 1;
+        while !session.one_by_one(template, &never, is_final, gives_up).await {
+            if attempts == READ_ATTEMPTS {
+                return Err(error.take());
+            }
+            attempts += 1;
+        }
+    }
+    Ok(())
+}

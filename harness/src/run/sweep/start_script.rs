@@ -1,0 +1,164 @@
+//! Writes the `start.sh` of a finding. It has the commands of the nodes, with variables in place of the paths that
+//! are different on another machine, or gone after the sweep.
+
+use std::fs::{self, Permissions};
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::Path;
+
+use aho_corasick::{AhoCorasick, MatchKind};
+use history::NodeId;
+use nemesis::disk::tree;
+use targets::Start;
+
+use super::job::Job;
+use crate::files;
+use crate::run::cluster::restarts::NodeStart;
+use crate::shell::{quoted, quoted_path};
+
+const TEMPLATE: &str = include_str!("start.sh");
+/// A larger file beside the data is not a configuration.
+const CONFIGURATION_BYTES: u64 = 256 << 10;
+
+/// Turns strings into words of a shell, with some of their parts replaced.
+struct Words {
+    parts: AhoCorasick,
+    replacements: Vec<String>,
+}
+
+impl Words {
+    /// The replacements are shell syntax.
+    fn new(pairs: Vec<(String, String)>) -> anyhow::Result<Self> {
+        let (parts, replacements): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
+        let parts = AhoCorasick::builder().match_kind(MatchKind::LeftmostLongest).build(parts)?;
+        Ok(Self { parts, replacements })
+    }
+
+    fn of(&self, text: &str) -> String {
+        let mut word = String::new();
+        let mut done = 0;
+        for found in self.parts.find_iter(text) {
+            // `/srv/kv` is not a part of `/srv/kv-tools`.
+            if text[found.end()..].starts_with(|next: char| next.is_alphanumeric() || "-_.".contains(next)) {
+                continue;
+            }
+            word.extend((done < found.start()).then(|| quoted(&text[done..found.start()])));
+            word += &self.replacements[found.pattern()];
+            done = found.end();
+        }
+
+        word.extend((done < text.len() || text.is_empty()).then(|| quoted(&text[done..])));
+        word
+    }
+}
+
+impl Job<'_> {
+    /// By default the script starts the `first_nodes`, or all if there are none.
+    pub(super) fn write_start_script(&self, first_nodes: &[NodeId]) -> anyhow::Result<()> {
+        let starts = self.cluster.starts();
+        let text = |path: &Path| path.display().to_string();
+        let server = &self.shared.binaries.tested;
+
+        let mut variables = vec![format!("server=${{SERVER:-{}}}", quoted_path(server))];
+        let mut parts = vec![(text(server), r#""$server""#.to_owned())];
+        for directory in starts.values().map(|start| &start.run_directory).chain([&self.paths.dir]) {
+            parts.push((text(directory), r#""$work""#.to_owned()));
+        }
+        parts.extend(
+            std::env::var("PATH")
+                .ok()
+                .filter(|path| path.contains(':'))
+                .map(|path| (path, r#""$PATH""#.to_owned())),
+        );
+
+        if let Some(files) = self.shared.record.files() {
+            files.keep(&self.draft().dir)?;
+            variables.push(format!("system={}", quoted_path(files.here())));
+            variables.push(format!(
+                r#"[ -d "$system" ] || system=$finding/{}"#,
+                quoted_path(&files.copies("".as_ref()))
+            ));
+            parts.push((text(files.here()), r#""$system""#.to_owned()));
+        }
+
+        let mut switched: Vec<IpAddr> = starts.values().map(|start| start.address.ip()).collect();
+        switched.retain(|address| !address.is_loopback());
+        if let [IpAddr::V4(only)] = switched[..] {
+            let [_, b, c, d] = only.octets();
+            parts.push((only.to_string(), Ipv4Addr::new(127, b, c, d).to_string()));
+            switched.clear();
+        }
+        variables.push(format!("own_network={}", list(&switched)));
+        variables.push(format!(
+            "first_nodes={}",
+            list(if first_nodes.is_empty() { &self.cluster.nodes } else { first_nodes })
+        ));
+
+        let words = Words::new(parts)?;
+        let cases: Vec<String> = starts.iter().map(|(node, start)| self.case(node, start, &words)).collect();
+        let sections = [variables.join("\n"), self.preparations(&words)?.join("\n"), cases.join("\n")];
+        let script = AhoCorasick::new(["#VARIABLES", "#FILES", "#NODES"])?.replace_all(TEMPLATE, &sections);
+
+        let path = self.draft().dir.join("start.sh");
+        files::write(&path, &script)?;
+        Ok(fs::set_permissions(path, Permissions::from_mode(0o755))?)
+    }
+
+    /// The commands that complete the copy.
+    fn preparations(&self, words: &Words) -> anyhow::Result<Vec<String>> {
+        let nodes = self.draft().nodes();
+        let mut directories = vec!["# Archives of CI systems drop empty directories and modes.".to_owned()];
+        let mut rewritten = Vec::new();
+
+        for (path, metadata) in tree::entries(&nodes)? {
+            let name = quoted_path(&Path::new("nodes").join(&path));
+            let original = self.paths.nodes().join(&path);
+            let is_configuration =
+                self.cluster.nodes.iter().any(|node| self.cluster.is_configuration(node, &original));
+
+            if metadata.is_dir() {
+                directories.push(format!("mkdir -p {name} && chmod {:o} {name}", metadata.mode() & 0o777));
+            } else if is_configuration
+                && metadata.is_file()
+                && metadata.len() <= CONFIGURATION_BYTES
+                && let Ok(text) = fs::read_to_string(nodes.join(&path))
+                && words.parts.is_match(&text)
+                && !text.contains('\0')
+            {
+                rewritten.push(format!("\nprintf %s {} > {name}", words.of(&text)));
+            }
+        }
+        Ok([directories, rewritten].concat())
+    }
+
+    /// The branch of `case` that runs a node.
+    fn case(&self, node: &NodeId, start: &NodeStart, words: &Words) -> String {
+        let mut arguments = start.arguments.clone();
+        if start.options.start == Start::ByName {
+            arguments[0] = self.shared.binaries.of_nodes[node].display().to_string();
+        }
+
+        let variables = start.environment.iter().map(|(name, value)| words.of(&format!("{name}={value}")));
+        let variables = variables.collect::<Vec<_>>().join(" ");
+        let command = arguments.iter().map(|argument| words.of(argument)).collect::<Vec<_>>().join(" ");
+        let account = if start.options.refuses_root { "$ordinary_user " } else { "" };
+        let directory = if start.options.starts_in_data { "/data" } else { "" };
+        let address = words.of(&start.address.to_string());
+
+        [
+            format!("    {node})"),
+            format!(
+                "      echo {node} listens on {address}, with its data in \"$work\"/nodes/{node}/data >&2"
+            ),
+            format!("      cd nodes/{node}{directory}"),
+            format!("      exec {account}env -i {variables} \\"),
+            format!("        {command} ;;"),
+        ]
+        .join("\n")
+    }
+}
+
+/// One word that a shell splits into these.
+fn list(items: &[impl ToString]) -> String {
+    quoted(&items.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
+}

@@ -1,0 +1,173 @@
+//! From a failed state to a finding: what kind of failure it is, the weakest crash that shows it, and whether it
+//! happens again. That costs several trials, so it is done once for each symptom.
+
+use internal::crash::Crash;
+use nemesis::disk::recording::CrashState;
+use reports::crashes::Standing;
+
+use super::POLL_PERIOD;
+use super::failure::Sign;
+use super::job::Job;
+use super::recording::Recorded;
+use super::tally::{Claim, StateResult, Symptom};
+use super::trial::{Attempt, Case, Evidence, Mode, Outcome};
+
+/// How often a state is repeated to get the data from before its failing start.
+const REPETITIONS: usize = 3;
+
+impl Job<'_> {
+    /// A trial that tells the refusal of a torn write from other exits.
+    pub(super) async fn attempt(
+        &self,
+        recorded: &Recorded,
+        case: Case,
+        mode: Mode,
+    ) -> anyhow::Result<Attempt> {
+        let mut attempt = self.trial(recorded, case, mode).await?;
+
+        if let Outcome::Failed(evidence) = &mut attempt.outcome
+            && let Sign::Exit { is_bug, has_served: false } = evidence.failure.sign
+            && attempt.is_torn
+            && !evidence.is_at_second_start
+        {
+            // If nothing is missing without any of the unsynced data, none of it was acknowledged.
+            let lost = Case { state: CrashState { crash: Crash::Lost, ..case.state }, ..case };
+            let mut outcome = self.trial(recorded, lost, Mode::Quick).await?.outcome;
+            if matches!(&outcome, Outcome::Failed(other) if other.failure.may_be_slow()) {
+                outcome = self.trial(recorded, lost, Mode::Patient).await?.outcome;
+            }
+            if !matches!(outcome, Outcome::Failed(_)) {
+                evidence.failure.make_refusal(is_bug);
+            }
+        }
+        Ok(attempt)
+    }
+
+    pub(super) async fn triage(
+        &self,
+        recorded: &Recorded,
+        case: Case,
+        attempt: Attempt,
+    ) -> anyhow::Result<StateResult> {
+        let evidence = match attempt.outcome {
+            Outcome::Passed => return Ok(StateResult::Passed),
+            Outcome::Undecided(why) => return Ok(StateResult::Undecided(why)),
+            Outcome::Failed(evidence) => *evidence,
+        };
+
+        let tally = &self.shared.tally;
+        let symptom = self.symptom(recorded, case, &evidence);
+        let strength = (case.state.crash, evidence.is_at_second_start.then_some(case.second_crash));
+        loop {
+            let claim = tally.lock().claim(&symptom, strength);
+            match claim {
+                Claim::Count => return Ok(StateResult::Failed(symptom)),
+                Claim::Wait => tokio::time::sleep(POLL_PERIOD).await,
+                Claim::Investigate => break,
+            }
+        }
+
+        let result = Box::pin(self.investigate(recorded, case, evidence)).await?;
+        tally.lock().release(&symptom);
+        Ok(result)
+    }
+
+    async fn investigate(
+        &self,
+        recorded: &Recorded,
+        case: Case,
+        evidence: Evidence,
+    ) -> anyhow::Result<StateResult> {
+        let mut symptom = self.symptom(recorded, case, &evidence);
+        let is_slow =
+            evidence.failure.may_be_slow() && self.quick_limit.get() < self.full_limit() && !case.is_control;
+        let repetitions = if evidence.failure.may_be_slow() { 1 } else { REPETITIONS };
+
+        let weakest = self.weakest(recorded, case, &evidence).await?;
+        for case in weakest.into_iter().chain(std::iter::repeat_n(case, repetitions)) {
+            let attempt = self.attempt(recorded, case, Mode::Confirming).await?;
+            let Outcome::Failed(again) = attempt.outcome else { continue };
+
+            // With more time, silence may turn out to be something else.
+            let repeated = self.symptom(recorded, case, &again);
+            if is_slow || repeated.standing == symptom.standing {
+                let symptom = if repeated.kind == symptom.kind { symptom } else { repeated };
+                self.keep_finding(&symptom, Some((recorded, case)), *again, true)?;
+                return Ok(StateResult::Failed(symptom));
+            }
+        }
+
+        if is_slow {
+            self.quick_limit.set(self.quick_limit.get().saturating_mul(2));
+            self.shared.tally.lock().slow_starts += 1;
+            return Ok(StateResult::Passed);
+        }
+
+        recorded.disks.restore(&self.cluster.processes, case.state).await?;
+        if let Sign::Exit { is_bug: false, has_served: false } | Sign::Refusal { is_bug: false } =
+            evidence.failure.sign
+        {
+            if self.has_pid_file()? {
+                self.shared.tally.lock().reused_pids += 1;
+                return Ok(StateResult::Passed);
+            }
+            symptom.standing = symptom.standing.max(Standing::Unconfirmed);
+        }
+
+        self.copy_nodes()?;
+        self.keep_finding(&symptom, Some((recorded, case)), evidence, false)?;
+        Ok(StateResult::Failed(symptom))
+    }
+
+    /// The weakest similar case with the same symptom, unless it is this one.
+    async fn weakest(
+        &self,
+        recorded: &Recorded,
+        case: Case,
+        evidence: &Evidence,
+    ) -> anyhow::Result<Option<Case>> {
+        let symptom = self.symptom(recorded, case, evidence);
+        let states = recorded.disks.weaker(case.state);
+
+        let mut cases =
+            Vec::from_iter(states.iter().map(|&state| Case { state, second_crash: Crash::Kill, ..case }));
+        if evidence.is_at_second_start && case.second_crash != Crash::Kill {
+            cases.push(Case { second_crash: Crash::Kill, ..case });
+        }
+
+        for weaker in cases {
+            let attempt = self.trial(recorded, weaker, Mode::Quick).await?;
+            if matches!(attempt.outcome, Outcome::Failed(other) if self.symptom(recorded, weaker, &other) == symptom)
+            {
+                return Ok(Some(weaker));
+            }
+        }
+        Ok(None)
+    }
+
+    fn symptom(&self, recorded: &Recorded, case: Case, Evidence { failure, .. }: &Evidence) -> Symptom {
+        let is_first_start = recorded.disks.time(case.state.point) < recorded.first_write;
+        let standing = match failure.sign {
+            Sign::Refusal { is_bug: false } if self.shared.policy.allows_torn_write_refusal => {
+                Standing::Allowed
+            }
+            _ if is_first_start && !self.shared.options.first_start => Standing::FirstStart,
+            _ => Standing::Violation,
+        };
+        Symptom {
+            standing,
+            is_first_start,
+            kind: failure.anomaly.kind.clone(),
+            message: failure.message.clone(),
+        }
+    }
+
+    /// A server refuses to start while the pid in such a file is in use, by whichever process.
+    fn has_pid_file(&self) -> std::io::Result<bool> {
+        let mut files = Vec::new();
+        for node in &self.cluster.nodes {
+            files.extend(nemesis::disk::tree::entries(&self.cluster.stored_data(node))?.into_keys());
+        }
+        Ok(files.iter().any(|file| file.extension().or(file.file_name()).is_some_and(|end| end == "pid")))
+    }
+}

@@ -1,0 +1,261 @@
+//! One crash state from above: start, read, write, crash, start, read. Some damage shows only at the second start.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use checker::run_health;
+use history::{Event, Nanos, NodeId, Role, RunEvent};
+use internal::crash::Crash;
+use nemesis::disk::recording::CrashState;
+
+use super::failure::{Failure, Setback};
+use super::job::Job;
+use super::nodes::Nodes;
+use super::recording::Recorded;
+use super::requests::Requests;
+
+/// A state, and the crash that follows its first start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Case {
+    pub(super) state: CrashState,
+    pub(super) second_crash: Crash,
+    /// Whether it tests the recording, and stands for no crash.
+    pub(super) is_control: bool,
+}
+
+impl Case {
+    pub(super) fn new(state: CrashState, is_first_start: bool, strongest: Crash) -> Self {
+        // A power failure after a kill loses what the server has recovered without syncing it. But set-up commands
+        // that run again may rely on `sync`.
+        let may_lose_power = strongest.is_power_failure() && !is_first_start;
+        let second_crash = match state.crash {
+            _ if !may_lose_power => Crash::Kill,
+            Crash::Kill if state.seed.is_multiple_of(2) => Crash::Kill,
+            crash if crash.is_strict() => Crash::StrictNames,
+            _ => Crash::Lost,
+        };
+        Self { state, second_crash, is_control: false }
+    }
+
+    pub(super) fn control(state: CrashState) -> Self {
+        Self { state, second_crash: Crash::Kill, is_control: true }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// With a short time limit. A state is skipped if equal files have passed with as much acknowledged.
+    Quick,
+    /// With the full time limit.
+    Patient,
+    /// The same with a copy of the data before each start.
+    Confirming,
+    /// Only the first start and read, which are judged by the whole recorded history.
+    ExpectingLoss,
+}
+
+pub(super) struct Attempt {
+    pub(super) outcome: Outcome,
+    /// Whether no earlier state had the same files.
+    pub(super) is_new: bool,
+    pub(super) is_torn: bool,
+    pub(super) longest_wait: Duration,
+}
+
+pub(super) enum Outcome {
+    Passed,
+    /// The reason of the checker.
+    Undecided(String),
+    Failed(Box<Evidence>),
+}
+
+/// A failure with what the next trial would overwrite.
+pub(super) struct Evidence {
+    pub(super) failure: Failure,
+    pub(super) is_at_second_start: bool,
+    pub(super) majority: Vec<NodeId>,
+    pub(super) history: Vec<Event>,
+    /// By their path from the directory of the job.
+    pub(super) logs: Vec<(PathBuf, String)>,
+}
+
+struct Trial<'a> {
+    job: &'a Job<'a>,
+    recorded: &'a Recorded,
+    case: Case,
+    mode: Mode,
+    nodes: Nodes<'a>,
+    requests: Requests<'a>,
+    /// The nodes that start first, unless all start together.
+    majority: Vec<NodeId>,
+    is_at_second_start: bool,
+}
+
+impl Job<'_> {
+    /// No node runs before and after it.
+    pub(super) async fn trial(&self, recorded: &Recorded, case: Case, mode: Mode) -> anyhow::Result<Attempt> {
+        let restored = recorded.disks.restore(&self.cluster.processes, case.state).await?;
+        let cut =
+            recorded.disks.time(if mode == Mode::ExpectingLoss { usize::MAX } else { case.state.point });
+        let known_events = recorded.history.iter().filter(|event| event.time < cut).count();
+
+        let earlier = self.tried.borrow().get(&restored.digest).copied();
+        let mut attempt = Attempt {
+            outcome: Outcome::Passed,
+            is_new: earlier.is_none(),
+            is_torn: restored.is_torn,
+            longest_wait: Duration::ZERO,
+        };
+        if mode == Mode::Quick && earlier.flatten() >= Some(known_events) {
+            return Ok(attempt);
+        }
+
+        self.cluster.forget_starts()?;
+        let mut trial = Trial::new(self, recorded, case, mode, cut).await;
+        let result = Setback::split(Box::pin(trial.run()).await)?;
+        self.cluster.end_all().await?;
+
+        attempt.longest_wait = trial.nodes.longest_wait;
+        attempt.outcome = match result {
+            Ok(()) => trial.requests.doubt.map_or(Outcome::Passed, Outcome::Undecided),
+            Err(failure) => Outcome::Failed(Box::new(Evidence {
+                is_at_second_start: trial.is_at_second_start,
+                majority: trial.majority,
+                ..self.evidence(failure, trial.requests.into_history().await)?
+            })),
+        };
+
+        if !case.is_control {
+            let has_passed = matches!(attempt.outcome, Outcome::Passed);
+            self.tried.borrow_mut().insert(restored.digest, has_passed.then_some(known_events));
+        }
+        Ok(attempt)
+    }
+}
+
+impl<'a> Trial<'a> {
+    async fn new(job: &'a Job<'a>, recorded: &'a Recorded, case: Case, mode: Mode, cut: Nanos) -> Self {
+        let limit = match mode {
+            Mode::Quick => job.full_limit().min(job.quick_limit.get()),
+            Mode::Patient | Mode::Confirming | Mode::ExpectingLoss => job.full_limit(),
+        };
+        Self {
+            job,
+            recorded,
+            case,
+            mode,
+            nodes: Nodes::new(job, limit),
+            requests: Requests::after(job, recorded, cut, mode != Mode::ExpectingLoss).await,
+            majority: Vec::new(),
+            is_at_second_start: false,
+        }
+    }
+
+    async fn run(&mut self) -> Result<(), Setback> {
+        let all = &self.job.cluster.nodes;
+
+        self.keep_data()?;
+        if self.mode == Mode::ExpectingLoss {
+            self.nodes.start(all).await?;
+            return self.requests.read(&mut self.nodes, false).await;
+        }
+        self.first_start().await?;
+        self.nodes.crash_all(self.case.second_crash).await?;
+
+        self.is_at_second_start = true;
+        self.keep_data()?;
+        self.nodes.start(all).await?;
+        self.requests.read(&mut self.nodes, self.recorded.do_followers_serve).await?;
+        self.compare_replicas().await?;
+        self.nodes.crash_all(Crash::Kill).await
+    }
+
+    async fn first_start(&mut self) -> Result<(), Setback> {
+        let all = &self.job.cluster.nodes;
+        if self.recorded.disks.time(self.case.state.point) < self.recorded.opened {
+            self.nodes.start_with_set_up(self.recorded.opened.into()).await?;
+            self.requests.open(&mut self.nodes).await?;
+            return self.read_and_write().await;
+        }
+
+        let has_served = self.serve_by_majority().await?;
+        self.nodes.start(all).await?;
+        if has_served { Ok(()) } else { self.read_and_write().await }
+    }
+
+    async fn read_and_write(&mut self) -> Result<(), Setback> {
+        self.requests.read(&mut self.nodes, false).await?;
+        self.requests.write(&mut self.nodes).await
+    }
+
+    /// Healthy nodes hide the damage of others, so as few as possible are asked first. They may wait for the
+    /// rest, but must not be wrong. Returns whether they have served.
+    async fn serve_by_majority(&mut self) -> Result<bool, Setback> {
+        let majority = self.bare_majority();
+        if majority.len() == self.job.cluster.nodes.len() || self.case.is_control {
+            return Ok(false);
+        }
+        self.majority = majority;
+
+        let limit = self.nodes.limit;
+        self.nodes.limit = limit.min(self.job.quick_limit.get());
+        let served = match self.nodes.start(&self.majority).await {
+            Ok(()) => self.read_and_write().await,
+            failed => failed,
+        };
+        self.nodes.limit = limit;
+
+        match served {
+            Err(Setback::Failure(failure)) if failure.may_be_slow() => {
+                self.job.shared.tally.lock().silent_majorities += 1;
+                Ok(false)
+            }
+            served => served.map(|()| true),
+        }
+    }
+
+    /// Of each role as many nodes as it needs, with the node of the state.
+    fn bare_majority(&self) -> Vec<NodeId> {
+        let state = self.case.state;
+        let of_role = |role: &Role| {
+            let mut nodes = role.nodes.clone();
+            // The lowest bit has chosen the second crash.
+            nodes.rotate_left((state.seed >> 1) as usize % role.nodes.len());
+            nodes.sort_by_key(|node| node != self.recorded.disks.node(state));
+
+            // Fewer than half need not have all data, even where they are enough to serve.
+            if role.keeps_data {
+                nodes.truncate(role.quorum(nodes.len()).max(nodes.len() / 2 + 1));
+            }
+            nodes
+        };
+        self.job.cluster.roles.all().iter().flat_map(of_role).collect()
+    }
+
+    async fn compare_replicas(&self) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        for role in
+            cluster.roles.all().iter().filter(|role| role.nodes.len() > 1 && cluster.reports_of(role).digest)
+        {
+            let mut replicas = cluster.replicas(role, 0).await;
+            replicas.extend(cluster.replicas_at_common_index(&replicas).await);
+
+            let event = |(node, targets::Replica { applied, digest })| RunEvent::Replica {
+                time: Nanos::default(),
+                node,
+                applied,
+                digest,
+            };
+            let events: Vec<RunEvent> = replicas.into_iter().map(event).collect();
+            if let Some(anomaly) = run_health::divergence(&events).and_then(|mut found| found.anomalies.pop())
+            {
+                return Failure::proven(anomaly).raise();
+            }
+        }
+        Ok(())
+    }
+
+    fn keep_data(&self) -> anyhow::Result<()> {
+        if self.mode == Mode::Confirming { self.job.copy_nodes() } else { Ok(()) }
+    }
+}
