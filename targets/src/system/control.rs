@@ -144,6 +144,10 @@ impl StatusProbe for ProgramProbe {
         false
     }
 
+    fn only_connects(&self) -> bool {
+        self.readiness.only_connects()
+    }
+
     async fn is_ready(&self, client: SocketAddr) -> bool {
         self.readiness.is_ready(client).await
     }

@@ -245,6 +245,10 @@ impl StatusProbe for Arc<Probe> {
         })
     }
 
+    fn only_connects(&self) -> bool {
+        self.ready.is_none()
+    }
+
     async fn is_ready(&self, node: SocketAddr) -> bool {
         match &self.ready {
             Some(Ready::Http(url)) => self.get(node, &self.values(node).fill(url), self.limit).await.is_ok(),

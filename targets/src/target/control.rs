@@ -200,6 +200,11 @@ pub trait StatusProbe: Send + Sync {
         self.leadership(client).await.is_some()
     }
 
+    /// Whether [`Self::is_ready`] only tests that a connection stays open, which every response shows too.
+    fn only_connects(&self) -> bool {
+        false
+    }
+
     /// Whether the node has all data that it has acknowledged. The default is for systems that exit when they detect lost data.
     async fn is_intact(&self, _client: SocketAddr) -> bool {
         true

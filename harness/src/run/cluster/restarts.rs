@@ -89,7 +89,14 @@ impl RunCluster {
 
     /// Why a node is not ready, if that is so.
     pub(crate) async fn readiness(&self, node: &NodeId) -> Result<(), String> {
-        if self.listens(node) && self.is_ready(node).await { Ok(()) } else { Err(self.why_not_ready(node)) }
+        // That test takes longer than the start of a small server, and the only node gets a request next.
+        let is_needless = self.nodes.len() == 1 && self.probe_of(node).only_connects();
+
+        if self.listens(node) && (is_needless || self.is_ready(node).await) {
+            Ok(())
+        } else {
+            Err(self.why_not_ready(node))
+        }
     }
 
     /// Performs the first request of the harness, which changes no data of the workload.

@@ -90,6 +90,15 @@ impl Failure {
         Self::new(Sign::Silence, "not-recovered", explanation, &error)
     }
 
+    /// Reads keep getting a response that is neither a value nor a known error. Each has other bytes.
+    pub(super) fn unreadable(node: &NodeId, response: &str) -> Self {
+        let response = shortened(response, ERROR_CHARS);
+        let explanation = format!(
+            "Reads through {node} keep returning what is neither a value nor a known error: {response}."
+        );
+        Self::new(Sign::Silence, "unreadable", explanation, "")
+    }
+
     pub(super) fn forbidden(node: &NodeId, line: &str) -> Self {
         Self::new(
             Sign::Proof,

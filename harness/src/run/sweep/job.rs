@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use history::{Caveat, Clock, RunPaths};
 use nemesis::EventSink;
+use nemesis::disk::recording::TooLarge;
 use nemesis::disk::tree;
 use tokio::sync::mpsc;
 
@@ -17,12 +18,19 @@ use super::recording::Recorded;
 use super::trial::{Case, Mode};
 use super::{JOBS_FOLDER, NotStarted, Shared};
 use crate::judge::sweep::HistoryJudge;
-use crate::plan::Plan;
+use crate::plan::{CONCURRENCY_LIMIT, Plan};
 use crate::print::with_causes;
 use crate::run::cluster::RunCluster;
 use crate::run::recorder::MemoryRecorder;
+use crate::run::stop::Reason;
 
 const SINK_EVENTS: usize = 1024;
+/// The random states of a recording. A new one follows, which limits what a job has to remember.
+const DRAWS: u32 = 1000;
+/// The second of every so many recordings has eight times the load, to reach thresholds such as the end of a log
+/// file. Its states cost more, so it is there mainly for its classes.
+const LARGE_EVERY: u64 = 8;
+const FEW_DRAWS: u32 = 50;
 /// With less free space in the store, a failure may be that of the test machine.
 const LEAST_FREE_BYTES: u64 = 64 << 20;
 
@@ -33,6 +41,7 @@ pub(super) struct Job<'a> {
     pub(super) plan: Plan,
     /// The first recording decides whether the system can be swept, and is kept in the run directory.
     pub(super) is_first: bool,
+    is_large: bool,
     pub(super) paths: RunPaths,
     pub(super) cluster: Arc<RunCluster>,
     pub(super) memory: MemoryRecorder,
@@ -83,7 +92,14 @@ impl<'a> Job<'a> {
     async fn open(shared: &'a Shared<'a>, paths: &RunPaths) -> anyhow::Result<Self> {
         // Sweeps with neighbouring seeds share no recording.
         let number = shared.recordings.fetch_add(1, Ordering::Relaxed);
-        let plan = Plan { seed: shared.plan.seed ^ (number << u32::BITS), ..shared.plan.clone() };
+        let mut plan = Plan { seed: shared.plan.seed ^ (number << u32::BITS), ..shared.plan.clone() };
+
+        let is_large = number % LARGE_EVERY == 1;
+        if is_large {
+            plan.rate *= 4.0;
+            plan.time_limit_ms *= 2;
+            plan.concurrency = CONCURRENCY_LIMIT.min(2 * plan.concurrency);
+        }
 
         let clock = Clock::start();
         let memory = MemoryRecorder::start(clock);
@@ -102,6 +118,7 @@ impl<'a> Job<'a> {
             shared,
             plan,
             is_first: number == 0,
+            is_large,
             paths: paths.clone(),
             memory,
             sink,
@@ -113,9 +130,14 @@ impl<'a> Job<'a> {
     async fn record_and_sweep(&self) -> anyhow::Result<()> {
         let shared = self.shared;
         let recorded = tokio::select! {
-            recorded = Box::pin(self.record()) => recorded?,
+            recorded = Box::pin(self.record()) => recorded,
             () = shared.stop.load_over() => return Ok(()),
         };
+        if self.is_large && recorded.as_ref().is_err_and(anyhow::Error::is::<TooLarge>) {
+            shared.tally.lock().remark("A recording with more load exceeded the size limit.".to_owned());
+            return Ok(());
+        }
+        let recorded = recorded?;
 
         let classes = match &recorded {
             Some(recorded) => Box::pin(self.controlled_classes(recorded)).await?,
@@ -123,7 +145,7 @@ impl<'a> Job<'a> {
         };
         let Some((recorded, classes)) = recorded.zip(classes) else {
             if self.is_first {
-                shared.stop.request(crate::run::stop::Reason::LoadComplete);
+                shared.stop.request(Reason::LoadComplete);
             }
             return Ok(());
         };
@@ -131,7 +153,11 @@ impl<'a> Job<'a> {
         let jobs = shared.sweeping.fetch_add(1, Ordering::Relaxed) + 1;
         shared.tally.lock().add_recording(classes.keys(), jobs);
 
-        let queue = Queue::new(classes, self.plan.seed, shared.options.first_start);
+        // A single job gets to the large recording soon.
+        let is_brief = self.is_large || self.is_first && shared.can_share_machine.get() != Some(&true);
+        let draws = if is_brief { FEW_DRAWS } else { DRAWS };
+
+        let queue = Queue::new(classes, self.plan.seed, draws, shared.options.first_start);
         let result = Box::pin(self.sweep(&recorded, queue)).await;
         shared.sweeping.fetch_sub(1, Ordering::Relaxed);
         result

@@ -146,8 +146,9 @@ impl Shared<'_> {
                 for number in jobs.len()..self.wanted_jobs(jobs.len(), &mut usage) {
                     jobs.push(scope.spawn(move || work(number)));
                 }
-                if self.began.get().is_some() && shown.elapsed() >= self.progress.period() {
-                    self.progress.update("Sweeping", &self.progress_bar());
+                if shown.elapsed().min(self.elapsed()) >= self.progress.period() {
+                    let word = if self.tally.lock().is_investigating() { "Confirming" } else { "Sweeping" };
+                    self.progress.update(word, &self.progress_bar());
                     shown = Instant::now();
                 }
             }

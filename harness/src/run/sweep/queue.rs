@@ -9,8 +9,6 @@ use internal::crash::Crash;
 use nemesis::disk::recording::{Class, Classes, CrashState};
 use workloads::Rng;
 
-/// The random states of one recording. A new one follows, which limits what a job has to remember.
-const MOST_DRAWS: u32 = 5000;
 /// How often a point is drawn if the seed selects what its crash keeps.
 const SEEDS_PER_POINT: usize = 3;
 /// So many other classes come between two of the first start, unless these count as violations.
@@ -21,12 +19,13 @@ pub(super) struct Queue {
     representatives: Vec<(Class, CrashState)>,
     /// The states that were not drawn yet. No class is empty.
     pool: Vec<(Class, Vec<CrashState>)>,
+    /// The number of random states that are left.
     draws: u32,
     rng: Rng,
 }
 
 impl Queue {
-    pub(super) fn new(classes: Classes, seed: u64, counts_first_start: bool) -> Self {
+    pub(super) fn new(classes: Classes, seed: u64, draws: u32, counts_first_start: bool) -> Self {
         let mut rng = Rng::of(seed, 0, 0);
         let mut pool = Vec::from_iter(classes);
         pool.sort_by_cached_key(|(_, states)| (states.len(), rng.below(u64::MAX)));
@@ -45,7 +44,7 @@ impl Queue {
                 *states = states.repeat(SEEDS_PER_POINT);
             }
         }
-        Self { representatives, pool, draws: 0, rng }
+        Self { representatives, pool, draws, rng }
     }
 
     /// `claim` reserves a class, and returns false if another job has done so.
@@ -58,10 +57,7 @@ impl Queue {
 
     /// In turns, all classes and all states are equally likely: each way finds some bugs sooner than the other.
     fn draw(&mut self) -> Option<(Class, CrashState)> {
-        self.draws += 1;
-        if self.pool.is_empty() || self.draws > MOST_DRAWS {
-            return None;
-        }
+        self.draws = self.draws.checked_sub(1).filter(|_| !self.pool.is_empty())?;
 
         let by_state = self.draws.is_multiple_of(2);
         let weights = self.pool.iter().map(|(_, states)| if by_state { states.len() as u64 } else { 1 });

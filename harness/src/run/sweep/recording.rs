@@ -91,6 +91,7 @@ impl Job<'_> {
         recorder.phase(RunPhase::End).await;
         let history = self.take_history().await?;
         let result = result?;
+        disks.check()?;
 
         let policy = &shared.policy;
         let is_scratch = |path: &str| policy.is_scratch(format!("data/{path}").as_ref());

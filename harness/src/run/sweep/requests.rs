@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use checker::CheckOutcome;
 use history::{Declined, Event, EventKind, Nanos, NodeId};
+use workloads::outcome::Exchange;
 use workloads::{Completion, Feature, Template, durability};
 
 use super::failure::{Failure, Setback, Sign};
@@ -133,7 +134,15 @@ impl<'a> Requests<'a> {
             let node = through.cloned().unwrap_or_else(|| nodes.contact());
             let session = self.session(node.clone()).await;
             let Err(error) = perform_in(session, templates, is_final).await else { return Ok(()) };
-            nodes.retry(&mut wait, "The data could not be read", &format!("{node}: {error}")).await?;
+
+            let retried =
+                nodes.retry(&mut wait, "The data could not be read", &format!("{node}: {error}")).await;
+            match Exchange::parse(&error) {
+                Some(Exchange::Unreadable(response)) if retried.as_ref().is_err_and(Setback::is_silence) => {
+                    return Failure::unreadable(&node, &response).raise();
+                }
+                _ => retried?,
+            }
         }
     }
 

@@ -69,7 +69,9 @@ impl Tally {
     }
 
     pub(super) fn remark(&mut self, sentence: String) {
-        self.sweep.remarks.push(sentence);
+        if !self.sweep.remarks.contains(&sentence) {
+            self.sweep.remarks.push(sentence);
+        }
     }
 
     pub(super) fn add_recording<'a>(&mut self, classes: impl Iterator<Item = &'a Class>, jobs: usize) {
@@ -153,6 +155,10 @@ impl Tally {
         }
         self.investigated.push(symptom.clone());
         Claim::Investigate
+    }
+
+    pub(super) fn is_investigating(&self) -> bool {
+        !self.investigated.is_empty()
     }
 
     pub(super) fn release(&mut self, symptom: &Symptom) {

@@ -207,7 +207,7 @@ impl<'a> Trial<'a> {
 
         match served {
             Err(Setback::Failure(failure)) if failure.may_be_slow() => {
-                self.job.shared.tally.lock().silent_majorities += 1;
+                self.job.shared.tally.lock().silent_majorities += usize::from(self.mode == Mode::Quick);
                 Ok(false)
             }
             served => served.map(|()| true),

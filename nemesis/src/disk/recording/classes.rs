@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
 use history::{Nanos, Roles};
@@ -15,6 +16,7 @@ use internal::crash::Crash;
 use super::replay::Replay;
 use super::{Change, CrashState, Entry, FileId, Recording};
 use crate::disk::image::PAGE_BYTES;
+use crate::disk::journal::Journal;
 use crate::disk::tree;
 
 /// A word of this length with a digit and both cases is taken for a random id.
@@ -55,6 +57,7 @@ impl Recording {
                 strict: strict.transpose()?,
                 files: HashMap::new(),
                 shape: Shape::default(),
+                journaled: Vec::new(),
             };
 
             let role = roles.position_of(node);
@@ -70,7 +73,7 @@ impl Recording {
                         crash,
                         is_first_start: self.time(point) < first_write,
                         call: last_call,
-                        shape: survey.shape.hash(crash),
+                        shape: survey.shape_for(crash),
                     };
                     classes.entry(class).or_default().push(CrashState { point, disk, crash, seed: 0 });
                 }
@@ -108,6 +111,8 @@ struct Survey<'a> {
     strict: Option<Replay<'a>>,
     files: HashMap<FileId, FileState>,
     shape: Shape,
+    /// For each entry that the journal ever had, a hash of its call and file.
+    journaled: Vec<u64>,
 }
 
 struct FileState {
@@ -122,6 +127,17 @@ struct FileState {
 }
 
 impl Survey<'_> {
+    fn unsaved_names(&self) -> Range<u64> {
+        self.strict.as_ref().and_then(Replay::journal).map_or(0..0, Journal::unsaved)
+    }
+
+    /// The part of the shape that matters for a crash.
+    fn shape_for(&self, crash: Crash) -> u64 {
+        let unsynced = (crash >= Crash::Lost).then_some(self.shape.of_unsynced);
+        let oldest_name = self.journaled.get(self.unsaved_names().start as usize);
+        hash((self.shape.of_names, unsynced, oldest_name.filter(|_| crash >= Crash::StrictNames)))
+    }
+
     /// The crashes whose state differs from that of weaker ones, and ends with the next change.
     fn crashes_before(&self, next: Option<&Entry>, allows_kill: bool) -> impl Iterator<Item = Crash> + use<> {
         let next = next.map(|entry| &entry.change);
@@ -134,8 +150,7 @@ impl Survey<'_> {
         let last = self.ordered.written_last.and_then(|file| self.files.get(&file)?.changed);
         let has_sectors = last.is_some_and(|(first, last)| first < last);
         let has_pages = last.is_some_and(|(first, last)| first / PAGE_BYTES < last / PAGE_BYTES);
-        let names =
-            self.strict.as_ref().and_then(Replay::journal).map_or(0, |journal| journal.unsaved().count());
+        let names = self.unsaved_names().count();
 
         let all = [
             (if allows_kill { Crash::Kill } else { Crash::Kept }, changes_contents),
@@ -154,6 +169,9 @@ impl Survey<'_> {
         for replay in [&mut self.ordered].into_iter().chain(&mut self.strict) {
             replay.advance_to(point + 1)?;
         }
+
+        let name = hash(without_numbers(entry.path_afterwards()));
+        self.journaled.resize(self.unsaved_names().end as usize, hash((entry.change.call(), name)));
 
         for file in [entry.file].into_iter().chain(entry.unlinked()) {
             let before = self.files.remove(&file);
@@ -175,7 +193,7 @@ impl Survey<'_> {
             }
 
             let state = FileState {
-                name: hash(without_numbers(entry.path_afterwards())),
+                name,
                 is_empty: inode.stat()?.st_size == 0,
                 is_unsynced,
                 needs_ordered_disk: is_strictly_unsynced && !is_unsynced,
@@ -224,10 +242,6 @@ impl Shape {
         if counts.unsynced > 0 {
             self.of_unsynced ^= hash(name);
         }
-    }
-
-    fn hash(&self, crash: Crash) -> u64 {
-        if crash <= Crash::Kept { self.of_names } else { self.of_names ^ self.of_unsynced }
     }
 }
 

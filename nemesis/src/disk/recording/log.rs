@@ -27,6 +27,14 @@ const NO_CALLER: u32 = 0;
 /// A name in the directory with this inode number.
 type Place<'a> = (u64, &'a OsStr);
 
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the recording exceeds its limit of {limit} MiB, at `{0}`; use a lower --rate or --time-limit, or configure \
+     the server to write smaller files",
+    limit = LIMIT_BYTES >> 20
+)]
+pub struct TooLarge(Arc<str>);
+
 pub struct DiskRecorder {
     disks: Vec<(NodeId, Arc<Disk>)>,
     log: Arc<Mutex<Log>>,
@@ -111,23 +119,10 @@ impl DiskRecorder {
         }
     }
 
-    /// An error if the recording is incomplete.
-    pub fn check(&self) -> io::Result<()> {
+    pub fn check(&self) -> Result<(), TooLarge> {
         let log = self.log.lock();
-        if log.bytes > LIMIT_BYTES {
-            let file = log.entries.last().map_or("", |entry| &entry.path);
-            return Err(io::Error::other(format!(
-                "the recording exceeds its limit of {} MiB, at `{file}`; use a lower --rate or --time-limit, or \
-                 configure the server to write smaller files",
-                LIMIT_BYTES >> 20
-            )));
-        }
-        if log.has_unknown_file {
-            return Err(io::Error::other(
-                "a file was created in the folder `disk` of a node; use {data} instead",
-            ));
-        }
-        Ok(())
+        let last = log.entries.last().filter(|_| log.bytes > LIMIT_BYTES);
+        last.map_or(Ok(()), |entry| Err(TooLarge(Arc::clone(&entry.path))))
     }
 
     /// Unmounts the disks, so that the kernel writes all mapped pages. No node may run. `is_scratch` tells the
@@ -146,9 +141,13 @@ impl DiskRecorder {
     }
 
     pub(super) fn into_recording(self, is_scratch: &dyn Fn(&str) -> bool) -> io::Result<Recording> {
-        self.check()?;
+        self.check().map_err(io::Error::other)?;
 
         let mut log = self.log.lock();
+        if log.has_unknown_file {
+            return Err(io::Error::other("a file was created in the folder `disk` of a node; use {data}"));
+        }
+
         let entries = std::mem::take(&mut log.entries);
         Ok(Recording {
             disks: self.disks,

@@ -30,7 +30,7 @@ use rustix::fs::{AtFlags, RenameFlags};
 
 pub use self::classes::{Class, Classes, without_numbers};
 pub(super) use self::log::DiskLog;
-pub use self::log::DiskRecorder;
+pub use self::log::{DiskRecorder, TooLarge};
 use self::replay::Replay;
 use super::filesystem::{Attributes, NewEntry, Owner, Purpose};
 use super::{Disk, Inodes, blocking, tree};
