@@ -93,6 +93,8 @@ enum Benchmark {
     Clients,
     /// What a large log adds to a run, compared with `md5sum`
     Logs(bench::logs::Arguments),
+    /// Crash states per second, and the CPU time per find beside live faults
+    Crashes(bench::crashes::Arguments),
     /// How many operations a run can record, and what that adds to their latency
     Recorder(recorder::Arguments),
 }

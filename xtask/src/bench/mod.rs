@@ -4,6 +4,7 @@
 //! `bench/NAME.json` of them. Programs, data and histories are below `target/bench`.
 
 pub(crate) mod checker;
+pub(crate) mod crashes;
 pub(crate) mod logs;
 pub(crate) mod nemesis;
 pub(crate) mod node;
@@ -40,6 +41,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
         Benchmark::Nemesis => nemesis::run(root),
         Benchmark::Transactions(arguments) => transactions::run(root, arguments),
         Benchmark::Logs(arguments) => logs::run(root, arguments),
+        Benchmark::Crashes(arguments) => crashes::run(root, arguments),
         Benchmark::Clients => recorder::run_clients(root),
         Benchmark::Recorder(arguments) => recorder::run(root, arguments),
     }
