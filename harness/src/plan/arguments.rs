@@ -120,16 +120,22 @@ impl Arguments {
     }
 
     fn sweep_options(&self) -> anyhow::Result<Option<SweepOptions>> {
-        let SweepArguments { crashes, budget, jobs, first_start } = self.sweep;
+        let SweepArguments { crashes, budget, jobs, states, first_start } = self.sweep;
         if !crashes {
-            let message = "--budget, --jobs and --first-start are options of `shakedown crashes`";
+            let message = "--budget, --jobs, --states and --first-start are options of `shakedown crashes`";
             ensure!(self.sweep == SweepArguments::default(), usage(message));
             return Ok(None);
         }
 
         let budget_ms = milliseconds("--budget", budget.unwrap_or(sweep::DEFAULT_BUDGET))?;
         ensure!(budget_ms > 0, usage("--budget: must be at least 1ms"));
-        Ok(Some(SweepOptions { budget_ms, jobs, first_start, has_guessed_nodes: self.nodes.is_none() }))
+        Ok(Some(SweepOptions {
+            budget_ms,
+            jobs,
+            states,
+            first_start,
+            has_guessed_nodes: self.nodes.is_none(),
+        }))
     }
 }
 

@@ -55,6 +55,9 @@ pub(super) struct SweepArguments {
     /// The number of clusters that try states side by side [default: enough to use all cores]
     #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(SweepOptions::MOST_JOBS)))]
     pub(super) jobs: Option<u32>,
+    /// Stop after so many distinct states, also before the end of the budget
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(super) states: Option<u64>,
     /// Count failures after a crash before the first acknowledged write as violations
     #[arg(long, hide = true)]
     pub(super) first_start: bool,
@@ -63,7 +66,7 @@ pub(super) struct SweepArguments {
 /// An option of `run` as `crashes --help` shows it.
 pub(crate) fn for_help(option: Arg) -> Arg {
     match option.get_long().unwrap_or_default() {
-        "budget" | "jobs" | "first-start" => option.hide(false).display_order(0),
+        "budget" | "jobs" | "states" | "first-start" => option.hide(false).display_order(0),
         "nemesis" => {
             option.help("The crashes: `kill`, or `power` too [default: those among the faults of a run]")
         }
@@ -86,10 +89,14 @@ pub(super) fn check_typed(typed: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// One node of each role, if the description allows that.
+/// One node of each role, or as many as must be up.
 pub(super) fn fewest_nodes(target: &dyn Target) -> Result<Vec<Node>, String> {
-    let ones = target.parts().into_iter().map(|(role, _)| (role.to_owned(), 1)).collect();
-    target.nodes_of_roles(&ones).unwrap_or_else(|| target.nodes(Some(1))).or_else(|_| target.nodes(None))
+    let usual = target.nodes(None)?;
+    let roles = target.roles(&usual);
+    let least = roles.all().iter().map(|role| (role.name.clone(), role.min_up.unwrap_or(1).max(1))).collect();
+
+    // A placeholder may name a later node.
+    Ok(target.nodes_of_roles(&least).unwrap_or_else(|| target.nodes(Some(1))).unwrap_or(usual))
 }
 
 /// A claim without real-time order lets a new client read any old state, and so hides every loss.
@@ -161,7 +168,7 @@ fn crashes(plan: &Plan, is_typed: bool) -> anyhow::Result<Vec<Nemesis>> {
     let way_out = "to test that anyway, use `--nemesis kill`";
     ensure!(hits_all(&[Kind::Kill, Kind::Power]), "{refusal}: no `kill` or `power` hits them all; {way_out}");
     ensure!(
-        is_typed || plan.fault_timing().quorum != Quorum::Never,
+        is_typed || plan.nodes.len() == 1 || plan.fault_timing().quorum != Quorum::Never,
         "{refusal} (`--quorum never`); {way_out}"
     );
 
@@ -199,6 +206,47 @@ impl Plan {
 pub(super) fn command_line(options: SweepOptions) -> String {
     let mut line = format!(" --budget {}", typed_time(options.budget_ms));
     line.extend(options.jobs.map(|jobs| format!(" --jobs {jobs}")));
+    line.extend(options.states.map(|states| format!(" --states {states}")));
     line.extend(options.first_start.then_some(" --first-start"));
     line
+}
+
+#[cfg(test)]
+mod tests {
+    use history::RunPaths;
+
+    use super::*;
+    use crate::plan::arguments::tests::{description, plan_of};
+
+    #[test]
+    fn crashes_are_those_that_the_system_promises_to_survive() {
+        let setting = "settings.s = { about = '', options = ['--nemesis', 'power', '--time-limit', '9m'] }";
+        for (keys, options, expected) in [
+            ("", "", Some(Crash::Kill)),
+            ("", "--nemesis=power --disk=strict", Some(Crash::StrictSomeNames)),
+            (setting, "--setting=s", Some(Crash::Scattered)),
+            ("faults = ['pause', 'power@acked']", "", Some(Crash::Scattered)),
+            ("faults = ['kill', 'power']", "--nemesis=kill", Some(Crash::Kill)),
+            ("faults = ['pause']", "", None),
+            ("faults = ['kill n2']", "--nodes=3", None),
+            ("options = ['--quorum=never']", "", Some(Crash::Kill)),
+            ("options = ['--quorum=never']", "--nodes=3", None),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let file = description(folder.path(), &format!("command = ['true']\nport = 1\n{keys}"));
+            let plan = plan_of(&format!("{} {FLAG} {options}", file.display())).ok();
+
+            assert_eq!(plan.as_ref().map(Plan::strongest_crash), expected, "{keys} {options}");
+            assert!(plan.is_none_or(|plan| plan.nodes.len() == 1 && plan.time_limit_ms == 4000));
+        }
+    }
+
+    #[test]
+    fn sweep_is_repeated_by_its_record_and_by_its_command() {
+        let plan = plan_of("--crashes --nodes=3 --budget=2m --jobs=3 --states=9 --first-start --disk=strict")
+            .unwrap();
+
+        assert_eq!(Plan::of_run(&plan.to_record(), &RunPaths::new("run")).unwrap(), plan);
+        assert_eq!(plan_of(&plan.repro().replace("shakedown crashes", FLAG)).unwrap(), plan);
+    }
 }

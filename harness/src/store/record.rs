@@ -131,6 +131,7 @@ pub(crate) struct RecordedOptions {
 pub(crate) struct SweepOptions {
     pub(crate) budget_ms: u64,
     pub(crate) jobs: Option<u32>,
+    pub(crate) states: Option<u64>,
     pub(crate) first_start: bool,
 
     /// Whether neither the user nor the description has said with how many nodes the system can run.

@@ -164,7 +164,7 @@ impl<'a> Job<'a> {
     }
 
     async fn sweep(&self, recorded: &Recorded, mut queue: Queue) -> anyhow::Result<()> {
-        let Shared { tally, stop, .. } = self.shared;
+        let Shared { tally, stop, options, .. } = self.shared;
 
         while !stop.is_load_over() {
             let Some((class, state)) = queue.next(|class| tally.lock().claim_class(class)) else { break };
@@ -174,6 +174,10 @@ impl<'a> Job<'a> {
             let is_new = attempt.is_new;
             let result = self.triage(recorded, case, attempt).await?;
             tally.lock().add_state(class, is_new, result);
+
+            if options.states.is_some_and(|enough| tally.lock().states() >= enough) {
+                stop.request(Reason::LoadComplete);
+            }
         }
         Ok(())
     }

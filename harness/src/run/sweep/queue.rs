@@ -94,3 +94,39 @@ fn take_turns<G: Eq + std::hash::Hash>(
     with_turns.sort_by_key(|(turn, _)| *turn);
     classes.extend(with_turns.into_iter().map(|(_, class)| class));
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Classes of kills, each with its call and its number of states. The shape is the position.
+    fn queue(classes: &[(u64, usize)], draws: u32) -> Queue {
+        let class = |(shape, &(call, states))| {
+            let state = |point| CrashState { point, disk: 0, crash: Crash::Kill, seed: 0 };
+            (
+                Class { crash: Crash::Kill, is_first_start: false, call, shape },
+                (0..states).map(state).collect(),
+            )
+        };
+        Queue::new((0..).zip(classes).map(class).collect(), 1, draws, false)
+    }
+
+    #[test]
+    fn rare_classes_come_first_but_every_call_before_a_second_class_of_any() {
+        let mut queue = queue(&[(7, 2), (7, 1), (8, 50), (9, 3)], 0);
+        let order = std::iter::from_fn(|| queue.next(|class| class.call != 9));
+        assert_eq!(
+            Vec::from_iter(order.map(|(class, state)| (class.shape, state.point))),
+            [(1, 0), (2, 49), (0, 1)]
+        );
+    }
+
+    #[test]
+    fn random_states_come_once_each() {
+        let mut queue = queue(&[(7, 1), (8, 3)], 100);
+        let drawn = std::iter::from_fn(|| queue.next(|_| false));
+        let mut drawn = Vec::from_iter(drawn.map(|(class, state)| (class.shape, state.point)));
+        drawn.sort_unstable();
+        assert_eq!(drawn, [(0, 0), (1, 0), (1, 1), (1, 2)]);
+    }
+}

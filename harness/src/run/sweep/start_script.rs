@@ -162,3 +162,24 @@ impl Job<'_> {
 fn list(items: &[impl ToString]) -> String {
     quoted(&items.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(50))]
+
+        #[test]
+        fn shell_changes_nothing_but_the_path(before in r#"[ab '"$`\\\n*;#]{0,8}"#, after in r#"[ '"$`/]{0,4}"#) {
+            let words = Words::new(vec![("/jobs/1".to_owned(), r#""$work""#.to_owned())]).unwrap();
+            let word = words.of(&format!("{before}/jobs/1{after} /jobs/12"));
+
+            let script = format!("work='a b'; printf %s {word}");
+            let printed = std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout;
+            prop_assert_eq!(String::from_utf8(printed).unwrap(), format!("{before}a b{after} /jobs/12"));
+        }
+    }
+}

@@ -20,8 +20,15 @@ pub(super) struct Symptom {
     pub(super) message: String,
 }
 
-/// The first crash and the second one. Less is weaker.
-pub(super) type Strength = (Crash, Option<Crash>);
+/// Less is weaker: first by the stronger of two crashes, and then by whether the second one is needed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Strength(Crash, Option<Crash>, Crash);
+
+impl Strength {
+    pub(super) fn of(first: Crash, second: Option<Crash>) -> Self {
+        Self(first.max(second.unwrap_or(first)), second, first)
+    }
+}
 
 pub(super) enum StateResult {
     Passed,
@@ -132,6 +139,10 @@ impl Tally {
         }
     }
 
+    pub(super) fn states(&self) -> u64 {
+        self.rows.values().map(|row| row.states).sum()
+    }
+
     fn position(&self, symptom: &Symptom) -> Option<usize> {
         self.findings.iter().position(|(known, _)| known == symptom)
     }
@@ -229,5 +240,5 @@ impl Tally {
 }
 
 fn strength_of(finding: &CrashFinding) -> Strength {
-    (finding.cut.as_ref().map_or(Crash::Kill, |cut| cut.crash), finding.second_crash)
+    Strength::of(finding.cut.as_ref().map_or(Crash::Kill, |cut| cut.crash), finding.second_crash)
 }

@@ -9,7 +9,7 @@ use super::POLL_PERIOD;
 use super::failure::Sign;
 use super::job::Job;
 use super::recording::Recorded;
-use super::tally::{Claim, StateResult, Symptom};
+use super::tally::{Claim, StateResult, Strength, Symptom};
 use super::trial::{Attempt, Case, Evidence, Mode, Outcome};
 
 /// How often a state is repeated to get the data from before its failing start.
@@ -57,7 +57,8 @@ impl Job<'_> {
 
         let tally = &self.shared.tally;
         let symptom = self.symptom(recorded, case, &evidence);
-        let strength = (case.state.crash, evidence.is_at_second_start.then_some(case.second_crash));
+        let strength =
+            Strength::of(case.state.crash, evidence.is_at_second_start.then_some(case.second_crash));
         loop {
             let claim = tally.lock().claim(&symptom, strength);
             match claim {
