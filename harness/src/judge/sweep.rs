@@ -153,7 +153,7 @@ fn missing(sweep: &Sweep) -> Vec<String> {
     let later = sweep.total(|row| row.states).saturating_sub(sweep.first_start_states);
     if later < LEAST_STATES && (missing.is_empty() || !sweep.crashes.is_empty()) {
         missing.push(format!(
-            "Of the states after the first acknowledged write, {later} were tried, and {LEAST_STATES} are needed. \
+            "A verdict needs {LEAST_STATES} states from after the first acknowledged write, and has {later}. \
              Use a longer --budget."
         ));
         return missing;

@@ -5,6 +5,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+/// Shared memory that the first process to open a database resets: the WAL index of SQLite
+/// (<https://sqlite.org/walformat.html#recovery>), and the table of readers of LMDB (`mdb_env_setup_locks`).
+const REBUILT_ENDINGS: [&str; 2] = ["-shm", "/lock.mdb"];
+
 #[derive(Debug, Clone, Default)]
 pub struct CrashPolicy {
     /// The files whose contents no start depends on, by their path from the node's directory or from the root.
@@ -18,7 +22,9 @@ pub struct CrashPolicy {
 
 impl CrashPolicy {
     pub fn is_scratch(&self, file: &Path) -> bool {
-        self.scratch.iter().any(|pattern| pattern.0.matches_path(file))
+        let path = file.to_string_lossy();
+        REBUILT_ENDINGS.iter().any(|ending| path.ends_with(ending))
+            || self.scratch.iter().any(|pattern| pattern.0.matches_path(file))
     }
 }
 

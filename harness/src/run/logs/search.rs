@@ -88,14 +88,21 @@ impl RunLogs {
         result.events.push(RunEvent::LogsSearched { time: now, lines });
         let _not_empty = std::fs::remove_dir(self.paths.dir.join(KEPT_LOGS));
 
-        for pattern in self.unmatched.lock().iter() {
-            let detail = format!(
+        result.caveats.extend(self.unmatched_now().into_iter().map(|detail| Caveat::Untested { detail }));
+        Ok(result)
+    }
+
+    /// A sentence for each pattern of `logs` that has matched no file until now.
+    pub(crate) fn unmatched_now(&self) -> Vec<String> {
+        self.servers.keys().for_each(|node| _ = self.files(node));
+
+        let sentence = |pattern| {
+            format!(
                 "`{pattern}` in `logs` matched no file of any node, so that log was not searched. \
                  Correct the pattern, or remove it."
-            );
-            result.caveats.push(Caveat::Untested { detail });
-        }
-        Ok(result)
+            )
+        };
+        self.unmatched.lock().iter().map(sentence).collect()
     }
 
     /// The first forbidden line in the files that a node has now.

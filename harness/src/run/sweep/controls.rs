@@ -1,4 +1,4 @@
-//! What has to hold before the states of a recording say anything: its replay is exact, its orderly end passes,
+//! What has to hold before the states of a recording say anything: its replay is exact, its orderly stops pass,
 //! and a state that lacks acknowledged writes fails.
 
 use std::time::{Duration, Instant};
@@ -20,6 +20,8 @@ const QUICK_FACTOR: u32 = 4;
 const LEAST_QUICK_LIMIT: Duration = Duration::from_secs(2);
 /// In a cluster it also gets so many election timeouts.
 const QUICK_ELECTIONS: u32 = 10;
+/// Kills alone test too little if shared mappings rule out this share of the load.
+const MOST_MAPPED_SHARE: f64 = 0.5;
 const NAMED_FILES: usize = 6;
 
 impl Job<'_> {
@@ -43,7 +45,10 @@ impl Job<'_> {
         }
 
         self.show("Checking", "that lost writes are noticed");
-        if !self.has_states(recorded, &classes) || !self.notices_losses(recorded).await? {
+        if !self.has_states(recorded)
+            || !self.can_go_back(recorded).await?
+            || !self.depends_on_data(recorded, orderly).await?
+        {
             return Ok(None);
         }
         self.admit_second_job(recorded, orderly).await?;
@@ -65,7 +70,7 @@ impl Job<'_> {
         Ok(matches!(result, StateResult::Passed))
     }
 
-    fn has_states(&self, recorded: &Recorded, classes: &Classes) -> bool {
+    fn has_states(&self, recorded: &Recorded) -> bool {
         let mut tally = self.shared.tally.lock();
         let mapped = recorded.disks.mapped_files().iter().take(NAMED_FILES).map(|file| format!("`{file}`"));
         let mapped = mapped.collect::<Vec<_>>().join(", ");
@@ -83,10 +88,8 @@ impl Job<'_> {
             return true;
         }
 
-        // After the load only the orderly stop is left.
-        let states = classes.iter().filter(|(class, _)| !class.is_first_start).flat_map(|(_, states)| states);
-        let load_end = recorded.steps.last().map(|step| step.began);
-        let has_states = states.into_iter().any(|state| Some(recorded.disks.time(state.point)) < load_end);
+        let load_end = recorded.steps.last().map_or(recorded.opened, |step| step.began);
+        let has_states = recorded.disks.mapped_share(recorded.opened..load_end) < MOST_MAPPED_SHARE;
         if has_states {
             tally.remark(format!("{limit} keeps meanwhile. Those moments were left out. {fix}."));
         } else {
@@ -97,22 +100,52 @@ impl Job<'_> {
         has_states
     }
 
+    /// The recorded cluster has really started from the state of its orderly restart. If that fails now, something
+    /// else has changed since, such as a file in `/tmp`.
+    async fn can_go_back(&self, recorded: &Recorded) -> anyhow::Result<bool> {
+        let Some(time) = recorded.all_stopped else { return Ok(true) };
+        let restart = Case::control(recorded.disks.state_at(time));
+        let Outcome::Failed(evidence) = self.trial(recorded, restart, Mode::Reading).await?.outcome else {
+            return Ok(true);
+        };
+
+        self.shared.tally.lock().untested(format!(
+            "No crash state was tried: a start that had succeeded fails with the same {{data}}, so the server \
+             probably has state elsewhere. Move that into {{data}}. {}",
+            evidence.failure.anomaly.explanation
+        ));
+        Ok(false)
+    }
+
     /// Judges the data from before the load by the whole history. That shows what no look at files can: data
     /// in another service or in shared memory, and a check that accepts old states.
-    async fn notices_losses(&self, recorded: &Recorded) -> anyhow::Result<bool> {
+    async fn depends_on_data(&self, recorded: &Recorded, orderly: Case) -> anyhow::Result<bool> {
         let before_load = Case::control(recorded.disks.state_at(recorded.opened));
-        let attempt = self.attempt(recorded, before_load, Mode::ExpectingLoss).await?;
-
-        let is_noticed = matches!(attempt.outcome, Outcome::Failed(_));
-        if !is_noticed {
-            self.shared.tally.lock().untested(format!(
-                "With {{data}} set back to before the load, `{}` found nothing missing, so it could not show a \
-                 loss in any state. Make the server keep all its data in {{data}}, and use a workload that checks \
-                 acknowledged writes, such as `durability` or `set`.",
-                self.plan.workload.name()
-            ));
+        let old = self.trial(recorded, before_load, Mode::ExpectingLoss).await?;
+        if matches!(old.outcome, Outcome::Failed(_)) {
+            return Ok(true);
         }
-        Ok(is_noticed)
+
+        let new = self.trial(recorded, orderly, Mode::ExpectingLoss).await?;
+        let mut tally = self.shared.tally.lock();
+        let workload = &self.plan.workload;
+        let fact =
+            format!("With {{data}} set back to before the load, `{}` found nothing missing", workload.name());
+        if old.last_read == new.last_read {
+            tally.untested(format!(
+                "{fact}. Make the server keep its data in {{data}}, and the workload read it at the end."
+            ));
+            return Ok(false);
+        }
+
+        // An invariant such as that of `bank` is worth a sweep of its own.
+        let sentence = format!("{fact}, so lost writes were not tested. `durability` and `set` do that.");
+        if workload.claim().is_some() {
+            tally.untested(sentence)
+        } else {
+            tally.remark(sentence)
+        }
+        Ok(true)
     }
 
     /// Keeps the cluster running until a second one has started. If both need the same port or lock file, they

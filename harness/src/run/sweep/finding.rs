@@ -1,6 +1,7 @@
 //! The directory of a finding: the data from before the failing start, the logs, the history, and `start.sh`.
 
 use std::fs::{self, File};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -44,6 +45,7 @@ impl Job<'_> {
                     _ if OWN_ENTRIES.contains(&name) => {}
                     Ok(metadata) if metadata.is_dir() => tree::copy(&entry, &copy)?,
                     Ok(metadata) if metadata.is_file() => _ = fs::copy(&entry, &copy)?,
+                    Ok(metadata) if metadata.is_symlink() => symlink(fs::read_link(&entry)?, &copy)?,
                     _ => {}
                 }
             }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use history::{Caveat, Clock, RunPaths};
+use internal::crash::Crash;
 use nemesis::EventSink;
 use nemesis::disk::recording::TooLarge;
 use nemesis::disk::tree;
@@ -49,8 +50,8 @@ pub(super) struct Job<'a> {
     sink: EventSink,
     /// How long a start may take before it is repeated with the full time limit.
     pub(super) quick_limit: Cell<Duration>,
-    /// The digests of the tried states. Those that have passed have the length of their history.
-    pub(super) tried: RefCell<HashMap<u64, Option<usize>>>,
+    /// The digests of the tried states. Those that have passed have the length of their history, and their second crash.
+    pub(super) tried: RefCell<HashMap<u64, Option<(usize, Crash)>>>,
 }
 
 /// Runs until the sweep is stopped.

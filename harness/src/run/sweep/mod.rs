@@ -7,6 +7,7 @@
 //! failures to `triage`.
 
 mod controls;
+mod cut_history;
 mod failure;
 mod finding;
 mod job;

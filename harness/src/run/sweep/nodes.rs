@@ -90,14 +90,21 @@ impl<'a> Nodes<'a> {
     /// and commands. These may refuse what they had done already, so only the result counts.
     pub(super) async fn start_with_set_up(&mut self, usual_time: Duration) -> Result<(), Setback> {
         let cluster = &self.job.cluster;
-        if cluster.has_set_up() {
-            let limit = self.limit + usual_time;
-            let _refused = timeout(limit, Box::pin(cluster.initialize_again())).await;
-
-            self.up = Self::new(self.job, self.limit).up;
-            self.starting.clone_from(&self.up);
+        if !cluster.has_set_up() {
+            return self.start(&cluster.nodes).await;
         }
-        self.start(&cluster.nodes).await
+
+        let set_up = timeout(self.limit + usual_time, Box::pin(cluster.initialize_again())).await;
+        self.up = Self::new(self.job, self.limit).up;
+        self.starting.clone_from(&self.up);
+
+        let mut started = self.start(&cluster.nodes).await;
+        if let Err(Setback::Failure(failure)) = &mut started
+            && !matches!(set_up, Ok(Ok(())))
+        {
+            failure.anomaly.explanation += " Repeating the set-up had failed before.";
+        }
+        started
     }
 
     async fn until_ready(&mut self, nodes: impl Iterator<Item = &NodeId>) -> Result<(), Setback> {
@@ -171,8 +178,11 @@ impl<'a> Nodes<'a> {
         let processes = &self.job.cluster.processes;
         self.check_exits().await?;
 
-        if let Ok(process) = processes.terminate(node).await {
-            let _still_running = processes.ended(node, process).await;
+        if let Ok(process) = processes.terminate(node).await
+            && let Ok(status) = processes.ended(node, process).await
+            && !status.is_orderly()
+        {
+            return self.exit(node, status)?.raise();
         }
         self.kill(node).await
     }

@@ -30,6 +30,8 @@ pub(super) struct Recorded {
     pub(super) opened: Nanos,
     /// When a write had been acknowledged, too.
     pub(super) first_write: Nanos,
+    /// A time during the orderly restart at which no node ran.
+    pub(super) all_stopped: Option<Nanos>,
     pub(super) do_followers_serve: bool,
     /// The resident memory of the nodes.
     pub(super) memory_bytes: u64,
@@ -85,7 +87,7 @@ impl Job<'_> {
         recorder.phase(RunPhase::Load).await;
         let mut steps = Steps::new(self, &disks);
         let result = Setback::split(Box::pin(steps.under_load()).await);
-        let Steps { done: steps, templates, obstacle, memory_bytes, .. } = steps;
+        let Steps { done: steps, templates, obstacle, all_stopped, memory_bytes, .. } = steps;
 
         cluster.end_all().await?;
         recorder.phase(RunPhase::End).await;
@@ -104,6 +106,7 @@ impl Job<'_> {
             templates,
             opened,
             first_write,
+            all_stopped,
             do_followers_serve,
             memory_bytes,
         };

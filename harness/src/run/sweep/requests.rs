@@ -7,6 +7,7 @@ use history::{Declined, Event, EventKind, Nanos, NodeId};
 use workloads::outcome::Exchange;
 use workloads::{Completion, Feature, Template, durability};
 
+use super::cut_history;
 use super::failure::{Failure, Setback, Sign};
 use super::job::Job;
 use super::nodes::{Nodes, Wait};
@@ -25,8 +26,9 @@ pub(super) struct Requests<'a> {
     job: &'a Job<'a>,
     load: Arc<Load>,
     history: Vec<Event>,
-    /// The time between the cut and the trial, which the history leaves out.
-    gap: Nanos,
+    /// The start of the trial, and the time that it has in the history.
+    began: Nanos,
+    resumed: Nanos,
     /// The number of the next template. No earlier one has its values.
     used: u64,
     /// Whether missing data gets time to appear, where the workload allows that.
@@ -36,16 +38,20 @@ pub(super) struct Requests<'a> {
 }
 
 impl<'a> Requests<'a> {
-    /// Operations that are open at the cut have an unknown outcome, also those that failed later.
     pub(super) async fn after(job: &'a Job<'a>, recorded: &Recorded, cut: Nanos, is_patient: bool) -> Self {
         job.memory.take().await;
+
+        // No consumer from before the crash holds a message any more.
+        let is_message_queue = job.plan.workload.native() == Some(Feature::MessageQueues);
+        let pause = if is_message_queue { checker::total_queue::REDELIVERY } else { Nanos::default() };
 
         let recorder = &job.memory.recorder;
         Self {
             job,
             load: Load::new(&job.plan, &job.cluster, recorder),
-            history: recorded.history.iter().filter(|event| event.time < cut).cloned().collect(),
-            gap: recorder.clock.now() - cut,
+            history: cut_history::until(&recorded.history, cut, is_message_queue),
+            began: recorder.clock.now(),
+            resumed: cut + pause,
             used: recorded.templates_at(cut),
             is_patient,
             doubt: None,
@@ -57,9 +63,14 @@ impl<'a> Requests<'a> {
         self.history
     }
 
+    pub(super) fn final_results(&self) -> Vec<serde_json::Value> {
+        let results = self.history.iter().filter(|event| event.is_final && event.kind == EventKind::Ok);
+        results.map(|event| event.value.clone()).collect()
+    }
+
     async fn collect(&mut self) {
         for mut event in self.job.memory.take().await.history {
-            event.time = event.time - self.gap;
+            event.time = event.time - self.began + self.resumed;
             event.intended = None;
             self.history.push(event);
         }
@@ -89,12 +100,20 @@ impl<'a> Requests<'a> {
         let templates = self.final_templates();
         let asked = if through_all { nodes.serving().into_iter().map(Some).collect() } else { vec![None] };
 
-        let mut wait = Wait::new(settle.unwrap_or(nodes.limit));
+        let is_quick = nodes.limit < self.job.full_limit();
+        let mut wait =
+            Wait::new(settle.filter(|time| !is_quick || *time < nodes.limit).unwrap_or(nodes.limit));
         loop {
             for node in &asked {
                 self.perform_all(nodes, node.as_ref(), &templates, true).await?;
             }
-            let Some(failure) = self.check().await? else { return Ok(()) };
+            let Some(failure) = self.check().await? else {
+                // Only a queue that was found empty shows what it has lost.
+                if consumes && self.doubt.is_some() && wait.goes_on().await {
+                    continue;
+                }
+                return Ok(());
+            };
 
             if !may_be_late {
                 return failure.raise();

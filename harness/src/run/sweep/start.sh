@@ -3,8 +3,15 @@
 #
 #   sh start.sh [NODE...]              the nodes to start
 #   SERVER=/other/build sh start.sh    another build of the server
+#   SYSTEM=/other/folder sh start.sh   another version of the scripts beside the description
 set -eu
 finding=$(cd "$(dirname "$0")" && pwd)
+
+# The original folder may have more files than its copy, and is used while those are unchanged.
+choose_system() {
+  changed=$(cd "$finding/$2" && find . -type f ! -name '*.pyc' ! -exec cmp -s {} "$1/{}" ';' -print)
+  if [ -z "$changed" ]; then system=${SYSTEM:-$1}; else system=${SYSTEM:-$finding/$2}; fi
+}
 
 #VARIABLES
 
@@ -21,9 +28,21 @@ fi
 ordinary_user=
 if [ "$(id -u)" = 0 ]; then ordinary_user='unshare --map-user=1000 --map-group=1000'; fi
 
-work=$(mktemp -d)
+# Data that has its own path in a file or a link is started at that path, if it is free.
+work=$recorded_in
+created=$work
+until [ -e "$(dirname "$created")" ]; do created=$(dirname "$created"); done
+has_path() { grep -rqsF "$work" "$finding"/nodes/*/data || ls -lR "$finding/nodes" | grep -qF " -> $work"; }
+if has_path && mkdir -m 700 "$created" 2>/dev/null; then
+  mkdir -p "$work"
+else
+  work=$(mktemp -d)
+  created=$work
+fi
+
 pids=
-trap 'kill $pids 2>/dev/null || true; wait; chmod -R u+w "$work"; rm -rf "$work"' EXIT
+trap 'kill $pids 2>/dev/null || true; wait; chmod -R u+w "$work"; rm -rf "$work"
+  while [ "$work" != "$created" ] && work=$(dirname "$work"); do rmdir "$work" || break; done' EXIT
 trap 'exit 130' HUP INT TERM
 cp -a "$finding/nodes" "$work"
 cd "$work"

@@ -71,11 +71,16 @@ impl Job<'_> {
                 .map(|path| (path, r#""$PATH""#.to_owned())),
         );
 
+        variables.extend(
+            starts.values().take(1).map(|start| format!("recorded_in={}", quoted_path(&start.run_directory))),
+        );
+        parts.extend(self.plan.secrets().into_iter().filter_map(secret_variable));
+
         if let Some(files) = self.shared.record.files() {
             files.keep(&self.draft().dir)?;
-            variables.push(format!("system={}", quoted_path(files.here())));
             variables.push(format!(
-                r#"[ -d "$system" ] || system=$finding/{}"#,
+                "choose_system {} {}",
+                quoted_path(files.here()),
                 quoted_path(&files.copies("".as_ref()))
             ));
             parts.push((text(files.here()), r#""$system""#.to_owned()));
@@ -138,6 +143,14 @@ impl Job<'_> {
             arguments[0] = self.shared.binaries.of_nodes[node].display().to_string();
         }
 
+        // A launch script may get only the name of the server.
+        let server = &self.shared.binaries.tested;
+        if let Some(name) = arguments.iter_mut().find(|word| *word == files::name(server) && server.is_file())
+            && self.shared.binaries.target != *server
+        {
+            *name = server.display().to_string();
+        }
+
         let variables = start.environment.iter().map(|(name, value)| words.of(&format!("{name}={value}")));
         let variables = variables.collect::<Vec<_>>().join(" ");
         let command = arguments.iter().map(|argument| words.of(argument)).collect::<Vec<_>>().join(" ");
@@ -156,6 +169,13 @@ impl Job<'_> {
         ]
         .join("\n")
     }
+}
+
+/// A secret, and the environment variable that it has come from.
+fn secret_variable(secret: &str) -> Option<(String, String)> {
+    let (name, _) = std::env::vars_os().find(|(_, value)| value == secret && !value.is_empty())?;
+    let name = name.to_str().filter(|name| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))?;
+    Some((secret.to_owned(), format!(r#""${{{name}:?}}""#)))
 }
 
 /// One word that a shell splits into these.

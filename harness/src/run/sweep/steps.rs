@@ -39,6 +39,7 @@ pub(super) struct Steps<'a> {
     pub(super) templates: Vec<u64>,
     /// Why the states would say nothing about the server.
     pub(super) obstacle: Option<String>,
+    pub(super) all_stopped: Option<Nanos>,
     pub(super) memory_bytes: u64,
 }
 
@@ -54,6 +55,7 @@ impl<'a> Steps<'a> {
             done: vec![step("first start", Nanos::default())],
             templates: Vec::new(),
             obstacle: None,
+            all_stopped: None,
             memory_bytes: 0,
         }
     }
@@ -69,11 +71,10 @@ impl<'a> Steps<'a> {
         self.templates.push(used);
         result?;
 
-        self.nodes.check_logs()?;
         for node in self.job.cluster.nodes.iter().rev() {
             self.nodes.stop(node).await?;
         }
-        Ok(())
+        self.nodes.check_logs()
     }
 
     async fn all_steps(&mut self) -> Result<(), Setback> {
@@ -97,8 +98,11 @@ impl<'a> Steps<'a> {
         self.restart().await?;
         self.maintain(true).await?;
 
-        if *is_first && self.obstacle.is_none() {
-            self.obstacle = cluster.changed_beside_data(&beside, &shared.policy);
+        // A server may write nothing until it is stopped.
+        if *is_first {
+            let changed = cluster.changed_beside_data(&beside, &shared.policy);
+            self.obstacle = self.obstacle.take().or_else(|| cluster.unused_data(since)).or(changed);
+            cluster.logs.unmatched_now().into_iter().for_each(|sentence| self.untested(sentence));
         }
         Ok(())
     }
@@ -243,6 +247,7 @@ impl<'a> Steps<'a> {
                 self.nodes.stop(node).await?;
             }
         }
+        self.all_stopped = self.nodes.up.is_empty().then(|| self.load.recorder.clock.now());
         self.nodes.start(&cluster.nodes).await?;
 
         self.begin("load");

@@ -50,7 +50,9 @@ pub(super) enum Mode {
     Patient,
     /// The same with a copy of the data before each start.
     Confirming,
-    /// Only the first start and read, which are judged by the whole recorded history.
+    /// Only the first start and read.
+    Reading,
+    /// The same, judged by the whole recorded history.
     ExpectingLoss,
 }
 
@@ -60,6 +62,7 @@ pub(super) struct Attempt {
     pub(super) is_new: bool,
     pub(super) is_torn: bool,
     pub(super) longest_wait: Duration,
+    pub(super) last_read: Vec<serde_json::Value>,
 }
 
 pub(super) enum Outcome {
@@ -105,8 +108,13 @@ impl Job<'_> {
             is_new: earlier.is_none(),
             is_torn: restored.is_torn,
             longest_wait: Duration::ZERO,
+            last_read: Vec::new(),
         };
-        if mode == Mode::Quick && earlier.flatten() >= Some(known_events) {
+
+        // The digest does not show what a kill has left unsynced.
+        let loses_unsynced = case.state.crash == Crash::Kill && case.second_crash.is_power_failure();
+        let is_covered = |(events, second_crash)| events >= known_events && second_crash >= case.second_crash;
+        if mode == Mode::Quick && !loses_unsynced && earlier.flatten().is_some_and(is_covered) {
             return Ok(attempt);
         }
 
@@ -116,6 +124,7 @@ impl Job<'_> {
         self.cluster.end_all().await?;
 
         attempt.longest_wait = trial.nodes.longest_wait;
+        attempt.last_read = trial.requests.final_results();
         attempt.outcome = match result {
             Ok(()) => trial.requests.doubt.map_or(Outcome::Passed, Outcome::Undecided),
             Err(failure) => Outcome::Failed(Box::new(Evidence {
@@ -127,7 +136,9 @@ impl Job<'_> {
 
         if !case.is_control {
             let has_passed = matches!(attempt.outcome, Outcome::Passed);
-            self.tried.borrow_mut().insert(restored.digest, has_passed.then_some(known_events));
+            self.tried
+                .borrow_mut()
+                .insert(restored.digest, has_passed.then_some((known_events, case.second_crash)));
         }
         Ok(attempt)
     }
@@ -137,7 +148,7 @@ impl<'a> Trial<'a> {
     async fn new(job: &'a Job<'a>, recorded: &'a Recorded, case: Case, mode: Mode, cut: Nanos) -> Self {
         let limit = match mode {
             Mode::Quick => job.full_limit().min(job.quick_limit.get()),
-            Mode::Patient | Mode::Confirming | Mode::ExpectingLoss => job.full_limit(),
+            Mode::Patient | Mode::Confirming | Mode::Reading | Mode::ExpectingLoss => job.full_limit(),
         };
         Self {
             job,
@@ -155,7 +166,7 @@ impl<'a> Trial<'a> {
         let all = &self.job.cluster.nodes;
 
         self.keep_data()?;
-        if self.mode == Mode::ExpectingLoss {
+        if matches!(self.mode, Mode::Reading | Mode::ExpectingLoss) {
             self.nodes.start(all).await?;
             return self.requests.read(&mut self.nodes, false).await;
         }

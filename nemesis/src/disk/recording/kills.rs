@@ -2,7 +2,9 @@
 //! result of a power failure.
 
 use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
 
+use history::Nanos;
 use internal::lists::merge_ranges;
 
 use super::{Change, Entry, FileId, Recording, without_numbers};
@@ -68,6 +70,13 @@ impl Gaps {
 }
 
 impl Recording {
+    /// The share of a period in which shared mappings hide what a kill keeps.
+    pub fn mapped_share(&self, period: Range<Nanos>) -> f64 {
+        let time = |point| self.time(point).max(period.start).min(period.end).as_secs_f64();
+        let hidden = self.gaps.mapped.iter().map(|(first, last)| time(*last) - time(first.saturating_sub(1)));
+        hidden.sum::<f64>() / period.end.saturating_sub(period.start).as_secs_f64()
+    }
+
     /// The files that were written through shared mappings, without their numbers.
     pub fn mapped_files(&self) -> &BTreeSet<String> {
         &self.gaps.mapped_files

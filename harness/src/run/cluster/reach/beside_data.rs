@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use history::{NodeId, Role};
+use history::NodeId;
 use nemesis::ServerLocation;
 use targets::CrashPolicy;
 
@@ -34,20 +34,19 @@ impl RunCluster {
         })
     }
 
+    pub(crate) fn unused_data(&self, since: SystemTime) -> Option<String> {
+        let with_data = self.roles.all().iter().filter(|role| role.keeps_data);
+        let causes: Option<Vec<_>> =
+            with_data.map(|role| Storage::of(self, &role.nodes, since).why_unused()).collect();
+
+        let cause = causes?.pop().unwrap_or_else(|| "no role keeps data".to_owned());
+        Some(format!("No crash state was tried: {cause}. Make the server keep its data in {{data}}."))
+    }
+
     /// Looks at what the nodes have changed while they served.
     pub(crate) fn misplaced_data(&self, since: SystemTime, policy: &CrashPolicy) -> Option<String> {
-        let storage = |role: &Role| Storage::of(self, &role.nodes, since);
-        let with_data = self.roles.all().iter().filter(|role| role.keeps_data);
-
-        if let Some(mut causes) = with_data.map(|role| storage(role).why_unused()).collect::<Option<Vec<_>>>()
-        {
-            let cause = causes.pop().unwrap_or_else(|| "no role keeps data".to_owned());
-            return Some(format!(
-                "No crash state was tried: {cause}. Make the server keep its data in {{data}}."
-            ));
-        }
-
-        let changed = self.roles.all().iter().flat_map(|role| storage(role).beside_disks());
+        let changed =
+            self.roles.all().iter().flat_map(|role| Storage::of(self, &role.nodes, since).beside_disks());
         refusal(&changed.filter(|file| !policy.is_scratch(file)).collect())
     }
 
