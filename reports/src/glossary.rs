@@ -122,6 +122,10 @@ const MEANINGS: &[(&[&str], &str)] = &[
         &["torn-write-refusal"],
         "a node refused to start after a power failure had torn a write that was never acknowledged.",
     ),
+    (
+        &["unreadable"],
+        "after a crash, reads kept getting a response that is neither a value nor a known error.",
+    ),
     (&["forbidden-log"], "a node logged a panic or a failed assertion."),
     (
         &["protocol"],

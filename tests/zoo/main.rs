@@ -11,4 +11,5 @@ mod missing_faults;
 mod quorums;
 mod roles;
 mod servers;
+mod sweep_campaign;
 mod untested;

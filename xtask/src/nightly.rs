@@ -59,6 +59,9 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     step("scenarios", || {
         campaigns::run(&shakedown, ("scenarios", true), &["--seed", &seed], &folder("scenarios"))
     })?;
+    step("crash sweeps", || {
+        campaigns::run(&shakedown, ("crashes", true), &["--seed", &seed], &folder("crashes"))
+    })?;
     step("workloads and faults", || {
         let more = ["--seed", &seed, "--budget", &minutes];
         campaigns::run(&shakedown, ("nightly", false), &more, &folder("nightly")).map(drop)

@@ -27,7 +27,7 @@ pub(crate) struct Campaign {
     pub(crate) name: Option<String>,
     /// For blocks without their own number.
     pub(crate) seeds: Option<u32>,
-    /// For blocks without their own.
+    /// For blocks without their own, except for crash sweeps.
     pub(crate) time_limit: Option<String>,
     #[serde(default, deserialize_with = "known")]
     pub(crate) known: Vec<Known>,
@@ -53,6 +53,10 @@ pub(crate) struct Block {
     /// How many times as many runs a cell gets.
     pub(crate) weight: Option<u32>,
     pub(crate) time_limit: Option<String>,
+    /// Whether its runs are those of `shakedown crashes`.
+    pub(crate) crashes: bool,
+    /// The `--budget` of each of these sweeps.
+    pub(crate) budget: Option<String>,
     /// Replaces the name of the target in those of the cells.
     pub(crate) label: Option<String>,
     pub(crate) expect: Option<String>,
@@ -133,7 +137,12 @@ impl Block {
             }
         }
 
-        let typed = over(&typed, &self.typed);
+        let mut typed = over(&typed, &self.typed);
+        if self.crashes {
+            // The command line gives these to all blocks, and a sweep rejects them.
+            typed.retain(|word| word != "--yes" && !word.starts_with("--accept-missing="));
+        }
+
         let mut addresses = typed.iter().filter_map(|word| word.strip_prefix("--at="));
         if addresses.any(|list| AddressList::from(list).has_password()) {
             bail!(usage(
@@ -142,6 +151,15 @@ impl Block {
             ));
         }
         Ok(typed)
+    }
+
+    /// Whether its option `accept-missing` has a fault.
+    pub(super) fn accepts_missing(&self, fault: Kind) -> bool {
+        let Some(option) = self.options.get("accept-missing") else { return false };
+        let values = option.as_array().map_or(std::slice::from_ref(option), Vec::as_slice);
+
+        let mut names = values.iter().filter_map(Value::as_str).flat_map(|list| list.split(','));
+        names.any(|name| name.trim() == fault.name())
     }
 
     /// Adds faults to its option `accept-missing`.

@@ -1,21 +1,22 @@
 //! Which combinations of a campaign can run, and with which arguments.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use history::MissingFault;
+use history::{MissingFault, RunInfo};
 use nemesis::scenario::SHIPPED;
 use nemesis::{Kind, Nemesis};
-use reports::campaign::Cell;
+use reports::campaign::{Cell, PlannedSweep};
 use targets::Target;
 use targets::system::is_path;
 
 use super::blocks::{Block, Campaign, faults};
-use crate::exit::usage;
+use crate::exit::{self, usage};
 use crate::plan::arguments::{network, planned, single_faults};
 use crate::plan::binary::Binaries;
 use crate::plan::missing::{self, Refused};
-use crate::plan::{Named, Plan, build_digest, own_workload};
+use crate::plan::{Named, Plan, build_digest, own_workload, sweep};
 use crate::{digest, print};
 
 /// The default target, as of `run`.
@@ -34,6 +35,7 @@ pub(crate) struct PlannedCell {
     /// The arguments of `run`, without the seed.
     pub(crate) arguments: Vec<String>,
     pub(crate) time_limit_ms: u64,
+    pub(crate) sweep: Option<PlannedSweep>,
     pub(crate) expect: String,
     pub(crate) seeds: u32,
     pub(crate) weight: u32,
@@ -46,9 +48,25 @@ impl PlannedCell {
         let nemesis = plan.nemesis.iter().map(Nemesis::to_string).collect();
         let cell =
             Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes.len());
-        let (time_limit_ms, expect) = (plan.time_limit_ms, plan.expect.to_string());
-        Ok((Self { cell, arguments, time_limit_ms, expect, seeds: 1, weight: 1 }, plan))
+        let cell = if plan.sweep.is_some() { cell.swept() } else { cell };
+        let sweep = plan.sweep.map(|options| PlannedSweep {
+            budget_ms: options.budget_ms,
+            start_timeout_ms: start_timeout(&plan).as_millis() as u64,
+            jobs: options.jobs,
+        });
+
+        let time_limit_ms = plan.time_limit_ms;
+        let expect = plan.expect.to_string();
+        Ok((Self { cell, arguments, time_limit_ms, sweep, expect, seeds: 1, weight: 1 }, plan))
     }
+}
+
+/// The longest time limit that a sweep can have for a start. The version of the server is not known yet.
+fn start_timeout(plan: &Plan) -> Duration {
+    let of_roles = plan.target.parts().into_iter().map(|(_, part)| part.start_timeout());
+    let of_sweeps = plan.target.crash_policy(RunInfo::UNKNOWN_VERSION).start_timeout;
+
+    of_roles.chain(of_sweeps).fold(plan.target.start_timeout(), Duration::max)
 }
 
 #[derive(Debug, Clone, Default)]
@@ -74,6 +92,10 @@ impl Cells {
         for block in &campaign.cells {
             cells.add(campaign, block)?;
         }
+        if let ([], [reason, ..]) = (&cells.all[..], &cells.left_out[..]) {
+            return Err(exit::with(exit::INFRASTRUCTURE, format!("no cell can run here: {reason}")));
+        }
+
         let mut names = BTreeSet::new();
         if let Some(twice) = cells.all.iter().find(|cell| !names.insert(&cell.cell.name)) {
             let name = &twice.cell.name;
@@ -93,6 +115,11 @@ impl Cells {
     fn add(&mut self, campaign: &Campaign, block: &Block) -> anyhow::Result<()> {
         let (seeds, weight) = (block.seeds.or(campaign.seeds).unwrap_or(1), block.weight.unwrap_or(1));
         ensure!(seeds > 0 && weight > 0, usage("`seeds` and `weight` must be at least 1"));
+        ensure!(
+            block.crashes || block.budget.is_none(),
+            usage("`budget` needs `crashes = true` in its block; the time of the whole campaign is --budget")
+        );
+
         let mut tried: Vec<(Names, Option<String>)> = Vec::new();
         let mut added = BTreeSet::new();
         for (names, arguments) in combinations(campaign, block, &mut self.missing_faults)? {
@@ -100,11 +127,7 @@ impl Cells {
                 // `all` includes faults that are also named.
                 Ok((cell, _)) if !added.insert(cell.arguments.clone()) => None,
                 Ok((cell, plan)) => {
-                    self.find_build(block, &plan)?;
-                    if let Err(error) = missing::check(&plan) {
-                        self.refusal.get_or_insert_with(|| print::with_causes(&error));
-                    }
-                    self.all.push(PlannedCell { seeds, weight, ..cell });
+                    self.add_cell(block, PlannedCell { seeds, weight, ..cell }, &plan)?;
                     None
                 }
                 // That another target gets this fault is no reason to test this one without it.
@@ -122,6 +145,25 @@ impl Cells {
             self.left_out.push(format!("{}: {reason}", names.join(" ").trim_end()));
         }
         Ok(())
+    }
+
+    fn add_cell(&mut self, block: &Block, cell: PlannedCell, plan: &Plan) -> anyhow::Result<()> {
+        if let Err(error) = missing::check(plan) {
+            let mut reason = print::with_causes(&error);
+
+            // Every sweep needs the disks of `power`, and nothing remains of it without them.
+            if block.crashes && block.accepts_missing(Kind::Power) {
+                self.left_out.push(format!("{}: {reason}", cell.cell.name));
+                return Ok(());
+            }
+            if block.crashes {
+                reason += ". To leave crash sweeps out, add `--accept-missing power`";
+            }
+            self.refusal.get_or_insert(reason);
+        }
+
+        self.all.push(cell);
+        self.find_build(block, plan)
     }
 
     /// Notes which build is tested, if this machine has it.
@@ -178,6 +220,9 @@ fn combinations(
                 let base = [common.clone(), option("workload", workload), option("nodes", nodes)].concat();
                 for set in or_default(&block.nemesis) {
                     let names = [Some(target), workload, set, nodes].map(|name| name.unwrap_or("").into());
+
+                    // One sweep has all crashes that the target survives.
+                    let set = set.filter(|set| !(block.crashes && set.trim() == "all"));
                     all.extend(sets(&base, set, missing).into_iter().map(|nemesis| {
                         (names.clone(), [&base[..], &option("nemesis", nemesis.as_deref())].concat())
                     }));
@@ -200,7 +245,12 @@ fn option(name: &str, value: Option<&str>) -> Vec<String> {
 /// The arguments of all runs with a target.
 fn common(campaign: &Campaign, block: &Block, target: &str) -> anyhow::Result<Vec<String>> {
     let mut arguments = vec![target.to_owned()];
-    arguments.extend(option("time-limit", block.time_limit.as_deref().or(campaign.time_limit.as_deref())));
+    arguments.extend(block.crashes.then(|| sweep::FLAG.to_owned()));
+    arguments.extend(option("budget", block.budget.as_deref()));
+
+    // Every state of a sweep replays its load, so the time that suits a run is far too long.
+    let shared_limit = campaign.time_limit.as_deref().filter(|_| !block.crashes);
+    arguments.extend(option("time-limit", block.time_limit.as_deref().or(shared_limit)));
     arguments.extend(option("expect", block.expect.as_deref()));
     arguments.extend(block.typed_options()?);
     // Every run with a system of the user would find out again what the machine allows.
@@ -306,6 +356,17 @@ mod tests {
             .assert_eq(&error.to_string());
         expect!["--workload: unknown workload `regster`; did you mean `register`?"]
             .assert_eq(&cells("[[cells]]\nworkload = 'regster'").unwrap_err().to_string());
+    }
+
+    #[test]
+    fn sweep_is_another_cell_than_the_run_with_its_faults() {
+        let block = "[[cells]]\nworkload = 'set'\nnemesis = 'kill'\nnodes = 1\n";
+        let found = cells(&format!("{block}{block}crashes = true")).unwrap();
+        assert_eq!(names(&found), ["raft/set/kill/1", "raft/set/crashes:kill/1"]);
+
+        assert_eq!(cells("[[cells]]\ncrashes = true\nnemesis = 'all'").unwrap().all.len(), 1);
+        expect!["`budget` needs `crashes = true` in its block; the time of the whole campaign is --budget"]
+            .assert_eq(&cells(&format!("{block}budget = '1m'")).unwrap_err().to_string());
     }
 
     #[test]

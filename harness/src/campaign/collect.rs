@@ -8,6 +8,7 @@ use checker::{Anomaly, Expect, RunOutcome, Verdict, run_health};
 use history::{RunPaths, read_history};
 use internal::lists::distinct;
 use reports::campaign::{Cell, Figures, FirstAnomaly, PlannedRun, Row, RunResult, Status};
+use reports::crashes::Sweep;
 use reports::first_of_each_kind;
 use serde_json::Value;
 
@@ -35,14 +36,16 @@ pub(crate) fn runs(path: &Path) -> Vec<Row> {
 
 /// A run that belongs to no campaign.
 fn alone(path: &Path) -> Option<Row> {
-    let Record { info, .. } = Record::read(&RunPaths::new(path)).ok()?;
+    let Record { info, crashes, .. } = Record::read(&RunPaths::new(path)).ok()?;
     let result = of_run(&RunPaths::new(path), &info.expect, None)?;
+    let cell = Cell::new(&info.target, &info.workload, info.nemesis, info.nodes.len());
     let planned = PlannedRun {
         run: 1,
-        cell: Cell::new(&info.target, &info.workload, info.nemesis, info.nodes.len()),
+        cell: if crashes.is_some() { cell.swept() } else { cell },
         seed: info.seed,
         arguments: arguments(&info.repro),
         time_limit_ms: info.time_limit_ms,
+        sweep: None,
         expect: info.expect,
         earlier: None,
     };
@@ -65,7 +68,10 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
     let anomalies = first_anomalies(paths, &verdict);
     let detected_s = anomalies.iter().filter_map(|anomaly| anomaly.detected_s).min_by(f64::total_cmp);
     let (kind, title) = shown_failure(paths, &verdict).unzip();
-    let recorded = metrics["run_s"].as_f64().unwrap_or_default();
+
+    let sweep = Sweep::read(paths).ok().flatten();
+    let swept_s = sweep.as_ref().map(|sweep| (info.time_limit_ms + sweep.elapsed_ms) as f64 / 1e3);
+    let recorded = swept_s.or(metrics["run_s"].as_f64()).unwrap_or_default();
     Some(RunResult {
         run: 1,
         outcome: verdict.outcome,
@@ -82,7 +88,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         target_version: info.target_version,
         target_digest: info.target_digest,
         build_digest: origin.build_digest,
-        figures: figures(&verdict, &metrics),
+        figures: figures(&verdict, &metrics, sweep.as_ref()),
         repro: verdict.repro,
         reason: verdict.reason,
     })
@@ -94,6 +100,9 @@ fn first_anomalies(paths: &RunPaths, verdict: &Verdict) -> Vec<FirstAnomaly> {
     }
     let (history, _) = read_history(&paths.history()).unwrap_or_default();
 
+    // The findings of a sweep are not part of its history.
+    let has_times = !Sweep::path(paths).exists();
+
     let described = |first: &Anomaly| {
         let mut of_kind = verdict.clone();
         of_kind.anomalies.retain(|anomaly| anomaly.kind == first.kind);
@@ -102,7 +111,7 @@ fn first_anomalies(paths: &RunPaths, verdict: &Verdict) -> Vec<FirstAnomaly> {
             kind: first.kind.clone(),
             title: first.name().to_owned(),
             explanation: first.explanation.clone(),
-            detected_s: run::first_anomaly(&history, paths, &of_kind).map(rounded),
+            detected_s: run::first_anomaly(&history, paths, &of_kind).filter(|_| has_times).map(rounded),
         }
     };
     first_of_each_kind(&verdict.anomalies).map(described).collect()
@@ -181,11 +190,11 @@ pub(crate) fn lacked_space(store: &Path) -> bool {
 pub(crate) fn clear(store: &Path) {
     for entry in files::entries(store) {
         // What cannot be removed does no harm: the next run has a directory of its own.
-        let _kept = fs::remove_dir_all(&entry).or_else(|_| fs::remove_file(&entry));
+        let _kept = nemesis::disk::tree::remove(&entry).or_else(|_| fs::remove_file(&entry));
     }
 }
 
-fn figures(verdict: &Verdict, metrics: &Value) -> Figures {
+fn figures(verdict: &Verdict, metrics: &Value, sweep: Option<&Sweep>) -> Figures {
     let availability = &metrics["availability"];
     let faults = metrics["faults"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut recoveries: Vec<f64> = faults.iter().filter_map(|fault| fault["recovery_ms"].as_f64()).collect();
@@ -199,6 +208,7 @@ fn figures(verdict: &Verdict, metrics: &Value) -> Figures {
         response_p99_ms: metrics["response_time"]["outside_faults"]["p99_ms"].as_f64(),
         gap_ms: availability["longest_without_ok_write_ms"].as_f64(),
         recovery_ms: recoveries.get(recoveries.len() / 2).copied(),
+        sweep: sweep.map(Sweep::figures),
     }
 }
 

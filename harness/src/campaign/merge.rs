@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use reports::campaign::{Status, Summary, annotations, headline, missing_faults};
+use reports::campaign::{Summary, annotations, headline, missing_faults};
 
 use super::collect;
 use super::directory::{self, PLAN, SHARD};
@@ -72,7 +72,7 @@ pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> a
         return Err(directory::has_another(out));
     }
     files::create_folder(out)?;
-    let shown = summary.runs.iter().filter(|row| row.status != Status::Passed || row.flaky);
+    let shown = summary.runs.iter().filter(|row| row.is_notable());
     for name in shown.filter_map(|row| row.result.as_ref()?.directory.as_ref()) {
         let (mut places, to) = (directories.iter().map(|path| path.join(name)), out.join(name));
         if let Some(from) = places.find(|from| from.is_dir() && !to.exists()) {
@@ -88,14 +88,17 @@ pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> a
     files::write(&out.join("index.html"), &rendered.html)
 }
 
-/// Links the files of a run, or copies them from another disk. Its report does not need the data of the nodes.
+/// Links the files of a run, or copies them from another disk. Its report does not need the data of nodes,
+/// but a finding of a crash sweep cannot be reproduced without an exact copy.
 fn link(from: &Path, to: &Path) -> std::io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (source, target) = (entry.path(), to.join(entry.file_name()));
         let kind = entry.file_type()?;
-        if kind.is_dir() && !files::DATA_FOLDERS.contains(&files::name(&source)) {
+        if kind.is_dir() && entry.file_name() == "findings" {
+            nemesis::disk::tree::copy(&source, &target)?;
+        } else if kind.is_dir() && !files::DATA_FOLDERS.contains(&files::name(&source)) {
             link(&source, &target)?;
         } else if kind.is_file() {
             fs::hard_link(&source, &target).or_else(|_| fs::copy(&source, &target).map(|_| ()))?;

@@ -19,3 +19,4 @@ pub(crate) mod plan;
 pub(crate) mod runner;
 pub(crate) mod shard;
 pub(crate) mod submit;
+pub(crate) mod timing;

@@ -17,13 +17,12 @@ use reports::campaign::{
 };
 
 use super::cells::PlannedCell;
+use super::timing;
 use crate::exit::usage;
 use crate::{digest, files};
 
 /// The most runs that repeat an earlier failure.
 const MAX_EARLIER: usize = 100;
-/// What a run takes besides its load: start, final reads, check and report.
-pub(crate) const OVERHEAD_MS: u64 = 8_000;
 /// The length of the id, in hexadecimal digits.
 const ID_DIGITS: usize = 8;
 
@@ -62,13 +61,12 @@ impl CampaignPlan {
     fn of_drafts(inputs: &Inputs, drafts: Vec<Draft<'_>>) -> Self {
         let id = digest::of_texts([described(inputs).as_str()]);
         let runs: Vec<PlannedRun> = (1..).zip(drafts).map(|(run, draft)| planned(run, draft)).collect();
-        let estimated_ms: u64 = runs.iter().map(|run| run.time_limit_ms + OVERHEAD_MS).sum();
         let header = PlanHeader {
             schema: SCHEMA,
             id: id[..ID_DIGITS].to_owned(),
             suite_version: env!("CARGO_PKG_VERSION").to_owned(),
             runs: u32::try_from(runs.len()).unwrap_or(u32::MAX),
-            estimated_s: estimated_ms / 1000,
+            estimated_s: timing::estimate(&runs, 1).as_secs(),
             ..inputs.header.clone()
         };
         let mut plan = Self { header, runs };
@@ -153,6 +151,7 @@ fn planned(run: u32, (cell, seed, earlier): Draft<'_>) -> PlannedRun {
         seed,
         arguments: [&cell.arguments[..], &[format!("--seed={seed}")]].concat(),
         time_limit_ms: cell.time_limit_ms,
+        sweep: cell.sweep,
         expect: cell.expect.clone(),
         earlier,
     }
@@ -219,6 +218,7 @@ pub(crate) mod tests {
             cell: Cell::new("raft", &format!("w{n}"), vec!["kill".into()], 3),
             arguments: vec!["raft".into(), format!("--workload=w{n}")],
             time_limit_ms: 10_000,
+            sweep: None,
             expect: "valid".into(),
             seeds,
             weight,

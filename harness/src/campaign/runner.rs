@@ -23,12 +23,13 @@ use tokio::sync::watch;
 
 use super::collect;
 use super::directory::Directory;
-use super::plan::OVERHEAD_MS;
 use super::shard::Shard;
+use super::timing;
 use crate::plan::arguments::parsed;
 use crate::progress::Progress;
 use crate::run::cluster_lock::ClusterAddresses;
 use crate::run::machine::FreeSpace;
+use crate::store::SweepOptions;
 use crate::{exit, files, interrupts};
 
 /// How often a running process is looked at.
@@ -37,9 +38,6 @@ const POLL: Duration = Duration::from_millis(50);
 const GRACE: Duration = Duration::from_secs(90);
 /// The interval of lines about passed runs in a log.
 const QUIET: Duration = Duration::from_secs(60);
-/// The workload whose verdict depends on times, so its runs have the machine for themselves. An option of this name has the same
-/// effect on other workloads.
-const TIMED: &str = "availability";
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings {
@@ -75,6 +73,7 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
     let work = Work {
         directory,
         observer,
+        jobs: settings.jobs,
         deadline: settings.budget.map(|budget| Instant::now() + budget),
         interrupted,
         gate: RwLock::new(()),
@@ -86,7 +85,7 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
             pending,
             running: Vec::new(),
             full_disk: None,
-            overhead: Duration::from_millis(OVERHEAD_MS),
+            overhead: timing::OVERHEAD,
             counts: [0; Status::VARIANTS.len()],
             last_line: Instant::now(),
             failed: None,
@@ -135,6 +134,7 @@ fn clusters(runs: &VecDeque<&PlannedRun>) -> BTreeMap<Vec<String>, ClusterAddres
 struct Work<'a> {
     directory: &'a Directory,
     observer: Observer<'a>,
+    jobs: usize,
     deadline: Option<Instant>,
     interrupted: watch::Receiver<bool>,
     /// Held for writing by a run that needs the machine for itself.
@@ -164,11 +164,9 @@ struct State<'a> {
 impl<'a> Work<'a> {
     fn until_done(&self) {
         while let Some(run) = self.next() {
-            let is_option =
-                |argument: &String| argument.strip_prefix("--").is_some_and(|name| name.starts_with(TIMED));
-            let is_timed = run.cell.workload == TIMED || run.arguments.iter().any(is_option);
-            let _alone = is_timed.then(|| self.gate.write());
-            let _beside_others = (!is_timed).then(|| self.gate.read());
+            let is_alone = timing::runs_alone(run);
+            let _alone = is_alone.then(|| self.gate.write());
+            let _beside_others = (!is_alone).then(|| self.gate.read());
             if let Err(error) = self.perform(run) {
                 self.state.lock().failed.get_or_insert(error);
             }
@@ -206,7 +204,7 @@ impl<'a> Work<'a> {
 
     /// How much time is left after the end of a run that starts at present.
     fn spare(&self, run: &PlannedRun, overhead: Duration) -> Option<Duration> {
-        let needed = Duration::from_millis(run.time_limit_ms) + overhead;
+        let needed = timing::reserved(run) + overhead;
         let Some(deadline) = self.deadline else { return Some(Duration::MAX) };
         deadline.saturating_duration_since(Instant::now()).checked_sub(needed)
     }
@@ -314,9 +312,17 @@ impl<'a> Work<'a> {
         command.args(&run.arguments).args(about).arg(format!("--campaign={link}"));
         command.arg("--out").arg(&store);
         let load = Duration::from_millis(run.time_limit_ms);
-        if spare < load && !run.arguments.iter().any(|argument| argument.starts_with("--extend")) {
+        let has_extension = run.arguments.iter().any(|argument| argument.starts_with("--extend"));
+        if spare < load && !has_extension && run.sweep.is_none() {
             command.arg(format!("--extend={}ms", spare.as_millis()));
         }
+
+        // A campaign that leaves cores free does so during a sweep too.
+        let leaves_cores = thread::available_parallelism().is_ok_and(|cores| self.jobs < cores.get());
+        if leaves_cores && timing::uses_all_cores(run) {
+            command.arg(format!("--jobs={}", self.jobs.clamp(1, SweepOptions::MOST_JOBS as usize)));
+        }
+
         // An interrupt of the terminal reaches this process alone, which passes it on.
         command.process_group(0).stdin(Stdio::null());
         command.stdout(output.try_clone()?).stderr(output);
@@ -381,6 +387,11 @@ impl<'a> Work<'a> {
 impl State<'_> {
     /// Learns what runs take besides their load. It is rather too long than too short.
     fn learn(&mut self, run: &PlannedRun, elapsed: Duration) {
+        // The time of a sweep depends on its findings, and says nothing about other runs.
+        if run.sweep.is_some() {
+            return;
+        }
+
         let overhead = elapsed.saturating_sub(Duration::from_millis(run.time_limit_ms));
         self.overhead = overhead.max((self.overhead * 3 + overhead) / 4);
     }

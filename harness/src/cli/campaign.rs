@@ -13,11 +13,11 @@ use reports::campaign::{PlanHeader, Summary};
 use crate::campaign::blocks::{Block, Campaign};
 use crate::campaign::cells::Cells;
 use crate::campaign::directory::{Directory, SHARD, results};
-use crate::campaign::merge;
 use crate::campaign::plan::{CampaignPlan, Inputs, add_previous, today};
 use crate::campaign::runner::{self, Settings};
 use crate::campaign::shard::Shard;
 use crate::campaign::submit::Job;
+use crate::campaign::{merge, timing};
 use crate::durations::duration;
 use crate::exit;
 use crate::plan::access::{self, AccessArguments};
@@ -249,7 +249,7 @@ fn run_and_merge(
             &format!("{} ended earlier and will not be repeated; {advice}", count(ended, "run")),
         );
     }
-    let estimated = Duration::from_secs(directory.plan.header.estimated_s / jobs as u64);
+    let estimated = timing::estimate(&directory.plan.runs, jobs);
     if shard.is_none() && how.budget.is_some_and(|budget| estimated > budget) {
         eprintln!(
             "{:>12} this is more than --budget allows; the runs that are left count as not run",
@@ -347,6 +347,6 @@ fn jobs(given: Option<NonZeroUsize>) -> usize {
 
 /// `200 runs, about 60 min with 2 at once`.
 fn size(plan: &CampaignPlan, jobs: usize) -> String {
-    let minutes = plan.header.estimated_s.div_ceil(60 * jobs as u64);
+    let minutes = timing::estimate(&plan.runs, jobs).as_millis().div_ceil(60_000);
     format!("{}, about {minutes} min with {jobs} at once", count(plan.runs.len(), "run"))
 }

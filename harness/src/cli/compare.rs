@@ -83,6 +83,10 @@ fn print(comparison: &Comparison) {
     } else if comparison.new_failures.is_empty() && comparison.gone_failures.is_empty() {
         println!("{:>12} the same in both", "failures:");
     }
+    if comparison.differences.is_empty() {
+        return;
+    }
+
     println!("\n{:<16} {:>10} {:>10} {:>8} {:>8}", "measurement", "before", "after", "change", "noise");
     comparison.differences.iter().for_each(print_difference);
 

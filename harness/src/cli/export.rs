@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::output::{self, Existing, cannot_write};
 use super::recording;
 use crate::exit::{self, usage};
-use crate::judge::{history_of, skipped_remark};
+use crate::judge::{history_of, run_of, skipped_remark};
 
 /// The number of keys that the message about a missing key lists.
 const NAMED_KEYS: usize = 10;
@@ -67,6 +67,10 @@ fn trace(args: &Args) -> anyhow::Result<u8> {
 }
 
 fn edn(args: &Args) -> anyhow::Result<u8> {
+    if let Some(run) = run_of(&args.file) {
+        recording::note_sweep(&run);
+    }
+
     let path = history_of(&args.file);
     let options = ReadOptions { format: args.from, independent: args.independent };
     // A pipe can be read only once, so it is taken as it comes.

@@ -206,7 +206,9 @@ fn remove(run: &Stored) -> anyhow::Result<()> {
         name.push(REMOVED);
         fs::rename(&run.path, &name).with_context(|| format!("cannot rename {}", run.path.display()))?;
     }
-    match fs::remove_dir_all(&name) {
+
+    // The data of a finding keeps its modes, so a directory may be read-only.
+    match nemesis::disk::tree::remove(Path::new(&name)) {
         // Another process removes the same.
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(error).with_context(|| format!("cannot remove {}", Path::new(&name).display()))

@@ -6,7 +6,9 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use anyhow::Context;
-use reports::merged::{Filter, Recording, Selection};
+use history::RunPaths;
+use reports::crashes::Sweep;
+use reports::merged::{Filter, Period, Recording, Selection};
 
 use super::output::{self, Existing, cannot_write};
 use crate::exit::{self, usage};
@@ -23,6 +25,15 @@ pub(super) fn write(run: &Path, filter: Filter, format: Format, out: &Path) -> a
             run.display()
         ))
     })?;
+    if matches!(filter.period, Period::Around(_)) && Sweep::path(&paths).exists() {
+        return Err(usage(format!(
+            "--around: the findings of a crash sweep are not part of its recording; each folder in {} has \
+             its own logs, history.jsonl and README.txt",
+            paths.dir.join("findings").display()
+        )));
+    }
+    note_sweep(&paths);
+
     let recording = Recording::read(&paths, sources(&paths)?).map_err(usage)?;
     let selection = Selection::new(&recording, filter).map_err(usage)?;
 
@@ -31,4 +42,13 @@ pub(super) fn write(run: &Path, filter: Filter, format: Format, out: &Path) -> a
         print::notice("note:", &note);
     }
     Ok(exit::VALID)
+}
+
+/// The history of a crash sweep looks healthy even if the sweep found violations.
+pub(super) fn note_sweep(run: &RunPaths) {
+    if Sweep::path(run).exists() {
+        let text = "this is the first recording of a crash sweep; each of its findings has its own \
+                    history.jsonl and logs in findings/";
+        print::notice("note:", text);
+    }
 }

@@ -19,7 +19,8 @@ pub use annotations::annotations;
 pub use build::{Build, Change};
 pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started, UNEXPECTED_PASS};
 pub use plan::{
-    Cell, Earlier, Figures, FirstAnomaly, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA,
+    Cell, Earlier, Figures, FirstAnomaly, Known, Night, PlanHeader, PlannedRun, PlannedSweep, RunResult,
+    SCHEMA, SweepFigures,
 };
 pub use summary::{Row, Status, Summary};
 

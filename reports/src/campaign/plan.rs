@@ -154,11 +154,23 @@ pub struct PlannedRun {
     pub arguments: Vec<String>,
     /// The planned time of the load, in milliseconds.
     pub time_limit_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sweep: Option<PlannedSweep>,
     /// The expected outcome, as `--expect` takes it.
     pub expect: String,
     /// The failure that it repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<Earlier>,
+}
+
+/// What a crash sweep needs besides the time of its load.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlannedSweep {
+    pub budget_ms: u64,
+    /// How long it waits for a server that does not answer after a start.
+    pub start_timeout_ms: u64,
+    /// `None` if it chooses their number itself.
+    pub jobs: Option<u32>,
 }
 
 /// A failure with the same seed in an earlier campaign.
@@ -348,4 +360,16 @@ pub struct Figures {
     pub gap_ms: Option<f64>,
     /// The median time from the end of a fault to the next acknowledged write, in milliseconds.
     pub recovery_ms: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sweep: Option<SweepFigures>,
+}
+
+/// What a crash sweep has tried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SweepFigures {
+    pub states: u64,
+    pub classes: u64,
+    pub classes_tried: u64,
+    /// The findings that are not violations.
+    pub other_findings: usize,
 }

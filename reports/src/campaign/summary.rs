@@ -90,6 +90,12 @@ impl Row {
         Some(Build::of(&self.planned, self.result.as_ref()?, commit))
     }
 
+    /// Whether the page of the campaign may link to its report, which a merge then has to copy.
+    pub fn is_notable(&self) -> bool {
+        let sweep = self.result.as_ref().and_then(|result| result.figures.sweep);
+        self.status != Status::Passed || self.flaky || sweep.is_some_and(|sweep| sweep.other_findings > 0)
+    }
+
     /// The path of its report, relative to the directory of the campaign.
     pub(crate) fn report(&self) -> Option<String> {
         Some(format!("{}/report.html", self.result.as_ref()?.directory.as_ref()?))

@@ -98,7 +98,7 @@ impl<'a> Entry<'a> {
         self.folder.as_ref().is_some_and(|folder| folder.dir.join(name).exists())
     }
 
-    /// The command that starts the server on its data, for a shell in which `folder` is the path of its folder.
+    /// The command that starts the server on its data. `folder` is the path of its folder for the reader.
     pub(crate) fn command(&self, folder: impl AsRef<Path>) -> Option<String> {
         let script = folder.as_ref().join(START_SCRIPT).display().to_string();
         let quoted = shlex::try_quote(&script).ok()?;
@@ -197,9 +197,12 @@ fn log_files(dir: &RunPaths, folder: &RunPaths, sources: &Sources) -> Vec<LogFil
     for node in logs::names(&folder.nodes()).into_iter().map(NodeId) {
         let mut names = logs::names(&folder.node(&node));
         names.retain(|name| name.ends_with(".log"));
-        names.extend(sources.logs.iter().filter(|log| log.node == node).map(|log| log.name(dir)));
+        for log in sources.logs.iter().filter(|log| log.node == node) {
+            names.push(log.name(dir));
+            names.extend(log.path.file_name().map(|name| name.display().to_string()));
+        }
 
-        // The data is from before the failing start, so a log in it does not show the failure.
+        // The data is from before the failing start, so a log in it has a newer copy beside it.
         names.retain(|name| Path::new(name).is_relative() && !Path::new(name).starts_with("data"));
 
         let paths = distinct(names).into_iter().map(|name| folder.node(&node).join(name));

@@ -14,6 +14,7 @@ use std::time::Duration;
 use history::RunPaths;
 
 pub use self::sweep::{CrashFinding, CrashTally, Cut, Standing, Step, Sweep};
+use crate::campaign::SweepFigures;
 use crate::load::{Run, read_json};
 use crate::text::{grouped, plural};
 use crate::{ReportError, generated, junit, page, write};
@@ -28,13 +29,21 @@ impl Sweep {
         path.exists().then(|| read_json(&path)).transpose()
     }
 
+    pub fn figures(&self) -> SweepFigures {
+        SweepFigures {
+            states: self.total(|tally| tally.states),
+            classes: self.total(|tally| tally.classes),
+            classes_tried: self.total(|tally| tally.classes_tried),
+            other_findings: self.findings.len() - self.violations().count(),
+        }
+    }
+
     /// `1,204 states, 91 of 93 classes`.
     pub(crate) fn tried(&self) -> String {
-        let states = plural(self.total(|tally| tally.states) as usize, "state");
-        let tried = grouped(self.total(|tally| tally.classes_tried));
-        let classes = grouped(self.total(|tally| tally.classes));
+        let SweepFigures { states, classes, classes_tried, .. } = self.figures();
+        let states = plural(states as usize, "state");
 
-        format!("{states}, {tried} of {classes} classes")
+        format!("{states}, {} of {} classes", grouped(classes_tried), grouped(classes))
     }
 
     /// Some errors are normal, because a recording includes a restart.
@@ -47,7 +56,7 @@ impl Sweep {
     }
 }
 
-/// Writes `report.html`, `junit.xml` and the `README.txt` of each finding. Returns the problems of the report.
+/// Writes `report.html`, `junit.xml` and the `README.txt` of each finding. Returns the problems.
 pub(crate) fn render(dir: &RunPaths, mut run: Run, sweep: &Sweep) -> Result<Vec<String>, ReportError> {
     let entries = entry::read_all(dir, sweep, &run.verdict, &run.sources, &mut run.problems);
 

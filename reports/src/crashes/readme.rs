@@ -57,7 +57,8 @@ fn facts(run: &Run, entry: &Entry<'_>) -> String {
 fn expected(run: &Run, entry: &Entry<'_>) -> String {
     let mut out = paragraph(match entry.finding.standing {
         _ if entry.finding.cut.is_none() => {
-            "The server serves reads and writes, and keeps every acknowledged write, also across an orderly restart."
+            "The server serves reads and writes, and keeps every acknowledged write, also across an \
+             orderly restart."
         }
         Standing::FirstStart => {
             "After the crash the server starts, and serves reads and writes. No write had been acknowledged \

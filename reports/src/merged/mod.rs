@@ -19,6 +19,7 @@ use history::{Nanos, Operations, RunEntry, RunEvent, RunInfo, RunPaths, read_his
 use serde::Deserialize;
 
 use crate::ReportError;
+use crate::crashes::Sweep;
 use crate::evidence::Evidence;
 use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
@@ -70,7 +71,9 @@ impl Recording {
         problems.extend(damage.map(|damage| damaged(&dir.nemesis(), damage)));
         let events = RunEntry::events(&entries);
 
-        let stored = dir.verdict().exists().then(|| read_json::<Stored>(&dir.verdict()));
+        // The anomalies of a crash sweep are from other starts than the recorded ones.
+        let has_verdict = dir.verdict().exists() && !Sweep::path(dir).exists();
+        let stored = has_verdict.then(|| read_json::<Stored>(&dir.verdict()));
         let stored = stored.and_then(|read| read.map_err(|error| problems.push(error.0)).ok());
         let checks = stored.as_ref().map_or(&[][..], |stored| &stored.checks);
         let traced = Traced::read(dir, &info.nodes, checks, &mut problems);

@@ -135,8 +135,8 @@ fn view<'a>(
     AnomalyView { is_reason, ..drawn(&verdict.anomalies[position], position, found, around, background) }
 }
 
-/// The drawings of an anomaly are the cycle of transactions, if there is one, and the possible range of a counter or
-/// the operations over time.
+/// The drawings of an anomaly are the cycle of transactions, if there is one, and the possible range of a
+/// counter or the operations over time.
 fn drawn<'a>(
     anomaly: &'a Anomaly,
     position: usize,

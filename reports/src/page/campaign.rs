@@ -11,7 +11,9 @@ use super::{Page, SENTENCE_CHARACTERS};
 use crate::campaign::finding::{self, Finding, Topic, findings, share};
 use crate::campaign::known_entry::KnownEntry;
 use crate::campaign::summary::group_by;
-use crate::campaign::{Cell, Gone, Known, Night, Row, Status, Summary, headline, last_pass, missing_faults};
+use crate::campaign::{
+    Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, headline, last_pass, missing_faults,
+};
 use crate::glossary;
 use crate::svg::escape;
 use crate::text::{self, clip, grouped, joined, plural, prefixed, printable, span, versioned, wall};
@@ -179,6 +181,7 @@ fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&L
     let mut sections: Vec<(&str, &str)> = first.iter().map(|list| (list.id, list.title)).collect();
     sections.push(("cells", "All results"));
     sections.extend(others.iter().map(|list| (list.id, list.title)));
+    sections.extend((!sweeps(summary).is_empty()).then_some(("sweeps", "Crash sweeps")));
     sections.push(("environment", "Plan and builds"));
     let mut facts = vec![Fact::new("Campaign", &plan.campaign), Fact::new("Date", plan.date.to_string())];
     facts.extend(about(&plan.about, None));
@@ -234,6 +237,14 @@ fn detection(summary: &Summary) -> Vec<(&str, [String; 4])> {
     rows.collect()
 }
 
+/// The crash sweeps that have a result, the notable ones first.
+fn sweeps(summary: &Summary) -> Vec<(&Row, SweepFigures)> {
+    let mut all =
+        Vec::from_iter(summary.results().filter_map(|(row, result)| Some((row, result.figures.sweep?))));
+    all.sort_by_key(|&(row, _)| (row.status, !row.is_notable(), &row.planned.cell));
+    all
+}
+
 /// A title, the name of a figure, and the runs with the most extreme values of it.
 type Extremes<'a> = (&'static str, &'static str, Vec<(&'a Row, String)>);
 
@@ -244,7 +255,8 @@ fn extremes<'a>(summary: &'a Summary) -> [Extremes<'a>; 2] {
         runs.into_iter().take(MAX_EXTREMES).map(|(row, figure)| (row, shown(figure))).collect()
     };
     let times = summary.results().map(|(row, result)| (row, -result.seconds)).collect();
-    let passed = summary.results().filter(|(row, _)| row.status == Status::Passed);
+    let passed =
+        summary.results().filter(|(row, _)| row.status == Status::Passed && !row.planned.cell.is_sweep);
     let operations = passed.map(|(row, result)| (row, result.figures.ok as f64)).collect();
     [
         ("Slowest runs", "Time", least(times, |negated| seconds(-negated))),

@@ -71,6 +71,7 @@ fn planned(run: u32) -> PlannedRun {
         cell,
         seed,
         time_limit_ms: 30_000,
+        sweep: None,
         expect: "valid".into(),
         earlier,
     }

@@ -1,0 +1,67 @@
+//! How long planned runs take, and which of them need the machine for themselves.
+
+use std::time::Duration;
+
+use reports::campaign::PlannedRun;
+
+/// What a run takes besides its load: start, final reads, check and report.
+pub(super) const OVERHEAD: Duration = Duration::from_secs(8);
+/// What the recording of a sweep takes besides its load: maintenance and a restart.
+const RECORDING: Duration = Duration::from_secs(5);
+/// The workload whose verdict depends on times. An option of this name has the same effect on others.
+const TIMED: &str = "availability";
+
+/// The usual time of a run, without its [`OVERHEAD`].
+pub(super) fn usual(run: &PlannedRun) -> Duration {
+    let sweep = run.sweep.map(|sweep| RECORDING + Duration::from_millis(sweep.budget_ms));
+    Duration::from_millis(run.time_limit_ms) + sweep.unwrap_or_default()
+}
+
+/// The time that must be left for a run. After its budget, a sweep may still have to confirm a silent start.
+pub(super) fn reserved(run: &PlannedRun) -> Duration {
+    usual(run) + Duration::from_millis(run.sweep.map_or(0, |sweep| sweep.start_timeout_ms))
+}
+
+/// Whether it is a sweep that adds jobs until all cores are busy.
+pub(super) fn uses_all_cores(run: &PlannedRun) -> bool {
+    run.sweep.is_some_and(|sweep| sweep.jobs.is_none())
+}
+
+pub(super) fn runs_alone(run: &PlannedRun) -> bool {
+    let is_option =
+        |argument: &String| argument.strip_prefix("--").is_some_and(|name| name.starts_with(TIMED));
+    uses_all_cores(run) || run.cell.workload == TIMED || run.arguments.iter().any(is_option)
+}
+
+/// The time of all runs, with so many at once.
+pub(crate) fn estimate(runs: &[PlannedRun], jobs: usize) -> Duration {
+    let share = |run: &PlannedRun| {
+        let at_once = if runs_alone(run) { 1 } else { jobs };
+        (usual(run) + OVERHEAD) / u32::try_from(at_once).unwrap_or(u32::MAX)
+    };
+    runs.iter().map(share).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::cells::Cells;
+    use crate::campaign::plan::{CampaignPlan, Inputs};
+
+    #[test]
+    fn sweeps_take_turns_unless_their_jobs_are_limited() {
+        let seconds = |keys: &str| {
+            let text =
+                format!("seeds = 4\ntime-limit = '1h'\n[[cells]]\ncrashes = true\nbudget = '100s'\n{keys}");
+            let cells = Cells::of(&toml::from_str(&text).unwrap()).unwrap().all;
+            let runs = CampaignPlan::new(&Inputs { cells, ..Inputs::default() }).runs;
+
+            assert!(reserved(&runs[0]) > usual(&runs[0]));
+            estimate(&runs, 4).as_secs()
+        };
+
+        assert_eq!(seconds("time-limit = '7s'"), 480);
+        assert_eq!(seconds("time-limit = '7s'\noptions.jobs = 1"), 120);
+        assert!(seconds("") < 480, "the time limit of the campaign is for ordinary runs");
+    }
+}
