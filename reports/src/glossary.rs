@@ -132,7 +132,7 @@ const MEANINGS: &[(&[&str], &str)] = &[
         "a program that speaks Maelstrom's protocol wrote something else than a message, sent one to an \
          unknown name, or answered without in_reply_to.",
     ),
-    (&["not-recovered"], "the system did not answer after all faults were healed."),
+    (&["not-recovered"], "the system did not answer after all faults were healed, or after a crash."),
     (&["replicas-diverged", "replica-stuck"], "nodes hold different data, or one does not catch up."),
     (
         &[

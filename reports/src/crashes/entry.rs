@@ -6,6 +6,7 @@ use std::slice;
 
 use checker::{Anomaly, Verdict};
 use history::{History, NodeId, RunPaths, read_history};
+use internal::crash::Crash;
 use internal::lists::distinct;
 
 use super::{CrashFinding, Cut, Standing, Sweep};
@@ -111,15 +112,28 @@ impl<'a> Entry<'a> {
         let finding = self.finding;
         let Some(cut) = &finding.cut else { return Vec::new() };
 
-        let mut facts = vec![("Weakest crash", cut.crash.description().to_owned())];
+        let mut facts = vec![("Weakest crash", self.crashes())];
         facts.push(("Moment", format!("{}, at {}", cut.step, cut.time)));
-        facts.extend(finding.second_crash.map(|crash| ("Second crash", crash.description().to_owned())));
         if !cut.majority.is_empty() {
             let nodes = Vec::from_iter(cut.majority.iter().map(|node| node.0.as_str()));
             facts.push(("Started first", nodes.join(", ")));
         }
         facts.push(("Seen in", self.frequency()));
         facts
+    }
+
+    /// What it takes to fail; empty without a crash. The second crash may be the stronger one.
+    pub(crate) fn crashes(&self) -> String {
+        let first = self.finding.cut.as_ref().map(|cut| cut.crash);
+        let both = first.into_iter().chain(self.finding.second_crash);
+
+        Vec::from_iter(both.map(Crash::description)).join(", a restart, and then ")
+    }
+
+    /// The heading of the file operations of its cut.
+    pub(crate) fn caption(&self, cut: &Cut) -> String {
+        let crash = if self.finding.second_crash.is_some() { "first crash" } else { "crash" };
+        format!("File operations of {} around the {crash}", cut.node)
     }
 
     pub(crate) fn frequency(&self) -> String {

@@ -32,11 +32,17 @@ pub(crate) fn rows(cut: &Cut, limit: usize) -> Vec<Row<'_>> {
     let all = &cut.operations;
     let reached = all.iter().take_while(|operation| operation.survival != Survival::NotReached).count();
 
-    // The neighbours of the cut say what the server was doing. Damage comes next, however old it is.
+    // The neighbours of the cut say what the server was doing. Unsynced ones come next, however old.
     let rank = |at: usize| {
         let distance = if at < reached { reached - at } else { (at - reached + 1) * 2 };
         let survival = all[at].survival;
-        (distance > 2, survival != Survival::Torn, survival != Survival::Lost, distance)
+        (
+            distance > 2,
+            survival != Survival::Torn,
+            survival != Survival::Lost,
+            survival != Survival::Kept,
+            distance,
+        )
     };
     let shown = best_places(all.len(), limit, rank);
     let (before, after) = shown.split_at(shown.partition_point(|at| *at < reached));
@@ -56,7 +62,7 @@ pub(crate) fn rows(cut: &Cut, limit: usize) -> Vec<Row<'_>> {
     with_gaps(before).into_iter().chain([Row::Crash]).chain(with_gaps(after)).collect()
 }
 
-/// For each of so many equal parts of an operation, whether it is lost. A torn write always has both kinds.
+/// For each of so many equal parts of an operation, whether some of it is lost. A torn write has both kinds.
 pub(crate) fn lost_cells(operation: &FileOperation, cells: usize) -> Vec<bool> {
     if operation.survival != Survival::Torn {
         return vec![operation.survival == Survival::Lost; cells];
@@ -70,14 +76,11 @@ pub(crate) fn lost_cells(operation: &FileOperation, cells: usize) -> Vec<bool> {
             |part: &Range<u64>| (part.end as f64).min(start + cell_bytes) - (part.start as f64).max(start);
         operation.lost.iter().map(|part| overlap(part).max(0.0)).sum::<f64>()
     };
-    let mut lost = Vec::from_iter((0..cells).map(|cell| lost_bytes(cell) * 2.0 > cell_bytes));
 
-    // Rounding must not hide one sector of a long write.
-    let mut by_loss = Vec::from_iter(0..cells);
-    by_loss.sort_by(|one, other| lost_bytes(*one).total_cmp(&lost_bytes(*other)));
-    if let [least, .., most] = by_loss[..] {
+    // Rounding must hide neither one lost sector of a long write, nor one that is kept.
+    let mut lost = Vec::from_iter((0..cells).map(|cell| lost_bytes(cell) > 0.0));
+    if let Some(least) = (0..cells).min_by(|one, other| lost_bytes(*one).total_cmp(&lost_bytes(*other))) {
         lost[least] = false;
-        lost[most] = true;
     }
     lost
 }
@@ -85,7 +88,9 @@ pub(crate) fn lost_cells(operation: &FileOperation, cells: usize) -> Vec<bool> {
 /// The word for what became of an operation, and its meaning.
 pub(crate) fn term(operation: &FileOperation) -> (&'static str, &'static str) {
     match operation.survival {
-        Survival::Synced => ("synced", "no crash could undo it"),
+        Survival::Synced => {
+            ("synced", "safe from a crash, by an fsync or by the assumed rules of the file system")
+        }
         Survival::Kept => ("kept", "not synced, but it survived this crash"),
         Survival::Torn => ("torn", "not synced, and only a part survived"),
         Survival::Lost => ("lost", "not synced, and undone by the crash"),
@@ -189,6 +194,9 @@ mod tests {
         assert_eq!(torn(41_000..81_000), "////....");
         assert_eq!(torn(22_000..22_512), "//./////");
         assert_eq!(torn(1000..80_999), "......./");
+
+        let lost = vec![11_000..11_512, 51_000..51_512];
+        assert_eq!(bar(&FileOperation { lost, ..write(1, Survival::Torn) }), "/.///.//");
     }
 
     #[test]

@@ -38,10 +38,10 @@ impl Sweep {
         }
     }
 
-    /// `1,204 states, 91 of 93 classes`.
+    /// `1,204 distinct states, 91 of 93 classes`.
     pub(crate) fn tried(&self) -> String {
         let SweepFigures { states, classes, classes_tried, .. } = self.figures();
-        let states = plural(states as usize, "state");
+        let states = plural(states as usize, "distinct state");
 
         format!("{states}, {} of {} classes", grouped(classes_tried), grouped(classes))
     }

@@ -97,13 +97,13 @@ fn in_full(entry: &Entry<'_>, said: &str, dir: &Path, width: Option<usize>) -> S
 
     // Two findings may share one of the sentences, and then the second needs it too.
     let sentences = [&anomaly.explanation, &finding.circumstances];
-    let is_first = said.contains(sentences[0]);
-    for sentence in sentences.into_iter().filter(|sentence| !(is_first && said.contains(*sentence))) {
+    let is_said = sentences.iter().all(|sentence| said.contains(*sentence));
+    for sentence in sentences.into_iter().filter(|_| !is_said) {
         out += &wrapped(INDENT, INDENT, &clip(sentence, EXPLANATION_CHARACTERS), width);
     }
 
     if let Some(cut) = &finding.cut {
-        let caption = format!("Seen in {}. File operations of {}:", entry.frequency(), cut.node);
+        let caption = format!("Seen in {}. {}:", entry.frequency(), entry.caption(cut));
         out += &wrapped(INDENT, INDENT, &caption, width);
         out += "\n";
         out += &file_operations::text(cut, MAX_FILE_OPERATIONS, INDENT);
@@ -116,8 +116,7 @@ fn in_full(entry: &Entry<'_>, said: &str, dir: &Path, width: Option<usize>) -> S
 
 fn in_short(entry: &Entry<'_>, dir: &Path, width: Option<usize>) -> String {
     let Entry { finding, anomaly, .. } = entry;
-    let crash = finding.cut.as_ref().map_or("", |cut| cut.crash.description());
-    let heading = joined(&[&summary::heading(anomaly), crash], " after ");
+    let heading = joined(&[&summary::heading(anomaly), &entry.crashes()], " after ");
     let text = format!("{heading}: {}", shortened(&anomaly.explanation, SHORT_CHARACTERS));
 
     let mut out = wrapped("  - ", "    ", &text, width);

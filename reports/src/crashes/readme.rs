@@ -16,13 +16,13 @@ const INDENT: &str = "   ";
 pub(super) fn text(run: &Run, entry: &Entry<'_>) -> String {
     let server = versioned(&run.info.target, &run.info.target_version);
     let cut = entry.finding.cut.as_ref();
-    let symptom = joined(&[entry.anomaly.name(), cut.map_or("", |cut| cut.crash.description())], " after ");
+    let symptom = joined(&[entry.anomaly.name(), &entry.crashes()], " after ");
 
     let sections = [
         ("Expected", expected(run, entry)),
         ("Observed", observed(entry)),
         ("To reproduce", reproduction(entry)),
-        ("File operations around the crash", cut.map(around_crash).unwrap_or_default()),
+        ("File operations", cut.map(|cut| around_crash(entry, cut)).unwrap_or_default()),
         ("Client operations", client_operations(entry)),
         ("End of the logs", logs(entry)),
         ("How it was found", origin(run)),
@@ -90,8 +90,8 @@ fn reproduction(entry: &Entry<'_>) -> String {
     format!("{INDENT}{command}\n{INDENT}SERVER=/path/to/another/build {command}\n\n{about}")
 }
 
-fn around_crash(cut: &Cut) -> String {
-    let mut out = paragraph(&format!("The calls of node {}, with paths from its data directory.", cut.node));
+fn around_crash(entry: &Entry<'_>, cut: &Cut) -> String {
+    let mut out = paragraph(&format!("{}, with paths from its data directory.", entry.caption(cut)));
     out += "\n";
     out += &file_operations::text(cut, file_operations::MAX_ROWS, INDENT);
     out += "\n";
