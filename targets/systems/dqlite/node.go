@@ -33,7 +33,19 @@ func runNode(arguments []string) error {
 	}
 	stopped, release := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer release()
-	node, err := dqlite.New(id, advertised, directory, dqlite.WithBindAddress(address), dqlite.WithNetworkLatency(networkLatency))
+
+	options := []dqlite.Option{dqlite.WithBindAddress(address), dqlite.WithNetworkLatency(networkLatency)}
+	if text := os.Getenv("SNAPSHOT_ENTRIES"); text != "" {
+		entries, err := strconv.ParseUint(text, 10, 32)
+		if err != nil {
+			return fmt.Errorf("SNAPSHOT_ENTRIES: %w", err)
+		}
+		// dqlite refuses to keep fewer entries than there are between two snapshots.
+		snapshots := dqlite.SnapshotParams{Threshold: entries, Trailing: entries}
+		options = append(options, dqlite.WithSnapshotParams(snapshots))
+	}
+
+	node, err := dqlite.New(id, advertised, directory, options...)
 	if err != nil {
 		return err
 	}
@@ -62,7 +74,22 @@ func createCluster(arguments []string) error {
 		return err
 	}
 	defer leader.Close()
-	for i := 1; i < len(members); i++ {
+
+	// A sweep runs this again after a crash during the first start.
+	known, err := leader.Cluster(ctx)
+	if err != nil {
+		return err
+	}
+	for _, member := range known {
+		if member.Role == client.Voter {
+			continue
+		}
+		if err := leader.Assign(ctx, member.ID, client.Voter); err != nil {
+			return fmt.Errorf("cannot make %s a voter: %w", member.Address, err)
+		}
+	}
+
+	for i := len(known); i < len(members); i++ {
 		member := client.NodeInfo{ID: uint64(i + 1), Address: net.JoinHostPort(members[i], port), Role: client.Voter}
 		if err := leader.Add(ctx, member); err != nil {
 			return fmt.Errorf("cannot add %s: %w", member.Address, err)

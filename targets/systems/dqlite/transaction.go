@@ -9,8 +9,8 @@ import (
 
 // The value of an object is JSON: a number or a list.
 const schema = `
-create table objects (key text primary key, value text) without rowid;
-create table members (element integer primary key)`
+create table if not exists objects (key text primary key, value text) without rowid;
+create table if not exists members (element integer primary key)`
 
 // transaction has the operations of the tests in SQL. Its caller begins and commits it.
 type transaction struct {
