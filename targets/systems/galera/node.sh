@@ -12,7 +12,9 @@ PATH=$PATH:$(dirname "$0")
 recover_position() {
   position=
   if [ -e "$data/database/grastate.dat" ]; then
-    position=$("$mariadb" "$server" "$data" "$@" --wsrep-recover 2>&1 | sed -n 's/.*WSREP: Recovered position: *//p')
+    # An open port would look as if the server had started.
+    position=$("$mariadb" "$server" "$data" "$@" --wsrep-recover --skip-networking 2>&1 |
+      sed -n 's/.*WSREP: Recovered position: *//p')
   fi
 }
 
