@@ -28,6 +28,7 @@ READ = {
 WRITE = f"UNWIND $changes AS change MATCH (r:{LABEL} {{key: change[0]}}) SET r.value = change[1]"
 # Adding to the property itself takes the lock, and the list is not sent.
 ADD = f"MERGE (r:{LABEL} {{key: 'set'}}) SET r.value = coalesce(r.value, []) + $value"
+UNAVAILABLE = "Neo.TransientError.General.DatabaseUnavailable"
 
 has_constraint = Event()
 
@@ -75,6 +76,10 @@ def once(connection: Connection, work: Coroutine[Any, Any, T]) -> T:
     try:
         return connection.wait(work)
     except (ClientError, TransientError) as error:
+        # A server that shuts down sends this also for a commit that took effect.
+        if error.code == UNAVAILABLE:
+            raise
+
         # The server has rolled it back: https://neo4j.com/docs/status-codes/5/
         raise NotDone(f"{error.code}: {error.message}") from error
 

@@ -314,6 +314,8 @@ class Redis(unittest.TestCase):
 
 
 class Neo4j(unittest.TestCase):
+    Transient = error("TransientError")
+
     def answer(self, operation: shakedown_client.Operation, **replaced: object) -> dict[str, Any]:
         """The answer of a client whose transactions have these functions."""
         result = MagicMock(values=AsyncMock(return_value=[["k", 1]]), consume=AsyncMock())
@@ -325,7 +327,7 @@ class Neo4j(unittest.TestCase):
         driver = MagicMock(verify_connectivity=AsyncMock(), close=AsyncMock(), session=MagicMock(return_value=session))
         drivers = {
             "neo4j": SimpleNamespace(AsyncGraphDatabase=MagicMock(driver=MagicMock(return_value=driver))),
-            "neo4j.exceptions": SimpleNamespace(ClientError=error("ClientError"), TransientError=error("TransientError")),
+            "neo4j.exceptions": SimpleNamespace(ClientError=error("ClientError"), TransientError=self.Transient),
         }
         return answer("neo4j", ["127.0.0.1:7687", "write"], drivers, operation)
 
@@ -334,6 +336,13 @@ class Neo4j(unittest.TestCase):
             self.assertEqual(self.answer(operation)["type"], "ok")
             self.assertEqual(self.answer(operation, run=lost())["type"], "fail")
             self.assertEqual(self.answer(operation, commit=lost())["type"], "info")
+
+    def test_commit_during_a_shutdown_has_an_unknown_outcome(self) -> None:
+        for code, outcome in (("General.DatabaseUnavailable", "info"), ("Transaction.Outdated", "fail")):
+            refusal: Any = self.Transient()
+            refusal.code = refusal.message = f"Neo.TransientError.{code}"
+            self.assertEqual(self.answer(CAS, commit=AsyncMock(side_effect=refusal))["type"], outcome)
+            self.assertEqual(self.answer(CAS, run=AsyncMock(side_effect=refusal))["type"], "fail")
 
 
 class Cassandra(unittest.TestCase):
