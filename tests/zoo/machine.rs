@@ -17,7 +17,7 @@ pub(crate) const RUN: &str = "run store.toml --time-limit 5s --extend 90s --rate
 /// With this key, partitions work without namespaces.
 pub(crate) const PROXIES: &str = "peer_ports = [8002]";
 
-const CLIENT: &str = r#"
+pub(crate) const CLIENT: &str = r#"
 [client.http]
 read  = { send = "GET /{key}", absent = 404 }
 write = { send = "GET /{key}={value}", fail = [307, 503] }
@@ -67,9 +67,14 @@ impl Machine {
              {keys}{client}"
         );
 
+        let machine = Self::without_server(rights);
+        machine.dir.write("store.toml", &description);
+        machine.dir.write("store.py", include_str!("store.py"));
+        machine
+    }
+
+    pub(crate) fn without_server(rights: Rights) -> Self {
         let dir = Folder::in_memory();
-        dir.write("store.toml", &description);
-        dir.write("store.py", include_str!("store.py"));
         dir.write("container.py", include_str!("container.py"));
 
         let programs = Folder::new();

@@ -1,8 +1,10 @@
-//! Verdicts on servers unlike our own, with the rights that users have. All servers are `store.py`.
+//! Verdicts on servers unlike our own, with the rights that users have. The servers are `store.py`, and
+//! `journal.py` for crash sweeps.
 
 #[path = "../common/mod.rs"]
 mod common;
 
+mod crashes;
 mod endings;
 mod joins;
 mod latency;

@@ -1,0 +1,375 @@
+//! `shakedown crashes` on `journal.py`: each habit that could cause a false alarm, and each bug that could be
+//! missed. Sweeps end after a number of states, so a busy machine only makes them slower.
+
+use std::fs;
+use std::process::Command;
+
+use checker::RunOutcome;
+use internal::crash::{Call, Crash, Survival};
+use reports::crashes::{CrashFinding, Cut, Standing, Sweep};
+
+use crate::common::{Folder, assert_has, ended, has};
+use crate::machine::{CLIENT, Machine, Rights};
+
+const SWEEP: &str = "crashes journal.toml --time-limit 500ms --budget 10m --seed 1";
+/// Enough for a valid sweep, and for every class of a server that only appends.
+const FEW_STATES: &str = "--jobs 1 --states 18";
+const MORE_STATES: &str = "--jobs 1 --states 32";
+const UNTIL_FOUND: &str = "--jobs 1 --states 500 --fail-fast";
+
+const COMPACTION: &str = "operations.compact = 'GET /compact'";
+const POWER: &str = "faults = ['kill', 'power']";
+const SECTOR_BYTES: usize = 512;
+
+/// A machine with a description of `journal.py`.
+struct Journal(Machine);
+
+impl Journal {
+    /// `None` if this machine has no simulated disks. `keys` are added to the description.
+    fn new(switches: &str, keys: &[&str]) -> Option<Self> {
+        Self::with_rights(Rights::Own, switches, keys)
+    }
+
+    fn with_rights(rights: Rights, switches: &str, keys: &[&str]) -> Option<Self> {
+        let journal = rights.are_available().then(|| Self(Machine::without_server(rights)))?;
+        journal.0.dir.write("journal.py", include_str!("journal.py"));
+        journal.build("server", "", switches);
+        journal.describe(keys);
+        Some(journal)
+    }
+
+    /// Writes a launch script, which gets the address and the data directory.
+    fn build(&self, name: &str, set_up: &str, switches: &str) {
+        // An imported module is compiled only once.
+        let script = format!(
+            "#!/bin/sh
+             {set_up}
+             export PYTHONPATH={}
+             exec python3 -S -c 'import journal; journal.main()' \"$@\" {switches}",
+            self.0.dir.path().display()
+        );
+        self.0.dir.write(name, &script);
+    }
+
+    fn describe(&self, keys: &[&str]) {
+        // The `python3` of a version manager is a script that takes longer than the server.
+        let description = format!(
+            "name = 'journal'
+             command = ['./server', '{{ip}}', '{{data}}']
+             path = ['/usr/bin']
+             port = 8001
+             nodes = 1
+             request_timeout = '10s'
+             forbidden_log = ['Traceback']
+             {}{CLIENT}",
+            keys.join("\n")
+        );
+        self.0.dir.write("journal.toml", &description);
+    }
+
+    #[track_caller]
+    fn sweep(&self, code: i32, options: &str) -> Sweep {
+        self.0.run(&[code], &format!("{SWEEP} {options}"));
+        latest_sweep(&self.0.dir)
+    }
+
+    /// A sweep in which no state fails, not even one of the first start.
+    #[track_caller]
+    fn passes(&self, options: &str) -> Sweep {
+        let sweep = self.sweep(0, options);
+        assert_eq!(sweep.findings, []);
+        sweep
+    }
+
+    #[track_caller]
+    fn violation(&self, options: &str) -> CrashFinding {
+        self.sweep(1, &format!("{UNTIL_FOUND} {options}")).findings.remove(0)
+    }
+
+    /// A sweep that tries no state, for a reason with these fragments.
+    #[track_caller]
+    fn refuses(&self, code: i32, reason: &[&str]) {
+        assert_eq!(self.sweep(code, FEW_STATES).total(|row| row.states), 0);
+        assert_has(&self.0.dir.verdict().reason, reason);
+    }
+
+    fn kept_journal(&self, finding: &CrashFinding) -> Vec<u8> {
+        fs::read(self.0.dir.latest().dir.join(&finding.directory).join("nodes/n1/data/journal")).unwrap()
+    }
+}
+
+fn latest_sweep(dir: &Folder) -> Sweep {
+    serde_json::from_str(&dir.read("store/latest/crashes.json")).unwrap()
+}
+
+#[track_caller]
+fn cut(finding: &CrashFinding) -> &Cut {
+    finding.cut.as_ref().unwrap_or_else(|| panic!("no crash state has shown {finding:?}"))
+}
+
+fn tried_crashes(sweep: &Sweep) -> Vec<Crash> {
+    sweep.crashes.iter().filter(|row| row.classes_tried > 0).map(|row| row.crash).collect()
+}
+
+#[test]
+fn correct_server_of_an_ordinary_user_survives_the_strictest_disk() {
+    let keys = [POWER, COMPACTION, "ready = 'log: serving'"];
+    let Some(journal) = Journal::with_rights(Rights::User, "", &keys) else { return };
+    let sweep = journal.passes("--disk strict --jobs 2 --states 40");
+
+    let steps = Vec::from_iter(sweep.steps.iter().map(|step| step.name.as_str()));
+    assert_eq!(steps[..4], ["first start", "load", "operation `compact`", "orderly restart"]);
+    for crash in [Crash::Kill, Crash::Lost, Crash::Torn, Crash::StrictNames] {
+        assert!(tried_crashes(&sweep).contains(&crash), "{crash} is not in {sweep:?}");
+    }
+
+    let tried = sweep.total(|row| row.classes_tried);
+    let classes = sweep.total(|row| row.classes);
+    assert_has(&journal.0.dir.verdict().reason, &[&format!("{tried} of {classes} classes")]);
+    assert!(!journal.0.dir.join("store/latest/jobs").exists());
+}
+
+#[test]
+fn write_that_fails_after_the_cut_may_be_in_the_state() {
+    let Some(journal) = Journal::new("rolls-back", &[]) else { return };
+    assert!(journal.passes(MORE_STATES).operations.fail > 0);
+}
+
+#[test]
+fn value_that_was_read_before_the_cut_must_survive() {
+    let Some(journal) = Journal::new("dirty-read", &[]) else { return };
+    assert_eq!(cut(&journal.violation("")).crash, Crash::Kill);
+}
+
+#[test]
+fn acknowledgement_between_two_calls_belongs_to_the_earlier_state() {
+    let Some(journal) = Journal::new("late-write", &[]) else { return };
+    assert_eq!(cut(&journal.violation("")).crash, Crash::Kill);
+}
+
+#[test]
+fn buffer_that_only_an_orderly_stop_writes_is_a_violation() {
+    let Some(journal) = Journal::new("buffered", &[]) else { return };
+    assert_eq!(journal.violation("").anomaly.kind, "nonlinearizable");
+}
+
+#[test]
+fn late_fsync_is_a_violation_only_with_power() {
+    let Some(journal) = Journal::new("late-fsync", &[]) else { return };
+    assert_eq!(tried_crashes(&journal.passes(FEW_STATES)), [Crash::Kill]);
+
+    let finding = journal.violation("--nemesis power");
+    assert!(cut(&finding).crash.is_power_failure());
+}
+
+#[test]
+fn unsynced_name_is_lost_only_on_a_strict_disk() {
+    let Some(journal) = Journal::new("no-directory-fsync", &[POWER, COMPACTION]) else { return };
+    assert!(journal.passes(FEW_STATES).crashes.iter().all(|row| !row.crash.is_strict()));
+    assert_eq!(journal.violation("--disk strict").anomaly.kind, "nonlinearizable");
+}
+
+#[test]
+fn mapped_data_is_tested_only_by_power_failures() {
+    let Some(journal) = Journal::new("mapped", &[]) else { return };
+    journal.refuses(3, &["`journal` through shared mappings", "--nemesis power"]);
+
+    let sweep = journal.passes(&format!("{FEW_STATES} --nemesis power"));
+    assert!(tried_crashes(&sweep).contains(&Crash::Kept));
+}
+
+#[test]
+fn file_beside_the_data_is_refused_unless_it_is_scratch() {
+    let Some(journal) = Journal::new("counter-beside mapped-counter", &[]) else { return };
+    journal.refuses(3, &["`counter` outside {data}", "`scratch`"]);
+
+    journal.describe(&["crashes.scratch = ['counter', 'data/counter']"]);
+    journal.passes(FEW_STATES);
+}
+
+#[test]
+fn unused_data_directory_is_not_valid() {
+    let Some(journal) = Journal::new("data-beside", &[]) else { return };
+    journal.refuses(3, &["`journal`", "{data}"]);
+}
+
+#[test]
+fn server_that_recovers_from_elsewhere_is_not_valid() {
+    let Some(journal) = Journal::new("copy-elsewhere", &[]) else { return };
+    journal.sweep(3, FEW_STATES);
+    assert_has(&journal.0.dir.verdict().reason, &["{data}"]);
+}
+
+#[test]
+fn files_of_a_set_up_command_count_as_saved() {
+    let Some(journal) = Journal::new("", &[POWER]) else { return };
+    let set_up = r#"[ -e "$2/format" ] || { echo 1 > "$2/format"; sync --file-system "$2"; }"#;
+    journal.build("server", set_up, "formatted");
+    journal.passes(FEW_STATES);
+}
+
+#[test]
+fn part_of_one_write_is_not_the_result_of_a_kill() {
+    let Some(journal) = Journal::new("blocks", &[POWER]) else { return };
+    let sweep = journal.sweep(1, MORE_STATES);
+
+    let weakest = sweep.findings.iter().map(|finding| cut(finding).crash).min();
+    assert_eq!(weakest, Some(Crash::Kept));
+}
+
+#[test]
+fn state_has_the_path_address_and_metadata_of_its_recording() {
+    let Some(journal) = Journal::new("identity", &[]) else { return };
+    journal.passes(MORE_STATES);
+}
+
+#[test]
+fn failure_of_the_first_start_is_a_violation_only_on_request() {
+    let Some(journal) = Journal::new("fragile-format", &[]) else { return };
+    let sweep = journal.sweep(0, FEW_STATES);
+    assert_eq!(Vec::from_iter(sweep.findings.iter().map(|finding| finding.standing)), [Standing::FirstStart]);
+    assert_has(&journal.0.dir.verdict().reason, &["--first-start"]);
+
+    assert_has(&journal.violation("--first-start").anomaly.explanation, &["unknown format"]);
+}
+
+#[test]
+fn init_runs_again_only_before_the_first_acknowledged_write() {
+    let init = "init = ['python3', 'create.py', 'http://{ip}:8001/create']";
+    let Some(journal) = Journal::new("table drops-table", &[init, COMPACTION]) else { return };
+    journal.0.dir.write("create.py", "import sys, urllib.request\nurllib.request.urlopen(sys.argv[1])");
+
+    // Without `init` the states of the first start would fail, and with it those of the compaction would pass.
+    let sweep = journal.sweep(1, FEW_STATES);
+    assert!(sweep.first_start_states > 0);
+    assert!(sweep.findings.iter().all(|finding| cut(finding).step == "operation `compact`"), "{sweep:?}");
+}
+
+#[test]
+fn refusal_of_a_torn_write_can_be_allowed() {
+    let Some(journal) = Journal::new("refuses-torn", &[POWER]) else { return };
+    assert_eq!(journal.violation("").anomaly.kind, "torn-write-refusal");
+
+    journal.describe(&[POWER, "crashes.allow_torn_write_refusal = true"]);
+    let finding = journal.sweep(0, FEW_STATES).findings.remove(0);
+    assert_eq!(finding.standing, Standing::Allowed);
+
+    let last_written = journal.kept_journal(&finding).iter().rposition(|byte| *byte != 0).unwrap();
+    assert_eq!((last_written + 1) % SECTOR_BYTES, 0);
+
+    // The allowance covers no other exit.
+    journal.build("server", "", "refuses-torn removes-first");
+    journal.describe(&[POWER, COMPACTION, "crashes.allow_torn_write_refusal = true"]);
+    assert_eq!(journal.violation("").anomaly.kind, "crash");
+}
+
+#[test]
+fn damage_that_shows_at_the_second_start_is_found() {
+    let Some(journal) = Journal::new("keeps-torn", &[POWER]) else { return };
+    let finding = journal.violation("");
+
+    assert!(cut(&finding).crash.is_power_failure());
+    assert_eq!(finding.second_crash, Some(Crash::Kill));
+    assert!(finding.has_failing_data);
+}
+
+#[test]
+fn slow_recovery_gets_the_full_time_limit() {
+    let Some(journal) = Journal::new("slow-recovery", &[COMPACTION]) else { return };
+    journal.passes(FEW_STATES);
+}
+
+#[test]
+fn loss_after_an_orderly_stop_is_not_attributed_to_a_crash() {
+    let Some(journal) = Journal::new("third-start", &[]) else { return };
+    let finding = journal.violation("");
+    assert_eq!(finding.cut, None);
+    assert_has(&finding.circumstances, &["after an orderly stop"]);
+}
+
+#[test]
+fn replay_must_equal_the_real_directory() {
+    let Some(journal) = Journal::new("bypass", &[]) else { return };
+    journal.refuses(5, &["differs from its data directory in `unseen`"]);
+}
+
+#[test]
+fn recording_has_a_size_limit() {
+    let Some(journal) = Journal::new("flood", &[COMPACTION]) else { return };
+    journal.refuses(5, &["exceeds its limit of 512 MiB", "--time-limit"]);
+}
+
+#[test]
+fn server_that_runs_once_per_machine_gets_one_job() {
+    let Some(journal) = Journal::new("single-instance", &[]) else { return };
+    let sweep = journal.passes("--jobs 2 --states 18");
+    assert_eq!(sweep.jobs, 1);
+    assert_has(&sweep.remarks.concat(), &["Only one job ran"]);
+}
+
+#[test]
+fn machine_without_fuse_is_refused_with_the_fix() {
+    let Some(journal) = Journal::with_rights(Rights::Container, "", &[]) else { return };
+    assert_has(&journal.0.run(&[5], SWEEP), &["/dev/fuse", "shakedown doctor"]);
+}
+
+#[test]
+fn finding_is_reproduced_without_shakedown() {
+    let Some(journal) = Journal::new("removes-first", &[POWER, COMPACTION]) else { return };
+    let dir = &journal.0.dir;
+    let finding = journal.violation("");
+    assert_has(&dir.read("store/latest/junit.xml"), &["<failure", "the journal is missing"]);
+
+    let Cut { crash, operations, .. } = cut(&finding);
+    let next = operations.iter().position(|operation| operation.survival == Survival::NotReached).unwrap();
+    assert_eq!(*crash, Crash::Kill);
+    assert_eq!([operations[next - 1].call, operations[next].call], [Call::Remove, Call::Rename]);
+
+    fs::rename(dir.latest().dir.join(&finding.directory), dir.join("sent finding")).unwrap();
+    fs::remove_dir_all(dir.join("store")).unwrap();
+    assert_has(&dir.read("sent finding/README.txt"), &["sh start.sh", "remove journal"]);
+
+    // Another build changes only a copy of the data.
+    let start = || {
+        let mut command = Command::new("timeout");
+        command.args(["10m", "sh"]).arg(dir.join("sent finding/start.sh"));
+        command
+    };
+    dir.write("other", "#!/bin/sh\nmv \"$2/compacted\" \"$2/journal\"");
+    ended(0, &start().env("SERVER", dir.join("other")).output().unwrap());
+    assert_has(&ended(1, &start().output().unwrap()), &["the journal is missing"]);
+}
+
+#[test]
+fn rerun_records_a_repaired_build() {
+    let Some(journal) = Journal::new("removes-first", &[COMPACTION]) else { return };
+    assert_eq!(journal.sweep(1, FEW_STATES).findings.len(), 1);
+
+    journal.build("repaired", "", "");
+    journal.0.run(&[0], "rerun store/latest --binary ./repaired");
+    assert_eq!(journal.0.dir.verdict().outcome, RunOutcome::Valid);
+    assert_eq!(latest_sweep(&journal.0.dir).findings, []);
+}
+
+#[test]
+fn raft_cluster_survives_a_crash_of_all_nodes() {
+    if has("disks (FUSE)") {
+        let dir = Folder::in_memory();
+        dir.run(0, &format!("crashes raft --nodes 3 --time-limit 1s --budget 10m --seed 1 {FEW_STATES}"));
+
+        let sweep = latest_sweep(&dir);
+        let steps: String = sweep.steps.iter().map(|step| step.name.as_str()).collect();
+        assert_has(&steps, &["leader change", "catch-up"]);
+        assert_eq!(sweep.findings, []);
+    }
+}
+
+#[test]
+#[cfg(feature = "mutants")]
+fn snapshot_that_is_stored_before_its_index_is_found() {
+    if has("disks (FUSE)") {
+        let dir = Folder::in_memory();
+        dir.run(1, &format!("crashes raft --mutant E12 --budget 10m --seed 1 {UNTIL_FOUND}"));
+        assert!(latest_sweep(&dir).findings[0].was_repeated);
+    }
+}
