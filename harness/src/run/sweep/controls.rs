@@ -36,6 +36,13 @@ impl Job<'_> {
         classes.retain(|class, _| self.is_first || !class.is_first_start);
 
         let orderly = Case::control(recorded.disks.state_at(Nanos(u64::MAX)));
+
+        // This comes before any trial writes: a store outside {data} would keep that.
+        self.show("Checking", "that lost writes are noticed");
+        if self.is_first && !self.depends_on_data(recorded, orderly).await? {
+            return Ok(None);
+        }
+
         self.show("Checking", "the start after an orderly stop");
         if !self.passes(recorded, orderly).await? {
             return Ok(None);
@@ -43,14 +50,10 @@ impl Job<'_> {
         if !self.is_first {
             return Ok(Some(classes));
         }
-
-        self.show("Checking", "that lost writes are noticed");
-        if !self.has_states(recorded)
-            || !self.can_go_back(recorded).await?
-            || !self.depends_on_data(recorded, orderly).await?
-        {
+        if !self.has_states(recorded) || !self.can_go_back(recorded).await? {
             return Ok(None);
         }
+
         self.admit_second_job(recorded, orderly).await?;
         self.shared.began.get_or_init(Instant::now);
         Ok(Some(classes))

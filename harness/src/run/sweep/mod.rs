@@ -115,6 +115,7 @@ pub(super) fn sweep(
         began: OnceLock::new(),
     };
     shared.store()?;
+    crate::files::write(&paths.nemesis(), "")?;
 
     let result = shared.run_jobs(interrupted);
     nemesis::disk::tree::remove(&paths.dir.join(JOBS_FOLDER))?;
@@ -139,6 +140,7 @@ impl Shared<'_> {
                 thread::sleep(POLL_PERIOD);
                 if *interrupted.borrow() && !self.stop.has(Reason::Interrupted) {
                     self.stop.request(Reason::Interrupted);
+                    self.note_interrupt();
                 }
                 if self.time_left().is_zero() && !self.stop.is_load_over() {
                     self.stop.request(Reason::LoadComplete);
@@ -151,6 +153,8 @@ impl Shared<'_> {
                     let word = if self.tally.lock().is_investigating() { "Confirming" } else { "Sweeping" };
                     self.progress.update(word, &self.progress_bar());
                     shown = Instant::now();
+                    // The last time reports an error.
+                    let _not_stored = self.store();
                 }
             }
 
@@ -158,6 +162,14 @@ impl Shared<'_> {
                 jobs.into_iter().map(|job| job.join().map_err(|_| anyhow::anyhow!("a job panicked"))?);
             results.collect::<Vec<_>>().into_iter().collect()
         })
+    }
+
+    fn note_interrupt(&self) {
+        let mut tally = self.tally.lock();
+        match self.began.get() {
+            Some(_) => tally.remark("The sweep was interrupted before the end of its budget.".to_owned()),
+            None => tally.untested("The sweep was interrupted before it tried a state.".to_owned()),
+        }
     }
 
     fn wanted_jobs(&self, running: usize, usage: &mut CpuUsage) -> usize {

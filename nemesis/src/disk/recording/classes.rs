@@ -13,14 +13,12 @@ use std::path::Path;
 use history::{Nanos, Roles};
 use internal::crash::Crash;
 
+use super::names::Names;
 use super::replay::Replay;
 use super::{Change, CrashState, Entry, FileId, Recording};
 use crate::disk::image::PAGE_BYTES;
 use crate::disk::journal::Journal;
 use crate::disk::tree;
-
-/// A word of this length with a digit and both cases is taken for a random id.
-const ID_CHARS: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Class {
@@ -47,6 +45,7 @@ impl Recording {
         first_write: Nanos,
         scratch: &Path,
     ) -> io::Result<Classes> {
+        let names = Names::of(&self.entries);
         let mut classes = Classes::new();
         for (disk, (node, real)) in self.disks.iter().enumerate() {
             let ordered = scratch.join("ordered");
@@ -79,9 +78,10 @@ impl Recording {
                 }
 
                 let Some(entry) = next else { break };
-                survey.apply(point, entry, is_set_up)?;
+                let name = hash(names.pattern(entry.path_afterwards()));
+                survey.apply(point, entry, name, is_set_up)?;
                 if entry.change.is_visible() {
-                    last_call = hash((role, entry.change.call(), without_numbers(entry.path_afterwards())));
+                    last_call = hash((role, entry.change.call(), name));
                 }
             }
 
@@ -165,12 +165,11 @@ impl Survey<'_> {
         all.into_iter().filter_map(|(crash, is_new)| is_new.then_some(crash))
     }
 
-    fn apply(&mut self, point: usize, entry: &Entry, is_set_up: bool) -> io::Result<()> {
+    fn apply(&mut self, point: usize, entry: &Entry, name: u64, is_set_up: bool) -> io::Result<()> {
         for replay in [&mut self.ordered].into_iter().chain(&mut self.strict) {
             replay.advance_to(point + 1)?;
         }
 
-        let name = hash(without_numbers(entry.path_afterwards()));
         self.journaled.resize(self.unsaved_names().end as usize, hash((entry.change.call(), name)));
 
         for file in [entry.file].into_iter().chain(entry.unlinked()) {
@@ -247,28 +246,4 @@ impl Shape {
 
 fn hash(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
-}
-
-/// A path or a message with `#` in place of each number and id.
-pub fn without_numbers(text: &str) -> String {
-    let characters: Vec<char> = text.chars().collect();
-    let mut result = String::new();
-
-    for word in characters.chunk_by(|one, next| one.is_ascii_alphanumeric() && next.is_ascii_alphanumeric()) {
-        let has = |such: fn(&char) -> bool| word.iter().any(such);
-        let is_random =
-            word.len() >= ID_CHARS && has(char::is_ascii_uppercase) && has(char::is_ascii_lowercase);
-        let is_hexadecimal =
-            word.strip_prefix(&['0', 'x']).unwrap_or(word).iter().all(char::is_ascii_hexdigit);
-        let is_id = has(char::is_ascii_digit) && (is_random || is_hexadecimal);
-
-        for character in word {
-            if !is_id && !character.is_ascii_digit() {
-                result.push(*character);
-            } else if !result.ends_with('#') {
-                result.push('#');
-            }
-        }
-    }
-    result
 }

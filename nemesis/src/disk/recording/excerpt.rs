@@ -126,7 +126,7 @@ impl<'a> Done<'a> {
         // Sectors that the write has left as they were say nothing.
         let written = *offset..offset + data.len() as u64;
         let mut lost: Vec<Range<u64>> = Vec::new();
-        let mut keeps_some = false;
+        let mut last_kept = None;
         for sector in before.image().changed_sectors(before.file()?, written.clone())? {
             let part = sector.max(written.start)..written.end.min(sector + SECTOR_BYTES as u64);
             if part.is_empty() {
@@ -134,8 +134,8 @@ impl<'a> Done<'a> {
             }
 
             if read(before.file()?, &part)? == read(after.file()?, &part)? {
-                keeps_some = true;
-            } else if let Some(last) = lost.last_mut().filter(|last| last.end == part.start) {
+                last_kept = Some(part.start);
+            } else if let Some(last) = lost.last_mut().filter(|last| last_kept < Some(last.start)) {
                 last.end = part.end;
             } else {
                 lost.push(part);
@@ -143,7 +143,7 @@ impl<'a> Done<'a> {
         }
 
         let is_cut_off = after.file()?.metadata()?.len() < written.end.min(before.file()?.metadata()?.len());
-        match (keeps_some, lost.is_empty()) {
+        match (last_kept.is_some(), lost.is_empty()) {
             (true, false) => Ok((Survival::Torn, lost)),
             (false, false) => plain(Survival::Lost),
             (false, true) if is_cut_off => plain(Survival::Lost),

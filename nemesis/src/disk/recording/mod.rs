@@ -14,6 +14,7 @@ mod classes;
 mod excerpt;
 mod kills;
 mod log;
+mod names;
 mod replay;
 #[cfg(test)]
 mod tests;
@@ -28,9 +29,10 @@ use history::{Clock, Nanos, NodeId};
 use internal::crash::{Call, Crash};
 use rustix::fs::{AtFlags, RenameFlags};
 
-pub use self::classes::{Class, Classes, without_numbers};
+pub use self::classes::{Class, Classes};
 pub(super) use self::log::DiskLog;
 pub use self::log::{DiskRecorder, TooLarge};
+pub use self::names::without_numbers;
 use self::replay::Replay;
 use super::filesystem::{Attributes, NewEntry, Owner, Purpose};
 use super::{Disk, Inodes, blocking, tree};

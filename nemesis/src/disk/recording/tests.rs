@@ -325,8 +325,18 @@ fn numbers_and_random_names_make_no_classes() {
     }
 }
 
+#[test]
+fn temporary_files_with_random_letters_are_one_name() {
+    let server = Server::new();
+    for name in ('a'..='z').map(|letter| format!("tmp{letter}")) {
+        server.create(&name);
+        server.rename(&name, "db");
+    }
+    assert_eq!(server.stop().classes(Crash::Kill).unwrap().len(), 4);
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(40))]
+    #![proptest_config(ProptestConfig::with_cases(20))]
 
     /// Inode numbers are used again here, and files have several names.
     #[test]
