@@ -209,6 +209,19 @@ fn files_of_a_set_up_command_count_as_saved() {
 }
 
 #[test]
+fn refusal_of_a_pid_file_counts_unless_the_pid_is_in_use() {
+    let Some(journal) = Journal::new("", &[]) else { return };
+    let lock = |pid: u32| format!("[ -s $2/lock.pid ] && exit 1; echo {pid} > $2/lock.pid; rm $2/lock.pid");
+
+    journal.build("server", &lock(std::process::id()), "");
+    assert_has(&journal.passes(MORE_STATES).remarks.concat(), &["pid file"]);
+
+    // Above `PID_MAX_LIMIT`.
+    journal.build("server", &lock(1 << 23), "");
+    assert_eq!(journal.violation("").anomaly.kind, "crash");
+}
+
+#[test]
 fn part_of_one_write_is_not_the_result_of_a_kill() {
     let Some(journal) = Journal::new("blocks", &[POWER]) else { return };
     let sweep = journal.sweep(1, MORE_STATES);

@@ -66,11 +66,15 @@ impl Job<'_> {
         let elections = self.plan.target.election_timeout() * QUICK_ELECTIONS * u32::from(is_cluster);
         self.quick_limit.set((attempt.longest_wait * QUICK_FACTOR).max(elections).max(LEAST_QUICK_LIMIT));
 
+        // That is the work of the kill in between, and a crash state shows it better.
+        let fails_later =
+            matches!(&attempt.outcome, Outcome::Failed(evidence) if evidence.is_at_second_start);
+
         let result = self.triage(recorded, orderly, attempt).await?;
         if let StateResult::Undecided(why) = &result {
             self.shared.tally.lock().untested(format!("The recorded history could not be decided: {why}"));
         }
-        Ok(matches!(result, StateResult::Passed))
+        Ok(fails_later || matches!(result, StateResult::Passed | StateResult::PidTaken))
     }
 
     fn has_states(&self, recorded: &Recorded) -> bool {

@@ -12,6 +12,7 @@ mod failure;
 mod finding;
 mod job;
 mod nodes;
+mod pid_files;
 mod queue;
 mod recording;
 mod requests;

@@ -33,6 +33,7 @@ impl Strength {
 pub(super) enum StateResult {
     Passed,
     Undecided(String),
+    PidTaken,
     Failed(Symptom),
 }
 
@@ -65,7 +66,7 @@ pub(super) struct Tally {
     without_finding: usize,
     pub(super) silent_majorities: usize,
     pub(super) slow_starts: usize,
-    pub(super) reused_pids: usize,
+    reused_pids: usize,
 }
 
 impl Tally {
@@ -119,6 +120,10 @@ impl Tally {
     pub(super) fn add_state(&mut self, class: Class, is_new: bool, result: StateResult) {
         if let StateResult::Undecided(why) = result {
             self.undecided.get_or_insert((0, why)).0 += 1;
+            return;
+        }
+        if let StateResult::PidTaken = result {
+            self.reused_pids += 1;
             return;
         }
         if self.advance(class, ClassStatus::Tried) {
@@ -214,7 +219,7 @@ impl Tally {
             (self.slow_starts, "took long, and passed when repeated with the full time limit"),
             (
                 self.reused_pids,
-                "with a pid file exited once and then passed; another process may have had that pid",
+                "did not count, because another process seems to have had the pid in a pid file",
             ),
         ];
         for (states, what) in remarks.into_iter().filter(|(states, _)| *states > 0) {

@@ -52,6 +52,7 @@ impl Job<'_> {
         let evidence = match attempt.outcome {
             Outcome::Passed => return Ok(StateResult::Passed),
             Outcome::Undecided(why) => return Ok(StateResult::Undecided(why)),
+            Outcome::PidTaken => return Ok(StateResult::PidTaken),
             Outcome::Failed(evidence) => *evidence,
         };
 
@@ -108,9 +109,8 @@ impl Job<'_> {
         if let Sign::Exit { is_bug: false, has_served: false } | Sign::Refusal { is_bug: false } =
             evidence.failure.sign
         {
-            if self.has_pid_file()? {
-                self.shared.tally.lock().reused_pids += 1;
-                return Ok(StateResult::Passed);
+            if !self.pid_files()?.is_empty() {
+                return Ok(StateResult::PidTaken);
             }
             symptom.standing = symptom.standing.max(Standing::Unconfirmed);
         }
@@ -161,14 +161,5 @@ impl Job<'_> {
             kind: failure.anomaly.kind.clone(),
             message: failure.message.clone(),
         }
-    }
-
-    /// A server refuses to start while the pid in such a file is in use, by whichever process.
-    fn has_pid_file(&self) -> std::io::Result<bool> {
-        let mut files = Vec::new();
-        for node in &self.cluster.nodes {
-            files.extend(nemesis::disk::tree::entries(&self.cluster.stored_data(node))?.into_keys());
-        }
-        Ok(files.iter().any(|file| file.extension().or(file.file_name()).is_some_and(|end| end == "pid")))
     }
 }

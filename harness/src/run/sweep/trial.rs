@@ -8,7 +8,7 @@ use history::{Event, Nanos, NodeId, Role, RunEvent};
 use internal::crash::Crash;
 use nemesis::disk::recording::CrashState;
 
-use super::failure::{Failure, Setback};
+use super::failure::{Failure, Setback, Sign};
 use super::job::Job;
 use super::nodes::Nodes;
 use super::recording::Recorded;
@@ -69,6 +69,8 @@ pub(super) enum Outcome {
     Passed,
     /// The reason of the checker.
     Undecided(String),
+    /// See [`super::pid_files`].
+    PidTaken,
     Failed(Box<Evidence>),
 }
 
@@ -127,6 +129,11 @@ impl Job<'_> {
         attempt.last_read = trial.requests.final_results();
         attempt.outcome = match result {
             Ok(()) => trial.requests.doubt.map_or(Outcome::Passed, Outcome::Undecided),
+            Err(Failure { sign: Sign::Exit { is_bug: false, has_served: false }, .. })
+                if !case.is_control && self.is_pid_taken()? =>
+            {
+                Outcome::PidTaken
+            }
             Err(failure) => Outcome::Failed(Box::new(Evidence {
                 is_at_second_start: trial.is_at_second_start,
                 majority: trial.majority,
