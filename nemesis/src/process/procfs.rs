@@ -50,7 +50,7 @@ impl Identity {
     }
 
     /// Whether a task of the process has not exited.
-    pub(crate) fn is_alive(&self) -> bool {
+    pub fn is_alive(&self) -> bool {
         let stat = stat(self.pid).filter(|stat| stat.starttime == self.start_time);
         stat.is_some_and(|stat| !matches!(stat.state, 'Z' | 'X') || stat.num_threads > 1)
     }

@@ -29,12 +29,7 @@ impl Job<'_> {
     /// Whether a pid file names a live process or thread. No node may run.
     pub(super) fn is_pid_taken(&self) -> io::Result<bool> {
         let pid_in = |file: PathBuf| fs::read_to_string(file).ok()?.split_whitespace().next()?.parse().ok();
-        let is_live = |pid| procfs::status(pid).is_some_and(|status| !status.state.starts_with(['Z', 'X']));
-
-        Ok(self
-            .pid_files()?
-            .into_iter()
-            .filter_map(pid_in)
-            .any(|pid| pid >= LOWEST_REUSED_PID && is_live(pid)))
+        let pids = self.pid_files()?.into_iter().filter_map(pid_in).filter(|pid| *pid >= LOWEST_REUSED_PID);
+        Ok(pids.filter_map(procfs::identity).any(|process| process.is_alive()))
     }
 }

@@ -36,8 +36,10 @@ impl Job<'_> {
             if matches!(&outcome, Outcome::Failed(other) if other.failure.may_be_slow()) {
                 outcome = self.trial(recorded, lost, Mode::Patient).await?.outcome;
             }
-            if !matches!(outcome, Outcome::Failed(_)) {
-                evidence.failure.make_refusal(is_bug);
+            match outcome {
+                Outcome::Passed | Outcome::Undecided(_) => evidence.failure.make_refusal(is_bug),
+                Outcome::PidTaken if !is_bug => attempt.outcome = Outcome::PidTaken,
+                Outcome::PidTaken | Outcome::Failed(_) => {}
             }
         }
         Ok(attempt)

@@ -336,7 +336,7 @@ fn temporary_files_with_random_letters_are_one_name() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(20))]
+    #![proptest_config(ProptestConfig::with_cases(40))]
 
     /// Inode numbers are used again here, and files have several names.
     #[test]
