@@ -16,7 +16,7 @@ use crate::network::affected_links::nodes_of;
 use crate::quorum;
 use crate::rng::SeededRng;
 use crate::schedule::Quorum;
-use crate::{Aim, Cluster, Kind, Link, ProcessError, RequestError};
+use crate::{Aim, Cluster, Event, Kind, Link, ProcessError, RequestError};
 
 /// The time limit for evidence that a fault is active.
 pub(crate) const EVIDENCE_LIMIT: Duration = Duration::from_secs(10);
@@ -108,7 +108,8 @@ pub(crate) struct Request<'a> {
     pub(crate) aim: Option<&'a Aim>,
     /// The seed of every choice that the selector leaves open.
     pub(crate) seed: u64,
-    pub(crate) at_event: bool,
+    /// The event that is held while the fault is applied.
+    pub(crate) event: Option<Event>,
     pub(crate) quorum: Quorum,
 }
 

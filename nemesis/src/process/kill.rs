@@ -30,7 +30,7 @@ use crate::process::start_order::{for_stop, may_start, wait_for_starting_roles};
 use crate::quorum::{leader_beside, majority, members_beside};
 use crate::rng::SeededRng;
 use crate::selection::Victims;
-use crate::{Cluster, Kind, Link, ProcessError};
+use crate::{Cluster, Event, Kind, Link, ProcessError};
 
 pub(crate) const KILL: Description = Description {
     argument: Argument::Pattern,
@@ -84,7 +84,7 @@ struct Kill {
     /// In a crash loop: the number of kills after the first round.
     again: Option<u32>,
     lost: Loss,
-    at_event: bool,
+    event: Option<Event>,
 }
 
 #[async_trait]
@@ -107,7 +107,7 @@ impl Fault for Kill {
             rng: request.rng(),
             again: (request.kind == Kind::CrashLoop).then_some(0),
             lost: Loss::default(),
-            at_event: request.at_event,
+            event: request.event,
         };
         Ok((scope, Box::new(fault)))
     }
@@ -135,8 +135,9 @@ impl Fault for Kill {
 
         if self.end == End::Powerless {
             for node in &self.victims.nodes {
-                // What is promised at the event may be in any unsaved page.
-                let seed = Some(self.rng.seed()).filter(|_| !self.at_event);
+                // What a message promises may be in any unsaved page, so all are lost. At an event of the disk
+                // a write is in flight, which may be torn.
+                let seed = Some(self.rng.seed()).filter(|_| self.event.is_none_or(Event::needs_disks));
                 let loss = cluster.processes().cut_power(node, seed).await?;
                 ends.push(format!("the disk of {node}: {loss}"));
                 self.lost += loss;
@@ -187,7 +188,7 @@ impl Fault for Kill {
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         self.victims.locks.clear();
 
-        if self.at_event && self.end == End::Powerless {
+        if self.event.is_some() && self.end == End::Powerless {
             for role in cluster.roles().all() {
                 let mut nodes = self.victims.nodes.clone();
                 nodes.retain(|node| role.nodes.contains(node));

@@ -276,7 +276,7 @@ impl Record<'_> {
             selector,
             aim: self.aim.as_ref(),
             seed: self.scheduled.seed,
-            at_event: self.nemesis.trigger().is_some(),
+            event: self.nemesis.trigger().map(|trigger| trigger.event),
             quorum: self.runner.rules.quorum,
         }
     }

@@ -70,6 +70,22 @@ async fn disk_faults_are_applied_verified_and_healed() {
     }
 }
 
+#[tokio::test]
+async fn power_failure_at_an_fsync_can_tear_the_record() {
+    let Some(mut scene) = Scene::with_disks().await else { return };
+    for seed in 0..20 {
+        let run = scene.run(&[ScheduledFault { seed, ..for_ever("power@sync n1", "source") }]);
+        scene.phase(0, Verified).await;
+        let log = std::fs::read(scene.directory.join("n1.disk/file")).unwrap();
+        scene.end(run).await;
+
+        if log.chunks(RECORD_BYTES).any(|record| record.first() != record.last()) {
+            return;
+        }
+    }
+    panic!("every record was kept or lost as a whole");
+}
+
 /// The same exit without the fault is a crash.
 #[tokio::test]
 async fn exit_because_of_a_disk_error_is_tolerated() {
