@@ -71,7 +71,7 @@ impl Corruption {
             if files.is_some_and(|files| !files.is_match(&path.to_string_lossy())) {
                 continue;
             }
-            let pages = pages(&inode, form)?;
+            let pages = pages(&inode, form, files.is_some())?;
             if !pages.is_empty() {
                 candidates.push((number, path, pages));
             }
@@ -137,12 +137,15 @@ impl Corruption {
 }
 
 /// The settled pages of a file that can have this form of corruption, with their previous contents.
-fn pages(inode: &Inode, form: Form) -> io::Result<Vec<(u64, Page)>> {
+/// `is_named` says whether a pattern of the user has chosen the file.
+fn pages(inode: &Inode, form: Form, is_named: bool) -> io::Result<Vec<(u64, Page)>> {
     let image = inode.image();
     let (file, mut found) = (inode.file()?, Vec::new());
     let size = file.metadata()?.len();
+    let is_sealed = image.is_sealed() && form != Form::Stale;
+
     // A stale page must differ from its previous contents, and a bit is only flipped where there is data.
-    for page in (0..size.div_ceil(PAGE_BYTES)).filter(|page| image.is_settled(*page)) {
+    for page in (0..size.div_ceil(PAGE_BYTES)).filter(|page| is_sealed || image.is_settled(*page)) {
         let before = if form == Form::Stale { image.before(page) } else { Some(&Page::Zero) };
         if let Some(before) = before
             && Page::read(file, size, page)? != *before
@@ -150,6 +153,10 @@ fn pages(inode: &Inode, form: Form) -> io::Result<Vec<(u64, Page)>> {
             found.push((page, before.clone()));
         }
     }
+
+    // A sealed file may be a rewritten log, whose end looks like an unfinished write. If it has only one page, it may
+    // be the identity of the node, which no peer can restore.
+    found.pop_if(|(page, _)| !is_named && !image.is_settled(*page));
     Ok(found)
 }
 

@@ -14,7 +14,8 @@ mod requests;
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Instant;
@@ -228,14 +229,26 @@ impl DiskFilesystem {
         for inode in moved.iter().flatten() {
             let stat = inode.stat()?;
             self.inodes.record(stat.st_ino, inode, Access::Write);
+            inode.image().renamed();
             if rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir()
                 && let Some(path) = self.inodes.path(inode)
             {
                 self.inodes.relocate(&path)?;
+                self.seal_files_in(&path);
             }
         }
         self.failures.renames();
         Ok(())
+    }
+
+    /// Some servers complete a snapshot by renaming its directory.
+    fn seal_files_in(&self, directory: &Path) {
+        // The rename has succeeded, so a file that cannot be reached is only spared.
+        let entries =
+            std::fs::read_dir(self.inodes.directory.join(directory)).into_iter().flatten().flatten();
+        for file in entries.filter_map(|entry| self.inodes.get(entry.metadata().ok()?.ino()).ok()) {
+            file.image().renamed();
+        }
     }
 
     pub(super) fn close(&self, number: INodeNo) {

@@ -1,5 +1,6 @@
 //! What a disk saves, refuses and corrupts, without mounting it.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use super::*;
@@ -143,6 +144,38 @@ fn settled_page_is_corrupted_and_repaired_unless_it_was_written_since() {
         disk.resize(&file, 0).unwrap();
         assert!(!corruption.repair(&Inodes::open(&disk.inodes.directory, None).unwrap()).unwrap());
         assert_eq!(disk.text("a/old"), "", "what the server has cut off does not return");
+    }
+}
+
+/// The pages in which some seed flips a bit.
+fn flippable(disk: &DiskFilesystem, pattern: Option<&str>) -> Vec<u64> {
+    let files = pattern.map(|pattern| regex_lite::Regex::new(pattern).unwrap());
+    let choose =
+        |seed| Corruption::choose(&disk.inodes, Form::Stored, files.as_ref(), &mut SeededRng::new(seed));
+    let pages: BTreeSet<u64> = (0..30).filter_map(|seed| Some(choose(seed).unwrap()?.page)).collect();
+    pages.into_iter().collect()
+}
+
+#[test]
+fn file_that_was_saved_and_renamed_is_corrupted_until_it_is_written_again() {
+    for renames_directory in [false, true] {
+        let (_directory, disk) = disk();
+        let file = disk.number("a/old");
+        let save = |offset, length| {
+            disk.write_file(file, offset, &vec![1; length], true).unwrap();
+            disk.begin_save(file, false).unwrap()().unwrap();
+        };
+        save(0, 9000);
+        assert_eq!(flippable(&disk, Some(".")), [0; 0]);
+
+        let directory = disk.place(INodeNo(ROOT), "a".as_ref()).unwrap();
+        let from = if renames_directory { directory } else { disk.at("a/old") };
+        disk.rename_file(from, disk.at("b/snapshot"), RenameFlags::empty()).unwrap();
+        assert_eq!(flippable(&disk, Some("snapshot")), [0, 1, 2]);
+        assert_eq!(flippable(&disk, None), [0, 1], "the last page needs a pattern");
+
+        save(9000, 10);
+        assert_eq!(flippable(&disk, Some(".")), [0; 0], "it is a log");
     }
 }
 

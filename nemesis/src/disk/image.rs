@@ -10,6 +10,7 @@
 //!
 //! A flipped bit in the last record of a log looks like an unfinished write, and a single server cannot tell them
 //! apart. So only *settled* pages are ever corrupted: later fsyncs of the same file saved other pages and not these.
+//! A snapshot gets only one fsync. It is *sealed* instead: saved as a whole, renamed, and not written since.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,6 +62,8 @@ pub(super) struct Image {
     number: u64,
     /// The file was truncated to zero and not closed since.
     emptied: bool,
+    /// The value of `saves` when the file was last renamed without unsaved data.
+    sealed_at: Option<u64>,
     /// The number of fsyncs that saved something since the disk was mounted.
     saves: u64,
     /// The fsync that saved a page last.
@@ -153,6 +156,15 @@ impl Image {
     /// Whether the current contents of a page are on the disk and settled.
     pub(super) fn is_settled(&self, page: u64) -> bool {
         self.saves >= self.saved.get(&page).unwrap_or(&0) + SAVES_AFTER && !self.is_at_risk(page)
+    }
+
+    /// The file, or its directory, has got another name.
+    pub(super) fn renamed(&mut self) {
+        self.sealed_at = self.is_clean().then_some(self.saves);
+    }
+
+    pub(super) fn is_sealed(&self) -> bool {
+        self.sealed_at == Some(self.saves) && self.is_clean()
     }
 
     /// The previous contents of a saved page, if they are kept.

@@ -4,8 +4,9 @@
 //! The node is killed, a page is corrupted, and the node starts with a cold cache, because a running server reads
 //! mostly from the page cache. A flipped bit is stored on the disk (`stored`) or occurs in reads (`read`). A stale page
 //! (`stale`) is an acknowledged write that never reached the disk. Only one page of one node is corrupt at a time. It
-//! must be a page that later fsyncs of the same file did not write, because a corrupt tail of a log looks like an
-//! unfinished write. No page is chosen while a node has not recovered from an earlier corruption: data that a majority
+//! must be a page that later fsyncs of the same file did not write, or one of a file that was saved and then renamed,
+//! because a corrupt tail of a log looks like an unfinished write.
+//! No page is chosen while a node has not recovered from an earlier corruption: data that a majority
 //! has lost is lost for good.
 //!
 //! A server must not serve a flipped bit, so it needs checksums. The checksums of a stale page are correct, so it is
