@@ -268,6 +268,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     }
     missing::leave_out(&mut plan, origin)?;
     if has_all {
+        faults::add_kill_between_writes(&mut plan)?;
         let names: Vec<String> = plan.nemesis.iter().map(Nemesis::to_string).collect();
         eprintln!("{:>12} {}", "Faults", names.join(", "));
     }

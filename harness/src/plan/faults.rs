@@ -22,6 +22,8 @@ use crate::store::fault_name;
 
 /// A power failure when a write is acknowledged. Systems that survive power failures survive it too.
 const AT_PROMISE: &str = "power@acked";
+/// A kill between two writes that belong together. Kills at random times rarely come then.
+const BETWEEN_WRITES: &str = "kill@sync";
 /// An old leader that still hears from its followers. No random overlap of faults keeps it in office for so long.
 const LATE_ACKNOWLEDGEMENTS: &str = "scenario:late-acknowledgements";
 /// The shortest load that has room for that scenario beside all other faults, in election timeouts.
@@ -157,6 +159,28 @@ pub(super) fn add_late_acknowledgements(plan: &mut Plan) -> anyhow::Result<()> {
     let has_old_leader = plan.roles().serving_nodes().len() > 2 && plan.target.control().reports().leader;
     if has_steps && has_old_leader && has_room(plan, LONG_LOAD_UNITS) {
         plan.nemesis.extend(parse_nemeses(&[LATE_ACKNOWLEDGEMENTS.to_owned()])?);
+    }
+    Ok(())
+}
+
+/// Adds `kill@sync` to all faults, if these kill any node and depend on the simulated disks of all.
+pub(super) fn add_kill_between_writes(plan: &mut Plan) -> anyhow::Result<()> {
+    let requires_disks = |nemesis: &Nemesis| {
+        let may_be_missing = fault_name::is_accepted(&plan.options.accept_missing, &nemesis.to_string());
+        nemesis.needs_disks() && nemesis.aim().is_none() && !may_be_missing
+    };
+    if !plan.nemesis.contains(&Kind::Kill.into()) || !plan.nemesis.iter().any(requires_disks) {
+        return Ok(());
+    }
+
+    let kill = BETWEEN_WRITES.parse()?;
+    let mut extended = plan.clone();
+    extended.nemesis.retain(|listed| *listed != kill);
+    extended.nemesis.push(kill);
+
+    // Timing options may leave no room for one more fault.
+    if let Ok(extended) = extended.with_schedule() {
+        plan.nemesis = extended.nemesis;
     }
     Ok(())
 }
@@ -321,4 +345,35 @@ fn no_scenario(error: UnknownScenario) -> anyhow::Error {
     let shipped: Vec<&str> = SHIPPED.iter().map(|scenario| scenario.name).collect();
     let instead = spelling::instead(&name, &shipped, Some("nemeses"));
     usage(format!("--nemesis scenario:{name}: no such scenario and no such file ({error}); {instead}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::arguments::tests::{description, plan_of};
+
+    /// The faults of a single server that is described with these keys.
+    fn faults_of(keys: &str, options: &str) -> String {
+        let dir = tempfile::tempdir().unwrap();
+        let file = description(dir.path(), &format!("command = ['true', '{{data}}']\nport = 8001\n{keys}"));
+        let plan = plan_of(&format!("{} --nodes 1 --net links {options}", file.display())).unwrap();
+        super::joined(&plan.nemesis)
+    }
+
+    #[test]
+    fn all_kills_at_an_fsync_only_beside_kills_and_disk_faults() {
+        for (faults, options, expected) in [
+            ("'kill', 'slow-disk'", "", "kill,slow-disk,kill@sync"),
+            ("'kill', 'kill@sync'", "", "kill,kill@sync"),
+            ("'kill', 'pause'", "", "kill,pause"),
+            ("'kill n1', 'slow-disk'", "", "kill n1,slow-disk"),
+            ("'kill', 'slow-disk'", "--quorum never", "slow-disk"),
+            ("'kill', 'slow-disk'", "--accept-missing slow-disk", "kill,slow-disk"),
+        ] {
+            assert_eq!(
+                faults_of(&format!("faults = [{faults}]"), &format!("--nemesis all {options}")),
+                expected
+            );
+        }
+        assert_eq!(plan_of("etcd --at 127.0.0.1:1 --dry-run --nemesis all").unwrap().nemesis, []);
+    }
 }
