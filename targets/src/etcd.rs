@@ -205,6 +205,11 @@ impl Control for Etcd {
         vec!["compact", "defragment", "snapshot"]
     }
 
+    /// `snapshot` only reads the data.
+    fn default_operations(&self) -> Vec<&str> {
+        vec!["compact", "defragment"]
+    }
+
     fn operator(&self) -> Option<Box<dyn Operator>> {
         Some(Box::new(Admin::new(OPERATION_TIMEOUT)))
     }

@@ -208,6 +208,11 @@ impl Control for Postgres {
         OPERATIONS.to_vec()
     }
 
+    /// `reindex` can deadlock with clients, and leaves invalid indexes behind when it is interrupted.
+    fn default_operations(&self) -> Vec<&str> {
+        vec!["checkpoint", "vacuum"]
+    }
+
     fn operator(&self) -> Option<Box<dyn Operator>> {
         Some(Box::new(Self))
     }

@@ -52,7 +52,7 @@ pub(crate) struct Arguments {
     #[arg(
         long,
         value_delimiter = ',',
-        help = "The faults, separated by commas (see `shakedown list nemeses`), `none`, or `all` that the target survives. A node, a role or a link may follow: 'kill n3,partition api -> db' [default: kill,pause,partition,idle,black-hole,power@acked; fewer for small clusters and short runs; what the file of your own system says]"
+        help = "The faults, separated by commas (see `shakedown list nemeses`), `none`, or `all` that the target survives. A node, a role or a link may follow: 'kill n3,partition api -> db' [default: kill,pause,partition,idle,black-hole,power@acked, and maintenance operations; fewer for small clusters and short runs; what the file of your own system says]"
     )]
     nemesis: Vec<String>,
     /// Whether `nemesis` comes from the `options` of a description.
@@ -520,8 +520,8 @@ pub(crate) mod tests {
             ("raft --nodes=9", "kill,pause,partition,idle,black-hole,power@acked"),
             ("raft --time-limit=5s", "kill,pause,partition,power@acked"),
             ("raft --quorum=never", "kill,pause,partition,power@acked"),
-            ("etcd --nodes=1", "kill,pause,power@acked"),
-            ("postgres --nodes=1", "kill,pause,power@acked"),
+            ("etcd --nodes=1", "kill,pause,power@acked,operation:compact,operation:defragment"),
+            ("postgres --nodes=1", "kill,pause,power@acked,operation:checkpoint,operation:vacuum"),
         ] {
             assert_eq!(faults::joined(&plan_of(arguments).unwrap().nemesis), nemesis, "{arguments}");
         }

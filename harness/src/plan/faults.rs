@@ -30,6 +30,8 @@ const LATE_ACKNOWLEDGEMENTS: &str = "scenario:late-acknowledgements";
 const LONG_LOAD_UNITS: u32 = 300;
 /// The same for the compositions with `idle` and `black-hole` beside the other default faults.
 const USUAL_LOAD_UNITS: u32 = 50;
+/// The same for the maintenance operations.
+const MAINTAINED_LOAD_UNITS: u32 = 25;
 /// The schedules that are tried before a fault is reported as impossible.
 const SEEDS_TRIED: u64 = 20;
 
@@ -114,7 +116,11 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         DefaultFaults::Only(own) => names = own.iter().map(String::as_str).collect(),
     }
 
-    let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
+    let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
+    if !matches!(defaults, DefaultFaults::Only(_)) && has_room(plan, MAINTAINED_LOAD_UNITS) {
+        let operations = plan.target.control().default_operations();
+        names.extend(operations.iter().map(|name| format!("{}:{name}", Kind::Operation)));
+    }
     parse_for(&*plan.target, &names).map_err(|error| usage(format!("--nemesis: {error}")))
 }
 
@@ -134,7 +140,9 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     };
     let operations =
         applicable::operations(plan).into_iter().map(|name| format!("{}:{name}", Kind::Operation));
-    candidates.extend(parse_nemeses(&operations.collect::<Vec<_>>())?);
+    let mut operations = parse_nemeses(&operations.collect::<Vec<_>>())?;
+    operations.retain(|operation| !candidates.contains(operation));
+    candidates.extend(operations);
     if candidates.contains(&Kind::Power.into()) {
         candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
     }
@@ -357,6 +365,18 @@ mod tests {
         let file = description(dir.path(), &format!("command = ['true', '{{data}}']\nport = 8001\n{keys}"));
         let plan = plan_of(&format!("{} --nodes 1 --net links {options}", file.display())).unwrap();
         super::joined(&plan.nemesis)
+    }
+
+    #[test]
+    fn operations_are_default_faults_unless_the_description_lists_its_faults() {
+        for (faults, options, expected) in [
+            ("", "", "kill,pause,operation:compact"),
+            ("", "--time-limit 5s", "kill,pause"),
+            ("faults = ['kill']", "", "kill"),
+            ("faults = ['operation:compact']", "--nemesis all", "operation:compact"),
+        ] {
+            assert_eq!(faults_of(&format!("{faults}\noperations.compact = ['true']"), options), expected);
+        }
     }
 
     #[test]

@@ -24,6 +24,11 @@ pub trait Control: Send + Sync {
         Vec::new()
     }
 
+    /// Those that are among the default faults.
+    fn default_operations(&self) -> Vec<&str> {
+        self.operations()
+    }
+
     /// Whether the leader can be asked to transfer its leadership.
     fn offers_transfer(&self) -> bool {
         self.operator().is_some()

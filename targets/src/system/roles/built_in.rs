@@ -133,6 +133,10 @@ impl Control for PartControl {
         self.of_operations().operations()
     }
 
+    fn default_operations(&self) -> Vec<&str> {
+        self.of_operations().default_operations()
+    }
+
     fn offers_transfer(&self) -> bool {
         self.of_operations().offers_transfer()
     }
