@@ -66,6 +66,13 @@ class Node:
                 key, version = json.loads(line)
                 self.versions[key] = tuple(version)
 
+    def compact(self) -> None:
+        path = Path(self.options.data) / "journal.new"
+        self.journal = path.open("wb", buffering=0)
+        self.journal.write("\n".join(map(json.dumps, self.versions.items())).encode())
+        os.fsync(self.journal.fileno())
+        path.replace(path.with_suffix(""))
+
     def store(self, key: str, version: Version) -> Version:
         """Keeps a version if it is newer than the present one, and returns the newer of the two."""
         if version > self.versions.get(key, ABSENT):
@@ -137,6 +144,9 @@ class Node:
         leader = self.leader()
         is_follower = leader != self.options.index
 
+        if key == "compact":
+            self.compact()
+            return 200, "compacted"
         if self.is_alone or self.bug == "stores-nothing":
             return (200 if value else 404), ""
         if self.bug == "slow-replay" and self.was_restarted and self.requests < 30:

@@ -25,3 +25,19 @@ fn fault_whose_event_never_comes_is_named() {
         assert_has(&machine.run(&[0], RUN), &["`kill@names` never took effect"]);
     }
 }
+
+#[test]
+fn run_in_which_no_file_is_replaced_says_so() {
+    if !Rights::Own.are_available() {
+        return;
+    }
+    let machine = Machine::new(Rights::Own, "", "operations.compact = 'GET /compact'");
+    let run = "run store.toml --nodes 1 --time-limit 8s --extend 90s --rate 250 --seed 1";
+
+    // With and without simulated disks.
+    for faults in ["kill", "power", "kill,operation:compact", "power,operation:compact"] {
+        machine.run(&[0], &format!("{run} --nemesis {faults},pause"));
+        let reason = machine.dir.verdict().reason;
+        assert_eq!(reason.contains("No node renamed or removed"), !faults.contains("compact"), "{reason}");
+    }
+}

@@ -237,6 +237,10 @@ pub(crate) struct Missing {
 }
 
 impl Plan {
+    pub(crate) fn lasts_for_maintenance(&self) -> bool {
+        self.time_limit() >= self.target.election_timeout() * MAINTAINED_LOAD_UNITS
+    }
+
     /// Plans the faults from the seed.
     pub(crate) fn with_schedule(mut self) -> anyhow::Result<Self> {
         let setting = self.setting()?;

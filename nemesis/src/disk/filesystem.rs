@@ -208,12 +208,14 @@ impl DiskFilesystem {
             Some(journal) => journal.remove(self.place(parent, name)?, flags)?,
             None => self.place(parent, name)?.unlink(flags)?,
         }
+        self.inodes.usage.name_dropped(name);
         self.failures.renames();
         Ok(())
     }
 
     pub(super) fn rename_file(&self, from: Place, to: Place, flags: RenameFlags) -> io::Result<()> {
         let moved = [self.keep_open(&from)?, self.keep_open(&to)?];
+        let old_name = from.name.clone();
         if let Some(journal) = &self.inodes.journal {
             journal.rename(from, to, flags)?;
         } else {
@@ -226,6 +228,7 @@ impl DiskFilesystem {
         }
 
         self.inodes.usage.names_changed();
+        self.inodes.usage.name_dropped(&old_name);
         for inode in moved.iter().flatten() {
             let stat = inode.stat()?;
             self.inodes.record(stat.st_ino, inode, Access::Write);

@@ -4,6 +4,7 @@
 //! line of its log, wherever its data is.
 
 use std::collections::{BTreeMap, HashSet};
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -52,6 +53,13 @@ struct State {
     /// The recorded accesses by inode, because finding a path takes several system calls.
     recorded: HashSet<(u64, Access)>,
     out_of_descriptors: Option<Instant>,
+    has_dropped_name: bool,
+}
+
+impl State {
+    fn serves(&self) -> bool {
+        self.serves_from.is_some_and(|from| from <= Instant::now())
+    }
 }
 
 impl Usage {
@@ -63,6 +71,16 @@ impl Usage {
     /// When the disk first refused a request because this process could open no more files.
     pub fn out_of_descriptors(&self) -> Option<Instant> {
         self.0.lock().out_of_descriptors
+    }
+
+    /// Whether the node has renamed or removed a file while it served the load.
+    pub fn has_dropped_name(&self) -> bool {
+        self.0.lock().has_dropped_name
+    }
+
+    pub(super) fn name_dropped(&self, name: &OsStr) {
+        let mut state = self.0.lock();
+        state.has_dropped_name |= state.is_under_load && state.serves() && name != PROBE_FILE;
     }
 
     pub(crate) fn begin_load(&self) {
@@ -98,8 +116,7 @@ impl Usage {
 
     pub(super) fn record(&self, inode: u64, access: Access, path: &dyn Fn() -> Option<PathBuf>) {
         let mut state = self.0.lock();
-        let serves = state.serves_from.is_some_and(|from| from <= Instant::now());
-        let counts = state.is_under_load && (serves || access != Access::Write);
+        let counts = state.is_under_load && (state.serves() || access != Access::Write);
         if !counts || !state.recorded.insert((inode, access)) {
             return;
         }

@@ -6,6 +6,7 @@
 
 mod beside_data;
 mod disks;
+mod maintenance;
 mod storage;
 
 use std::sync::Arc;
@@ -65,6 +66,7 @@ pub(crate) struct Reach {
     cluster: Arc<RunCluster>,
     faults: Vec<Requested>,
     load_began: SystemTime,
+    expects_maintenance: bool,
     /// A node whose server is not one of its processes.
     outside: Option<NodeId>,
     /// A node whose server has the clocks of the machine.
@@ -86,6 +88,7 @@ impl Reach {
             cluster: cluster.clone(),
             faults: plan.nemesis.iter().map(|nemesis| Requested::of(nemesis, plan)).collect(),
             load_began: SystemTime::now(),
+            expects_maintenance: maintenance::is_expected(plan),
             outside,
             without_clock: cluster.nodes.iter().find(|node| processes.server_lacks_clock(node)).cloned(),
         })
@@ -108,6 +111,11 @@ impl Reach {
             sink.caveat(Caveat::unreached(name, cause, fix));
         }
         storage.remarks().for_each(|remark| sink.caveat(remark));
+        if self.expects_maintenance
+            && let Some(remark) = maintenance::missing(&self.cluster, self.load_began)
+        {
+            sink.caveat(remark);
+        }
     }
 
     fn storage(&self) -> Disks {
