@@ -12,6 +12,7 @@ pub(crate) mod binary;
 pub(crate) mod build_digest;
 mod failover;
 mod faults;
+mod long_fault;
 mod machine;
 pub(crate) mod missing;
 mod named;

@@ -154,6 +154,8 @@ pub(crate) struct FaultRow {
     pub(crate) response_time: Option<Quantiles>,
     /// See [`Impact::time_to_recover`]; also `null` for a fault outside of the load.
     pub(crate) time_to_recover_ms: Option<f64>,
+    /// While it was active; `null` for a system whose leader is not known.
+    pub(crate) leader_changes: Option<usize>,
     #[serde(skip)]
     pub(crate) is_in_load: bool,
 }
@@ -232,7 +234,8 @@ impl Metrics {
             outages: &availability.outages,
             recovered: recovered(run, &samples, run.load.1),
         };
-        let row = |fault| fault_row(run, &samples, &intervals, &impact, fault);
+        let changes = times_of_leader_changes(&run.events);
+        let row = |fault| fault_row(run, &samples, &intervals, &impact, changes.as_deref(), fault);
 
         Self {
             schema: 1,
@@ -282,9 +285,13 @@ pub(crate) fn nearest_rank(sorted: &[u64], p: f64) -> u64 {
 /// The number of changes from one known leader to another; `None` if none was ever detected. It does not count a leader that was
 /// lost and detected again.
 pub(crate) fn leader_changes(events: &[history::RunEvent]) -> Option<u64> {
-    let mut leaders: Vec<&NodeId> = leaders(events).filter_map(|(_, node, _)| node).collect();
-    leaders.dedup();
-    (leaders.len() as u64).checked_sub(1)
+    times_of_leader_changes(events).map(|times| times.len() as u64)
+}
+
+fn times_of_leader_changes(events: &[RunEvent]) -> Option<Vec<Nanos>> {
+    let mut leaders: Vec<_> = leaders(events).filter_map(|(time, node, _)| Some((time, node?))).collect();
+    leaders.dedup_by_key(|(_, node)| *node);
+    Some(leaders.get(1..)?.iter().map(|(time, _)| *time).collect())
 }
 
 pub(crate) fn thousandths(x: f64) -> f64 {
@@ -345,6 +352,7 @@ fn fault_row(
     samples: &Samples,
     intervals: &[Window],
     impact: &Impact<'_>,
+    leader_changes: Option<&[Nanos]>,
     fault: &Fault,
 ) -> FaultRow {
     let (from, to) = fault.window.unwrap_or_default();
@@ -352,6 +360,7 @@ fn fault_row(
     let later = &intervals[intervals.partition_point(|gap| gap.1 <= from)..];
     let overlapping = &later[..later.partition_point(|gap| gap.0 < to)];
     let in_load = impact.window(fault);
+    let during = |times: &[Nanos]| times.iter().filter(|time| (from..to).contains(time)).count();
     FaultRow {
         fault: fault.id,
         kind: fault.kind.clone(),
@@ -364,6 +373,7 @@ fn fault_row(
         hit: fault.hit,
         response_time: impact.acknowledged.within(in_load.as_slice()),
         time_to_recover_ms: in_load.and_then(|window| impact.time_to_recover(window)).map(ms),
+        leader_changes: leader_changes.map(during),
         is_in_load: in_load.is_some(),
     }
 }

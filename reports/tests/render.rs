@@ -288,8 +288,20 @@ fn unknown_version_is_not_shown() {
 #[test]
 fn leader_changes_are_counted_only_if_leaders_are_known() {
     let run = without(RunOutcome::Valid, "leader");
-    expect![[r#""leader_changes": null,"#]].assert_eq(&lines_with(&run.read("metrics.json"), &["leader"]));
+    let changes = lines_with(&run.read("metrics.json"), &["leader"]);
+    assert!(!changes.is_empty() && changes.lines().all(|line| line.contains(": null")), "{changes}");
     assert_eq!(lines_with(&run.html().to_lowercase(), &["leader was detected", "leader changes"]), "");
+}
+
+#[test]
+fn long_fault_is_shown_with_its_leader_changes_and_response_time() {
+    let run = TestRun::new(RunOutcome::Valid);
+    let mut info: serde_json::Value = serde_json::from_str(&run.read("run.json")).unwrap();
+    info["election_timeout_ms"] = 10.into();
+    std::fs::write(run.dir.dir.join("run.json"), info.to_string()).unwrap();
+    run.render();
+
+    expect!["<div><dt>Longest fault that left a majority</dt><dd>#1 partition n1, 5.53 s: 1 leader change; response time median 3.25 ms, 99 % 568 ms</dd></div>"].assert_eq(&lines_with(&run.html(), &["<dt>Longest fault"]));
 }
 
 /// Lets every operation of some seconds of the run fail.

@@ -14,6 +14,7 @@ use serde::Serializer;
 use strum::VariantArray;
 use targets::{DefaultFaults, NODE_LIMIT, Target};
 
+use super::long_fault::LongFault;
 use super::machine::Mechanism;
 use super::{HERE, Net, Plan, aims, applicable, missing};
 use crate::exit::usage;
@@ -243,7 +244,10 @@ impl Plan {
 
     /// Plans the faults from the seed.
     pub(crate) fn with_schedule(mut self) -> anyhow::Result<Self> {
-        let setting = self.setting()?;
+        let mut setting = self.setting()?;
+        let long_fault = LongFault::of(&self, &setting);
+        setting.time_limit -= long_fault.as_ref().map_or(Duration::ZERO, LongFault::end);
+
         let has_members = |role: &Role| self.target.control_of(&role.name).membership().is_some();
         if setting.scripts.change_members() && !setting.roles.all().iter().any(has_members) {
             let target = self.target.name();
@@ -273,6 +277,9 @@ impl Plan {
             self.schedule = schedule;
         }
         self.every_nemesis_fits(&setting)?;
+        if let Some(long_fault) = long_fault {
+            self.schedule = long_fault.followed_by(self.schedule);
+        }
         Ok(self)
     }
 

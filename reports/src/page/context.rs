@@ -9,6 +9,7 @@ use history::{Nanos, RunInfo, RunPaths};
 
 use crate::campaign::CampaignLink;
 use crate::crashes::Sweep;
+use crate::latency::millis;
 use crate::load::Run;
 use crate::logs::names;
 use crate::metrics::Metrics;
@@ -155,6 +156,8 @@ pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
     facts.extend(metrics.load_rate.warning().map(|warning| Fact::new("Load", warning)));
     facts.extend(metrics.traffic.as_ref().map(|traffic| Fact::new("Messages", traffic.words())));
     facts.extend(metrics.leader_changes.map(|changes| Fact::new("Leader changes", grouped(changes))));
+    facts
+        .extend(long_fault(metrics, run).map(|words| Fact::new("Longest fault that left a majority", words)));
     let stalls = checker::events::stalls(&run.events);
     let total = span(checker::events::stalled(&stalls, Nanos(0), run.end));
     let stalled =
@@ -175,6 +178,29 @@ fn silence(run: &Run) -> Option<String> {
     let election_ms = run.origin.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS);
     let is_long = to - from > Nanos(election_ms.saturating_mul(SILENT_ELECTIONS * 1_000_000));
     is_long.then(|| format!("{} from {from} on: no operation of any client succeeded", span(to - from)))
+}
+
+/// A fault is shown if it lasts this number of election timeouts, so that the system had time to adapt.
+const LONG_FAULT_ELECTIONS: u64 = 25;
+
+/// How the system worked during its longest fault. Repeated elections are no violation, because some protocols have them.
+fn long_fault(metrics: &Metrics, run: &Run) -> Option<String> {
+    let rows = run.faults.iter().zip(&metrics.faults).filter(|(fault, _)| fault.leaves_quorum == Some(true));
+    let windows = rows.filter_map(|(fault, row)| Some((fault.window?, fault, row)));
+    let ((from, to), fault, row) = windows.max_by_key(|((from, to), ..)| *to - *from)?;
+
+    let election_ms = run.origin.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS);
+    if to - from < Nanos(election_ms.saturating_mul(LONG_FAULT_ELECTIONS * 1_000_000)) {
+        return None;
+    }
+
+    let mut words = format!("#{} {}, {}: ", fault.id, clip(&fault.label(), 80), span(to - from));
+    words.extend(row.leader_changes.map(|changes| format!("{}; ", plural(changes, "leader change"))));
+    words += &match row.response_time {
+        Some(time) => format!("response time median {}, 99 % {}", millis(time.p50_ms), millis(time.p99_ms)),
+        None => "no operation succeeded".to_owned(),
+    };
+    Some(words)
 }
 
 /// The keys that every CI system has, with their names on the page.
