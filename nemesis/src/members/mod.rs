@@ -15,23 +15,27 @@ pub(crate) mod wipe;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use history::NodeId;
 use internal::cluster::Reply;
+use internal::text::count;
 
 use crate::cluster::operate;
 use crate::disk::blocking;
 use crate::fault::FaultError::{self, NotApplicable, NotVerified};
-use crate::fault::{Deadline, EVIDENCE_LIMIT, READY_LIMIT, list, retry};
+use crate::fault::{Deadline, EVIDENCE_LIMIT, POLL_INTERVAL, READY_LIMIT, list, retry};
 use crate::process::restart::bring_up;
 use crate::process::state::Place;
 use crate::quorum;
-use crate::{Cluster, Operation, ProcessError, RequestError};
+use crate::{Cluster, Link, Operation, ProcessError, RequestError};
 use data_directory::Contents;
 
 /// How long the removal of a node may be refused, in election timeouts. No other fault starts meanwhile.
 const LEAVE_UNITS: u32 = 50;
+/// The number of exits from which a new member that does not catch up is in a crash loop.
+const CRASH_LOOP_EXITS: usize = 3;
 
 /// A completed change of members.
 pub(crate) struct Change {
@@ -117,27 +121,89 @@ impl Member<'_> {
             cluster.prepare_join(node, &members).await;
             processes.set_place(node, Place::Joining);
         }
-        let deadline = Deadline::after(READY_LIMIT);
-        while let Err(error) = bring_up(cluster, node).await {
-            match error {
-                // A new member may exit when another fault cuts it off from the others; then it is started again.
-                FaultError::NotReady(..) if !processes.is_running(node) => deadline.wait_or(error).await?,
-                FaultError::Alone(..) => return Err(RequestError::Refused(error.to_string()).into()),
-                error => return Err(error),
-            }
-        }
-        self.request_join().await?;
-        self.change(Operation::Promote(node.clone()), None, cluster.change_limit()).await?;
-        processes.set_place(node, Place::Returning);
-        let listed = repeat(cluster.change_limit(), || self.majority_lists()).await?;
-        if !cluster.lists_linearizably() {
-            let settled = cluster.settle(itself, cluster.change_limit()).await;
-            settled.map_err(|reason| not_caught_up(node, &reason))?;
-        }
+
+        self.start().await?;
+        let listed = self.catch_up_with_restarts().await?;
+
         processes.stop_tolerating_failures(node);
         processes.set_place(node, Place::Settled);
         cluster.complete_join(node);
         Ok(listed)
+    }
+
+    async fn start(self) -> Result<(), FaultError> {
+        let deadline = Deadline::after(READY_LIMIT);
+        while let Err(error) = bring_up(self.cluster, self.node).await {
+            match error {
+                // A new member may exit when another fault cuts it off from the others; then it is started again.
+                FaultError::NotReady(..) if !self.cluster.processes().is_running(self.node) => {
+                    deadline.wait_or(error).await?
+                }
+                FaultError::Alone(..) => return Err(RequestError::Refused(error.to_string()).into()),
+                error => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// One exit of a new member is no crash: it may have replayed the removal of the old one, or heard of it from a
+    /// node that lags behind. A member that keeps exiting instead of catching up has failed to start.
+    async fn catch_up_with_restarts(self) -> Result<String, FaultError> {
+        let is_over = AtomicBool::new(false);
+        let catch_up = async {
+            let listed = self.catch_up().await;
+            is_over.store(true, Ordering::Relaxed);
+            Ok(listed)
+        };
+        let (listed, exits) = tokio::try_join!(catch_up, self.restart_until(&is_over))?;
+
+        let exited = format!("it exited {} as a new member", count(exits, "time"));
+        match listed {
+            Ok(listed) if exits > 0 => Ok(format!("{listed}; {exited}")),
+            Err(_) if exits >= CRASH_LOOP_EXITS && self.is_accepted().await => {
+                Err(FaultError::NotReady(self.node.clone(), format!("{exited}, and did not catch up")))
+            }
+            listed => Ok(listed?),
+        }
+    }
+
+    /// Returns the number of exits. A start must not be cancelled, hence the flag.
+    async fn restart_until(self, is_over: &AtomicBool) -> Result<usize, FaultError> {
+        let mut exits = 0;
+        while !is_over.load(Ordering::Relaxed) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if !self.cluster.processes().is_running(self.node) {
+                exits += 1;
+                self.start().await?;
+            }
+        }
+        Ok(exits)
+    }
+
+    async fn catch_up(self) -> Reply<String> {
+        let Self { cluster, node } = self;
+        self.request_join().await?;
+        self.change(Operation::Promote(node.clone()), None, cluster.change_limit()).await?;
+        cluster.processes().set_place(node, Place::Returning);
+
+        let listed = repeat(cluster.change_limit(), || self.majority_lists()).await?;
+        if !cluster.lists_linearizably() {
+            let settled = cluster.settle(std::slice::from_ref(node), cluster.change_limit()).await;
+            settled.map_err(|reason| not_caught_up(node, &reason))?;
+        }
+        Ok(listed)
+    }
+
+    /// Whether it has no reason to exit: every other member is connected with it, and lists it.
+    async fn is_accepted(self) -> bool {
+        let Self { cluster, node } = self;
+        for other in quorum::members_beside(cluster, node).iter().filter(|other| *other != node) {
+            let is_cut = Link::both(node, other).iter().any(|link| cluster.links().rule(link).held);
+            if is_cut || self.listed_by(other, std::slice::from_ref(node)).await.is_err() {
+                return false;
+            }
+        }
+        true
     }
 
     /// Prepares its return without data and without a change of members.

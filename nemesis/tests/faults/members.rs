@@ -110,6 +110,30 @@ async fn member_is_back_when_it_and_a_majority_list_all_members() {
 }
 
 #[tokio::test]
+async fn new_member_that_exits_is_started_again() {
+    let mut scene = Scene::new().await;
+    let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
+    scene.system().exits_when_asked = 1;
+
+    let events = scene.end(handle).await;
+    assert_eq!(
+        details(&events, Healed),
+        ["n1 is back; n1, n2, n3 list n1, n2, n3; it exited 1 time as a new member"]
+    );
+}
+
+#[tokio::test]
+async fn new_member_that_keeps_exiting_has_failed_to_restart() {
+    let mut scene = Scene::new().await;
+    let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
+    scene.system().exits_when_asked = usize::MAX;
+    scene.system().change_limit = Some(3 * A_LONG_WHILE);
+
+    let events = scene.end(handle).await;
+    assert!(events.iter().any(|event| matches!(event, RunEvent::RestartFailed { .. })), "{events:#?}");
+}
+
+#[tokio::test]
 async fn replaced_node_rejoins_while_the_fault_is_active() {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Membership, "replace nodes n2").await;

@@ -72,6 +72,8 @@ pub(crate) struct Behaviour {
     pub(crate) lonely: Vec<NodeId>,
     /// Whether the next node that is waited for exits meanwhile.
     pub(crate) ends_late: bool,
+    /// How many more processes of n1 exit when they are asked for the members.
+    pub(crate) exits_when_asked: usize,
     /// Whether a node answers only while all nodes run.
     pub(crate) needs_all: bool,
     pub(crate) change_limit: Option<Duration>,
@@ -200,6 +202,11 @@ impl Cluster for FakeCluster {
 
     async fn members(&self, asked: &NodeId) -> Result<BTreeSet<NodeId>, RequestError> {
         let members = self.with_members(|members| members.clone()).map_err(RequestError::Refused)?;
+        if *asked == n(1) && self.processes.is_active(asked) && self.system().exits_when_asked > 0 {
+            self.system().exits_when_asked -= 1;
+            self.crash(asked).await;
+            return Err(RequestError::Unanswered(format!("{asked} closed the connection")));
+        }
         if self.system().lonely.contains(asked) && (1..=NODES).all(|i| self.processes.is_active(&n(i))) {
             Ok([asked.clone()].into())
         } else if self.processes.is_active(asked) && members.contains(asked) {
