@@ -7,11 +7,12 @@
 //! The first step with a result decides:
 //!
 //! 1. a linearizable history is sequentially consistent, and [`linearizable()`](crate::linearizable()) is fast;
-//! 2. for registers with unique values, and versioned registers, the order of operations is inferred until
+//! 2. for registers with unique values, an order close to real time is built in about one pass (`demand`);
+//! 3. for these, and versioned registers, the order of operations is inferred until
 //!    nothing new follows; a cycle proves a violation (`saturation`);
-//! 3. an order in which the changes keep real time, and only reads are stale, is sought by trying the orders of
+//! 4. an order in which the changes keep real time, and only reads are stale, is sought by trying the orders of
 //!    changes that overlap (`witness`);
-//! 4. a depth-first search over the positions of all processes takes pure operations at once, follows the
+//! 5. a depth-first search over the positions of all processes takes pure operations at once, follows the
 //!    inferred order, and remembers dead ends by exact comparison (`search`).
 //!
 //! Guarantees: `valid` and `violation` are certain. An operation of unknown outcome is the last of its process
@@ -34,6 +35,7 @@ use saturation::Saturation;
 use search::search;
 
 mod access;
+mod demand;
 mod explain;
 mod growing;
 mod nodes;
@@ -113,6 +115,9 @@ fn judge(spec: Spec, problem: &Problem, all: &Budget, meter: &mut Meter) -> Resu
     }
     if let Some(anomaly) = accesses.read_of_unwritten_value(problem.operations) {
         return Ok(Some(anomaly));
+    }
+    if demand::exists(problem, &accesses, meter) == Ok(true) {
+        return Ok(None);
     }
     // The search also works without the inferred order.
     let guide = accesses.keys().next().is_some().then(|| Saturation::new(problem, &accesses, &[], meter));

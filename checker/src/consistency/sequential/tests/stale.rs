@@ -23,9 +23,12 @@ struct Shape {
     latency: u64,
     /// Operations of unknown outcome among a thousand.
     unknown: u64,
+    /// Only reads, and writes of unique values, as in the workload `sessions`.
+    is_plain: bool,
 }
 
-const DEFAULT: Shape = Shape { seed: 1, operations: 2751, clients: 15, lag: 40, latency: 3000, unknown: 10 };
+const DEFAULT: Shape =
+    Shape { seed: 1, operations: 2751, clients: 15, lag: 40, latency: 3000, unknown: 10, is_plain: false };
 
 /// A client: its process, its times, how much of the log it has seen, and its last value of every key.
 #[derive(Debug, Clone, Default)]
@@ -58,11 +61,11 @@ fn stale(shape: Shape) -> Rows {
         now = client.free.max(now) + 1 + random.below(1000);
         let key = client.steps / 60 + random.below(8);
         client.steps += 1;
-        let is_repeated = key.is_multiple_of(5);
+        let is_repeated = !shape.is_plain && key.is_multiple_of(5);
         let new = json!(if is_repeated { 1 + random.below(5) } else { 10 + at as u64 });
         let (f, input) = match random.below(100) {
             roll if reads_only || roll < 25 => ("read", Value::Null),
-            25..70 => ("write", new.clone()),
+            roll if shape.is_plain || roll < 70 => ("write", new.clone()),
             _ => ("cas", json!([client.observed.get(&key).cloned().unwrap_or(json!(1)), new])),
         };
         let mut operation = row(at, client.process, f, &format!("k{key}"), input);
@@ -118,6 +121,18 @@ fn stale_reads_of_thousands_of_operations_are_sequentially_consistent() {
                 .iter()
                 .for_each(|found| assert_eq!(found.result.outcome, CheckOutcome::Valid, "{found:?}"));
         }
+    }
+}
+
+/// The memory is too small for the steps that need a number for each pair of an operation and a process.
+#[test]
+fn unique_values_are_decided_with_thousands_of_short_processes() {
+    let plain = Shape { operations: 20_000, unknown: 200, is_plain: true, ..DEFAULT };
+    let budget = Budget { memory_bytes: 32 << 20, ..unhurried() };
+
+    for shape in [plain, Shape { seed: 2, lag: 300, ..plain }, Shape { seed: 3, latency: 10_000, ..plain }] {
+        let result = sequential(Spec::Register, &stale(shape).history(), &budget).unwrap().result;
+        assert_eq!(result.outcome, CheckOutcome::Valid, "{shape:?}: {result:?}");
     }
 }
 
