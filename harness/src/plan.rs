@@ -148,6 +148,9 @@ impl Plan {
             (Some(Claim::Linearizable), _) => {
                 self.target.properties().claim.unwrap_or(Claim::Linearizable).name()
             }
+            (Some(Claim::Sessions), _) => {
+                applicable::weaker_claim(&*self.target).unwrap_or(Claim::Sessions).name()
+            }
             (Some(claim), _) => claim.name(),
             (None, _) => self.workload.name(),
         }

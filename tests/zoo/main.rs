@@ -1,5 +1,5 @@
-//! Verdicts on servers unlike our own, with the rights that users have. The servers are `store.py`, and
-//! `journal.py` for crash sweeps.
+//! Verdicts on servers unlike our own, with the rights that users have. The servers are `store.py`,
+//! `replica.py` for weaker claims, and `journal.py` for crash sweeps.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -15,3 +15,4 @@ mod roles;
 mod servers;
 mod sweep_campaign;
 mod untested;
+mod weak_claims;

@@ -36,7 +36,7 @@ mod queue;
 pub mod register;
 pub mod request;
 mod rw_register;
-mod sessions;
+pub mod sessions;
 mod set;
 pub mod template;
 mod unique_ids;

@@ -18,7 +18,8 @@ const KEYS: Keys = Keys { prefix: "s", busy: 5, templates_each: 40, distribution
 /// The mix of operations in percent.
 const MIX: [(u64, &str); 2] = [(60, "read"), (40, "write")];
 
-pub(crate) struct Sessions;
+#[derive(Debug, Clone, Copy)]
+pub struct Sessions;
 
 impl Workload for Sessions {
     fn properties(&self) -> Properties {

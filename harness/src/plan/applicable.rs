@@ -278,6 +278,12 @@ fn claim(plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// What the target claims of single operations, if that is less than linearizability.
+pub(super) fn weaker_claim(target: &dyn Target) -> Option<Claim> {
+    let is_weaker = |claim: &Claim| matches!(claim, Claim::Sequential | Claim::Sessions | Claim::Session(_));
+    target.properties().claim.filter(is_weaker)
+}
+
 /// Whether a workload can be checked for what the target claims.
 pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
     target.properties().claim.is_none_or(|claim| {

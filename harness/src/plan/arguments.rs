@@ -14,6 +14,8 @@ use history::MissingFault;
 use nemesis::Nemesis;
 use targets::{Node, Target};
 use workloads::availability::Availability;
+use workloads::register::Register;
+use workloads::sessions::Sessions;
 use workloads::{Promised, Workload};
 
 use super::about::Labels;
@@ -307,7 +309,12 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         args.options.settle = Some(typed_time(milliseconds("settle", time)?).parse().map_err(usage)?);
     }
 
-    let most_rate = if sweep.is_some() { sweep::MOST_DEFAULT_RATE } else { RATE_LIMIT };
+    let most_rate = match args.target.properties().claim {
+        _ if sweep.is_some() => sweep::MOST_DEFAULT_RATE,
+        // The proof of a violation needs memory for each pair of an operation and a process.
+        Some(checker::Claim::Sequential) if workload.name() == Sessions.name() => Register.default_rate(),
+        _ => RATE_LIMIT,
+    };
     let rate = args.rate.unwrap_or(workload.default_rate().min(most_rate));
     if rate != 0.0 && !(LEAST_RATE..=RATE_LIMIT).contains(&rate) {
         return Err(usage(format!(
@@ -360,7 +367,13 @@ fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> 
         target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
     };
     let supported = all.iter().find(|workload| fits(&***workload));
-    let name = supported.unwrap_or(&all[0]).name();
+    let mut name = supported.unwrap_or(&all[0]).name();
+
+    // Without real time, only unique values show which write a read has returned.
+    let repeats_values = name == Register.name() && target.configuration().own_workload(name).is_none();
+    if repeats_values && applicable::weaker_claim(target).is_some() {
+        name = Sessions.name();
+    }
     Ok(Named::of_target(target, name).expect("invariant: it is one of all"))
 }
 
@@ -547,6 +560,19 @@ pub(crate) mod tests {
         assert!(!has(&all("postgres"), "partition"));
         let program = "../examples/maelstrom/broadcast.py --workload broadcast";
         assert_eq!(all(program), "partition,latency,pause", "it keeps its state in memory");
+    }
+
+    #[test]
+    fn weaker_claim_is_checked_with_unique_values() {
+        let dir = tempfile::tempdir().unwrap();
+        for (claim, workload) in
+            [("linearizable", "register"), ("sequential", "sessions"), ("monotonic-reads", "sessions")]
+        {
+            let file =
+                description(dir.path(), &format!("command = ['true']\nport = 8001\nclaim = '{claim}'"));
+            let plan = plan_of(&format!("{} --nemesis=none --net=links", file.display())).unwrap();
+            assert_eq!((plan.claim(), plan.workload.name()), (claim, workload));
+        }
     }
 
     #[test]

@@ -1,0 +1,28 @@
+//! Default runs of a store with local reads, `replica.py`, which claims less than linearizability.
+
+use crate::machine::{Machine, PROXIES, RUN, Rights};
+
+/// Without faults, sessions last long enough to read what they wrote.
+const EARLY_ACK: &str = "--node-arg=--bug=early-ack --nemesis none";
+
+fn replicas(claim: &str) -> Machine {
+    let machine = Machine::new(Rights::Own, "", &format!("{PROXIES}\nclaim = '{claim}'"));
+    machine.dir.write("store.py", include_str!("replica.py"));
+    machine
+}
+
+#[test]
+fn local_reads_are_sequentially_consistent() {
+    let machine = replicas("sequential");
+    machine.run(&[0], &format!("{RUN} --node-arg=--writes=error"));
+    machine.run(&[1], "check store/latest --consistency linearizable");
+
+    machine.run(&[0], &format!("{RUN} {EARLY_ACK} --expect violation:nonsequential"));
+}
+
+#[test]
+fn only_the_claimed_session_guarantee_is_checked() {
+    let machine = replicas("monotonic-reads");
+    machine.run(&[0], &format!("{RUN} {EARLY_ACK}"));
+    machine.run(&[1], "check store/latest --consistency read-your-writes");
+}
