@@ -21,6 +21,7 @@ mod nodes;
 mod options;
 pub(crate) mod own_workload;
 mod recorded;
+mod situations;
 pub(crate) mod sweep;
 
 use std::path::PathBuf;
@@ -194,6 +195,11 @@ impl Plan {
         self.nemesis.iter().any(|nemesis| such(nemesis.kind()))
     }
 
+    /// Whether the schedule has generated scenarios.
+    pub(crate) fn has_cases(&self) -> bool {
+        self.schedule.iter().any(|fault| internal::situations::is_case(&fault.kind))
+    }
+
     pub(crate) fn needs_disks(&self) -> bool {
         // A schedule has the scripts of its scenarios, whose files may have changed since.
         let scenarios_do = match &self.schedule[..] {
@@ -258,6 +264,12 @@ impl Plan {
 
     /// Leaves out kinds of faults of which the schedule has none, and what only they use.
     pub(crate) fn forget_unused_nemeses(&mut self) {
+        // Generated scenarios may use any of them.
+        if self.has_cases() {
+            return;
+        }
+        self.options.situations = None;
+
         let schedule = &self.schedule;
         self.nemesis.retain(|nemesis| schedule.iter().any(|fault| fault.kind == nemesis.to_string()));
         self.forget_unused_options();

@@ -9,5 +9,6 @@ pub mod exit_status;
 pub mod lists;
 pub mod output;
 pub mod pem;
+pub mod situations;
 pub mod spelling;
 pub mod text;

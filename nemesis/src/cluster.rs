@@ -52,6 +52,17 @@ pub enum Operation {
     Named(String),
 }
 
+/// What the client of scenarios does with keys that no other client uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyStep {
+    /// Creates new keys.
+    Write,
+    /// Changes each of them in another way.
+    Change,
+    /// Asks about them with every kind of operation.
+    Ask,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeStatus {
     pub leads: bool,
@@ -106,6 +117,15 @@ pub trait Cluster: Send + Sync + 'static {
     /// Sends a read to a node, for one that does nothing without requests. It changes no data, and its result does not
     /// matter.
     async fn read(&self, node: &NodeId);
+
+    /// Performs the operations of a step through a node, as a part of the history, and returns their number.
+    /// Cancel-safe: they go on without the caller.
+    ///
+    /// # Errors
+    /// That of the first operation that did not succeed.
+    async fn use_keys(&self, _step: KeyStep, _node: &NodeId) -> Result<usize, String> {
+        Err("there are no clients".to_owned())
+    }
 
     /// Whether a node continues when its disk returns corrupt data. If not, its exits are tolerated.
     fn survives_wrong_bytes(&self) -> bool {

@@ -11,6 +11,7 @@
 //! | [`schedule`] | plans faults from a seed |
 //! | [`runner`] | carries out a schedule, and records every step |
 //! | [`scenario`] | scripts of several faults |
+//! | [`situations`] | the family of generated scenarios, and the walk of seeds through it |
 //! | [`guardian`] | the parent of all nodes, in a process of its own |
 //! | [`doctor`] | tells what of it works on this machine |
 //!
@@ -39,12 +40,13 @@ mod rng;
 pub mod runner;
 pub mod schedule;
 mod selection;
+pub mod situations;
 mod trigger;
 
 pub use aim::{Aim, names_in};
 pub use async_trait::async_trait;
 pub use clock::{Area, ClockFile, Movement, NodeClock, Reader, Skew};
-pub use cluster::{Answer, Cluster, EventSink, NodeStatus, Operation, Upgrade};
+pub use cluster::{Answer, Cluster, EventSink, KeyStep, NodeStatus, Operation, Upgrade};
 pub use disk::{Disk, Promises};
 pub use fault::FaultError;
 pub use faults::{Kind, scenario};

@@ -39,6 +39,7 @@ mod plots;
 mod proof;
 
 mod roles;
+pub mod situations;
 mod spread;
 mod summary;
 mod surroundings;

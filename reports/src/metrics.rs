@@ -18,6 +18,7 @@ use crate::latency::impact::{Impact, KindRow};
 use crate::latency::{Request, ResponseTime, Series, Window, outages, waiting};
 use crate::load::{Run, final_readers, is_read, latency, meets};
 use crate::load_rate::LoadRate;
+use crate::situations::{self, SituationResult};
 use crate::traffic::Traffic;
 
 /// The content of `metrics.json`.
@@ -51,6 +52,8 @@ pub(crate) struct Metrics {
     pub(crate) fault_kinds: Vec<KindRow>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hits: Option<crate::Hits>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) situations: Vec<SituationResult>,
     /// `null` for a system whose leader is not known.
     pub(crate) leader_changes: Option<u64>,
     /// Only for nodes that exchange messages over a router.
@@ -63,6 +66,8 @@ pub(crate) struct Metrics {
 /// The part of `metrics.json` that the summary of a run shows.
 #[derive(Deserialize)]
 pub(crate) struct Stored {
+    #[serde(default)]
+    pub(crate) situations: Vec<SituationResult>,
     pub(crate) pace: Option<LoadRate>,
     pub(crate) response_time: Option<ResponseTime>,
     pub(crate) messages: Option<Traffic>,
@@ -258,6 +263,7 @@ impl Metrics {
             acknowledged,
             with_waiting,
             hits: run.origin.hits.clone(),
+            situations: situations::results(run),
             leader_changes: leader_changes(&run.events),
             traffic: Traffic::measure(run),
             stalls: stalls.len() as u64,

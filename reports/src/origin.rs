@@ -18,6 +18,10 @@ pub struct Origin {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hits: Option<crate::Hits>,
 
+    /// The situations of generated scenarios; empty if the run was not meant to have any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub family: Vec<crate::situations::PlannedSituation>,
+
     /// `commit`, `branch`, `job` and what `--about` adds.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub about: BTreeMap<String, String>,

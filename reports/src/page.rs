@@ -146,7 +146,8 @@ impl RunPage<'_> {
     fn added_faults(&self) -> String {
         let mut counts = BTreeMap::new();
         for fault in self.run.faults.iter().filter(|fault| fault.window.is_some()) {
-            if self.verdict.faults.iter().all(|tally| tally.kind != fault.kind) {
+            let is_named = self.verdict.faults.iter().any(|tally| tally.kind == fault.kind);
+            if !is_named && !internal::situations::is_case(&fault.kind) {
                 *counts.entry(&fault.kind).or_insert(0) += 1;
             }
         }

@@ -57,10 +57,11 @@ pub fn summary_with(
     }
     out +=
         &format!("clients {}: {}\n", plural(operations.all() as usize, "operation"), by_outcome(*operations));
-    if let Some(Stored { pace, response_time, messages }) = dir.and_then(Stored::read) {
+    if let Some(Stored { pace, response_time, messages, situations }) = dir.and_then(Stored::read) {
         out.extend(response_time.and_then(|times| times.words()).map(|words| labelled("latency", &words)));
         out.extend(pace.and_then(|rate| rate.warning()).map(|warning| labelled("load", &warning)));
         out.extend(messages.map(|traffic| labelled("network", &traffic.words())));
+        out.extend(crate::situations::words(&situations).map(|words| labelled("reached", &words)));
     }
     let read = |dir| Records::read(dir, anomalies.iter().take(MAX_ANOMALIES), proof);
     let records = dir.filter(|_| !anomalies.is_empty()).map(read).unwrap_or_default();

@@ -23,5 +23,6 @@ mod recovery;
 mod running;
 mod settle;
 mod shipped;
+mod situations;
 mod tls;
 mod tutorial;

@@ -13,6 +13,7 @@ mod missing_faults;
 mod quorums;
 mod roles;
 mod servers;
+mod situations;
 mod sweep_campaign;
 mod untested;
 mod weak_claims;

@@ -12,6 +12,7 @@ pub mod availability;
 mod bank;
 mod calls;
 pub mod client;
+pub mod cold_keys;
 mod counter;
 pub mod durability;
 pub mod evidence;

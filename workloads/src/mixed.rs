@@ -32,6 +32,7 @@ pub(crate) fn mixed() -> Parts {
             readers: &["read", "r"],
             writers: &["write", "cas", "delete", "add", "append"],
             overlaps: 100,
+            checks_cold_keys: true,
             ..Properties::default()
         },
         choices: &[

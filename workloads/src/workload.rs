@@ -65,6 +65,8 @@ pub struct Properties {
     pub default_rate: f64,
     /// Whether a third of the workers stay at their own node, and do not follow its redirects to the leader.
     pub has_local_writers: bool,
+    /// Whether its checks also cover the registers of [`cold_keys`](crate::cold_keys).
+    pub checks_cold_keys: bool,
     /// How many successive templates belong together, if they are not independent. A worker skips all of them or none.
     pub sequence: Option<u64>,
     /// The consistency model that is checked; `None` if the workload checks a guarantee of its own, which then has the name of

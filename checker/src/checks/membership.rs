@@ -76,7 +76,8 @@ type Report = (Numbered, ValueId);
 fn has_lost_data(node: &str, events: &[RunEvent]) -> bool {
     const KINDS: [&str; 5] = ["membership", "wipe", "scenario", "damage", "bit-flip"];
     fault_events(events).any(|FaultEvent { kind, phase, nodes, .. }| {
-        let deletes = KINDS.contains(&kind.split(':').next().unwrap_or_default());
+        let deletes = KINDS.contains(&kind.split(':').next().unwrap_or_default())
+            && !internal::situations::keeps_members(kind);
         deletes && phase != FaultPhase::Skipped && nodes.iter().any(|other| other.0 == node)
     })
 }

@@ -36,6 +36,8 @@ pub(crate) struct PlannedCell {
     pub(crate) arguments: Vec<String>,
     pub(crate) time_limit_ms: u64,
     pub(crate) sweep: Option<PlannedSweep>,
+    /// Whether its runs walk through the generated scenarios.
+    pub(crate) walks: bool,
     pub(crate) expect: String,
     pub(crate) seeds: u32,
     pub(crate) weight: u32,
@@ -45,7 +47,7 @@ impl PlannedCell {
     /// The cell of `shakedown run` with these arguments, with one run. The label stands for its target.
     pub(crate) fn of(label: Option<&str>, arguments: Vec<String>) -> anyhow::Result<(Self, Plan)> {
         let plan = planned(&[&arguments[..], &[SEED.to_owned()]].concat())?;
-        let nemesis = plan.nemesis.iter().map(Nemesis::to_string).collect();
+        let nemesis = faults_in_name(&plan, &arguments);
         let cell =
             Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes.len());
         let cell = if plan.sweep.is_some() { cell.swept() } else { cell };
@@ -56,9 +58,22 @@ impl PlannedCell {
         });
 
         let time_limit_ms = plan.time_limit_ms;
+        let walks = plan.has_cases();
         let expect = plan.expect.to_string();
-        Ok((Self { cell, arguments, time_limit_ms, sweep, expect, seeds: 1, weight: 1 }, plan))
+        Ok((Self { cell, arguments, time_limit_ms, sweep, walks, expect, seeds: 1, weight: 1 }, plan))
     }
+}
+
+/// Maintenance that the user has not asked for is left out: known failures and trends refer to the name of a cell,
+/// which must not change when a system gets another operation.
+fn faults_in_name(plan: &Plan, arguments: &[String]) -> Vec<String> {
+    let words = plan.target.configuration().with_options(arguments);
+    let policy = plan.target.faults();
+    let are_chosen = words.iter().any(|word| word == "--nemesis" || word.starts_with("--nemesis="))
+        || policy.is_users_choice && policy.survived.is_some();
+
+    let named = plan.nemesis.iter().filter(|fault| are_chosen || fault.kind() != Kind::Operation);
+    named.map(Nemesis::to_string).collect()
 }
 
 /// The longest time limit that a sweep can have for a start. The version of the server is not known yet.
@@ -335,6 +350,15 @@ mod tests {
         assert_eq!(names(&overlapping), names(&found));
         let of_disks = cells("[[cells]]\nnemesis = 'all'\noptions.disk = 'strict'").unwrap();
         assert!(of_disks.all.len() > 1 && of_disks.left_out.is_empty(), "{:?}", of_disks.left_out);
+    }
+
+    #[test]
+    fn default_maintenance_is_not_in_the_name_of_a_cell() {
+        let name = |line: &str| {
+            PlannedCell::of(None, line.split(' ').map(str::to_owned).collect()).unwrap().0.cell.name
+        };
+        assert_eq!(name("etcd --nodes=1"), "etcd/mixed/kill+pause+power@acked/1");
+        assert_eq!(name("etcd --nodes=1 --nemesis=operation:compact"), "etcd/mixed/operation:compact/1");
     }
 
     #[test]

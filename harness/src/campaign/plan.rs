@@ -12,6 +12,7 @@ use anyhow::ensure;
 use jiff::civil::Date;
 use jiff::tz::Offset;
 use jiff::{Timestamp, ToSpan};
+use nemesis::situations::POSITIONS;
 use reports::campaign::{
     Earlier, Known, PlanHeader, PlannedRun, REMEMBERED_DAYS, Row, SCHEMA, Status, Summary,
 };
@@ -133,8 +134,15 @@ fn drafts(inputs: &Inputs) -> Vec<Draft<'_>> {
             let round = n / weight;
             let part =
                 |what: &str, n: u64| number(&[&inputs.header.seed.to_string(), name, what, &n.to_string()]);
+            let mut seed = part("seed", n);
+            if cell.walks {
+                // Without a campaign before, every night would otherwise begin with the same cases.
+                let first = inputs.header.positions.get(name).copied().unwrap_or_else(|| part("seed", 0));
+                seed = seed - seed % POSITIONS + first.wrapping_add(n) % POSITIONS;
+            }
+
             // Each round has another order, so that every shard gets runs of all cells.
-            fresh.push((round, part("place", round), (cell, part("seed", n), None)));
+            fresh.push((round, part("place", round), (cell, seed, None)));
         }
     }
     fresh.sort_by_key(|(round, place, _)| (*round, *place));
@@ -175,7 +183,11 @@ pub(crate) fn today() -> Date {
 }
 
 /// Adds what a campaign has found to the inputs of the next one.
-pub(crate) fn add_previous(Inputs { header, earlier, .. }: &mut Inputs, previous: &Summary) {
+pub(crate) fn add_previous(Inputs { header, cells, earlier }: &mut Inputs, previous: &Summary) {
+    for name in cells.iter().filter(|cell| cell.walks).map(|cell| &cell.cell.name) {
+        header.positions.extend(next_position(name, previous).map(|position| (name.clone(), position)));
+    }
+
     header.nights.clone_from(&previous.plan.nights);
     header.past.clone_from(&previous.plan.past);
     if header.past.is_empty() {
@@ -190,6 +202,18 @@ pub(crate) fn add_previous(Inputs { header, earlier, .. }: &mut Inputs, previous
         let failure = failure(row, previous.plan.date, header.date);
         earlier.extend(failure.map(|failure| (row.planned.cell.name.clone(), row.planned.seed, failure)));
     }
+}
+
+/// Where the walk of a cell goes on: at its first run without a result, or after its last one.
+fn next_position(cell: &str, previous: &Summary) -> Option<u64> {
+    let is_new = |row: &&Row| row.planned.cell.name == cell && row.planned.earlier.is_none();
+    let mut rows = previous.runs.iter().filter(is_new);
+
+    let seed = match rows.clone().find(|row| row.status == Status::NotRun) {
+        Some(unfinished) => unfinished.planned.seed,
+        None => rows.next_back()?.planned.seed.wrapping_add(1),
+    };
+    Some(seed % POSITIONS)
 }
 
 /// The last failure of a run, if it was a short time ago.
@@ -219,6 +243,7 @@ pub(crate) mod tests {
             arguments: vec!["raft".into(), format!("--workload=w{n}")],
             time_limit_ms: 10_000,
             sweep: None,
+            walks: false,
             expect: "valid".into(),
             seeds,
             weight,
@@ -257,6 +282,28 @@ pub(crate) mod tests {
             let different: BTreeSet<_> = plan.runs.iter().map(|run| (&run.cell.name, run.seed)).collect();
             prop_assert_eq!(different.len(), plan.runs.len());
             prop_assert!(plan.runs.iter().zip(1..).all(|(run, number)| run.run == number));
+        }
+    }
+
+    #[test]
+    fn walk_goes_on_with_the_first_run_that_the_night_before_did_not_make() {
+        let night = |seed| {
+            let mut night = inputs(seed, &[(3, 1)], &[]);
+            night.cells[0].walks = true;
+            night
+        };
+        let positions =
+            |plan: &CampaignPlan| Vec::from_iter(plan.runs.iter().map(|run| run.seed % POSITIONS));
+
+        let first = CampaignPlan::new(&night(1));
+        for made in 0..=3 {
+            let mut summary = Summary::of(&first.header, &first.runs, []);
+            summary.runs[..made].iter_mut().for_each(|row| row.status = Status::Passed);
+            let mut next = night(2);
+            add_previous(&mut next, &summary);
+
+            let start = positions(&first)[0] + made as u64;
+            assert_eq!(positions(&CampaignPlan::new(&next)), [start, start + 1, start + 2]);
         }
     }
 

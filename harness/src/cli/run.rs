@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use history::MissingFault;
+use internal::situations::{PREFIX, is_case};
 use internal::text::count;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
@@ -90,6 +91,9 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
         return Ok(exit::VALID);
     }
     line("Faults", &faults(plan));
+    for case in plan.schedule.iter().filter(|fault| is_case(&fault.kind)) {
+        line("Case", &format!("{}: {}", case.kind.trim_start_matches(PREFIX), case.selector));
+    }
     for group in MissingFault::grouped(&plan.left_out) {
         line("Left out", &group);
     }
@@ -125,7 +129,7 @@ fn role_summary(role: &history::Role, binaries: &Binaries) -> String {
 /// `8 kill, 19 pause@acked, 1 hold@acked`: the faults that were named, and those that the schedule adds.
 fn faults(plan: &Plan) -> String {
     let mut counts: Vec<(String, usize)> = plan.nemesis.iter().map(|named| (named.to_string(), 0)).collect();
-    for fault in &plan.schedule {
+    for fault in plan.schedule.iter().filter(|fault| !is_case(&fault.kind)) {
         match counts.iter_mut().find(|(kind, _)| *kind == fault.kind) {
             Some((_, count)) => *count += 1,
             None => counts.push((fault.kind.clone(), 1)),

@@ -275,7 +275,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
         eprintln!("{:>12} {}", "Faults", names.join(", "));
     }
     applicable::check(&plan)?;
-    plan.with_schedule()
+    super::situations::add(plan.with_schedule()?, origin == Origin::Defaults)
 }
 
 /// The plan without its schedule, and without the default faults or those of `--nemesis all`.

@@ -64,6 +64,11 @@ pub(crate) struct Options {
     /// `break` (whenever possible) [default: at-most]
     #[arg(long, value_name = "WHETHER")]
     pub(crate) quorum: Option<Named<Quorum>>,
+    /// The share of the load for generated scenarios, which lead the cluster through situations such as a contested election,
+    /// in percent [default: up to 50 with the default faults and `all`, otherwise 0]
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(..=90))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) situations: Option<u32>,
     /// What survives a power failure besides fsynced data: `ordered` (file names and replaced files, as with ext4) or `strict`
     /// (nothing) [default: ordered]
     #[arg(long, value_name = "GUARANTEES")]

@@ -53,6 +53,7 @@ impl Plan {
             campaign: self.labels.campaign.clone(),
             election_timeout_ms: u64::try_from(target.election_timeout().as_millis()).ok(),
             promise: self.promise(),
+            family: super::situations::family(self),
             ..Origin::default()
         };
 
@@ -179,6 +180,7 @@ impl Options {
             nemesis_interval,
             quiet,
             quorum,
+            situations,
             disk,
             availability,
             settle,
@@ -212,6 +214,7 @@ impl Options {
             clients,
             accept_missing,
             settle: name(settle),
+            situations,
             latency: name(latency),
             latency_dist: name(latency_dist),
             topology: name(topology),
@@ -232,6 +235,7 @@ impl Options {
             nemesis_interval: optional(info.nemesis_interval.as_deref())?,
             quiet: optional(info.quiet.as_deref())?,
             quorum: optional(info.quorum.as_deref())?,
+            situations: options.situations,
             disk: optional(info.disk.as_deref())?,
             availability: optional(info.availability.as_deref())?,
             settle: optional(options.settle.as_deref())?,
@@ -271,7 +275,7 @@ mod tests {
         --at=a:1 --tls-cert=/c --tls-key=/k --tls-server-name=a --tls-insecure \
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
-        --settle=2s \
+        --settle=2s --situations=40 \
         --topology=line --node-arg=-v --node-env=A=1 --mutant=B1";
 
     fn repeated(written: Value) -> Plan {

@@ -27,7 +27,7 @@ pub(super) const MOST_DEFAULT_RATE: f64 = 250.0;
 pub(super) const DEFAULT_BUDGET: Duration = Duration::from_secs(60);
 
 /// The options of `run` that mean nothing for a sweep.
-const OPTIONS_OF_RUNS: [&str; 14] = [
+const OPTIONS_OF_RUNS: [&str; 15] = [
     "accept-missing",
     "at",
     "availability",
@@ -38,6 +38,7 @@ const OPTIONS_OF_RUNS: [&str; 14] = [
     "nemesis-interval",
     "quiet",
     "quorum",
+    "situations",
     "topology",
     "upgrade-to",
     "yes",
@@ -125,6 +126,7 @@ pub(super) fn plan(mut plan: Plan, is_typed: bool) -> anyhow::Result<Plan> {
     ensure!(!is_useless, usage("--disk: only power failures use it; add `--nemesis power`"));
 
     plan.options.quorum = None;
+    plan.options.situations = None;
     plan.options.availability = None;
     applicable::check(&plan)?;
     Ok(plan)

@@ -25,8 +25,8 @@ mod terms;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -47,6 +47,7 @@ use self::network::{AddressBlock, ListenAddresses, Network};
 use self::own_requests::own_requests;
 use self::ready_logs::ReadyLogs;
 use super::logs::{self, RunLogs};
+use super::scenario_client::ScenarioClient;
 use crate::files;
 use crate::plan::binary::Binaries;
 use crate::plan::{Net, Options, Plan, guardian};
@@ -75,6 +76,8 @@ pub(crate) struct RunCluster {
     pub(crate) logs: RunLogs,
     ready_logs: ReadyLogs,
     pub(crate) clients: Arc<dyn Clients>,
+    /// Set during the load.
+    pub(super) scenario_client: Mutex<Weak<ScenarioClient>>,
     /// By the name of the role.
     leaders: Mutex<BTreeMap<String, KnownLeader>>,
     upgrade: Option<Upgrade>,
@@ -145,6 +148,7 @@ impl RunCluster {
             roles: plan.roles(),
             planned: plan.nodes.iter().map(|node| (node.id.clone(), node.clone())).collect(),
             direct: network.direct,
+            scenario_client: Mutex::default(),
             leaders: Mutex::default(),
             own_requests: own_requests(plan),
             attempts: AtomicU64::new(0),

@@ -28,6 +28,7 @@ use super::load_progress;
 use super::machine::Machine;
 use super::phase::{CutOff, Phases};
 use super::recorder::Recorder;
+use super::scenario_client::ScenarioClient;
 use super::stall::StallDetector;
 use super::stop::{Reason, Stop};
 use super::{fail_fast, sought};
@@ -106,15 +107,20 @@ impl Run<'_> {
         let reach = Reach::observe(&self.cluster, self.plan);
         let load = Load::new(self.plan, &self.cluster, self.recorder);
 
+        let scenario_client = ScenarioClient::new(self.plan, &load);
+        *self.cluster.scenario_client.lock() = Arc::downgrade(&scenario_client);
+
         let ended = self.apply_load(&load, &reach).await?;
-        let used = self.heal(ended, &reach).await?;
+        let used = self.heal(ended, &reach).await;
+        let cold_reads = scenario_client.close().await;
+        let used = used?;
         if self.stop.has(Reason::Broken) {
             return Ok(());
         }
 
         // Replicas are compared also if these two fail.
         let read = match self.recover(&load).await {
-            Ok(has_recovered) => self.final_reads(&load, used, refusals, has_recovered).await,
+            Ok(has_recovered) => self.final_reads(&load, used, cold_reads, refusals, has_recovered).await,
             Err(error) => Err(error),
         };
         self.compare_replicas(stalls).await?;

@@ -372,8 +372,12 @@ impl Session {
         }
     }
 
+    pub(super) fn node(&self) -> &NodeId {
+        &self.home
+    }
+
     /// Continues with another node, as a new process.
-    fn go_to(&mut self, node: NodeId) {
+    pub(super) fn go_to(&mut self, node: NodeId) {
         self.process += self.load.process_stride;
         self.home = node;
         self.client = (self.load.connect)(&self.home, self.follow_hints);

@@ -21,6 +21,7 @@ mod phase;
 mod read_back;
 pub(crate) mod record;
 mod recorder;
+mod scenario_client;
 mod settle;
 mod short_path;
 mod sought;

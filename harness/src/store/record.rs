@@ -117,6 +117,9 @@ pub(crate) struct RecordedOptions {
     pub(crate) settle: Option<String>,
 
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) situations: Option<u32>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) latency: Option<String>,
 
     #[serde(skip_serializing_if = "Option::is_none")]

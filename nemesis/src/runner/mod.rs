@@ -10,6 +10,7 @@
 //!
 //! The runner makes no verdict: `Record` goes through the life cycle of one fault, and records each step as an event.
 
+mod cases;
 mod catch;
 mod lines;
 
@@ -18,6 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use history::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent, ScheduledFault};
+use internal::situations::is_case;
 use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -111,7 +113,14 @@ pub fn run<'a>(
                 break;
             }
             begun += 1;
-            lives.spawn(runner.clone().live(index, fault));
+            if is_case(&fault.kind) {
+                // A case needs a whole cluster, so it overlaps with nothing.
+                std::mem::take(&mut lives).join_all().await;
+                let end = moment + Duration::from(fault.duration);
+                runner.clone().live(index, fault, Some(end)).await;
+                continue;
+            }
+            lives.spawn(runner.clone().live(index, fault, None));
             // Collects finished tasks, because a long schedule has too many faults to keep.
             while let Some(ended) = lives.try_join_next() {
                 ended.expect("invariant: a fault neither panics nor is aborted");
@@ -137,14 +146,23 @@ struct Runner {
 
 impl Runner {
     /// Executes one fault from its start to its heal.
-    async fn live(self: Arc<Self>, index: u32, scheduled: ScheduledFault) {
+    async fn live(self: Arc<Self>, index: u32, scheduled: ScheduledFault, window_end: Option<Instant>) {
         match scheduled.kind.parse() {
             Ok(nemesis) => {
                 let cluster = &*self.cluster;
                 let forbidden = parking_lot::Mutex::default();
-                Record { runner: &self, cluster, index, nemesis, aim: None, scheduled, forbidden }
-                    .live()
-                    .await;
+                Record {
+                    runner: &self,
+                    cluster,
+                    index,
+                    nemesis,
+                    aim: None,
+                    scheduled,
+                    window_end,
+                    forbidden,
+                }
+                .live()
+                .await;
             }
             Err(error) => {
                 let (time, detail) = (self.sink.now(), format!("fault {index}: {error}"));
@@ -196,6 +214,8 @@ struct Record<'a> {
     /// That of the fault, or the place that it visits.
     aim: Option<Aim>,
     scheduled: ScheduledFault,
+    /// Of a generated scenario: the end of the time that it shares with others.
+    window_end: Option<Instant>,
     /// The last choice that the quorum option forbade. It is recorded if the fault is skipped.
     forbidden: parking_lot::Mutex<Option<FaultScope>>,
 }
@@ -217,6 +237,9 @@ struct Ready<'a> {
 impl Record<'_> {
     /// Executes all steps of the fault, from the choice of its nodes to the heal.
     async fn live(mut self) {
+        if !self.fit_into_window() {
+            return;
+        }
         if let Err(skip) = self.take_aim().await {
             return self.step(FaultPhase::Skipped, &[], self.not_tried(skip)).await;
         }
@@ -387,7 +410,7 @@ impl Record<'_> {
         let wait = async {
             let is_early = || early_heal.is_some_and(|request| request.has_changed().unwrap_or(false));
             let mut is_over = over.subscribe();
-            while !is_early() {
+            while !is_early() && self.window_end.is_none_or(|end| Instant::now() < end) {
                 tokio::select! {
                     is_stopped = self.runner.stopped_before(Instant::now() + LEADER_INTERVAL) => if is_stopped { break },
                     () = async { _ = is_over.wait_for(|over| *over).await } => break,

@@ -51,7 +51,7 @@ impl Setting {
         aim.role(&self.roles).and_then(|role| self.obstacle(nemesis, role)).map_or(Ok(()), Err)
     }
 
-    fn reports_leader(&self, role: &Role) -> bool {
+    pub(crate) fn reports_leader(&self, role: &Role) -> bool {
         self.offers.get(&role.name).map_or(self.has_leader, |offers| offers.has_leader)
     }
 
@@ -66,7 +66,7 @@ impl Setting {
     }
 
     /// Whether the nodes of a role replace each other by elections, and so talk to each other.
-    pub(super) fn elects(&self, role: &Role) -> bool {
+    pub(crate) fn elects(&self, role: &Role) -> bool {
         role.nodes.len() > 1 && (self.reports_leader(role) || role.min_up.is_none())
     }
 

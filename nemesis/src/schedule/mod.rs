@@ -27,6 +27,7 @@ mod aims;
 mod resolved;
 #[cfg(test)]
 mod role_tests;
+mod room;
 #[cfg(test)]
 mod tests;
 mod timing;
@@ -38,7 +39,7 @@ use std::time::Duration;
 use history::{Nanos, Roles, ScheduledFault};
 
 use crate::faults::description::Removes;
-use crate::faults::scenario::Scripts;
+use crate::faults::scenario::{Script, Scripts};
 use crate::network::partition::ALL_CLIENTS;
 use crate::quorum::{majority, minority};
 use crate::rng::SeededRng;
@@ -117,6 +118,11 @@ pub struct Setting {
 ///
 /// Kinds that need more nodes than the cluster has do not occur. The order of `nemeses` has no effect.
 pub fn plan(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
+    plan_before(nemeses, setting, setting.time_limit)
+}
+
+/// The same, with faults that are over by `end`.
+pub(crate) fn plan_before(nemeses: &[Nemesis], setting: &Setting, end: Duration) -> Vec<ScheduledFault> {
     let Setting { time_limit, election_timeout, .. } = *setting;
     let mut possible: Vec<Nemesis> =
         nemeses.iter().filter(|nemesis| setting.allows(nemesis)).cloned().collect();
@@ -144,7 +150,13 @@ pub fn plan(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
     let fitting = draft.round(&possible, setting, window);
     let timing = setting.timing;
     let is_free = timing.interval.is_none() && timing.quiet.is_none();
-    let shrink = if is_free { fitting } else { 1.0 };
+    let mut shrink = if is_free { fitting } else { 1.0 };
+
+    let room = end.as_secs_f64() - head;
+    if is_free && room < window {
+        shrink = draft.fit_into(room, fitting);
+    }
+    let window = window.min(room);
     while draft.time < window && draft.faults.len() < FAULTS_LIMIT {
         draft.round(&possible, setting, window);
     }
@@ -163,6 +175,10 @@ impl Setting {
 
         // A scenario has no selectors.
         let Some(script) = self.scripts.get(nemesis) else { return !self.selectors(nemesis).is_empty() };
+        self.allows_script(script)
+    }
+
+    pub(crate) fn allows_script(&self, script: &Script) -> bool {
         let is_borne = match script.depends_on_names(&self.roles) {
             true => self.timing.quorum != Quorum::Never || script.leaves_service(&self.roles, &[]),
             false => self.bears(script.harms(self.nodes)),

@@ -36,7 +36,8 @@ pub fn resolved(schedule: &[ScheduledFault], entries: &[RunEntry], load: Nanos) 
 
         let is_script = matches!(scope, Some(FaultScope::Scenario { .. }));
         let waits = |nemesis: Nemesis| nemesis.trigger().is_some() || nemesis.waits_for_a_line();
-        if !fault.kind.parse().is_ok_and(waits) {
+        // Generated scenarios keep their window.
+        if !fault.kind.parse().is_ok_and(waits) && !internal::situations::is_case(&fault.kind) {
             fault.at = time - load;
             // The duration of a script is a limit.
             let healing = healing.get(index).filter(|_| !is_script);

@@ -47,6 +47,9 @@ pub struct PlanHeader {
     pub missing_faults: Vec<MissingFault>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<Known>,
+    /// For each cell with generated scenarios, the position in their walk at which its first new run begins.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub positions: BTreeMap<String, u64>,
     /// Earlier campaigns of this name, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nights: Vec<Night>,

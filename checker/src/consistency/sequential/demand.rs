@@ -7,6 +7,8 @@
 //! Demands that form a cycle show that some writes were taken in the wrong order. That combination is remembered as a
 //! *conflict*, and the latest of its writes is undone, as in conflict-directed backjumping (Prosser, 1993).
 //!
+//! The case that needs it: 24,000 simulated operations of 4,090 processes, which the later steps did not decide in 13 s.
+//!
 //! Guarantees: an order that was found explains every result, because the model replays it. If none is found, nothing
 //! is proven.
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use history::{NodeId, Roles};
 use internal::cluster::Reply;
-use nemesis::{Cluster, CustomFault, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
+use nemesis::{Cluster, CustomFault, KeyStep, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
 use targets::{Membership, NodeProcess, Peer};
 use workloads::Request;
 
@@ -109,6 +109,23 @@ impl Cluster for RunCluster {
         for asked in self.serving.iter().filter(|asked| !is_serving || *asked == node) {
             let _refused = self.attempt(asked, read).await;
         }
+    }
+
+    async fn use_keys(&self, step: KeyStep, node: &NodeId) -> Result<usize, String> {
+        let client = self.scenario_client.lock().upgrade().ok_or("the load is over")?;
+        let task = tokio::spawn(client.perform(step, node.clone()));
+        let served = task.await.map_err(|error| error.to_string())??;
+        if served > 0 {
+            return Ok(served);
+        }
+
+        // The workload has nothing for this step. So the node only has to serve, and the workers get time to use it.
+        for request in &self.own_requests {
+            let served = self.attempt(node, request).await;
+            served.map_err(|failure| failure.message.lines().take(1).collect::<String>())?;
+        }
+        tokio::time::sleep(self.election_timeout() / 2).await;
+        Ok(self.own_requests.len())
     }
 
     fn survives_wrong_bytes(&self) -> bool {

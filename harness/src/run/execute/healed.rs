@@ -6,7 +6,7 @@ use std::time::Duration;
 use history::{Caveat, NodeId, Role, RunEvent, RunPhase};
 use targets::Replica;
 use tokio::time::timeout;
-use workloads::Feature;
+use workloads::{Feature, Template};
 
 use super::Run;
 use crate::run::convergence::{self, empty_queues};
@@ -76,6 +76,7 @@ impl Run<'_> {
         &self,
         load: &Arc<Load>,
         used: u64,
+        cold_reads: Vec<Template>,
         refusals: Vec<String>,
         has_recovered: bool,
     ) -> anyhow::Result<()> {
@@ -87,7 +88,7 @@ impl Run<'_> {
         let stop = self.stop.clone();
 
         self.recorder.phase(RunPhase::FinalReads).await;
-        let templates = Arc::new(load.workload.final_templates(used));
+        let templates = Arc::new([load.workload.final_templates(used), cold_reads].concat());
 
         // A process that has ended would let every attempt fail.
         let processes = &cluster.processes;

@@ -1,5 +1,8 @@
 //! Performs the steps of a script on a cluster, verifies each, and undoes them.
 
+mod leadership;
+mod requests;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
@@ -11,7 +14,7 @@ use super::script::{Line, LinkChange, MemberChange, ProcessChange, Step, Ways};
 use crate::aim::CLIENTS;
 use crate::cluster::operate;
 use crate::fault::FaultError::{self, NotApplicable};
-use crate::fault::{Activity, POLL_INTERVAL, list, words};
+use crate::fault::{Activity, Fault, POLL_INTERVAL, list, words};
 use crate::hits::Touched;
 use crate::links::{FaultId, Rule};
 use crate::members::Member;
@@ -47,6 +50,8 @@ pub(super) struct State {
     nodes: HashMap<NodeId, ChangedNode>,
     /// Holds the event of the last wait until the next change.
     held: Option<Trap>,
+    /// The faults of `inject` that are not healed yet. The mutex only makes them `Sync`.
+    injected: parking_lot::Mutex<Vec<Box<dyn Fault>>>,
     rng: SeededRng,
     /// Whether link steps include colocated nodes. A script that names no role could not reach them otherwise.
     pub(super) names_hosts: bool,
@@ -117,6 +122,11 @@ impl Execution<'_> {
             Step::Isolate(names) => self.change_links(LinkChange::Cut, self.isolating(names)).await,
             Step::Process(change, names) => self.change_processes(*change, &self.nodes(names)).await,
             Step::Members(change) => self.change_members(change).await,
+            Step::Elect(name) => self.elect(self.only(name)?).await,
+            Step::Transfer(name) => self.transfer(self.only(name)?).await,
+            Step::Inject(fault, name) => self.inject(fault, self.only(name)?).await,
+            Step::Keys { step, at, only_tried: true } => self.try_keys(*step, self.only(&at[0])?).await,
+            Step::Keys { step, at, .. } => self.use_keys(*step, at).await,
             Step::Sleep(span) => {
                 let length = span.length(self.cluster.election_timeout(), self.state.rng.fraction());
                 require(self.activity.lasts(length).await, "the time was over")?;
@@ -245,8 +255,9 @@ impl Execution<'_> {
                 self.state.links.retain(|link| !over.contains(link));
                 Ok(format!("{} probes passed", link_probes::all_pass(links, &over).await?))
             }
+            LinkChange::TryReset if links.lose_what_is_held() => Ok("nothing is held".to_owned()),
             // The evidence is the reset of existing probes.
-            LinkChange::Reset => {
+            LinkChange::Reset | LinkChange::TryReset => {
                 require(!links.lose_what_is_held(), "there are no connections to reset; use --net links")?;
                 let probes = link_probes::connections(links, &over).await;
                 over.iter().for_each(|link| links.reset(link));
@@ -368,6 +379,16 @@ impl Execution<'_> {
 
     /// Undoes everything. Idempotent.
     pub(super) async fn heal(&mut self) -> Observed {
+        let mut results = vec![self.heal_links_and_nodes().await];
+
+        // Their probes need running nodes, but they must also end if one does not start.
+        for mut fault in std::mem::take(self.state.injected.get_mut()) {
+            results.push(fault.heal(self.cluster).await);
+        }
+        results.into_iter().collect::<Result<Vec<_>, _>>().map(list)
+    }
+
+    async fn heal_links_and_nodes(&mut self) -> Observed {
         self.state.held = None;
         let mut healed = vec![self.heal_links().await?];
         let (processes, mut nodes) = (self.cluster.processes(), self.cluster.processes().nodes());

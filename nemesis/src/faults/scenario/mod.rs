@@ -11,6 +11,7 @@
 mod execution;
 mod places;
 mod script;
+mod syntax;
 
 use std::collections::HashMap;
 
@@ -137,7 +138,7 @@ pub fn needs_disks(scheduled: &ScheduledFault) -> bool {
 
 /// Whether a scheduled scenario disturbs links between nodes.
 pub fn affects_peer_links(scheduled: &ScheduledFault) -> bool {
-    has_step(scheduled, |step| matches!(step, Step::Links(..) | Step::Isolate(_)) && !step.is_about_clients())
+    has_step(scheduled, |step| step.changes_links() && !step.is_about_clients())
 }
 
 /// Whether a scheduled scenario signals the processes of nodes.

@@ -25,7 +25,7 @@ pub(super) fn nodes_named(name: &str, roles: &Roles) -> Vec<NodeId> {
 
 /// Whether a step is only about the links between a name and the clients.
 fn faces_clients(step: &Step, name: &String) -> bool {
-    let Step::Links(_, Ways { from, to, .. }) = step else { return false };
+    let Step::Links(_, Ways { from, to, .. }) = step else { return matches!(step, Step::Keys { .. }) };
     *from == [CLIENTS] && to.contains(name) || *to == [CLIENTS] && from.contains(name)
 }
 
@@ -48,8 +48,13 @@ impl Script {
             let wrong = |why: String| (*line, format!("`{text}`: {why}"));
             let group = Group::named(name, roles).map_err(wrong)?;
 
-            let needs_one = matches!(step, Step::WaitLeads(_) | Step::WaitUncommitted(_) | Step::Members(_));
-            let needs_leader = matches!(step, Step::WaitLeader { .. } | Step::WaitLeads(_));
+            let makes_leader = matches!(step, Step::Elect(_) | Step::Transfer(_));
+            let needs_one = makes_leader
+                || matches!(
+                    step,
+                    Step::WaitLeads(_) | Step::WaitUncommitted(_) | Step::Members(_) | Step::Inject(..)
+                );
+            let needs_leader = makes_leader || matches!(step, Step::WaitLeader { .. } | Step::WaitLeads(_));
             let why = match group {
                 Group::Leader(_) => {
                     "can change; give it a name with `wait leader as L` or `wait leader of ROLE as L`"
@@ -132,6 +137,7 @@ impl Script {
             let nodes = |side: &[String]| -> Vec<NodeId> { side.iter().flat_map(of_name).collect() };
             match &line.step {
                 Step::Process(ProcessChange::Start | ProcessChange::TryStart | ProcessChange::Resume, _) => {}
+                Step::Elect(_) => return false,
                 Step::Process(_, side) => down.extend(nodes(side)),
                 Step::Members(change) => down.extend(of_name(&change.node)),
                 Step::Isolate(side) => {

@@ -14,12 +14,16 @@
 //! cut L -> R                     from L to R; `<->` cuts both directions; `clients` can stand on either side
 //! isolate L                      from all other nodes
 //! slow E -> R by 80ms            or `by 0.5 units`
-//! reset L <-> R                  resets connections; bytes in flight are lost
+//! reset L <-> R                  resets connections; bytes in flight are lost. `try reset` also works with a switch
 //! lose replies api -> db         until the link is healed; each connection is reset in place of a reply
 //! kill L · power L · term L · start L · try start L · pause L · resume L
 //! remove F · remove F at M       removes the member F, by a request to M or any node; its process may exit
 //! add F · add F at M             adds F again as a new member with empty data, and waits until it answers
 //! try remove F at M · try add F at M     one request to M, whatever its result is
+//! elect F · transfer to F        makes F the leader, by cutting links or by a request
+//! inject clock at L              also `slow-disk` and `operation:NAME`; until `heal`
+//! write keys · change keys at M  a client of the script creates keys, and changes them in every way
+//! ask F · try ask F              it asks F about them with every kind of operation
 //! sleep 2 units                  or `300ms`, `1.5s`, `1..3 units` (random); a unit is an election timeout
 //! heal L -> R · heal links · heal
 //! ```
@@ -36,11 +40,11 @@ use std::time::Duration;
 use ProcessChange::{Kill, Pause, Power, Term};
 
 use super::places::Place;
-use crate::Trigger;
+use super::syntax::{is_place, name, split_role, step};
 use crate::aim::CLIENTS;
 use crate::fault::list;
 use crate::network::link_probes::PROBE_WAIT;
-use crate::schedule::length;
+use crate::{KeyStep, Nemesis, Trigger};
 
 /// The planned duration of a wait for a leader, in election timeouts.
 const WAIT_UNITS: f64 = 1.2;
@@ -50,26 +54,12 @@ const CHANGE: Duration = PROBE_WAIT;
 const START: Duration = Duration::from_millis(200);
 /// The planned duration of a change of members: a removed process exits, a new one starts and catches up.
 const MEMBERS: Duration = Duration::from_millis(1500);
+/// The planned duration of a dozen requests, one of which may time out.
+const REQUESTS: Duration = Duration::from_millis(500);
 /// Additional planned time for all steps together, in election timeouts.
 const SLACK_UNITS: f64 = 4.0;
 const STEPS_LIMIT: usize = 200;
 const NAMES_LIMIT: usize = 12;
-const SLEEP_LIMIT: Duration = Duration::from_secs(3600);
-
-/// The syntax that an error names.
-type Expected = &'static str;
-
-const A_STEP: Expected = "a step: wait, pick, others, cut, isolate, slow, reset, lose, heal, kill, term, power, start, pause, resume, remove, add, try, sleep or needs";
-const A_WAIT: Expected = "`wait leader as L`, `wait new leader as L`, `wait L leads`, `wait uncommitted on L`, or an event such as \
-     `wait acked as M`";
-const A_PICK: Expected =
-    "`pick n3 as W`, `pick follower as F` or `pick 2 followers as A B`, with as many names";
-const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
-const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`";
-const A_TRY: Expected = "`try remove F at M`, `try add F at M` or `try start F`";
-const A_SPAN: Expected = "a time, such as `2 units`, `1..3 units`, `300ms` or `1.5s`";
-const NAMES: Expected = "one or more names, which begin with a capital letter";
-const NODES: Expected = "one or more nodes, roles, or names that earlier steps gave";
 
 /// A script, and the smallest cluster for it.
 #[derive(Debug, Clone, PartialEq)]
@@ -109,6 +99,15 @@ pub(crate) enum Step {
     Isolate(Vec<String>),
     Process(ProcessChange, Vec<String>),
     Members(MemberChange),
+    Elect(String),
+    Transfer(String),
+    Inject(Nemesis, String),
+    /// Operations through the first of these nodes that serves them; without names, through any node.
+    Keys {
+        step: KeyStep,
+        at: Vec<String>,
+        only_tried: bool,
+    },
     Sleep(Span),
     HealLinks,
     Heal,
@@ -119,6 +118,8 @@ pub(crate) enum LinkChange {
     Cut,
     Slow(Span),
     Reset,
+    /// A reset if there are connections. A switch has lost what it held anyway.
+    TryReset,
     LoseReplies,
     Heal,
 }
@@ -241,6 +242,8 @@ impl Script {
             Step::Pick(_) | Step::PickAmong { .. } | Step::Others(_) => 0.0,
             Step::Process(ProcessChange::Start, _) | Step::Heal => units(START),
             Step::Members(_) => units(MEMBERS),
+            Step::Elect(_) => 2.0 * (WAIT_UNITS + units(CHANGE)),
+            Step::Transfer(_) | Step::Inject(..) | Step::Keys { .. } => WAIT_UNITS + units(REQUESTS),
             Step::Sleep(span) => units(span.length(unit, 1.0)),
             // The verification takes as long as the delay of the link.
             Step::Links(LinkChange::Slow(span), _) => units(CHANGE + span.length(unit, 1.0)),
@@ -287,6 +290,8 @@ impl Step {
             Self::WaitLeads(name) | Self::WaitUncommitted(name) | Self::PickAmong { place: name, .. } => {
                 vec![name]
             }
+            Self::Elect(name) | Self::Transfer(name) | Self::Inject(_, name) => vec![name],
+            Self::Keys { at, .. } => at.iter().collect(),
             Self::Links(_, ways) => ways.from.iter().chain(&ways.to).collect(),
             Self::Isolate(names) | Self::Process(_, names) => names.iter().collect(),
             Self::Members(change) => change.at.iter().chain([&change.node]).collect(),
@@ -309,7 +314,7 @@ impl Step {
     /// How much longer than planned it took for a reason that no plan knows: how fast the system starts and stops.
     pub(crate) fn overrun(&self, took: Duration) -> Duration {
         match self {
-            Self::Process(..) | Self::Heal => took.saturating_sub(START),
+            Self::Process(..) | Self::Inject(..) | Self::Heal => took.saturating_sub(START),
             Self::Members(_) => took.saturating_sub(MEMBERS),
             _ => Duration::ZERO,
         }
@@ -317,12 +322,18 @@ impl Step {
 
     /// Whether it changes processes or links.
     pub(crate) fn changes(&self) -> bool {
-        matches!(self, Self::Links(..) | Self::Isolate(_) | Self::Process(..) | Self::Members(_))
+        self.changes_links()
+            || matches!(self, Self::Process(..) | Self::Members(_) | Self::Transfer(_) | Self::Inject(..))
+    }
+
+    pub(crate) fn changes_links(&self) -> bool {
+        matches!(self, Self::Links(..) | Self::Isolate(_) | Self::Elect(_))
     }
 
     pub(crate) fn needs_disks(&self) -> bool {
         match self {
             Self::Process(ProcessChange::Power, _) => true,
+            Self::Inject(fault, _) => fault.needs_disks(),
             Self::WaitEvent(trigger, _) => trigger.event.needs_disks(),
             _ => false,
         }
@@ -342,116 +353,11 @@ impl Step {
         let any = |names: &[String]| names.iter().any(spared);
         match self {
             Self::Isolate(names) | Self::Process(Kill | Power | Term | Pause, names) => !any(names),
+            Self::Elect(_) => false,
             Self::Members(change) => change.adds || !spared(&change.node),
             Self::Links(LinkChange::Cut, ways) => !(any(&ways.from) && any(&ways.to)),
             _ => true,
         }
-    }
-}
-
-/// Takes the role out of a step such as `wait leader of db as L`.
-fn split_role<'a>(words: &[&'a str]) -> (Option<String>, Vec<&'a str>) {
-    match words.windows(3).position(|three| matches!(three, ["of", _, "as"])) {
-        Some(at) => (Some(words[at + 1].to_owned()), [&words[..at], &words[at + 2..]].concat()),
-        None => (None, words.to_vec()),
-    }
-}
-
-fn step(words: &[&str]) -> Result<Step, Expected> {
-    Ok(match words {
-        ["wait", "leader", "as", leader] => Step::WaitLeader { new: false, name: name(leader)? },
-        ["wait", "new", "leader", "as", leader] => Step::WaitLeader { new: true, name: name(leader)? },
-        ["wait", "uncommitted", "on", node] => Step::WaitUncommitted(operand(node)?),
-        ["wait", node, "leads"] => Step::WaitLeads(operand(node)?),
-        ["wait", event, "as", node] => Step::WaitEvent(event.parse().map_err(|_| A_WAIT)?, name(node)?),
-        ["wait", ..] => return Err(A_WAIT),
-        ["pick", "follower", "as", follower] => Step::Pick(vec![name(follower)?]),
-        ["pick", count, "followers", "as", followers @ ..] if count.parse() == Ok(followers.len()) => {
-            Step::Pick(names(followers)?)
-        }
-        ["pick", place, "as", node] if is_place(place) => {
-            Step::PickAmong { place: (*place).to_owned(), name: name(node)? }
-        }
-        ["pick", ..] => return Err(A_PICK),
-        ["others", "as", rest] => Step::Others(name(rest)?),
-        ["others", ..] => return Err("`others as R`"),
-        ["cut", ends @ ..] => Step::Links(LinkChange::Cut, ways(ends)?),
-        ["reset", ends @ ..] => Step::Links(LinkChange::Reset, ways(ends)?),
-        ["lose", "replies", ends @ ..] => Step::Links(LinkChange::LoseReplies, ways(ends)?),
-        ["lose", ..] => return Err("`lose replies L -> R`"),
-        ["slow", ends @ .., "by", amount, unit @ ("unit" | "units")] => {
-            Step::Links(LinkChange::Slow(span(&[*amount, *unit])?), ways(ends)?)
-        }
-        ["slow", ends @ .., "by", length] => Step::Links(LinkChange::Slow(span(&[*length])?), ways(ends)?),
-        ["slow", ..] => return Err("`slow L -> R by 80ms` or `slow L -> R by 0.5 units`"),
-        ["heal"] => Step::Heal,
-        ["heal", "links"] => Step::HealLinks,
-        ["heal", ends @ ..] => Step::Links(LinkChange::Heal, ways(ends)?),
-        ["isolate", nodes @ ..] => Step::Isolate(operands(nodes)?),
-        ["kill", nodes @ ..] => Step::Process(ProcessChange::Kill, operands(nodes)?),
-        ["power", nodes @ ..] => Step::Process(ProcessChange::Power, operands(nodes)?),
-        ["term", nodes @ ..] => Step::Process(ProcessChange::Term, operands(nodes)?),
-        ["start", nodes @ ..] => Step::Process(ProcessChange::Start, operands(nodes)?),
-        ["pause", nodes @ ..] => Step::Process(ProcessChange::Pause, operands(nodes)?),
-        ["resume", nodes @ ..] => Step::Process(ProcessChange::Resume, operands(nodes)?),
-        ["remove" | "add", ..] => Step::Members(member_change(words, false)?),
-        ["try", "start", nodes @ ..] => Step::Process(ProcessChange::TryStart, operands(nodes)?),
-        ["try", words @ ..] => Step::Members(member_change(words, true).map_err(|_| A_TRY)?),
-        ["sleep", length @ ..] => Step::Sleep(span(length)?),
-        _ => return Err(A_STEP),
-    })
-}
-
-fn name(word: &str) -> Result<String, Expected> {
-    let is_name =
-        word.starts_with(|c: char| c.is_ascii_uppercase()) && word.chars().all(|c| c.is_ascii_alphanumeric());
-    if is_name { Ok(word.to_owned()) } else { Err(NAMES) }
-}
-
-fn names(words: &[&str]) -> Result<Vec<String>, Expected> {
-    if words.is_empty() { Err(NAMES) } else { words.iter().map(|word| name(word)).collect() }
-}
-
-/// Whether a word can be the name of a node or a role. Only the cluster shows whether it is one.
-fn is_place(word: &str) -> bool {
-    word.starts_with(|letter: char| letter.is_ascii_lowercase()) && word != CLIENTS
-}
-
-fn operand(word: &str) -> Result<String, Expected> {
-    if is_place(word) { Ok(word.to_owned()) } else { name(word).map_err(|_| NODES) }
-}
-
-fn operands(words: &[&str]) -> Result<Vec<String>, Expected> {
-    if words.is_empty() { Err(NODES) } else { words.iter().map(|word| operand(word)).collect() }
-}
-
-fn member_change(words: &[&str], only_tried: bool) -> Result<MemberChange, Expected> {
-    let (verb, node, at) = match words {
-        [verb @ ("add" | "remove"), node] if !only_tried => (verb, node, None),
-        [verb @ ("add" | "remove"), node, "at", at] => (verb, node, Some(operand(at)?)),
-        _ => return Err(A_CHANGE),
-    };
-    Ok(MemberChange { adds: *verb == "add", node: operand(node)?, at, only_tried })
-}
-
-fn ways(words: &[&str]) -> Result<Ways, Expected> {
-    let end = |word: &&str| if *word == CLIENTS { Ok(CLIENTS.to_owned()) } else { operand(word) };
-    let side = |words: &[&str]| if words.is_empty() { Err(A_WAY) } else { words.iter().map(end).collect() };
-    let arrow = words.iter().position(|word| matches!(*word, "->" | "<->")).ok_or(A_WAY)?;
-    Ok(Ways { from: side(&words[..arrow])?, to: side(&words[arrow + 1..])?, and_back: words[arrow] == "<->" })
-}
-
-fn span(words: &[&str]) -> Result<Span, Expected> {
-    let number =
-        |text: &str| text.parse::<f64>().ok().filter(|number| (0.0..1e6).contains(number)).ok_or(A_SPAN);
-    match words {
-        [amount, "unit" | "units"] => {
-            let (low, high) = amount.split_once("..").unwrap_or((amount, amount));
-            let (low, high) = (number(low)?, number(high)?);
-            if low <= high { Ok(Span::Units(low, high)) } else { Err(A_SPAN) }
-        }
-        [text] => length(text).filter(|length| *length <= SLEEP_LIMIT).map(Span::Exactly).ok_or(A_SPAN),
-        _ => Err(A_SPAN),
     }
 }
 
@@ -479,9 +385,10 @@ mod tests {
             sleep 1..3 units
             kill L; wait new leader as M; wait M leads
             heal R -> B; heal links; reset L <-> R; start L; isolate B; pause B; resume B; term B; sleep 1.5s
+            write keys; change keys at M; elect A; transfer to B; inject clock at A; ask A B; try ask L
             remove B; add B; remove B at M; add B at M; try remove A at M; try add A at M; heal";
         let script = parse(text).unwrap();
-        assert_eq!((script.nodes_needed, script.steps.len()), (5, 30));
+        assert_eq!((script.nodes_needed, script.steps.len()), (5, 37));
         assert!(script.has(Step::needs_disks));
         assert_eq!(parse(&script.one_line()).unwrap(), script);
     }
@@ -504,6 +411,9 @@ mod tests {
             "wait leader as L; try remove L",
             "wait leader as L; try kill L at L",
             "wait leader as L; remove L at M",
+            "inject kill at n1",
+            "change n1",
+            "elect n1 n2",
             "needs five nodes",
             "kill clients",
             "# nothing\nwait leader as L\nsleep 1 unit",

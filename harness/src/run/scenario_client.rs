@@ -1,0 +1,123 @@
+//! The client of scenarios: it performs `write keys`, `change keys` and `ask` as one more process of the history.
+//!
+//! With registers it uses [`ColdKeys`]. For the other data of a workload it repeats reads that the workers were given
+//! since `write keys`, which are about what they changed meanwhile.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use checker::Claim;
+use history::NodeId;
+use nemesis::KeyStep;
+use tokio::sync::Mutex;
+use workloads::cold_keys::ColdKeys;
+use workloads::{Completion, Feature, Invocation, Request, Template};
+
+use super::load::{Load, Session};
+use crate::plan::Plan;
+
+/// It continues the process numbers of the operations before the load, which never need so many.
+const FIRST_GENERATION: u32 = 10_000;
+/// The most reads of the workers that one `ask` repeats, and the templates that it searches for them.
+const REPEATED_READS: usize = 6;
+const SEARCHED_TEMPLATES: u64 = 200;
+
+pub(super) struct ScenarioClient {
+    load: Arc<Load>,
+    is_closed: AtomicBool,
+    /// Locked for a whole step.
+    state: Mutex<State>,
+}
+
+struct State {
+    /// Opened at the first step, because a client may be a process.
+    session: Option<Session>,
+    keys: Option<ColdKeys>,
+    /// The template that the workers had reached at `write keys`.
+    first_template: u64,
+}
+
+impl ScenarioClient {
+    pub(super) fn new(plan: &Plan, load: &Arc<Load>) -> Arc<Self> {
+        // The checks of weaker claims need every state of a key to be unique.
+        let deletes = load.offers.contains(&Feature::Deletes) && plan.claim() == Claim::Linearizable.name();
+        let keys = load.workload.properties().checks_cold_keys.then(|| ColdKeys::new(deletes));
+
+        let state = Mutex::new(State { session: None, keys, first_template: 0 });
+        Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), state })
+    }
+
+    /// Returns the number of operations, or the error of the first that did not succeed. It must not be cancelled: the
+    /// process would be left with an open operation.
+    pub(super) async fn perform(self: Arc<Self>, step: KeyStep, node: NodeId) -> Result<usize, String> {
+        let load = &self.load;
+        if !load.client_nodes.contains(&node) {
+            return Err("--clients does not name it".to_owned());
+        }
+
+        let mut state = self.state.lock().await;
+        let templates = state.templates(step, load);
+
+        let process = load.process_stride * FIRST_GENERATION - 1;
+        let session =
+            state.session.get_or_insert_with(|| Session::open(load.clone(), process, node.clone(), false));
+        if *session.node() != node {
+            session.go_to(node);
+        }
+
+        let mut served = 0;
+        for template in &templates {
+            if self.is_closed.load(Ordering::Relaxed) {
+                return Err("the load is over".to_owned());
+            }
+            match session.perform_once(template).await {
+                Some((_, Completion::Ok(_))) => served += 1,
+                Some((_, Completion::Fail(why) | Completion::Info(why))) => return Err(why),
+                None => {}
+            }
+        }
+        Ok(served)
+    }
+
+    /// Waits for its last operation, and returns the final reads of its keys.
+    pub(super) async fn close(&self) -> Vec<Template> {
+        self.is_closed.store(true, Ordering::Relaxed);
+
+        let mut state = self.state.lock().await;
+        state.session = None;
+        state.keys.as_ref().map(ColdKeys::final_templates).unwrap_or_default()
+    }
+}
+
+impl State {
+    fn templates(&mut self, step: KeyStep, load: &Load) -> Vec<Template> {
+        let keys = self.keys.as_mut();
+        match step {
+            KeyStep::Write => {
+                self.first_template = load.foremost.load(Ordering::Relaxed);
+                keys.map(ColdKeys::write).unwrap_or_default()
+            }
+            KeyStep::Change => keys.map(ColdKeys::change).unwrap_or_default(),
+            KeyStep::Ask => [keys.map(ColdKeys::ask).unwrap_or_default(), self.earlier_reads(load)].concat(),
+        }
+    }
+
+    fn earlier_reads(&self, load: &Load) -> Vec<Template> {
+        // Templates of a sequence depend on each other.
+        if load.workload.properties().sequence.is_some() {
+            return Vec::new();
+        }
+
+        let numbers = self.first_template..self.first_template + SEARCHED_TEMPLATES;
+        let reached = numbers.take_while(|i| *i <= load.foremost.load(Ordering::Relaxed));
+        let of_some_worker = |i| load.workload.template(load.seed, i as u32 % load.workers, load.workers, i);
+
+        // Cold keys are the better test of registers.
+        let is_useful = |template: &Template| match template {
+            Template::Known(Invocation::Request(Request::Read { .. })) => self.keys.is_none(),
+            Template::Known(Invocation::Request(request)) => request.is_read(),
+            _ => false,
+        };
+        reached.map(of_some_worker).filter(is_useful).take(REPEATED_READS).collect()
+    }
+}

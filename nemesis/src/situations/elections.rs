@@ -1,0 +1,157 @@
+//! Situations around a change of the leader.
+//!
+//! On loopback an election takes a millisecond, so two hardly ever overlap, and no request meets one. These cases slow
+//! the links down. That needs only the fault `partition`, which delays messages too.
+
+use super::means::{Means, Sides};
+use super::{Cases, Obstacle, Situation, product};
+use crate::Kind;
+
+pub(super) const RIVALS: Situation = Situation {
+    name: "rivals",
+    summary: "candidates with equal logs cannot hear each other, and compete for the same voter",
+    scripts: rivals,
+};
+
+pub(super) const MOVED_MAJORITY: Situation = Situation {
+    name: "moved-majority",
+    summary: "the majority moves to a new leader and back, and the node that is in both restarts",
+    scripts: moved_majority,
+};
+
+pub(super) const DEPOSED_LEADER: Situation = Situation {
+    name: "deposed-leader",
+    summary: "a leader that does not know of its successor is asked about newer writes",
+    scripts: deposed_leader,
+};
+
+pub(super) const SLOW_TAKEOVER: Situation = Situation {
+    name: "slow-takeover",
+    summary: "a new leader has clients before it knows what is committed",
+    scripts: slow_takeover,
+};
+
+pub(super) const UNCOMMITTED_TAIL: Situation = Situation {
+    name: "uncommitted-tail",
+    summary: "a leader collects writes that it cannot commit, has to drop them, and leads again",
+    scripts: uncommitted_tail,
+};
+
+/// One-way delays with which a round trip still ends within the election timeout.
+fn delays(links: &str) -> [String; 3] {
+    ["0.25", "0.33", "0.4"].map(|units| format!("slow {links} by {units} units"))
+}
+
+fn rivals(means: &Means) -> Cases {
+    let Sides { opening, near, far } = means.sides_of_election()?;
+
+    // The voter is the old leader, so that the timers of all candidates begin together.
+    let other = near.replacen('L', "V", 1);
+    let of_clients = |verb: &str| match means.setting.cuts_clients {
+        true => format!("{verb} clients -> {near} {far} V"),
+        false => String::new(),
+    };
+
+    let restarts = means.crashes("L").into_iter().map(|crash| format!("{crash}; try start L"));
+    let abdications = Vec::from_iter(restarts);
+    if abdications.is_empty() {
+        return Err(Obstacle::Fault(Kind::Kill));
+    }
+
+    Ok(product(&[
+        &[format!("{opening}; {}; cut {far} <-> {other}", of_clients("cut"))],
+        &delays(&format!("L <-> {far} {other}")),
+        &abdications,
+        &[format!("{}; sleep 4 units; heal links; change keys; ask {far} V {near}", of_clients("heal"))],
+    ]))
+}
+
+fn moved_majority(means: &Means) -> Cases {
+    let Sides { opening, near, far } = means.sides_of_election()?;
+
+    // V falls behind, and F is the only other node that reaches a majority. An even cluster cannot commit without V.
+    let writes = if means.setting.nodes % 2 == 1 { "change keys at L" } else { "sleep 0.25 units" };
+    let split = format!("{opening}; cut {near} {far} -> V; {writes}; cut {near} <-> {far} V");
+
+    // V has only voted for F, or has also stored its writes.
+    let mut moments = delays("F -> V").map(|delay| format!("{delay}; wait F leads")).to_vec();
+    moments.push("heal F -> V; wait F leads; change keys at F".to_owned());
+
+    let leave = format!("cut {far} <-> V; {}", means.lose_held(&format!("{near} {far}"), "V"));
+    let mut moves =
+        Vec::from_iter(means.crashes("V").iter().map(|crash| format!("{crash}; {leave}; try start V")));
+    if moves.is_empty() {
+        moves.push(leave);
+    }
+
+    let back = format!("heal {near} <-> V; sleep 2 units; ask {near} V; heal links");
+    Ok(product(&[&[split], &moments, &moves, &[back]]))
+}
+
+fn deposed_leader(means: &Means) -> Cases {
+    let Sides { opening, near, far } = means.sides_of_election()?;
+    let all = format!("{near} {far} V");
+    let rest = all.replacen("L ", "", 1);
+
+    // The delay grows in steps, because a leader steps down when it hears nothing for an election timeout.
+    let late = |steps: u32, to: &str, from: &str| {
+        let delays =
+            (1..=steps).map(|step| format!("slow {from} -> L by {:.1} units; ", 0.8 * f64::from(step)));
+        format!("{} cut {to} -> {from}", String::from_iter(delays))
+    };
+    let succession = "wait new leader as N; change keys at N; try ask L";
+
+    let majority = format!("{far} V");
+    let mut cases = Vec::new();
+    for steps in [3, 4] {
+        cases.push(format!("{}; {succession}", late(steps, "L", &rest)));
+        cases.push(format!("{}; {succession}", late(steps, &near, &majority)));
+    }
+    if means.has(Kind::Pause) {
+        cases.push(format!("pause L; isolate L; {succession}; resume L"));
+    }
+    if means.has(Kind::Clock) {
+        cases.push(format!("isolate L; inject clock at L; {succession}"));
+    }
+    Ok(product(&[&[opening], &cases, &["sleep 0.25 units; heal links".to_owned()]]))
+}
+
+fn slow_takeover(means: &Means) -> Cases {
+    let Sides { opening, near, far } = means.sides_of_election()?;
+
+    // Only L knows that the last writes are committed. Its successor needs longer to commit if it has to repair the logs
+    // of the others first, or if their disks are slow.
+    let mut lags = vec![format!("cut {near} <-> {far}"), format!("slow L -> {far} by 0.8 units")];
+    if means.has(Kind::SlowDisk) {
+        lags.push("inject slow-disk at F".to_owned());
+    }
+
+    let takeover =
+        format!("slow L -> V by 0.15 units; change keys at L; isolate {near}; wait new leader as N");
+    let exposure = format!("try ask N; sleep 1 unit; heal links; ask N V {far} {near}");
+    Ok(product(&[&[opening], &lags, &delays(&format!("V <-> {far}"))[..2], &[takeover], &[exposure]]))
+}
+
+fn uncommitted_tail(means: &Means) -> Cases {
+    let sides = means.sides_of_election()?;
+    let Sides { opening, near, far } = &sides;
+
+    let mut cuts = vec![format!("cut {near} <-> {far} V")];
+    if means.has(Kind::SlowDisk) {
+        cuts.push("inject slow-disk at L; isolate L".to_owned());
+    }
+
+    // The old leader gets the new log entry by entry, or after a compaction as a snapshot.
+    let lost = means.lose_held(near, &format!("{far} V"));
+    let absences = [lost.clone(), format!("sleep 500ms; {}; {lost}", means.operations("N").join("; "))];
+
+    Ok(product(&[
+        std::slice::from_ref(opening),
+        &cuts,
+        &["wait new leader as N; change keys at N; try ask L".to_owned()],
+        &absences,
+        &["heal links".to_owned()],
+        &[String::new(), format!("sleep 0.5..1 units; {}", means.restart("L").unwrap_or_default())],
+        &[means.exposure("L", &sides)],
+    ]))
+}

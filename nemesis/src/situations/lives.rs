@@ -1,0 +1,160 @@
+//! Situations in the life of a node: it falls behind, restarts, is maintained, hands over, and is replaced.
+
+use std::slice::from_ref;
+
+use super::means::{Means, Sides};
+use super::{Cases, Obstacle, Situation, product};
+use crate::Kind;
+
+pub(super) const BEHIND: Situation = Situation {
+    name: "behind",
+    summary: "a node misses few or many writes, catches up by log or snapshot, and has to serve",
+    scripts: behind,
+};
+
+pub(super) const LATE_RESTART: Situation = Situation {
+    name: "late-restart",
+    summary: "all nodes restart, some late, and these form a majority with one that was early",
+    scripts: late_restart,
+};
+
+pub(super) const MAINTENANCE: Situation = Situation {
+    name: "maintenance",
+    summary: "a node runs a maintenance operation, restarts from its result, and has to serve",
+    scripts: maintenance,
+};
+
+pub(super) const HANDOVER: Situation = Situation {
+    name: "handover",
+    summary: "a leader hands over to a node that lags, and takes over again",
+    scripts: handover,
+};
+
+pub(super) const MEMBER_REPLACED: Situation = Situation {
+    name: "member-replaced",
+    summary: "a member is removed, joins again without data, and has to serve",
+    scripts: member_replaced,
+};
+
+pub(super) const MEMBER_CHANGE_CUT: Situation = Situation {
+    name: "member-change-cut",
+    summary: "a leader is cut off from the old majority while members are added or removed",
+    scripts: member_change_cut,
+};
+
+fn behind(means: &Means) -> Cases {
+    let sides = means.sides()?;
+
+    // A node that keeps running has to replace its state. One that restarts builds it anew.
+    let mut absences = Vec::new();
+    if means.has(Kind::Partition) {
+        absences.push(("isolate F".to_owned(), format!("{}; heal links", means.lose_held("F", "L"))));
+    }
+    absences.extend(means.crashes("F").pop().map(|crash| (crash, "start F".to_owned())));
+    absences.extend(means.has(Kind::Pause).then(|| ("pause F".to_owned(), "resume F".to_owned())));
+    if absences.is_empty() {
+        return Err(Obstacle::Fault(Kind::Partition));
+    }
+
+    // The sleep before the change lets the first request to F get stuck, so that the change is not among those that a
+    // link holds. No system says how many writes it keeps in its log, so there are several lengths.
+    let compaction = means.operations("L").join("; ");
+    let mut missed = vec!["change keys".to_owned()];
+    missed.extend(
+        ["600ms", "1.5s"].map(|time| format!("sleep 0.5 units; change keys; sleep {time}; {compaction}")),
+    );
+
+    let exposures = means.exposures_around_restart("F", &sides);
+    let cases = absences.into_iter().flat_map(|(leave, comeback)| {
+        product(&[from_ref(&sides.opening), &[leave], &missed, &[comeback], from_ref(&exposures)])
+    });
+    Ok(cases.collect())
+}
+
+fn late_restart(means: &Means) -> Cases {
+    let Sides { opening, near, far } = means.sides()?;
+    let crashes = means.crashes(&format!("{near} {far} V"));
+    if crashes.is_empty() {
+        return Err(Obstacle::Fault(Kind::Kill));
+    }
+
+    // Only V knows what the early nodes did: from its memory, or from its disk.
+    let mut sequels = Vec::new();
+    for (early, late) in [(&far, &near), (&near, &far)] {
+        let first = format!("start {early} V; change keys");
+        let stops = [means.crashes(early).pop(), means.crashes(&format!("{early} V")).pop()];
+        sequels.extend(
+            stops.iter().flatten().map(|stop| format!("{first}; {stop}; start {late} V; ask {late} V")),
+        );
+    }
+    Ok(product(&[&[opening], &crashes, &sequels]))
+}
+
+fn maintenance(means: &Means) -> Cases {
+    let operations = means.operations("L");
+    if operations.is_empty() {
+        return Err(Obstacle::Fault(Kind::Operation));
+    }
+
+    // The changes are in the result of the operation, or are the first ones after it.
+    let orders = |operation| [format!("change keys; {operation}"), format!("{operation}; change keys")];
+    let steps = Vec::from_iter(operations.iter().flat_map(orders));
+
+    let mut restarts = Vec::from_iter(means.crashes("L").iter().map(|crash| format!("{crash}; start L")));
+    restarts.extend(means.has(Kind::Term).then(|| "term L; start L".to_owned()));
+    if restarts.is_empty() {
+        return Err(Obstacle::Fault(Kind::Kill));
+    }
+
+    let (opening, exposure) = match means.sides() {
+        Ok(sides) => (sides.opening.clone(), means.exposure("L", &sides)),
+        Err(_) if means.setting.nodes == 1 => (means.opening().to_owned(), "ask L".to_owned()),
+        Err(_) => (format!("{}; others as V", means.opening()), "ask L V".to_owned()),
+    };
+    Ok(product(&[&[opening], &steps, &restarts, &[exposure]]))
+}
+
+fn handover(means: &Means) -> Cases {
+    means.need(Kind::Transfer)?;
+    let Sides { opening, .. } = means.sides_of_election()?;
+
+    // In the second case the old leader learns late that it has succeeded.
+    let lags = ["slow L -> F by 0.25 units; change keys at L", "slow F -> L by 0.4 units"].map(str::to_owned);
+    let sequel = "transfer to F; ask F; change keys at F; try ask L; heal links; transfer to L; ask L";
+    Ok(product(&[&[opening], &lags, &[sequel.to_owned()]]))
+}
+
+fn member_replaced(means: &Means) -> Cases {
+    let sides = means.sides()?;
+    means.need(Kind::Membership)?;
+
+    let cases = [("F", "L"), ("L", "F")].into_iter().flat_map(|(node, other)| {
+        let removal = format!("{}; remove {node}; change keys; try ask {node}", sides.opening);
+
+        // After a compaction the new member may need a snapshot.
+        let compactions = [String::new(), means.operations(other).join("; ")];
+        let comeback = format!("add {node}; {}", means.exposures_around_restart(node, &sides));
+        product(&[&[removal], &compactions, &[comeback]])
+    });
+    Ok(cases.collect())
+}
+
+fn member_change_cut(means: &Means) -> Cases {
+    means.need(Kind::Membership)?;
+    let Sides { opening, near, far } = means.sides_of_election()?;
+    let each = |step: &dyn Fn(&str) -> String| Vec::from_iter(far.split(' ').map(step)).join("; ");
+    let succession = "wait new leader as N; change keys at N; try ask L; sleep 1 unit; heal links";
+
+    // Without the far side, the near one would be a majority.
+    let removals = each(&|node| format!("try remove {node} at L"));
+    let mut cases = vec![format!("cut {near} <-> {far} V; {removals}; {succession}")];
+
+    // So would L with nodes that are not voters yet. The others need a majority without L.
+    if means.setting.nodes > 3 {
+        let removed = each(&|node| format!("remove {node}"));
+        let added = each(&|node| format!("try add {node} at L; sleep 1..2 units"));
+        let voters = near.replacen('L', "V", 1);
+        cases.push(format!("{removed}; {added}; cut L {far} <-> {voters}; {succession}"));
+    }
+    Ok(product(&[&[opening], &cases]))
+}

@@ -1,0 +1,145 @@
+//! What the cases of a run may use, and the steps that several situations share.
+
+use super::Obstacle;
+use crate::quorum::minority;
+use crate::schedule::{Quorum, Setting};
+use crate::{Kind, Nemesis};
+
+/// A script has at most 12 names, and cases give one to nearly every node.
+const MOST_NODES: usize = 10;
+
+pub(super) struct Means<'a> {
+    faults: Vec<&'a Nemesis>,
+    pub(super) setting: &'a Setting,
+    pub(super) has_leader: bool,
+}
+
+/// The nodes as two largest minorities, and the rest, which makes a majority of either.
+pub(super) struct Sides {
+    /// The steps that write the keys and give the names. `V` is the rest: one node, or two in an even cluster.
+    pub(super) opening: String,
+    /// `L`, which leads if the system reports that, and its companions.
+    pub(super) near: String,
+    /// `F` and its companions.
+    pub(super) far: String,
+}
+
+impl<'a> Means<'a> {
+    pub(super) fn of(faults: &'a [Nemesis], setting: &'a Setting) -> Self {
+        let main = setting.roles.main();
+        let offers = main.and_then(|role| setting.offers.get(&role.name));
+        let keeps_data = main.is_some_and(|role| role.keeps_data);
+
+        // A fault with an aim or a pattern does not say that the system survives it anywhere else.
+        let applies = |fault: &&Nemesis| {
+            fault.aim().is_none()
+                && (fault.argument().is_none() || fault.kind() == Kind::Operation)
+                && (keeps_data || !fault.needs_disks())
+                && offers.is_none_or(|offers| !offers.unsupported.contains(fault))
+        };
+        let has_leader = main.is_some_and(|role| setting.reports_leader(role));
+        Self { faults: faults.iter().filter(applies).collect(), setting, has_leader }
+    }
+
+    pub(super) fn has(&self, kind: Kind) -> bool {
+        self.faults.iter().any(|fault| fault.kind() == kind)
+    }
+
+    pub(super) fn need(&self, kind: Kind) -> Result<(), Obstacle> {
+        if self.has(kind) { Ok(()) } else { Err(Obstacle::Fault(kind)) }
+    }
+
+    /// These steps if the run has that fault, and otherwise none.
+    pub(super) fn with(&self, kind: Kind, steps: &str) -> String {
+        if self.has(kind) { steps.to_owned() } else { String::new() }
+    }
+
+    pub(super) fn sides(&self) -> Result<Sides, Obstacle> {
+        let setting = self.setting;
+        match setting.nodes {
+            ..3 => return Err(Obstacle::TooFewNodes(3)),
+            3..=MOST_NODES => {}
+            _ => return Err(Obstacle::TooManyNodes(MOST_NODES)),
+        }
+        if !setting.roles.main().is_some_and(|role| setting.elects(role)) {
+            return Err(Obstacle::Role);
+        }
+
+        let size = minority(setting.nodes);
+        let companions = |name: &str| String::from_iter((2..=size).map(|number| format!(" {name}{number}")));
+        let far = format!("F{}", companions("F"));
+        let followers = format!("pick {} followers as {far}{}", 2 * size - 1, companions("L"));
+
+        let opening = format!("{}; {followers}; others as V", self.opening());
+        Ok(Sides { opening, near: format!("L{}", companions("L")), far })
+    }
+
+    /// The sides for a situation that follows an election through a partition.
+    pub(super) fn sides_of_election(&self) -> Result<Sides, Obstacle> {
+        let sides = self.sides()?;
+        self.need(Kind::Partition)?;
+        if self.has_leader { Ok(sides) } else { Err(Obstacle::Leader) }
+    }
+
+    /// Writes the keys, which also waits until the cluster serves, and names `L`.
+    pub(super) fn opening(&self) -> &'static str {
+        match self.has_leader {
+            true => "write keys; wait leader as L",
+            false if self.setting.nodes == 1 => "write keys; others as L",
+            false => "write keys; pick follower as L",
+        }
+    }
+
+    /// The ways to end the processes of some nodes.
+    pub(super) fn crashes(&self, nodes: &str) -> Vec<String> {
+        let kinds = [Kind::Kill, Kind::Power].into_iter().filter(|kind| self.has(*kind));
+        kinds.map(|kind| format!("{kind} {nodes}")).collect()
+    }
+
+    /// The hardest restart that the run allows.
+    pub(super) fn restart(&self, node: &str) -> Option<String> {
+        self.crashes(node).pop().map(|crash| format!("{crash}; start {node}"))
+    }
+
+    /// Loses what a cut has held between two groups, if the run has such faults.
+    pub(super) fn lose_held(&self, one: &str, other: &str) -> String {
+        self.with(Kind::BlackHole, &format!("try reset {one} <-> {other}"))
+    }
+
+    /// Each maintenance operation at a node.
+    pub(super) fn operations(&self, node: &str) -> Vec<String> {
+        let is_one_word = |name: &str| !name.contains(|c: char| c.is_whitespace() || ";#".contains(c));
+        let operations = self.faults.iter().filter(|fault| fault.kind() == Kind::Operation);
+        let names = operations.filter_map(|fault| fault.argument()).filter(|name| is_one_word(name));
+        internal::lists::distinct(names.map(|name| format!("inject {}:{name} at {node}", Kind::Operation)))
+    }
+
+    /// Makes `L` or `F` lead, or else be needed for the majority, and asks it.
+    pub(super) fn exposure(&self, node: &str, Sides { near, far, .. }: &Sides) -> String {
+        let may_break = self.setting.timing.quorum != Quorum::Never;
+        let may_cut = may_break && self.has(Kind::Partition);
+        if self.has_leader && self.has(Kind::Transfer) {
+            return format!("transfer to {node}; ask {node}");
+        }
+        if self.has_leader && may_cut {
+            return format!("elect {node}; ask {node}");
+        }
+
+        // It may be a follower that serves nobody, so the nodes that depend on it are asked next.
+        let (own, other) = if node == "L" { (near, far) } else { (far, near) };
+        let crash = self.crashes(other).pop().filter(|_| may_break);
+        match may_cut.then(|| format!("isolate {other}")).or(crash) {
+            Some(removal) => format!("sleep 1 unit; ask {own} V {other}; {removal}; ask {own} V"),
+            None => format!("sleep 1 unit; ask {own} V {other}"),
+        }
+    }
+
+    /// What a node has wrong in its memory shows only before a restart, and what it has wrong on its disk only after.
+    pub(super) fn exposures_around_restart(&self, node: &str, sides: &Sides) -> String {
+        let exposure = self.exposure(node, sides);
+        match self.restart(node) {
+            Some(restart) => format!("{exposure}; heal; {restart}; {exposure}"),
+            None => exposure,
+        }
+    }
+}

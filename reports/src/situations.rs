@@ -1,0 +1,92 @@
+//! Which situations the generated scenarios of a run have reached, and why not the others.
+
+use history::FaultPhase;
+use internal::lists::distinct;
+use internal::situations::PREFIX;
+use serde::{Deserialize, Serialize};
+
+use crate::faults::Fault;
+use crate::load::Run;
+
+/// What is known of a situation before the run: an entry of `family` in `run.json`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PlannedSituation {
+    pub name: String,
+    pub summary: String,
+    /// The number of its cases, for all seeds together.
+    pub cases: usize,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Reason>,
+}
+
+/// Why a situation was not reached.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Reason {
+    pub cause: Cause,
+    pub detail: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// Cases began, but none got to its last step.
+    #[strum(to_string = "not completed")]
+    NotCompleted,
+    #[strum(to_string = "no time")]
+    NoTime,
+    /// The system survives the fault that it needs, but the run does not have it.
+    #[strum(to_string = "not requested")]
+    NotRequested,
+    #[strum(to_string = "not possible here")]
+    NotPossible,
+    #[strum(to_string = "not promised")]
+    NotPromised,
+}
+
+/// An entry of `situations` in `metrics.json`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct SituationResult {
+    pub(crate) name: String,
+    pub(crate) summary: String,
+    pub(crate) cases: usize,
+    pub(crate) begun: usize,
+    pub(crate) completed: usize,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) not_reached: Option<Reason>,
+}
+
+pub(crate) fn results(run: &Run) -> Vec<SituationResult> {
+    run.origin.family.iter().map(|planned| result(planned.clone(), &run.faults)).collect()
+}
+
+fn result(
+    PlannedSituation { name, summary, cases, obstacle }: PlannedSituation,
+    faults: &[Fault],
+) -> SituationResult {
+    let begun = Vec::from_iter(faults.iter().filter(|fault| fault.kind.strip_prefix(PREFIX) == Some(&name)));
+    let completed = begun.iter().filter(|fault| fault.reached(FaultPhase::Effect)).count();
+
+    let not_reached = match begun.first() {
+        _ if completed > 0 => None,
+        Some(case) => {
+            let detail = case.details(FaultPhase::Skipped) + &case.details(FaultPhase::Failed);
+            Some(Reason { cause: Cause::NotCompleted, detail })
+        }
+        None => obstacle.or_else(|| {
+            let detail = "use the next seed, a longer `--time-limit` or more `--situations`".to_owned();
+            Some(Reason { cause: Cause::NoTime, detail })
+        }),
+    };
+    SituationResult { name, summary, cases, begun: begun.len(), completed, not_reached }
+}
+
+/// `5 of 11 situations; no time: 2; not promised: 4`; `None` if the run was not meant to have any.
+pub(crate) fn words(results: &[SituationResult]) -> Option<String> {
+    let causes = Vec::from_iter(results.iter().filter_map(|one| Some(one.not_reached.as_ref()?.cause)));
+    let mut text = format!("{} of {} situations", results.len() - causes.len(), results.len());
+
+    for cause in distinct(causes.iter()) {
+        text += &format!("; {cause}: {}", causes.iter().filter(|other| *other == cause).count());
+    }
+    (!results.is_empty()).then_some(text)
+}

@@ -1,0 +1,80 @@
+//! Generated scenarios, and the steps that they are made of.
+
+use checker::RunOutcome;
+use history::{FaultPhase, RunEvent, ScheduledFault};
+use internal::situations::is_case;
+use serde_json::Value;
+
+use crate::common::{Folder, assert_has, has};
+
+const RUN: &str = "run raft --nodes 3 --workload register --rate 300 --seed 1";
+
+fn steps(dir: &Folder) -> String {
+    let detail = |event| match event {
+        RunEvent::Fault { detail, .. } => Some(detail + "\n"),
+        _ => None,
+    };
+    dir.events().into_iter().filter_map(detail).collect()
+}
+
+fn cases(dir: &Folder) -> Vec<ScheduledFault> {
+    dir.info().schedule.into_iter().filter(|fault| is_case(&fault.kind)).collect()
+}
+
+#[test]
+fn node_that_missed_a_change_is_asked_about_it() {
+    let dir = Folder::in_memory();
+    dir.write(
+        "stale.scenario",
+        "write keys; pick follower as F; isolate F; change keys; try ask F; sleep 1s",
+    );
+
+    // No worker uses this key.
+    let options = "--read-consistency local --keys k1000000000 --time-limit 20s --extend 0 --fail-fast";
+    let verdict =
+        dir.judged(RunOutcome::Violation, &format!("{RUN} --nemesis scenario:stale.scenario {options}"));
+    assert_has(&verdict.reason, &["k1000000000"]);
+}
+
+#[test]
+fn script_chooses_the_leader() {
+    let dir = Folder::in_memory();
+    let inject = if has("disks (FUSE)") { "inject slow-disk at n1" } else { "" };
+    let script =
+        format!("write keys; transfer to n1; elect n2; ask n2; heal links; transfer to n3; {inject}");
+    dir.write("leaders.scenario", &script);
+
+    dir.run(0, &format!("{RUN} --nemesis scenario:leaders.scenario --time-limit 7s --extend 90s"));
+    assert_has(&steps(&dir), &["elect n2: n2 leads", "ask n2: n2 served", "to n3: n3 leads", inject]);
+}
+
+#[test]
+fn cases_overlap_with_nothing_are_reported_and_are_repeated() {
+    let dir = Folder::in_memory();
+    let said =
+        dir.run(0, &format!("{RUN} --nemesis kill,partition --situations 70 --time-limit 14s --extend 90s"));
+    assert_has(&said, &["of 11 situations", "not requested: 3", "--situations 70"]);
+    assert_has(&dir.read("store/latest/report.html"), &["<strong>not requested</strong>"]);
+
+    let mut active = Vec::new();
+    let mut completed = 0;
+    for event in dir.events() {
+        let RunEvent::Fault { fault, kind, phase, .. } = event else { continue };
+        match phase {
+            FaultPhase::Injected => active.push((fault, is_case(&kind))),
+            FaultPhase::Healed => active.retain(|(other, _)| *other != fault),
+            FaultPhase::Effect if is_case(&kind) => completed += 1,
+            _ => {}
+        }
+        assert!(active.len() < 2 || active.iter().all(|(_, is_case)| !is_case), "{active:?}");
+    }
+
+    let metrics: Value = serde_json::from_str(&dir.read("store/latest/metrics.json")).unwrap();
+    let rows = metrics["situations"].as_array().unwrap();
+    assert!(completed > 0, "{}", steps(&dir));
+    assert_eq!(rows.iter().map(|row| row["completed"].as_u64().unwrap()).sum::<u64>(), completed);
+
+    let first = cases(&dir);
+    dir.run(0, "rerun store/latest");
+    assert_eq!(cases(&dir), first);
+}
