@@ -46,6 +46,12 @@ def join(ip: str) -> None:
 class Node:
     lock: int | None = None
     abstains_until = 0.0
+    lags_until = 0.0
+
+    def members(self, cluster: Path) -> str:
+        if BUG == "stale-list" and NAME == "n1" and time.monotonic() < self.lags_until:
+            return "n1 n2 n3"
+        return " ".join(member.name for member in cluster.glob("member-*"))
 
     def status(self, cluster: Path) -> str:
         if self.lock is None and time.monotonic() > self.abstains_until:
@@ -78,12 +84,16 @@ class Node:
             case ["status"]:
                 return self.status(cluster)
             case ["members"]:
-                return " ".join(member.name for member in cluster.glob("member-*"))
+                return self.members(cluster)
             case ["add", name]:
                 (cluster / f"member-{name}").touch()
                 return str(cluster)
             case ["remove", name]:
                 (cluster / f"member-{name}").unlink()
+                self.lags_until = time.monotonic() + 2
+            case ["announce", name]:
+                (SHARED / f"announced-{name}").touch()
+                return self.serve(cluster, ["add", name])
             case ["resign"] if self.lock:
                 os.close(self.lock)
                 self.lock = None

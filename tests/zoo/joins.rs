@@ -63,6 +63,15 @@ fn wiped_first_node_joins_and_creates_no_second_cluster() {
 }
 
 #[test]
+fn stale_list_of_one_node_does_not_replace_the_request_to_add_a_member() {
+    let dir = store(&[BY_ARGUMENT, STATUS, &MEMBERS.replace("/add/", "/announce/")]);
+    dir.write("replace.scenario", "remove n2 at n1; add n2");
+    dir.run(0, &format!("{RUN} --net links --nemesis scenario:replace.scenario --node-env BUG=stale-list"));
+
+    assert!(dir.join("announced-n2").exists());
+}
+
+#[test]
 fn requests_form_and_administer_a_cluster() {
     let keys = "first_start = ['--wait']
                 bootstrap_request = 'POST /init'

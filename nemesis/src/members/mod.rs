@@ -263,11 +263,28 @@ impl Member<'_> {
     async fn ask(self, operation: &Operation, asked: &NodeId) -> Reply<String> {
         if !matches!(operation, Operation::Promote(..)) {
             let members = self.cluster.members(asked).await?;
-            if members.contains(self.node) == matches!(operation, Operation::Add(..)) {
+            let is_listed = members.contains(self.node);
+            if is_listed == matches!(operation, Operation::Add(..)) && !self.is_disputed(is_listed).await {
                 return Ok(format!("{asked} lists {}", list(members)));
             }
         }
         Ok(format!("{asked} was asked: {}", operate(self.cluster, operation, asked).await?))
+    }
+
+    /// Whether a member of the majority contradicts a list. One that is not linearizable may be stale, or show a change
+    /// that will never be committed.
+    async fn is_disputed(self, is_listed: bool) -> bool {
+        let cluster = self.cluster;
+        if cluster.lists_linearizably() {
+            return false;
+        }
+
+        for other in self.askable(None).iter().filter(|other| !cluster.processes().is_away(other)) {
+            if cluster.members(other).await.is_ok_and(|members| members.contains(self.node) != is_listed) {
+                return true;
+            }
+        }
+        false
     }
 
     /// The nodes to ask about it: `at` if given; else those that reach a majority, and then those that may still be
