@@ -10,6 +10,7 @@
 
 mod metadata;
 mod requests;
+mod sync_threads;
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -26,6 +27,7 @@ use rustix::fs::{AtFlags, DirEntry, FallocateFlags, Mode, OFlags, RenameFlags};
 use rustix::io::Errno;
 
 pub(super) use self::metadata::{Attributes, NewEntry, Owner};
+use self::sync_threads::SyncThreads;
 use super::failure::{Failures, Operation, PROBE_FILE, Subject};
 use super::image;
 use super::inodes::{Inode, Inodes};
@@ -50,6 +52,7 @@ pub(super) struct DiskFilesystem {
     /// Open directories, as they were when they were last read from the beginning.
     listings: Mutex<HashMap<u64, Vec<DirEntry>>>,
     next_listing: AtomicU64,
+    sync_threads: SyncThreads,
 }
 
 impl DiskFilesystem {
@@ -60,6 +63,7 @@ impl DiskFilesystem {
             purpose: Purpose::Faults,
             listings: Mutex::default(),
             next_listing: AtomicU64::new(1),
+            sync_threads: SyncThreads::default(),
         }
     }
 

@@ -58,7 +58,7 @@ impl Inode {
 
     /// Keeps the descriptor that has created the file. It can write even if the mode of the file forbids that.
     pub(super) fn created_by(&self, file: OwnedFd) {
-        self.file.get_or_init(|| file.into());
+        self.file.get_or_init(|| without_readahead(file.into()));
     }
 
     pub(super) fn stat(&self) -> io::Result<Stat> {
@@ -76,7 +76,7 @@ impl Inode {
             return Ok(file);
         }
         let file = self.open_writable().or_else(|_| File::open(self.path()))?;
-        Ok(self.file.get_or_init(|| file))
+        Ok(self.file.get_or_init(|| without_readahead(file)))
     }
 
     /// A read-only file is still written through the descriptor that has created it, and by a power failure.
@@ -319,6 +319,12 @@ impl Inodes {
     pub(super) fn images(&self) -> Vec<(u64, SharedImage)> {
         self.table.lock().known.iter().map(|(number, known)| (*number, Arc::clone(&known.image))).collect()
     }
+}
+
+/// A page is read before it is overwritten. In a preallocated log the kernel would read ahead megabytes of zeros.
+fn without_readahead(file: File) -> File {
+    let _only_advice = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Random);
+    file
 }
 
 pub(super) fn kind(kind: rustix::fs::FileType) -> FileType {

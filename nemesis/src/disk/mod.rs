@@ -132,6 +132,8 @@ impl Disk {
         filesystem.purpose = self.purpose.lock().clone();
         let mounted = guardian.mount(&self.mount_point, self.by_helper).await;
         let (device, by) = mounted.map_err(|source| self.mount_error(source))?;
+        return_large_buffers();
+
         // A separate thread serves the kernel. The mount has already decided which accounts can use the disk.
         let serve = || Session::from_fd(filesystem, device, SessionACL::All, Config::default())?.spawn();
         let session = blocking(serve).await.map_err(|source| self.io(source))?;
@@ -243,6 +245,18 @@ pub(crate) async fn blocking<T: Send + 'static>(
     let slot = Arc::clone(&result);
     spawn_blocking(Box::new(move || *slot.lock() = Some(work())) as Box<dyn FnOnce() + Send>).await?;
     result.lock().take().expect("invariant: the task has ended")
+}
+
+/// `fuser` allocates 16 MiB for each mount, and touches little of it. After the first `free`, glibc would take such
+/// blocks from its arenas, where they are zeroed and stay resident; see `M_MMAP_THRESHOLD` in `mallopt(3)`.
+#[allow(unsafe_code, reason = "mallopt has no safe wrapper")]
+fn return_large_buffers() {
+    // SAFETY: the calls take the lock of the allocator, and only change where later blocks come from.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 4 << 20);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
+    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::thread;
 use std::time::{Duration, SystemTime};
 
 use fuser::{
@@ -97,7 +96,7 @@ impl DiskFilesystem {
         };
         let record_end = self.log().map(|log| log.sync_began(request.pid(), number.0, data_only));
 
-        thread::spawn(move || match finish() {
+        self.sync_threads.run(move || match finish() {
             Ok(()) => {
                 if let Some(record_end) = record_end {
                     record_end();

@@ -80,8 +80,6 @@ impl Program {
 impl DiskRecorder {
     /// Records the disks of all nodes that have one. None may have been mounted yet.
     pub fn attach(processes: &Processes, clock: Clock) -> io::Result<Self> {
-        return_large_buffers();
-
         let with_disk = |node: NodeId| processes.disk(&node).map(|disk| (node, disk));
         Self::of_disks(processes.nodes().into_iter().filter_map(with_disk).collect(), clock)
     }
@@ -161,18 +159,6 @@ impl DiskRecorder {
             end: log.clock.now(),
             bytes: log.bytes,
         })
-    }
-}
-
-/// `fuser` allocates 16 MiB for each mount, and touches little of it. After the first `free`, glibc would take such
-/// blocks from its arenas, where they are zeroed and stay resident; see `M_MMAP_THRESHOLD` in `mallopt(3)`.
-#[allow(unsafe_code, reason = "mallopt has no safe wrapper")]
-fn return_large_buffers() {
-    // SAFETY: the calls take the lock of the allocator, and only change where later blocks come from.
-    #[cfg(target_env = "gnu")]
-    unsafe {
-        libc::mallopt(libc::M_MMAP_THRESHOLD, 4 << 20);
-        libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
     }
 }
 
