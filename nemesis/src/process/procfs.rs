@@ -6,11 +6,13 @@
 //! a signal or waits for a child, except [`Identity::signal`].
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::fs;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufRead, BufReader};
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -18,6 +20,7 @@ use history::NodeId;
 use procfs::net::{TcpNetEntries, TcpNetEntry};
 use procfs::process::{Limit, LimitValue, Limits, MMapPath, MemoryMaps, Stat, StatFlags, Status};
 use procfs::{FromRead, FromReadSI};
+use rustix::fs::{Dir, DirEntry, readlinkat};
 use rustix::process::{Pid, PidfdFlags, Rlimit, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
@@ -201,8 +204,23 @@ pub(crate) fn task_states(pid: i32) -> Vec<char> {
 /// The inodes of all sockets that a process has open; empty when its descriptors cannot be read. Proxies ask
 /// for each connection, and `Process::fd` of the crate makes four system calls for a descriptor instead of one.
 pub(crate) fn sockets(pid: i32) -> BTreeSet<u64> {
-    let inode = |target: &str| target.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok();
-    open_files(pid).iter().filter_map(|(_, target)| inode(target.to_str()?)).collect()
+    open_files(pid).iter().filter_map(|(_, target)| socket_inode(target)).collect()
+}
+
+/// The descriptor by which a process holds a socket.
+pub(crate) fn descriptor_of_socket(pid: i32, inode: u64) -> Option<i32> {
+    let (descriptor, _) =
+        open_files(pid).into_iter().find(|(_, target)| socket_inode(target) == Some(inode))?;
+    Some(descriptor)
+}
+
+/// The inode of the socket behind one descriptor.
+pub(crate) fn socket_at(pid: i32, descriptor: i32) -> Option<u64> {
+    socket_inode(&fs::read_link(format!("/proc/{pid}/fd/{descriptor}")).ok()?)
+}
+
+fn socket_inode(target: &Path) -> Option<u64> {
+    target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
 }
 
 /// The descriptors of a process, with what they refer to; empty when they cannot be read.
@@ -217,12 +235,15 @@ pub fn open_files(pid: i32) -> Vec<(i32, PathBuf)> {
 }
 
 fn read_descriptors(pid: i32) -> Vec<(i32, PathBuf)> {
-    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    let open_file = |descriptor: fs::DirEntry| {
-        let number = descriptor.file_name().to_str()?.parse().ok()?;
-        Some((number, fs::read_link(descriptor.path()).ok()?))
+    let Ok(folder) = fs::File::open(format!("/proc/{pid}/fd")) else { return Vec::new() };
+
+    // Resolving the whole path for each descriptor would take longer than reading its link.
+    let open_file = |descriptor: DirEntry| {
+        let number = descriptor.file_name().to_str().ok()?.parse().ok()?;
+        let target = readlinkat(&folder, descriptor.file_name(), Vec::new()).ok()?;
+        Some((number, OsString::from_vec(target.into_bytes()).into()))
     };
-    descriptors.filter_map(open_file).collect()
+    Dir::read_from(&folder).into_iter().flatten().map_while(Result::ok).filter_map(open_file).collect()
 }
 
 /// The inodes of the TCP sockets that accept connections to an address, in the network of a process.

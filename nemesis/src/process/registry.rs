@@ -9,13 +9,15 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use history::NodeId;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use crate::Endpoint;
 use crate::process::procfs::{self, Identity};
 
 /// Neither a pid nor a session.
 const NO_PROCESS: i32 = -1;
+/// The number of descriptors that are tried before a scan.
+const RECENT_DESCRIPTORS: usize = 48;
 
 /// The shared table. Clones refer to the same table.
 #[derive(Debug, Clone, Default)]
@@ -23,6 +25,8 @@ pub struct Registry {
     /// The process that adopts orphans of nodes; 0 if there is none.
     guardian: i32,
     mains: Arc<RwLock<Vec<(NodeId, i32)>>>,
+    /// The pids and descriptors at which sockets were found, the latest first.
+    recent: Arc<Mutex<Vec<(i32, i32)>>>,
 }
 
 impl Registry {
@@ -48,13 +52,36 @@ impl Registry {
         let mains = self.mains.read().clone();
 
         let has_holder = |main: i32| procfs::descendants(main).iter().any(|process| holds(process.pid));
-        let by_main = mains.iter().find(|(_, main)| holds(*main));
+        let by_main = self.holder_among(&mains, inode);
         if let Some((node, _)) = by_main.or_else(|| mains.iter().find(|(_, main)| has_holder(*main))) {
             return Some(node.clone());
         }
 
         // The search for adopted processes compares each child of the guardian with each node.
         self.sockets().find(|(socket, _)| *socket == inode).map(|(_, node)| node)
+    }
+
+    /// The main process that holds a socket. A new socket gets the lowest free descriptor, so a node that keeps
+    /// reconnecting uses the same few.
+    fn holder_among<'a>(&self, mains: &'a [(NodeId, i32)], inode: u64) -> Option<&'a (NodeId, i32)> {
+        let main_with = |pid: i32| mains.iter().find(|(_, main)| *main == pid);
+        let mut recent = self.recent.lock().clone();
+        recent.retain(|(pid, _)| main_with(*pid).is_some());
+
+        let is_there = |&(pid, descriptor): &(i32, i32)| procfs::socket_at(pid, descriptor) == Some(inode);
+        let scan = || {
+            // A node opens several connections at once, so the latest holder is the most likely one.
+            let mut pids = Vec::from_iter(mains.iter().map(|(_, main)| *main));
+            pids.sort_by_key(|pid| recent.first().is_none_or(|(latest, _)| latest != pid));
+            pids.into_iter().find_map(|pid| Some((pid, procfs::descriptor_of_socket(pid, inode)?)))
+        };
+        let found @ (pid, _) = recent.iter().copied().find(is_there).or_else(scan)?;
+
+        recent.retain(|other| *other != found);
+        recent.insert(0, found);
+        recent.truncate(RECENT_DESCRIPTORS);
+        *self.recent.lock() = recent;
+        main_with(pid)
     }
 
     /// Whether a program that the harness started itself holds a socket, such as `init` or a client program.
@@ -137,6 +164,21 @@ mod tests {
             drop(connection);
             guardian.wait().unwrap();
         }
+    }
+
+    #[test]
+    fn recent_descriptor_counts_only_for_its_present_socket_and_node() {
+        let (first, second) = UnixStream::pair().unwrap();
+        let [old, new] = [&first, &second].map(|socket| rustix::fs::fstat(socket).unwrap().st_ino);
+        let mains = [(NodeId::numbered(1), procfs::own_pid())];
+        let registry = Registry::default();
+        assert_eq!(registry.holder_among(&mains, old), Some(&mains[0]));
+
+        let mut descriptor = OwnedFd::from(first);
+        rustix::io::dup3(second, &mut descriptor, rustix::io::DupFlags::CLOEXEC).unwrap();
+        assert_eq!(registry.holder_among(&mains, old), None);
+        assert_eq!(registry.holder_among(&mains, new), Some(&mains[0]));
+        assert_eq!(registry.holder_among(&[], new), None);
     }
 
     #[test]
