@@ -9,6 +9,7 @@
 //! backlog) have inode 0.
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd};
 
@@ -206,10 +207,9 @@ fn ask(socket: &OwnedFd, request: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 fn receive(socket: &OwnedFd) -> io::Result<Vec<u8>> {
-    let mut datagram = vec![0; DATAGRAM_BYTES];
-    let (_, length) = recv(socket, &mut datagram[..], RecvFlags::empty())?;
-    datagram.truncate(length);
-    Ok(datagram)
+    let mut buffer = [MaybeUninit::<u8>::uninit(); DATAGRAM_BYTES];
+    let ((datagram, _unused), _length) = recv(socket, &mut buffer, RecvFlags::empty())?;
+    Ok(datagram.to_vec())
 }
 
 /// The messages of a datagram: type and body.

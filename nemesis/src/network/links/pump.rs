@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use history::Framing;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -129,12 +130,25 @@ impl Pump {
         mut source: impl AsyncRead + Unpin,
         mut destination: impl AsyncWrite + Unpin,
     ) -> Result<PumpEnd, Reset> {
-        let mut buffer = vec![0; READ_BYTES];
+        let mut buffer = Vec::with_capacity(READ_BYTES);
         loop {
             let rule = *self.view.rule.borrow_and_update();
             self.take_due_messages(rule);
             self.count_held(rule);
             let front = self.front(rule);
+
+            // A socket nearly always has room, which saves subscribing to all other events.
+            if matches!(front, Front::Due)
+                && let Some(wrote) =
+                    write_front(&mut self.queue, self.quantum, &mut destination).now_or_never()
+            {
+                match self.wrote(wrote) {
+                    Some(end) => return end,
+                    None => continue,
+                }
+            }
+
+            buffer.clear();
             let next = self.next_time(&front);
             let reads = !self.source_ended && self.waiting_bytes() < queue_limit(rule);
             tokio::select! {
@@ -150,13 +164,13 @@ impl Pump {
                         return end;
                     }
                 }
-                () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
-                read = source.read(&mut buffer), if reads => {
+                () = async { sleep_until(next.unwrap_or_else(Instant::now)).await }, if next.is_some() => {}
+                read = source.read_buf(&mut buffer), if reads => {
                     // The rule may have changed since its branch was polled, and before these bytes were sent.
                     let rule = *self.view.rule.borrow();
                     match read {
                         Ok(0) => self.end(Piece::End, rule),
-                        Ok(count) => self.take(&buffer[..count], rule),
+                        Ok(_) => self.take(&buffer, rule),
                         Err(_) => self.end(Piece::Reset, rule),
                     }
                 }
@@ -165,8 +179,8 @@ impl Pump {
     }
 
     fn front(&mut self, rule: Rule) -> Front {
-        let now = Instant::now();
         let Some(front) = self.queue.front().filter(|_| !rule.held) else { return Front::Nothing };
+        let now = Instant::now();
         if let Some(at) = front.release.filter(|at| *at > now) {
             return Front::Later(at);
         }
