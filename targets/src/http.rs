@@ -40,8 +40,9 @@ pub(crate) fn builder(timeout: Duration) -> ClientBuilder {
 /// # Errors
 /// When there was no whole answer.
 pub async fn send(request: RequestBuilder) -> reqwest::Result<Answer> {
-    let response = request.send().await?;
-    let (status, headers) = (response.status().as_u16(), response.headers().clone());
+    let mut response = request.send().await?;
+    let status = response.status().as_u16();
+    let headers = std::mem::take(response.headers_mut());
     Ok(Answer { status, headers, body: response.bytes().await?.to_vec() })
 }
 

@@ -53,7 +53,7 @@ pub(crate) fn run(plan: Plan) -> anyhow::Result<u8> {
     let _cluster_lock = cluster_lock::acquire(&*plan.target, &Progress::new(), &interrupted)?;
     let directory = tempfile::Builder::new().prefix("shakedown-try-").tempdir();
     let directory = directory.context("cannot create a directory for the nodes")?;
-    let runtime = super::runtime(target.properties().clients.is_concurrent)?;
+    let runtime = super::runtime(target.properties().clients.is_concurrent, 0.0)?;
     let result = runtime.block_on(with_cluster(plan, target, &binaries, directory.path(), interrupted));
     drop(runtime);
     if !matches!(result, Ok(exit::VALID | exit::INTERRUPTED)) {

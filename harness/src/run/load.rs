@@ -424,12 +424,12 @@ impl Alarm {
         let it_value = Timespec::try_from(left.max(Duration::from_nanos(1))).map_err(io::Error::other)?;
         let once = Itimerspec { it_interval: Timespec::default(), it_value };
         timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::empty(), &once)?;
+
+        // Readiness is edge-triggered, so the timer need not be read. It may be left over from a cancelled wait.
         loop {
-            let mut ready = self.0.readable().await?;
-            let expirations =
-                ready.try_io(|timer| Ok(rustix::io::read(timer, &mut [0_u8; size_of::<u64>()])?));
-            if let Ok(read) = expirations {
-                return read.map(drop);
+            self.0.readable().await?.clear_ready();
+            if Instant::now() >= moment {
+                return Ok(());
             }
         }
     }

@@ -26,7 +26,7 @@ const SHOWN_LINES: usize = 5;
 
 /// The files that a node writes itself, each with its pattern.
 fn own(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<(String, PathBuf)> {
-    let Some(server) = server else { return Vec::new() };
+    let Some(server) = server.filter(|server| !server.log_patterns().is_empty()) else { return Vec::new() };
     let directory = paths.node(node);
     let [data, disk] = files::DATA_FOLDERS.map(|folder| directory.join(folder));
 

@@ -111,7 +111,7 @@ fn run(
 ) -> anyhow::Result<Executed> {
     // The lock outlives the runtime, so that no task uses the cluster when the next run gets it.
     let _cluster_lock = cluster_lock::acquire(&*plan.target, progress, interrupted)?;
-    let runtime = runtime(plan.target.properties().clients.is_concurrent)?;
+    let runtime = runtime(plan.target.properties().clients.is_concurrent, plan.rate)?;
     let (open, record) = runtime.block_on(record::begin(plan, binaries, store))?;
 
     let nodes = count(plan.nodes.len(), "node");
@@ -145,11 +145,17 @@ fn run(
     Ok(Executed { open, info: record.info, unrecorded })
 }
 
-/// The runtime of clients, links and nemesis. If one program serves all clients, its answers wake many tasks at once, and sharing them
-/// out between threads takes longer than they do.
-fn runtime(has_concurrent_program: bool) -> anyhow::Result<tokio::runtime::Runtime> {
+/// The runtime of clients, links and nemesis, for a load of `rate` operations per second; 0 is unlimited.
+///
+/// Two threads keep waking each other, so only a heavy load gets a second one. If one program serves all clients, its answers wake
+/// many tasks at once, and sharing them out between threads takes longer than they do.
+fn runtime(has_concurrent_program: bool, rate: f64) -> anyhow::Result<tokio::runtime::Runtime> {
+    /// In operations per second.
+    const ONE_THREAD_RATE: f64 = 1000.0;
+
+    let is_heavy = rate == 0.0 || rate > ONE_THREAD_RATE;
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(if has_concurrent_program { 1 } else { 2 }).enable_all();
+    builder.worker_threads(if is_heavy && !has_concurrent_program { 2 } else { 1 }).enable_all();
     builder.build().context("cannot start the runtime")
 }
 

@@ -72,7 +72,8 @@ pub(crate) fn main(args: &Args) -> anyhow::Result<u8> {
 fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nanos)> {
     fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
     let programs = programs(&args.program, dir)?;
-    super::runtime(programs.as_ref().is_some_and(ClientPrograms::are_concurrent))?.block_on(async {
+    let is_concurrent = programs.as_ref().is_some_and(ClientPrograms::are_concurrent);
+    super::runtime(is_concurrent, args.rate)?.block_on(async {
         if let Some(programs) = &programs {
             let prepared = programs.prepare(&NodeId::numbered(1), args.clients as usize).await;
             prepared.map_err(anyhow::Error::msg)?;
@@ -137,7 +138,7 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
 
 /// Performs the requests of the first client in a loop, with two timestamps for each.
 fn bare(clients: u32, time: Duration) -> anyhow::Result<(u64, Nanos)> {
-    super::runtime(false)?.block_on(async {
+    super::runtime(false, 0.0)?.block_on(async {
         let (clock, mut client, observed) = (Clock::start(), Ready, Observed::default());
         let (end, mut in_requests) = (Nanos::from(time), Nanos(0));
         for i in 0.. {

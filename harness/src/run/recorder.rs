@@ -25,7 +25,7 @@ const QUEUE_RECORDS: usize = 1 << 16;
 const BATCH_RECORDS: usize = 1 << 10;
 /// The pause after a smaller batch. A client that sends to a waiting recorder has to wake it, which takes longer than the rest of
 /// a short operation.
-const BATCH_PAUSE: Duration = Duration::from_millis(1);
+const BATCH_PAUSE: Duration = Duration::from_millis(20);
 
 enum Record {
     Client(Event),
