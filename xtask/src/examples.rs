@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
+use crate::bench::mistakes;
 use crate::bounded;
 use crate::files::entries;
 use crate::process::execute;
@@ -41,13 +42,19 @@ pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
 }
 
 /// Checks the format of the programs in Go, and lints the examples. The program of dqlite needs a library for that.
+/// The server with mistakes is linted and tested.
 pub(crate) fn check_go(root: &Path) -> anyhow::Result<()> {
-    let difference =
-        bounded::printed(Command::new("gofmt").args(["-d", "examples", SYSTEMS]).current_dir(root))?;
+    let difference = bounded::printed(
+        Command::new("gofmt").args(["-d", "examples", SYSTEMS, mistakes::FOLDER]).current_dir(root),
+    )?;
     ensure!(difference.is_empty(), "gofmt -d:\n{difference}");
 
     for module in entries(&root.join("examples"))?.iter().filter(|folder| folder.join("go.mod").exists()) {
         execute(Command::new("go").args(["vet", "./..."]).current_dir(module))?;
+    }
+
+    for task in ["vet", "test"] {
+        execute(Command::new("go").args([task, "./..."]).current_dir(root.join(mistakes::FOLDER)))?;
     }
     Ok(())
 }

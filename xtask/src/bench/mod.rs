@@ -6,6 +6,7 @@
 pub(crate) mod checker;
 pub(crate) mod crashes;
 pub(crate) mod logs;
+pub(crate) mod mistakes;
 pub(crate) mod nemesis;
 pub(crate) mod node;
 pub(crate) mod recorder;
@@ -25,9 +26,9 @@ use crate::bounded::watched;
 
 const OBSERVATION_PAUSE: Duration = Duration::from_millis(100);
 
-/// Runs a benchmark, always in an optimized build.
+/// Runs a benchmark, in an optimized build. `mistakes` needs none: it only waits for other programs.
 pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
-    if cfg!(debug_assertions) {
+    if cfg!(debug_assertions) && !matches!(benchmark, Benchmark::Mistakes(_)) {
         let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         command.args(["run", "--release", "--quiet", "--package", "xtask", "--manifest-path"]);
         // Not from the root: paths on the command line are relative to the current directory.
@@ -42,6 +43,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
         Benchmark::Transactions(arguments) => transactions::run(root, arguments),
         Benchmark::Logs(arguments) => logs::run(root, arguments),
         Benchmark::Crashes(arguments) => crashes::run(root, arguments),
+        Benchmark::Mistakes(arguments) => mistakes::run(root, arguments),
         Benchmark::Clients => recorder::run_clients(root),
         Benchmark::Recorder(arguments) => recorder::run(root, arguments),
     }
