@@ -87,7 +87,7 @@ impl<P, R> Call<P, R> {
 ///
 /// # Errors
 /// When it is not one of the object's.
-#[inline]
+#[inline(always)]
 pub(crate) fn call_of<O: Object>(
     object: &O,
     operations: &Operations,
@@ -113,8 +113,12 @@ pub(crate) fn calls_of<O: Object>(object: &O, operations: &Operations, positions
             black_box((operations.call(at), operations.ret(at), operations.outcome(at)));
             black_box((operations.function(at), operations.input(at), operations.output(at)));
         }
-        let call = |at| call_of(object, operations, at).expect("invariant: `split` has translated it");
-        calls.extend(positions.filter_map(call));
+        for at in positions {
+            if let Some(call) = call_of(object, operations, at).expect("invariant: `split` has translated it")
+            {
+                calls.push(call);
+            }
+        }
     }
     calls
 }

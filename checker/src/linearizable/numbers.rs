@@ -136,7 +136,8 @@ const FEW: usize = 1000;
 pub(crate) fn as_returned<P, R>(calls: &[Call<P, R>]) -> impl Iterator<Item = &Call<P, R>> {
     // With pairs, one sorting routine serves all objects.
     let certain = (0..calls.len()).filter(|at| calls[*at].is_certain());
-    let mut returned: Vec<_> = certain.map(|at| (calls[at].end_or_never(), at)).collect();
+    let mut returned = Vec::with_capacity(calls.len());
+    returned.extend(certain.map(|at| (calls[at].end_or_never(), at)));
     returned.sort();
     returned.into_iter().map(|(_, at)| &calls[at])
 }

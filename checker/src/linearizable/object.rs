@@ -57,6 +57,9 @@ pub(crate) trait Object: Sync {
     fn parse(&self, row: &Row) -> Parsed<Self>;
 
     /// The input of an operation and, when its outcome is `ok`, its output.
+    ///
+    /// This and [`Self::parse`] are inlined, because passing their results through memory takes longer than they do.
+    #[inline(always)]
     fn translate(&self, operations: &Operations, at: usize) -> Result<Step<Self>, CheckError> {
         let row = Row::new(operations, at);
         let (op, ret) = self.parse(&row)?;
@@ -295,6 +298,7 @@ pub(crate) fn unknown_function(
 }
 
 /// The name of the function of an operation.
+#[inline]
 pub(crate) fn function(operations: &Operations, at: usize) -> &str {
     operations.names().get(operations.function(at)).unwrap_or_default()
 }

@@ -88,9 +88,15 @@ pub(crate) fn split(object: &dyn Numbered, operations: &Operations) -> Result<Ve
     keys.sort_by_key(|(key, _)| operations.names().get(*key));
     let with_part = |at: u32| (parts.get(at as usize).copied().unwrap_or_default(), at);
     let mut partitions = Vec::new();
-    for (key, positions) in keys {
+    for (key, mut positions) in keys {
+        if parts.is_empty() {
+            positions.shrink_to_fit();
+            partitions.push(Partition { key, positions });
+            continue;
+        }
+
         let mut all: Vec<(ValueId, u32)> = positions.into_iter().map(with_part).collect();
-        all.sort_unstable();
+        all.sort_unstable_by_key(|(part, at)| u64::from(part.0) << u32::BITS | u64::from(*at));
         partitions.extend(
             all.chunk_by(|a, b| a.0 == b.0)
                 .map(|same| Partition { key, positions: same.iter().map(|(_, at)| *at).collect() }),

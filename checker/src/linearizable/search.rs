@@ -15,7 +15,7 @@ use super::bits::Bits;
 use super::numbers::{Numbered, NumberedCall, State};
 use super::problem::{Event, Problem};
 use super::successors::Successors;
-use super::window::{Configuration, Window};
+use super::window::{Candidate, Configuration, Window};
 use crate::meter::{Limit, Meter};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,6 +172,18 @@ impl<'a, B: Bits> Search<'a, B> {
         configuration: Configuration<B>,
         reach: u32,
     ) -> Result<Option<Configuration<B>>, Limit> {
+        // Without a choice there are no sequences to compare.
+        let returning = Candidate::Slot(event.place);
+        let is_required = !configuration.masks.optional.has(event.place);
+        if is_required && self.window.candidates(&configuration).eq([returning]) {
+            self.spent.steps += 2;
+            let Some(mut next) = self.window.linearize(&configuration, returning) else { return Ok(None) };
+
+            self.window.advance();
+            next.masks.forget(event.place);
+            return Ok(self.visited.insert(&self.window, &next).then_some(next));
+        }
+
         if self.extend(event.place, &configuration, reach)? {
             self.branches.push(Branch { at: self.window.at, configuration, reach: reach + 1 });
         }

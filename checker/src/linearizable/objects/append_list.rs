@@ -40,6 +40,7 @@ impl Object for AppendListObject<'_> {
         size_of_val(&*state.0)
     }
 
+    #[inline(always)]
     fn parse(&self, row: &Row) -> Parsed<Self> {
         let list = if row.output.is_absent() { Some(&[][..]) } else { row.values.list(row.output) };
         let read = || list.map(|list| AppendListRet::Read(list.to_vec())).ok_or("a list of elements");

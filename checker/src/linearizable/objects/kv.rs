@@ -29,6 +29,7 @@ pub(crate) const FUNCTIONS: [&str; 5] = ["get", "put", "append", "cas", "delete"
 
 impl Input {
     /// The meaning of a recorded operation, given its function and all [`FUNCTIONS`], either as names or as ids.
+    #[inline(always)]
     pub(crate) fn parse<F: PartialEq>(
         row: &Row,
         function: F,
@@ -101,6 +102,36 @@ impl<'a> KvObject<'a> {
         }
     }
 
+    /// Turns the pending puts and appends whose string is part of no observed one into the same put, so that the search
+    /// only counts them. After any of them the key differs from every observed string until it is overwritten.
+    fn equate_unobserved(&self, calls: &mut [KvCall]) {
+        let pending_string = |call: &KvCall| match call.op {
+            Input::Put(id) | Input::Append(id) if call.end().is_none() => Some(id),
+            _ => None,
+        };
+        let pending = calls.iter().filter_map(pending_string).count();
+        if pending < 2 {
+            return;
+        }
+
+        let observed = || calls.iter().filter_map(observes).filter_map(|id| self.values.str(id));
+        let bytes: usize = observed().map(str::len).sum();
+        if bytes > JOINED_BYTES_PER_CALL * calls.len() || bytes * pending > MAX_SEARCHED_BYTES {
+            return;
+        }
+
+        // A match across two strings only leaves a call as it is.
+        let joined: String = observed().collect();
+        let is_unobserved =
+            |id: &ValueId| self.values.str(*id).is_some_and(|string| !joined.contains(string));
+        let mut first = None;
+        for call in calls {
+            if let Some(id) = pending_string(call).filter(is_unobserved) {
+                call.op = Input::Put(*first.get_or_insert(id));
+            }
+        }
+    }
+
     fn suffix(&self, call: &KvCall) -> Option<&[u8]> {
         match call.op {
             Input::Append(id) => self.values.str(id).map(str::as_bytes),
@@ -108,6 +139,10 @@ impl<'a> KvObject<'a> {
         }
     }
 }
+
+/// The limits of [`KvObject::equate_unobserved`] for memory and time, which no meter sees.
+const JOINED_BYTES_PER_CALL: usize = 32;
+const MAX_SEARCHED_BYTES: usize = 32 << 20;
 
 /// The maximum number of initial states when earlier operations are left out.
 const MAX_STARTS: usize = 64;
@@ -168,6 +203,7 @@ impl Object for KvObject<'_> {
         }
     }
 
+    #[inline(always)]
     fn parse(&self, row: &Row) -> Parsed<Self> {
         Input::parse(row, Some(row.operations.function(row.at)), self.functions, |id| self.texts.is_text(id))
     }
@@ -222,6 +258,11 @@ impl Object for KvObject<'_> {
         }
         let mut removable = self.removable(calls).into_iter();
         calls.retain(|call| removable.next() != Some(Removal::Alone) || call.is_certain());
+
+        // A shortcut would quote the changed calls in its proof, and needs their values to be unique.
+        if calls.iter().any(|call| call.is_certain() && as_register(call).is_none()) {
+            self.equate_unobserved(calls);
+        }
     }
 
     /// A history of only gets, puts and compare-and-sets is that of a register.
@@ -301,13 +342,22 @@ type SortKey<'a> = (u64, &'a [u8]);
 impl<'a> Texts<'a> {
     /// The strings of a history in which some values are observed.
     fn new(values: &'a Values, is_observed: &[bool]) -> Self {
-        let strings = || (0..values.len()).map(|id| values.str(ValueId(id as u32)).map(str::as_bytes));
-        let observed = strings().zip(is_observed).filter(|(_, is_observed)| **is_observed);
-        let mut observed: Vec<SortKey<'_>> =
-            observed.filter_map(|(string, _)| string.map(|string| (head(string), string))).collect();
-        observed.sort_unstable();
-        let mut object = Self { observed, texts: Vec::new() };
-        object.texts = strings().map(|string| string.map(|string| object.text(string))).collect();
+        let with_key = |id: usize| {
+            let string = values.str(ValueId(id as u32))?.as_bytes();
+            Some(((head(string), string), id))
+        };
+        let mut strings: Vec<(SortKey<'_>, usize)> = (0..values.len()).filter_map(with_key).collect();
+        strings.sort_unstable_by_key(|((head, _), _)| *head);
+        strings.chunk_by_mut(|((one, _), _), ((other, _), _)| one == other).for_each(<[_]>::sort_unstable);
+
+        let observed = strings.iter().filter(|(_, id)| is_observed[*id]).map(|(key, _)| *key).collect();
+        let mut object = Self { observed, texts: vec![None; values.len()] };
+
+        let mut smaller = 0;
+        for ((_, string), id) in strings {
+            object.texts[id] = Some(object.text_at(smaller, string));
+            smaller += usize::from(is_observed[id]);
+        }
         object
     }
 
@@ -320,7 +370,11 @@ impl<'a> Texts<'a> {
     /// The state of a key that holds a string.
     fn text(&self, string: &[u8]) -> Text {
         let headed = (head(string), string);
-        let of = self.observed.partition_point(|observed| *observed < headed);
+        self.text_at(self.observed.partition_point(|observed| *observed < headed), string)
+    }
+
+    /// The same, given the number of observed strings that are smaller.
+    fn text_at(&self, of: usize, string: &[u8]) -> Text {
         match self.observed.get(of) {
             Some((_, observed)) if observed.starts_with(string) => {
                 Text::Beginning { of: of as u32, len: string.len() as u32 }

@@ -31,6 +31,7 @@ impl RegisterObject<'_> {
 impl Object for RegisterObject<'_> {
     specified_by!(Register);
 
+    #[inline(always)]
     fn parse(&self, row: &Row) -> Parsed<Self> {
         Ok(match row.function() {
             "read" => (RegisterOp::Read, Ok(RegisterRet::Read(row.output))),

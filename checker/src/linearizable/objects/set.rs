@@ -45,6 +45,7 @@ impl Object for SetObject<'_> {
         size_of_val(&*state.0)
     }
 
+    #[inline(always)]
     fn parse(&self, row: &Row) -> Parsed<Self> {
         let Row { input, output, values, .. } = *row;
         let contained = || values.bool(output).map(SetRet::Contained).ok_or("true or false");

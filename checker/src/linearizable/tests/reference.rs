@@ -208,3 +208,28 @@ fn generated_histories_are_valid_unless_a_violation_is_asked_for() {
         }
     });
 }
+
+/// Each mismatch needs a pending write of its own, and the read needs those whose strings it contains.
+#[test]
+fn pending_writes_of_unobserved_strings_keep_their_effects() {
+    for (read, unused_writes) in [("a", 3), ("ax", 2), ("y", 2), ("yz", 1), ("azx", 1), ("yxz", 0)] {
+        for mismatches in 0..=4 {
+            let mut operations = vec![
+                json!(["append", "a"]),
+                json!(["append", "x", "?"]),
+                json!(["put", "y", "?"]),
+                json!(["append", "z", "?"]),
+                json!(["get", null, read]),
+            ];
+            for _ in 0..mismatches {
+                operations.extend([json!(["put", "b"]), json!(["cas", ["b", "c"], false])]);
+            }
+
+            let history = sequence(operations.into()).history();
+            let outcome = linearizable(Spec::Kv, &history, &Budget::default()).unwrap().result.outcome;
+            let expected =
+                if mismatches <= unused_writes { CheckOutcome::Valid } else { CheckOutcome::Violation };
+            assert_eq!(outcome, expected, "{read} with {mismatches} mismatches");
+        }
+    }
+}
