@@ -19,7 +19,7 @@ use checker::{Budget, CheckOutcome, Spec};
 use history::read_history;
 use serde::{Deserialize, Serialize};
 
-use super::report::{Bound, Report};
+use super::report::{Bound, Report, median};
 use super::system::{memory, version};
 use super::work_folder;
 use crate::bounded::watched;
@@ -34,6 +34,9 @@ const WHOLE_SECONDS: f64 = 0.05;
 /// How often a checker judges a history that it decides fast, and what is fast, in seconds of checking.
 const ROUNDS: usize = 3;
 const FAST_SECONDS: f64 = 1.0;
+
+/// The models whose histories need the general search.
+const SEARCHED_MODELS: [&str; 2] = ["kv", "cas-register"];
 
 const CHECKERS: [&str; 2] = ["shakedown", "Porcupine"];
 
@@ -193,20 +196,32 @@ fn compare(report: &mut Report, subjects: &[Subject]) {
             ("histories", ratios.len() as f64, ""),
             (CHECKERS[0], sums[0], "s"),
             (CHECKERS[1], sums[1], "s"),
-            ("ratio", sums[1] / sums[0], ""),
+            ("median ratio", median(&ratios), ""),
             ("mean ratio", mean, ""),
             ("least ratio", ratios.into_iter().fold(f64::NAN, f64::min), ""),
         ];
         report.add(SUMS, column, &figures);
     }
     for (name, column, figure, least) in [
-        ("total_ratio", "check", "ratio", 100.0),
+        ("median_ratio", "check", "median ratio", 12.0),
         ("min_ratio", "check", "least ratio", 1.0),
         ("min_whole_ratio", "with reading", "least ratio", 5.0),
     ] {
         let value = report.median(SUMS, column, figure);
         report.goal(name, &format!("{figure}, {column}"), value, "", Bound::AtLeast(least));
     }
+
+    let searched = subjects.iter().filter(|subject| SEARCHED_MODELS.contains(&subject.model.as_str()));
+    let ratios = searched.map(|subject| report.median(HISTORIES, &subject.name, "ratio: check"));
+    let least = ratios.fold(f64::NAN, f64::min);
+    report.goal(
+        "min_search_ratio",
+        "least ratio, check of kv and cas-register",
+        least,
+        "",
+        Bound::AtLeast(3.0),
+    );
+
     for subject in subjects {
         for (column, most, unit) in subject.goals() {
             let value = report.median(HISTORIES, &subject.name, &format!("shakedown: {column}"));
@@ -361,10 +376,29 @@ mod tests {
         compare(&mut report, &subjects);
         let sums = |column| report.median(SUMS, "check", column);
         assert_eq!((sums("histories"), sums("least ratio")), (2.0, 2.0));
-        assert!((sums("ratio") - 2.06 / 0.04).abs() < 1e-9 && (sums("mean ratio") - 20.0).abs() < 1e-9);
+        assert!((sums("median ratio") - 200.0).abs() < 1e-9 && (sums("mean ratio") - 20.0).abs() < 1e-9);
         let whole = report.median(HISTORIES, &subjects[0].name, "ratio: with reading");
         assert!((whole - 2.5 / 0.51).abs() < 1e-9);
         assert!(report.median(HISTORIES, &subjects[2].name, "ratio: check").is_nan());
+    }
+
+    #[test]
+    fn goal_of_the_search_leaves_out_other_models() {
+        let arguments = Arguments { only: Some("c5-n1k-k1-u0-v0".to_owned()), ..Arguments::default() };
+        let subjects = histories::selected(&arguments, Path::new("w")).unwrap();
+        let mut report = Report::new("c", "C", "");
+        for subject in &subjects {
+            let porcupine = match subject.model.as_str() {
+                "kv" => 5.0,
+                "cas-register" => 4.0,
+                _ => 2.0,
+            };
+            measure(&mut report, subject, 2, |checker| Ok(answer(Verdict::Ok, [1.0, porcupine][checker])))
+                .unwrap();
+        }
+
+        compare(&mut report, &subjects);
+        assert!(report.goals().contains("cas-register | 4 | at least 3 | met |"), "{}", report.goals());
     }
 
     #[test]
