@@ -83,6 +83,8 @@ enum Task {
 enum Benchmark {
     /// The checker and Porcupine
     Checker(checker::Arguments),
+    /// shakedown's own CPU time per operation of a run, beside another build
+    Cpu(bench::cpu::Arguments),
     /// The Raft server and etcd
     Node(node::Arguments),
     /// The cost of links, disks and clocks, and how much later a cluster starts
