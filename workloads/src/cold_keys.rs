@@ -39,23 +39,24 @@ impl ColdKeys {
         Self { deletes, ..Self::default() }
     }
 
-    /// Begins a batch.
+    /// Begins a batch. Its reads put the old values into any cache that the node has.
     pub fn write(&mut self) -> Vec<Template> {
         self.batch += u32::from(std::mem::take(&mut self.is_used));
 
         let existing =
             [Key::Overwritten, Key::Deleted, Key::Swapped, Key::SpareOverwritten, Key::SpareDeleted];
-        existing.map(|key| self.overwrite(key)).into()
+        existing.map(|key| self.overwrite(key)).into_iter().chain(reads(self.batch)).collect()
     }
 
+    /// A fault may interrupt the first changes, and may hide that the last one is committed. So both are of kept keys.
     pub fn change(&mut self) -> Vec<Template> {
         self.is_used = true;
         vec![
-            self.delete(Key::SpareDeleted),
-            self.overwrite(Key::SpareOverwritten),
             self.overwrite(Key::Created),
             self.swap(Key::Swapped),
             self.delete(Key::Deleted),
+            self.delete(Key::SpareDeleted),
+            self.overwrite(Key::SpareOverwritten),
             self.overwrite(Key::Overwritten),
         ]
     }

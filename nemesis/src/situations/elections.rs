@@ -37,6 +37,12 @@ pub(super) const UNCOMMITTED_TAIL: Situation = Situation {
     scripts: uncommitted_tail,
 };
 
+pub(super) const UNKNOWN_OUTCOME: Situation = Situation {
+    name: "unknown-outcome",
+    summary: "a leader is cut off during a write, and has to agree with its successor on the outcome",
+    scripts: unknown_outcome,
+};
+
 /// One-way delays with which a round trip still ends within the election timeout.
 fn delays(links: &str) -> [String; 3] {
     ["0.25", "0.33", "0.4"].map(|units| format!("slow {links} by {units} units"))
@@ -143,7 +149,7 @@ fn uncommitted_tail(means: &Means) -> Cases {
 
     // The old leader gets the new log entry by entry, or after a compaction as a snapshot.
     let lost = means.lose_held(near, &format!("{far} V"));
-    let absences = [lost.clone(), format!("sleep 500ms; {}; {lost}", means.operations("N").join("; "))];
+    let absences = [lost.clone(), format!("sleep 1s; {}; {lost}", means.operations("N").join("; "))];
 
     Ok(product(&[
         std::slice::from_ref(opening),
@@ -154,4 +160,20 @@ fn uncommitted_tail(means: &Means) -> Cases {
         &[String::new(), format!("sleep 0.5..1 units; {}", means.restart("L").unwrap_or_default())],
         &[means.exposure("L", &sides)],
     ]))
+}
+
+fn unknown_outcome(means: &Means) -> Cases {
+    let sides = means.sides_of_election()?;
+    let Sides { opening, near, far } = &sides;
+
+    // Either the write does not reach the majority, or its acknowledgements do not come back.
+    let delays = [format!("slow L -> {far} V by 0.4 units"), format!("slow {far} V -> L by 0.4 units")];
+    let cut = format!("try change keys at L; sleep 0..0.5 units; cut {near} <-> {far} V");
+
+    // L learns the outcome with its memory intact, or has restarted without knowing it.
+    let mut fates = vec![String::new()];
+    fates.extend(means.crashes("L").first().map(|crash| format!("{crash}; try start L")));
+
+    let comparison = format!("wait new leader as N; ask N; heal; {}", means.exposure("L", &sides));
+    Ok(product(&[std::slice::from_ref(opening), &delays, &[cut], &fates, &[comparison]]))
 }

@@ -55,6 +55,7 @@ pub const ALL: &[Situation] = &[
     elections::DEPOSED_LEADER,
     elections::SLOW_TAKEOVER,
     elections::UNCOMMITTED_TAIL,
+    elections::UNKNOWN_OUTCOME,
     lives::BEHIND,
     lives::LATE_RESTART,
     lives::MAINTENANCE,

@@ -19,8 +19,8 @@ const A_PICK: Expected =
     "`pick n3 as W`, `pick follower as F` or `pick 2 followers as A B`, with as many names";
 const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
 const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`";
-const A_TRY: Expected =
-    "`try remove F at M`, `try add F at M`, `try start F`, `try reset L -> R` or `try ask F`";
+const A_TRY: Expected = "`try remove F at M`, `try add F at M`, `try start F`, `try reset L -> R`, \
+     `try change keys at L` or `try ask F`";
 const A_KEY_STEP: Expected = "`write keys`, `write keys at L`, `change keys` or `change keys at L`";
 const AN_INJECTION: Expected = "`inject clock at L`, `inject slow-disk at L` or `inject operation:NAME at L`";
 const A_SPAN: Expected = "a time, such as `2 units`, `1..3 units`, `300ms` or `1.5s`";
@@ -82,6 +82,9 @@ pub(super) fn step(words: &[&str]) -> Result<Step, Expected> {
         ["write", rest @ ..] => keys(KeyStep::Write, rest)?,
         ["change", rest @ ..] => keys(KeyStep::Change, rest)?,
         ["ask", nodes @ ..] => Step::Keys { step: KeyStep::Ask, at: operands(nodes)?, only_tried: false },
+        ["try", "change", "keys", "at", node] => {
+            Step::Keys { step: KeyStep::Change, at: vec![operand(node)?], only_tried: true }
+        }
         ["try", "ask", node] => Step::Keys { step: KeyStep::Ask, at: vec![operand(node)?], only_tried: true },
         ["try", "reset", ends @ ..] => Step::Links(LinkChange::TryReset, ways(ends)?),
         ["try", "start", nodes @ ..] => Step::Process(ProcessChange::TryStart, operands(nodes)?),
