@@ -3,6 +3,8 @@
 //! On loopback an election takes a millisecond, so two hardly ever overlap, and no request meets one. These cases slow
 //! the links down. That needs only the fault `partition`, which delays messages too.
 
+use std::slice::from_ref;
+
 use super::means::{Means, Sides};
 use super::{Cases, Obstacle, Situation, product};
 use crate::Kind;
@@ -147,19 +149,29 @@ fn uncommitted_tail(means: &Means) -> Cases {
         cuts.push("inject slow-disk at L; isolate L".to_owned());
     }
 
-    // The old leader gets the new log entry by entry, or after a compaction as a snapshot.
+    // A busy successor gets so far ahead that the old leader may need a snapshot.
     let lost = means.lose_held(near, &format!("{far} V"));
-    let absences = [lost.clone(), format!("sleep 1s; {}; {lost}", means.operations("N").join("; "))];
+    let compaction = means.operations("N").join("; ");
+    let busy = format!(
+        "wait new leader as N; change keys at N; try ask L; sleep 1s; {compaction}; {lost}; heal links"
+    );
+    let exposures = means.exposures_around_restart("L", &sides);
+    let mut cases = product(&[from_ref(opening), &cuts, &[busy], &[exposures]]);
 
-    Ok(product(&[
-        std::slice::from_ref(opening),
-        &cuts,
-        &["wait new leader as N; change keys at N; try ask L".to_owned()],
-        &absences,
-        &["heal links".to_owned()],
-        &[String::new(), format!("sleep 0.5..1 units; {}", means.restart("L").unwrap_or_default())],
-        &[means.exposure("L", &sides)],
-    ]))
+    // An idle one does not write over the whole tail, which would repair what L does wrong with it.
+    if means.setting.cuts_clients {
+        let all = format!("{near} {far} V");
+        let restarts =
+            Vec::from_iter(means.crashes(near).iter().map(|crash| format!("{crash}; start {near}")));
+        cases.extend(product(&[
+            &[format!("{opening}; cut {near} <-> {far} V; cut clients -> {all}; wait new leader as N")],
+            &[String::new(), lost],
+            &[format!("heal {near} <-> {far} V; sleep 1 unit")],
+            &restarts,
+            &[format!("heal links; {}", means.exposure("L", &sides))],
+        ]));
+    }
+    Ok(cases)
 }
 
 fn unknown_outcome(means: &Means) -> Cases {
@@ -175,5 +187,5 @@ fn unknown_outcome(means: &Means) -> Cases {
     fates.extend(means.crashes("L").first().map(|crash| format!("{crash}; try start L")));
 
     let comparison = format!("wait new leader as N; ask N; heal; {}", means.exposure("L", &sides));
-    Ok(product(&[std::slice::from_ref(opening), &delays, &[cut], &fates, &[comparison]]))
+    Ok(product(&[from_ref(opening), &delays, &[cut], &fates, &[comparison]]))
 }

@@ -18,8 +18,8 @@ use crate::schedule::{self, Setting};
 pub const POSITIONS: u64 = 100_000;
 
 /// The usual duration of a case: its elections, and its restarts, requests and probes.
-const USUAL_UNITS: u32 = 4;
-const USUAL_TIME: Duration = Duration::from_millis(850);
+const USUAL_UNITS: u32 = 5;
+const USUAL_TIME: Duration = Duration::from_millis(350);
 
 pub fn usual_duration(election_timeout: Duration) -> Duration {
     election_timeout * USUAL_UNITS + USUAL_TIME
