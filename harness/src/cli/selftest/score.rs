@@ -41,13 +41,22 @@ pub(super) enum Effort {
     Default,
     /// The same with kills, pauses and partitions at random times only.
     Random,
+    /// The default time with all faults that a correct server survives.
+    All,
     /// Two minutes with all faults that a correct server survives.
     Mix,
+    /// A crash sweep of a minute, for mutants that most default runs miss.
+    Crashes,
+    /// Two minutes of mostly generated scenarios, for those that the sweep misses too.
+    Situations,
     /// Runs that aim at known mistakes: scenarios, and special options.
     Directed,
 }
 
 impl Effort {
+    /// Those whose runs depend on the results of the others, in their order.
+    const LATER: [Self; 3] = [Self::Crashes, Self::Situations, Self::Directed];
+
     /// The options of its runs of a mutant; without one, of all its runs.
     fn lines(self, mutant: Option<&str>) -> Vec<&'static str> {
         let is_for = |run: &&Directed| mutant.is_none_or(|mutant| run.mutants.contains(&mutant));
@@ -55,6 +64,9 @@ impl Effort {
             Self::Default => vec![""],
             Self::Random => vec!["--nemesis kill,pause,partition"],
             Self::Mix => vec!["--nemesis all --time-limit 2m --fail-fast"],
+            Self::All => vec!["--nemesis all"],
+            Self::Crashes => vec!["--crashes --disk strict --budget 1m --jobs 1 --fail-fast"],
+            Self::Situations => vec!["--nemesis all --situations 80 --time-limit 2m --extend 0 --fail-fast"],
             Self::Directed => DIRECTED.iter().filter(is_for).map(|run| run.options).collect(),
         }
     }
@@ -108,12 +120,26 @@ impl Score {
         self.of(mutant).any(Scored::is_detected)
     }
 
+    /// Whether most default runs detect it, or the three further minutes of `crashes` and `situations` do.
+    fn is_detected_in_minutes(&self, mutant: Option<&str>) -> bool {
+        [Effort::Default, Effort::Crashes, Effort::Situations].into_iter().any(|effort| {
+            let runs = || self.of(mutant).filter(|run| run.effort == effort);
+            2 * runs().filter(|run| run.is_detected()).count() > runs().count()
+        })
+    }
+
     /// The runs that it lacks. Directed runs are made for mutants that the other runs did not detect.
     fn missing(&self, seeds: Range<u64>, efforts: &[Effort], variants: &[Variant]) -> Vec<Planned> {
         let mut planned = Vec::new();
+        let first_seed = seeds.start;
         for (seed, effort) in seeds.flat_map(|seed| efforts.iter().map(move |effort| (seed, *effort))) {
-            let is_wanted =
-                |variant: &&Variant| effort != Effort::Directed || !self.has_detected(variant.mutant);
+            let is_wanted = |variant: &&Variant| match effort {
+                Effort::Directed => !self.has_detected(variant.mutant),
+                Effort::Crashes | Effort::Situations => {
+                    seed == first_seed && !self.is_detected_in_minutes(variant.mutant)
+                }
+                _ => true,
+            };
             for &Variant { mutant, .. } in variants.iter().filter(is_wanted) {
                 let known = || self.of(mutant).filter(|run| (run.effort, run.seed) == (effort, seed));
                 let due =
@@ -154,9 +180,9 @@ pub(super) fn measure(args: &Args, file: &Path, variants: &[Variant], all: &[Var
         eprintln!("{:>12} the results will not name a commit: set SHAKEDOWN_REVISION for the build", "note:");
     }
     let (began, mut interrupted) = (Instant::now(), false);
-    // Which runs are directed depends on the results of the others.
-    let (directed, others): (Vec<_>, Vec<_>) = args.effort.iter().partition(|e| **e == Effort::Directed);
-    for efforts in [others, directed] {
+    let first = Vec::from_iter(args.effort.iter().copied().filter(|effort| !Effort::LATER.contains(effort)));
+    let later = Effort::LATER.into_iter().filter(|effort| args.effort.contains(effort));
+    for efforts in [first].into_iter().chain(later.map(|effort| vec![effort])) {
         let budget = args.time_limit.map(|limit| limit.saturating_sub(began.elapsed()));
         if !efforts.is_empty() && !interrupted {
             let missing = score.missing(args.seeds(), &efforts, variants);
@@ -183,7 +209,9 @@ struct Planned {
 
 impl Planned {
     fn cell(&self) -> anyhow::Result<PlannedCell> {
-        let words = ["raft", "--ignore-traces"].into_iter().chain(self.options.split_whitespace());
+        // A sweep reads no traces.
+        let ignores_traces = (self.effort != Effort::Crashes).then_some("--ignore-traces");
+        let words = ["raft"].into_iter().chain(ignores_traces).chain(self.options.split_whitespace());
         let arguments = words.map(str::to_owned).chain(self.mutant.map(|id| format!("--mutant={id}")));
         Ok(PlannedCell::of(self.mutant, arguments.collect())?.0)
     }
@@ -194,7 +222,8 @@ impl Planned {
         let failed = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
         let mut checks: Vec<String> = failed.map(|check| check.name.clone()).collect();
         checks.dedup();
-        let counted = situations(&judge::traces(paths, &run.info.nodes)).context("cannot read the traces")?;
+        let traces = if run.crashes.is_some() { Vec::new() } else { judge::traces(paths, &run.info.nodes) };
+        let counted = situations(&traces).context("cannot read the traces")?;
         Ok(Scored {
             effort: self.effort,
             options: self.options.to_owned(),
@@ -310,6 +339,17 @@ mod tests {
         assert_eq!((count(Effort::Default, Some("A1")), count(Effort::Default, Some("A2"))), (1, 2));
         assert_eq!((count(Effort::Directed, Some("A1")), count(Effort::Directed, Some("A2"))), (0, 2));
         assert_eq!(count(Effort::Directed, None), 2 * DIRECTED.len());
+    }
+
+    #[test]
+    fn further_minutes_go_once_to_the_mutants_that_most_default_runs_miss() {
+        let variants = ["A1", "A2"].map(|id| Variant { mutant: Some(id), title: "", is_safe: false });
+        let run = |id, seed, checks: &[&str]| page::tests::run(Effort::Default, Some(id), seed, checks);
+        let runs = vec![run("A1", 1, &["crash"]), run("A2", 1, &["crash"]), run("A2", 2, &[])];
+        let score = Score { schema: 1, environment: BTreeMap::new(), runs };
+
+        let missing = score.missing(1..4, &[Effort::Situations], &variants);
+        assert_eq!(Vec::from_iter(missing.iter().map(|run| (run.mutant, run.seed))), [(Some("A2"), 1)]);
     }
 
     #[test]

@@ -13,7 +13,8 @@ const INTRODUCTION: &str = "\
 # Detection rate
 
 This page shows how many [mutants](mutants.md) of the Raft server a run detects. Each mutant has a bug that
-real Raft servers have had.
+real Raft servers have had. The second yardstick is a server on hashicorp/raft without helpful assertions: see its
+[results](../bench/mistakes.md) and [method](mistakes.md).
 
 ";
 
@@ -25,7 +26,8 @@ const LEGEND: &str = "\
 * **held out** counts the third of the mutants, chosen by a hash of their name, that is not used to tune
   schedules and workloads. B2, C1 and C3 are exceptions. A composition of the default faults was tuned on B2.
   The readers of `mixed` and the scenario in `all` were chosen for C4, which is of the same kind as C1 and C3.
-* **random** is the default without `power@acked`, `idle` and `black-hole`.
+  The [situations](situations.md) were written with knowledge of all mutants, and tried on A2, A7, B4, C1, C3, C4 and G7.
+* **random** is the default without `power@acked`, `idle`, `black-hole` and situations.
 
 ";
 
@@ -41,6 +43,11 @@ impl Score {
 
     fn with(&self, effort: Effort, mutant: Option<&str>) -> impl Iterator<Item = &Scored> {
         self.of(mutant).filter(move |run| run.effort == effort)
+    }
+
+    fn measured(&self) -> impl Iterator<Item = Effort> {
+        let all = Effort::value_variants().iter().copied();
+        all.filter(|effort| self.runs.iter().any(|run| run.effort == *effort))
     }
 
     pub(super) fn page(&self, variants: &[Variant]) -> String {
@@ -59,8 +66,7 @@ impl Score {
         );
         let faulty: Vec<&str> = faulty_mutants(variants).collect();
         let held: Vec<&str> = faulty.iter().copied().filter(|mutant| is_left_out(mutant)).collect();
-        let is_measured = |effort: &Effort| self.runs.iter().any(|run| run.effort == *effort);
-        for effort in [Effort::Default, Effort::Random, Effort::Mix].into_iter().filter(is_measured) {
+        for effort in self.measured().filter(|effort| !Effort::LATER.contains(effort)) {
             let rate = |mutants: &[&str], is: fn(&Scored) -> bool| {
                 let found = median(self.per_seed(effort, mutants, is).into_iter().map(|count| count as f64));
                 found.map_or("-".to_owned(), |found| format!("{found} of {}", mutants.len()))
@@ -68,7 +74,7 @@ impl Score {
             let safe = || self.of_safe(variants).filter(|run| run.effort == effort);
             *text += &format!(
                 "| {} | {} | {} | {} | {} | {} | {} of {} |\n",
-                effort.to_possible_value().unwrap_or_default().get_name(),
+                name(effort),
                 options(effort.lines(None)[0]),
                 self.per_seed(effort, &faulty, Scored::is_violation).len(),
                 rate(&faulty, Scored::is_detected),
@@ -84,6 +90,8 @@ impl Score {
             all.count(),
             faulty.len()
         );
+        self.further_minutes(text, &faulty);
+
         let detected = |effort| mean(&self.per_seed(effort, &faulty, Scored::is_detected));
         if let (Some((default, a)), Some((random, b))) = (detected(Effort::Default), detected(Effort::Random))
         {
@@ -98,6 +106,25 @@ impl Score {
         }
     }
 
+    fn further_minutes(&self, text: &mut String, faulty: &[&str]) {
+        let efforts = [Effort::Crashes, Effort::Situations];
+        if !self.measured().any(|effort| efforts.contains(&effort)) {
+            return;
+        }
+
+        let detected = faulty.iter().filter(|mutant| self.is_detected_in_minutes(Some(mutant))).count();
+        *text += &format!(
+            "Up to three more minutes for mutants that most default runs miss bring it to {detected}:\n\n"
+        );
+        for effort in efforts {
+            let tried =
+                faulty.iter().filter(|mutant| self.with(effort, Some(mutant)).next().is_some()).count();
+            *text +=
+                &format!("* **{}**, for {tried} of them: {}\n", name(effort), options(effort.lines(None)[0]));
+        }
+        text.push('\n');
+    }
+
     /// For each complete seed, how many mutants were detected.
     fn per_seed(&self, effort: Effort, mutants: &[&str], is: fn(&Scored) -> bool) -> Vec<usize> {
         let seeds = distinct(self.runs.iter().filter(|run| run.effort == effort).map(|run| run.seed));
@@ -108,9 +135,12 @@ impl Score {
     }
 
     fn mutants(&self, text: &mut String, variants: &[Variant]) {
-        text.push_str(
+        let names = Vec::from_iter(self.measured().map(name));
+        *text += &format!(
             "## Each mutant\n\nRuns that detected it, of all runs; the checks that did; and the median time until clients saw an \
-             anomaly.\n\n| mutant | what is wrong | default | random | mix | directed | checks | time |\n|---|---|---|---|---|---|---|---|\n",
+             anomaly.\n\n| mutant | what is wrong | {} | checks | time |\n|---|---|---|---|{}\n",
+            names.join(" | "),
+            "---|".repeat(names.len())
         );
         for variant in variants.iter().filter(|variant| !variant.is_safe) {
             let mutant = variant.mutant.unwrap_or_default();
@@ -122,8 +152,7 @@ impl Score {
             let runs = || self.of(variant.mutant);
             let checks = distinct(runs().flat_map(|run| &run.checks).map(String::as_str)).join(", ");
             let times = runs().filter_map(|run| run.seconds).map(f64::round);
-            let shares =
-                [Effort::Default, Effort::Random, Effort::Mix, Effort::Directed].map(share).join(" | ");
+            let shares = Vec::from_iter(self.measured().map(share)).join(" | ");
             let time = median(times).map_or("-".to_owned(), |seconds| format!("{seconds} s"));
             *text += &format!("| {mutant} | {} | {shares} | {checks} | {time} |\n", variant.title);
         }
@@ -144,7 +173,7 @@ impl Score {
     fn situations(&self, text: &mut String) {
         text.push_str(
             "\n## Situations\n\nA bug shows only in a certain situation. This is how often a run without a mutant reached each, as the \
-             median\nover its seeds, counted in the traces of all nodes.\n\n| situation | default | mix |\n|---|---|---|\n",
+             median\nover its seeds, counted in the traces of all nodes.\n\n| situation | default | random |\n|---|---|---|\n",
         );
         for name in SITUATIONS {
             let count = |effort| {
@@ -152,7 +181,7 @@ impl Score {
                 let counts = runs.filter_map(|run| run.situations.get(name)).map(|count| *count as f64);
                 median(counts).map_or("-".to_owned(), |count| count.to_string())
             };
-            *text += &format!("| {name} | {} | {} |\n", count(Effort::Default), count(Effort::Mix));
+            *text += &format!("| {name} | {} | {} |\n", count(Effort::Default), count(Effort::Random));
         }
     }
 
@@ -163,7 +192,7 @@ impl Score {
         let commits = distinct(self.runs.iter().map(|run| run.commit.as_str()));
         *text += &format!(
             "\n## Method\n\n```\ncargo run --release --features mutants -- selftest --score bench/detection.json --page \
-             docs/detection.md --effort default,random,mix,directed --seeds 10\n```\n\nThis writes the page, and makes only the runs that \
+             docs/detection.md --effort default,random,all,crashes,situations,directed --seeds 3\n```\n\nThis writes the page, and makes only the runs that \
              [bench/detection.json](../bench/detection.json) lacks, so that it can be interrupted.\nDirected runs are made for mutants that \
              the others missed.\n\n{} runs, of which {undecided} ended `unknown` and {broken} `infrastructure`; several runs at a time, the last ones on \
              {} cores ({}); \
@@ -178,6 +207,10 @@ impl Score {
 
 fn faulty_mutants(variants: &[Variant]) -> impl Iterator<Item = &'static str> {
     variants.iter().filter(|variant| !variant.is_safe).filter_map(|variant| variant.mutant)
+}
+
+fn name(effort: Effort) -> String {
+    effort.to_possible_value().unwrap_or_default().get_name().to_owned()
 }
 
 fn options(line: &str) -> String {
@@ -237,7 +270,7 @@ pub(super) mod tests {
         let mut score = Score { schema: 1, environment: BTreeMap::new(), runs };
         let page = score.page(&VARIANTS);
         assert!(page.contains("| default | none | 1 | 1 of 2 | 2 of 2 | 1 of 1 | 0 of 1 |"), "{page}");
-        assert!(page.contains("| A1 | forgets | 0 of 2 | - | - | - | raft-trace | 7 s |"), "{page}");
+        assert!(page.contains("| A1 | forgets | 0 of 2 | raft-trace | 7 s |"), "{page}");
         assert!(page.contains("| elections | 5 | - |"), "{page}");
         assert!(!score.has_false_alarm(&VARIANTS));
         score.runs.push(default(None, 3, &["linearizable"]));
