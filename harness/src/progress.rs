@@ -97,6 +97,10 @@ impl Progress {
 
 /// `kill n2`, `partition n1 n3 | n2 n4 n5`.
 fn fault_label(kind: &str, nodes: &[NodeId], scope: Option<&FaultScope>) -> String {
+    if let Some(situation) = kind.strip_prefix(internal::situations::PREFIX) {
+        return format!("situation {situation}");
+    }
+
     let nodes = || nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(" ");
     format!("{} {}", reports::without_aim(kind), reports::link_shape(kind, scope).unwrap_or_else(nodes))
 }

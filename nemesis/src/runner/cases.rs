@@ -19,8 +19,9 @@ impl Record<'_> {
         let Some(end) = self.window_end else { return true };
         let unit = self.cluster.election_timeout();
 
+        let nodes = self.cluster.roles().serving_nodes().len();
         let left = end - Instant::now();
-        if left < usual_duration(unit).mul_f64(LEAST_SHARE) || self.runner.is_stopped() {
+        if left < usual_duration(unit, nodes).mul_f64(LEAST_SHARE) || self.runner.is_stopped() {
             return false;
         }
 

@@ -14,7 +14,8 @@ mod means;
 mod tests;
 mod walk;
 
-pub use walk::{POSITIONS, plan, usual_duration};
+pub(crate) use walk::usual_duration;
+pub use walk::{POSITIONS, plan};
 
 use self::means::Means;
 use crate::quorum::minority;

@@ -21,8 +21,10 @@ pub const POSITIONS: u64 = 100_000;
 const USUAL_UNITS: u32 = 5;
 const USUAL_TIME: Duration = Duration::from_millis(350);
 
-pub fn usual_duration(election_timeout: Duration) -> Duration {
-    election_timeout * USUAL_UNITS + USUAL_TIME
+/// `nodes` are those of the main role. A single one holds no elections.
+pub(crate) fn usual_duration(election_timeout: Duration, nodes: usize) -> Duration {
+    let units = if nodes == 1 { 1 } else { USUAL_UNITS };
+    election_timeout * units + USUAL_TIME
 }
 
 /// A schedule with cases in the last `percent` of the load; `None` if there is no case, or no time for one.
@@ -31,7 +33,7 @@ pub fn usual_duration(election_timeout: Duration) -> Duration {
 /// their time.
 pub fn plan(faults: &[Nemesis], setting: &Setting, percent: u32) -> Option<Vec<ScheduledFault>> {
     let start = setting.time_limit - setting.time_limit * percent / 100;
-    let usual = usual_duration(setting.election_timeout);
+    let usual = usual_duration(setting.election_timeout, setting.nodes);
 
     let mut slots = Vec::new();
     for window in windows(start..setting.time_limit, setting) {
@@ -60,7 +62,7 @@ pub fn plan(faults: &[Nemesis], setting: &Setting, percent: u32) -> Option<Vec<S
 fn windows(time: Range<Duration>, setting: &Setting) -> Vec<Range<Duration>> {
     let Some(quiet) = setting.timing.quiet else { return vec![time] };
     let active = quiet.period - quiet.quiet;
-    if active < usual_duration(setting.election_timeout) {
+    if active < usual_duration(setting.election_timeout, setting.nodes) {
         return Vec::new();
     }
 

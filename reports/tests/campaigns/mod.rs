@@ -33,6 +33,7 @@ fn header(runs: u32) -> PlanHeader {
         absent,
     };
     PlanHeader {
+        positions: [].into(),
         missing_faults: Vec::new(),
         schema: SCHEMA,
         id: "0123abcd".into(),
