@@ -129,6 +129,7 @@ pub(super) fn measure_with_caveats(
     let skipped = skipped_late(events);
     let mut windows = windows(operations, events);
     windows.retain(|window| !skipped.contains(&window.fault));
+    drop_lone_maintenance(&mut windows, events);
     let mut measured = Vec::new();
     let counts = function_counts(operations, events, &windows, required);
     for ((function, least), [load, _]) in required.functions.iter().zip(&counts) {
@@ -153,6 +154,18 @@ pub(super) fn measure_with_caveats(
         measured.push(replicas(info.nodes.len(), events));
     }
     measured
+}
+
+/// A single node serves only between its faults, so its whole load counts. A maintenance operation among these faults
+/// must not reduce that to the few seconds of its own window.
+fn drop_lone_maintenance(windows: &mut Vec<Window>, events: &[RunEvent]) {
+    let maintenance = faults(events, &|event| event.kind.starts_with("operation:"));
+    let others =
+        Vec::from_iter(windows.iter().copied().filter(|window| !maintenance.contains(&window.fault)));
+
+    if !others.is_empty() && others.iter().all(|window| !window.leaves_quorum) {
+        *windows = others;
+    }
 }
 
 impl From<&[Measured]> for Coverage {

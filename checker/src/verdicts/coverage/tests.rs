@@ -39,6 +39,21 @@ fn overlaps_outside_faults_count_when_no_fault_leaves_a_quorum() {
 }
 
 #[test]
+fn maintenance_does_not_narrow_the_coverage_of_a_single_node() {
+    let operations = [operation(0, "write", 0, 10), operation(1, "read", 5, 15)].into_iter().collect();
+    let compaction = fault(Nanos(20), (0, "operation:compact"), FaultPhase::Injected, (1, Some(true)));
+    let kill = |leaves_quorum| fault(Nanos(30), (1, "kill"), FaultPhase::Injected, (1, Some(leaves_quorum)));
+
+    let has_overlaps = |events: &[RunEvent]| {
+        let measured = measure_operations(&info(&["kill"], 0.0), &operations, events, &required());
+        measured.iter().any(|one| one.need == Need::Overlaps && one.is_met())
+    };
+    assert!(has_overlaps(&[compaction.clone(), kill(false)]));
+    assert!(!has_overlaps(&[compaction.clone(), kill(true)]));
+    assert!(!has_overlaps(&[compaction]));
+}
+
+#[test]
 fn faults_at_events_are_required_only_if_there_are_no_others() {
     let needs = |nemesis: &[&str]| {
         let needed =
