@@ -37,7 +37,7 @@ class Node:
     def append(self, entries: list[str]) -> None:
         self.file.write("".join(f"{entry}\n" for entry in entries).encode())
         self.log += entries
-        self.values.update(entry.split("=") for entry in entries)
+        self.values |= dict(entry.split("=") for entry in entries)
 
     async def serve_replica(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.closing(writer), contextlib.suppress(OSError, EOFError):
