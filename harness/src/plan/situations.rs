@@ -49,7 +49,7 @@ fn default_share(plan: &Plan) -> Option<u32> {
         && plan.time_limit() >= SHORTEST_LOAD;
 
     let shares = match plan.nodes.len() {
-        // Whoever sets the interval knows that the system needs this time between two faults.
+        // An explicit interval means that the system needs this time between two faults.
         _ if plan.options.nemesis_interval.is_some() => &[],
         _ if !plan.roles().is_uniform() => SHARES_WITH_ROLES,
         ..3 => SHARES_OF_FEW_NODES,

@@ -125,7 +125,7 @@ impl<'a> Means<'a> {
             return format!("elect {node}; ask {node}");
         }
 
-        // It may be a follower that serves nobody, so the nodes that depend on it are asked next.
+        // It may be a follower that refuses clients, so the nodes that depend on it are asked next.
         let (own, other) = if node == "L" { (near, far) } else { (far, near) };
         let crash = self.crashes(other).pop().filter(|_| may_break);
         match may_cut.then(|| format!("isolate {other}")).or(crash) {
