@@ -53,7 +53,7 @@ fn cases_overlap_with_nothing_are_reported_and_are_repeated() {
     let dir = Folder::in_memory();
     let said =
         dir.run(0, &format!("{RUN} --nemesis kill,partition --situations 70 --time-limit 14s --extend 90s"));
-    assert_has(&said, &["of 12 situations", "not requested: 3"]);
+    assert_has(&said, &["of 13 situations", "not requested: 3"]);
     assert_has(&dir.read("store/latest/report.html"), &["<strong>not requested</strong>"]);
 
     let mut active = Vec::new();

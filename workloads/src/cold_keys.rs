@@ -61,19 +61,23 @@ impl ColdKeys {
         ]
     }
 
-    /// The reads come first: a node that cannot commit may still answer them. They include the batch before, which is
-    /// more likely to be in a snapshot.
+    /// Reads for a second client, to be sent at the same time as [`Self::ask`]. A node may be wrong only until its first
+    /// commit, or may be unable to commit, so neither reads nor changes can wait for the others.
+    pub fn ask_by_reads(&self) -> Vec<Template> {
+        reads(self.batch).into()
+    }
+
+    /// Its reads include the batch before, which is more likely to be in a snapshot.
     pub fn ask(&mut self) -> Vec<Template> {
         self.is_used = true;
-        let batches = (self.batch.saturating_sub(1)..=self.batch).rev();
-        let mut templates = Vec::from_iter(batches.flat_map(reads));
-
-        templates.extend([
+        let mut templates = vec![
             self.swap(Key::SpareOverwritten),
             self.swap(Key::SpareDeleted),
             self.delete(Key::SpareOverwritten),
             self.overwrite(Key::SpareDeleted),
-        ]);
+        ];
+
+        templates.extend((self.batch.saturating_sub(1)..=self.batch).rev().flat_map(reads));
         templates.extend([Key::SpareOverwritten, Key::SpareDeleted].map(|key| read(self.batch, key)));
         templates
     }

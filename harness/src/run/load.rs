@@ -239,6 +239,8 @@ impl Load {
 pub(super) struct Session {
     load: Arc<Load>,
     process: u32,
+    /// The distance to its next process number.
+    stride: u32,
     home: NodeId,
     follow_hints: bool,
     client: Box<dyn Client>,
@@ -250,7 +252,22 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn open(load: Arc<Load>, process: u32, home: NodeId, follow_hints: bool) -> Self {
         let client = (load.connect)(&home, follow_hints);
-        Self { load, process, home, follow_hints, client, observed: Observed::default(), leader_hint: None }
+        let stride = load.process_stride;
+        Self {
+            load,
+            process,
+            stride,
+            home,
+            follow_hints,
+            client,
+            observed: Observed::default(),
+            leader_hint: None,
+        }
+    }
+
+    /// Leaves every second one of its process numbers to another session.
+    pub(super) fn alternating(self) -> Self {
+        Self { stride: 2 * self.stride, ..self }
     }
 
     /// See [`Client::has_nothing_for`].
@@ -282,7 +299,7 @@ impl Session {
         match completion {
             Completion::Ok(_) => return completion,
             Completion::Fail(_) => {}
-            Completion::Info(_) => self.process += self.load.process_stride,
+            Completion::Info(_) => self.process += self.stride,
         }
         self.leader_hint = self.client.leader_hint();
 
@@ -378,7 +395,7 @@ impl Session {
 
     /// Continues with another node, as a new process.
     pub(super) fn go_to(&mut self, node: NodeId) {
-        self.process += self.load.process_stride;
+        self.process += self.stride;
         self.home = node;
         self.client = (self.load.connect)(&self.home, self.follow_hints);
     }

@@ -1,4 +1,4 @@
-//! The client of scenarios: it performs `write keys`, `change keys` and `ask` as one more process of the history.
+//! The client of scenarios: it performs `write keys`, `change keys` and `ask` as two more processes of the history.
 //!
 //! With registers it uses [`ColdKeys`]. For the other data of a workload it repeats reads that the workers were given
 //! since `write keys`, which are about what they changed meanwhile.
@@ -16,7 +16,7 @@ use workloads::{Completion, Feature, Invocation, Request, Template};
 use super::load::{Load, Session};
 use crate::plan::Plan;
 
-/// It continues the process numbers of the operations before the load, which never need so many.
+/// They continue the process numbers of the operations before the load, which never need so many.
 const FIRST_GENERATION: u32 = 10_000;
 /// The most reads of the workers that one `ask` repeats, and the templates that it searches for them.
 const REPEATED_READS: usize = 6;
@@ -32,6 +32,8 @@ pub(super) struct ScenarioClient {
 struct State {
     /// Opened at the first step, because a client may be a process.
     session: Option<Session>,
+    /// For [`ColdKeys::ask_by_reads`].
+    reader: Option<Session>,
     keys: Option<ColdKeys>,
     /// The template that the workers had reached at `write keys`.
     first_template: u64,
@@ -43,7 +45,7 @@ impl ScenarioClient {
         let deletes = load.offers.contains(&Feature::Deletes) && plan.claim() == Claim::Linearizable.name();
         let keys = load.workload.properties().checks_cold_keys.then(|| ColdKeys::new(deletes));
 
-        let state = Mutex::new(State { session: None, keys, first_template: 0 });
+        let state = Mutex::new(State { session: None, reader: None, keys, first_template: 0 });
         Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), state })
     }
 
@@ -57,12 +59,33 @@ impl ScenarioClient {
 
         let mut state = self.state.lock().await;
         let templates = state.templates(step, load);
+        let State { session, reader, keys, .. } = &mut *state;
+        let reads = keys.as_ref().filter(|_| step == KeyStep::Ask).map(ColdKeys::ask_by_reads);
 
-        let process = load.process_stride * FIRST_GENERATION - 1;
-        let session =
-            state.session.get_or_insert_with(|| Session::open(load.clone(), process, node.clone(), false));
-        if *session.node() != node {
-            session.go_to(node);
+        let (read, served) = tokio::join!(
+            self.send(reader, FIRST_GENERATION + 1, &node, reads.unwrap_or_default()),
+            self.send(session, FIRST_GENERATION, &node, templates),
+        );
+        Ok(read? + served?)
+    }
+
+    async fn send(
+        &self,
+        session: &mut Option<Session>,
+        generation: u32,
+        node: &NodeId,
+        templates: Vec<Template>,
+    ) -> Result<usize, String> {
+        if templates.is_empty() {
+            return Ok(0);
+        }
+
+        let process = self.load.process_stride * generation - 1;
+        let session = session.get_or_insert_with(|| {
+            Session::open(self.load.clone(), process, node.clone(), false).alternating()
+        });
+        if session.node() != node {
+            session.go_to(node.clone());
         }
 
         let mut served = 0;
@@ -85,6 +108,7 @@ impl ScenarioClient {
 
         let mut state = self.state.lock().await;
         state.session = None;
+        state.reader = None;
         state.keys.as_ref().map(ColdKeys::final_templates).unwrap_or_default()
     }
 }

@@ -60,6 +60,10 @@ const STROBE_SECONDS: (f64, f64) = (0.005, 0.5);
 /// The range of jumps of a monotonic clock, in seconds.
 const MONOTONIC_JUMP_SECONDS: (f64, f64) = (0.01, 600.0);
 
+/// The variant for scenarios: a jump back, which prolongs every lease that is measured with this clock.
+pub(crate) const BACK: &str = "back";
+const MINUTE_BACK: Movement = Movement::Jump(-60_000_000_000);
+
 struct WrongClock {
     area: Area,
     victims: Victims,
@@ -103,7 +107,8 @@ impl Fault for WrongClock {
         for node in victims.nodes.clone() {
             let Some(clock) = processes.clock(&node) else { continue };
             let Some(_claim) = clock.claim(area) else { continue };
-            let (id, movement) = (request.id.0, draw(&mut rng, area));
+            let id = request.id.0;
+            let movement = if request.variant == BACK { MINUTE_BACK } else { draw(&mut rng, area) };
             let pages = processes.server_pages(&node);
             let readings_before = clock.wrong_readings(&pages, area);
             clocks.push(ChangedClock {

@@ -110,6 +110,19 @@ impl Member<'_> {
     /// [`FaultError::NotAdded`] when the system does not make the change in time.
     pub(crate) async fn rejoin(self, at: Option<&NodeId>) -> Result<String, FaultError> {
         let (cluster, processes, node) = (self.cluster, self.cluster.processes(), self.node);
+        self.admit(at).await?;
+        self.start().await?;
+        let listed = self.catch_up_with_restarts().await?;
+
+        processes.stop_tolerating_failures(node);
+        processes.set_place(node, Place::Settled);
+        cluster.complete_join(node);
+        Ok(listed)
+    }
+
+    /// The part of [`Self::rejoin`] before the start. It does nothing a second time.
+    pub(crate) async fn admit(self, at: Option<&NodeId>) -> Result<(), FaultError> {
+        let (cluster, processes, node) = (self.cluster, self.cluster.processes(), self.node);
         let itself = std::slice::from_ref(node);
         if processes.is_away(node) {
             processes.end(node).await?;
@@ -121,14 +134,7 @@ impl Member<'_> {
             cluster.prepare_join(node, &members).await;
             processes.set_place(node, Place::Joining);
         }
-
-        self.start().await?;
-        let listed = self.catch_up_with_restarts().await?;
-
-        processes.stop_tolerating_failures(node);
-        processes.set_place(node, Place::Settled);
-        cluster.complete_join(node);
-        Ok(listed)
+        Ok(())
     }
 
     async fn start(self) -> Result<(), FaultError> {

@@ -39,6 +39,12 @@ pub(super) const UNCOMMITTED_TAIL: Situation = Situation {
     scripts: uncommitted_tail,
 };
 
+pub(super) const STALE_CANDIDATE: Situation = Situation {
+    name: "stale-candidate",
+    summary: "a former leader with the longest log, but an outdated one, returns to an election",
+    scripts: stale_candidate,
+};
+
 pub(super) const UNKNOWN_OUTCOME: Situation = Situation {
     name: "unknown-outcome",
     summary: "a leader is cut off during a write, and has to agree with its successor on the outcome",
@@ -46,19 +52,17 @@ pub(super) const UNKNOWN_OUTCOME: Situation = Situation {
 };
 
 /// One-way delays with which a round trip still ends within the election timeout.
-fn delays(links: &str) -> [String; 3] {
-    ["0.25", "0.33", "0.4"].map(|units| format!("slow {links} by {units} units"))
+fn delays(links: &str) -> [String; 2] {
+    ["0.25", "0.33"].map(|units| format!("slow {links} by {units} units"))
 }
 
 fn rivals(means: &Means) -> Cases {
-    let Sides { opening, near, far } = means.sides_of_election()?;
+    let sides = means.sides_of_election()?;
+    let Sides { opening, near, far } = &sides;
 
     // The voter is the old leader, so that the timers of all candidates begin together.
     let other = near.replacen('L', "V", 1);
-    let of_clients = |verb: &str| match means.setting.cuts_clients {
-        true => format!("{verb} clients -> {near} {far} V"),
-        false => String::new(),
-    };
+    let (idle, busy) = means.idleness(&sides);
 
     let restarts = means.crashes("L").into_iter().map(|crash| format!("{crash}; try start L"));
     let abdications = Vec::from_iter(restarts);
@@ -67,10 +71,10 @@ fn rivals(means: &Means) -> Cases {
     }
 
     Ok(product(&[
-        &[format!("{opening}; {}; cut {far} <-> {other}", of_clients("cut"))],
+        &[format!("{opening}; {idle}; cut {far} <-> {other}")],
         &delays(&format!("L <-> {far} {other}")),
         &abdications,
-        &[format!("{}; sleep 4 units; heal links; change keys; ask {far} V {near}", of_clients("heal"))],
+        &[format!("{busy}; sleep 4 units; heal links; change keys; ask {far} V {near}")],
     ]))
 }
 
@@ -136,8 +140,8 @@ fn slow_takeover(means: &Means) -> Cases {
 
     let takeover =
         format!("slow L -> V by 0.15 units; change keys at L; isolate {near}; wait new leader as N");
-    let exposure = format!("try ask N; sleep 1 unit; heal links; ask N V {far} {near}");
-    Ok(product(&[&[opening], &lags, &delays(&format!("V <-> {far}"))[..2], &[takeover], &[exposure]]))
+    let exposure = format!("try ask N; sleep 1 unit; heal; ask N V {far} {near}");
+    Ok(product(&[&[opening], &lags, &delays(&format!("V <-> {far}")), &[takeover], &[exposure]]))
 }
 
 fn uncommitted_tail(means: &Means) -> Cases {
@@ -152,40 +156,55 @@ fn uncommitted_tail(means: &Means) -> Cases {
     // A busy successor gets so far ahead that the old leader may need a snapshot.
     let lost = means.lose_held(near, &format!("{far} V"));
     let compaction = means.operations("N").join("; ");
-    let busy = format!(
-        "wait new leader as N; change keys at N; try ask L; sleep 1s; {compaction}; {lost}; heal links"
-    );
+    let busy =
+        format!("wait new leader as N; change keys at N; try ask L; sleep 1s; {compaction}; {lost}; heal");
     let exposures = means.exposures_around_restart("L", &sides);
-    let mut cases = product(&[from_ref(opening), &cuts, &[busy], &[exposures]]);
+    Ok(product(&[from_ref(opening), &cuts, &[busy], &[exposures]]))
+}
 
-    // An idle one does not write over the whole tail, which would repair what L does wrong with it.
-    if means.setting.cuts_clients {
-        let all = format!("{near} {far} V");
-        let restarts =
-            Vec::from_iter(means.crashes(near).iter().map(|crash| format!("{crash}; start {near}")));
-        cases.extend(product(&[
-            &[format!("{opening}; cut {near} <-> {far} V; cut clients -> {all}; wait new leader as N")],
-            &[String::new(), lost],
-            &[format!("heal {near} <-> {far} V; sleep 1 unit")],
-            &restarts,
-            &[format!("heal links; {}", means.exposure("L", &sides))],
-        ]));
+fn stale_candidate(means: &Means) -> Cases {
+    let sides = means.sides_of_election()?;
+    let Sides { opening, near, far } = &sides;
+
+    let deaths = means.crashes("N");
+    if deaths.is_empty() {
+        return Err(Obstacle::Fault(Kind::Kill));
     }
-    Ok(cases)
+
+    // Busy successors would write over the whole tail of L, which repairs what L does wrong with it.
+    let (idle, _) = means.idleness(&sides);
+    let succession = format!("{opening}; cut {near} <-> {far} V; {idle}; wait new leader as N");
+    let lost = means.lose_held(near, &format!("{far} V"));
+    let election = format!("{lost}; heal {near} <-> {far} V; sleep 2.5 units");
+    let exposure = format!("start {near} N; heal links; {}", means.exposure("L", &sides));
+
+    Ok(product(&[&[succession], &deaths, &[election], &means.crashes(near), &[exposure]]))
 }
 
 fn unknown_outcome(means: &Means) -> Cases {
     let sides = means.sides_of_election()?;
     let Sides { opening, near, far } = &sides;
 
-    // Either the write does not reach the majority, or its acknowledgements do not come back.
-    let delays = [format!("slow L -> {far} V by 0.4 units"), format!("slow {far} V -> L by 0.4 units")];
-    let cut = format!("try change keys at L; sleep 0..0.5 units; cut {near} <-> {far} V");
+    // Either the write does not reach the majority, or the acknowledgements of the first or the second come too late.
+    let cut = format!("cut {near} <-> {far} V");
+    let late = format!("slow {far} V -> L by 0.4 units; try change keys at L");
+    let writes = [
+        format!("{cut}; try change keys at L"),
+        format!("{late}; {cut}"),
+        format!("{late}; sleep 0.4 units; {cut}"),
+    ];
 
-    // L learns the outcome with its memory intact, or has restarted without knowing it.
-    let mut fates = vec![String::new()];
-    fates.extend(means.crashes("L").first().map(|crash| format!("{crash}; try start L")));
+    // L learns the outcome from the log. After many more writes it would get a snapshot, which repairs its state.
+    let (idle, busy) = means.idleness(&sides);
+    let exposure = match means.promotion("L") {
+        Some(promotion) => format!("{idle}; heal {near} <-> {far} V; {promotion}; {busy}; ask L"),
+        None => format!("heal links; {}", means.exposure("L", &sides)),
+    };
+    let comparison = [format!("wait new leader as N; ask N; {exposure}")];
+    let mut cases = product(&[from_ref(opening), &writes, &comparison]);
 
-    let comparison = format!("wait new leader as N; ask N; heal; {}", means.exposure("L", &sides));
-    Ok(product(&[from_ref(opening), &delays, &[cut], &fates, &[comparison]]))
+    // A restart must not take a write for committed because it is in the log.
+    let restart = Vec::from_iter(means.crashes("L").first().map(|crash| format!("{crash}; try start L")));
+    cases.extend(product(&[from_ref(opening), &writes[..1], &restart, &comparison]));
+    Ok(cases)
 }

@@ -81,7 +81,14 @@ fn late_restart(means: &Means) -> Cases {
     // Only V knows what the early nodes did: from its memory, or from its disk.
     let mut sequels = Vec::new();
     for (early, late) in [(&far, &near), (&near, &far)] {
-        let first = format!("start {early} V; change keys");
+        // Over slow links, the first leader has clients before it has applied its log again.
+        let start = match means.has_leader && means.has(Kind::Partition) {
+            true => format!(
+                "slow {early} <-> V by 0.2 units; start {early} V; wait leader as N; try ask N; heal links"
+            ),
+            false => format!("start {early} V"),
+        };
+        let first = format!("{start}; change keys");
         let stops = [means.crashes(early).pop(), means.crashes(&format!("{early} V")).pop()];
         sequels.extend(
             stops.iter().flatten().map(|stop| format!("{first}; {stop}; start {late} V; ask {late} V")),
@@ -116,34 +123,50 @@ fn maintenance(means: &Means) -> Cases {
 
 fn handover(means: &Means) -> Cases {
     means.need(Kind::Transfer)?;
-    let Sides { opening, .. } = means.sides_of_election()?;
+    let Sides { opening, near, far } = means.sides_of_election()?;
+    let rest = format!("{near} {far} V").replacen("L ", "", 1);
 
-    // In the second case the old leader learns late that it has succeeded.
-    let lags = ["slow L -> F by 0.25 units; change keys at L", "slow F -> L by 0.4 units"].map(str::to_owned);
-    let sequel = "transfer to F; ask F; change keys at F; try ask L; heal links; transfer to L; ask L";
-    Ok(product(&[&[opening], &lags, &[sequel.to_owned()]]))
+    // Either the successor lags, or the old leader learns late that it has one.
+    let handovers = [
+        "slow L -> F by 0.25 units; change keys at L; transfer to F; ask F".to_owned(),
+        format!("slow {rest} -> L by 0.4 units; transfer to F"),
+        format!("slow {rest} -> L by 0.6 units; transfer to F"),
+    ];
+    let sequel = "change keys at F; try ask L; heal links; transfer to L; ask L";
+    Ok(product(&[&[opening], &handovers, &[sequel.to_owned()]]))
 }
 
 fn member_replaced(means: &Means) -> Cases {
     let sides = means.sides()?;
     means.need(Kind::Membership)?;
 
-    let cases = [("F", "L"), ("L", "F")].into_iter().flat_map(|(node, other)| {
+    let mut cases = Vec::new();
+    for (node, other) in [("F", "L"), ("L", "F")] {
         let removal = format!("{}; remove {node}; change keys; try ask {node}", sides.opening);
 
         // After a compaction the new member may need a snapshot.
-        let compactions = [String::new(), means.operations(other).join("; ")];
-        let comeback = format!("add {node}; {}", means.exposures_around_restart(node, &sides));
-        product(&[&[removal], &compactions, &[comeback]])
-    });
-    Ok(cases.collect())
+        let compaction = means.operations(other).join("; ");
+        let exposures = means.exposures_around_restart(node, &sides);
+        cases.push(format!("{removal}; {compaction}; add {node}; {exposures}"));
+    }
+
+    // A new member that hears nobody must not serve its empty state. The first node has often founded the cluster, and
+    // is configured differently.
+    if means.has(Kind::Partition) {
+        let alone =
+            "remove F; change keys; isolate F; try start F; sleep 3 units; try ask F; heal links; add F";
+        let promotion = means.promotion("F").unwrap_or_default();
+        let case = |node| format!("write keys; pick {node} as F; others as V; {alone}; {promotion}; ask F V");
+        cases.extend(["n1", "n2"].map(case));
+    }
+    Ok(cases)
 }
 
 fn member_change_cut(means: &Means) -> Cases {
     means.need(Kind::Membership)?;
     let Sides { opening, near, far } = means.sides_of_election()?;
     let each = |step: &dyn Fn(&str) -> String| Vec::from_iter(far.split(' ').map(step)).join("; ");
-    let succession = "wait new leader as N; change keys at N; try ask L; sleep 1 unit; heal links";
+    let succession = "wait new leader as N; ask N; change keys at N; try ask L; sleep 1 unit; heal links";
 
     // Without the far side, the near one would be a majority.
     let removals = each(&|node| format!("try remove {node} at L"));
@@ -152,9 +175,11 @@ fn member_change_cut(means: &Means) -> Cases {
     // So would L with nodes that are not voters yet. The others need a majority without L.
     if means.setting.nodes > 3 {
         let removed = each(&|node| format!("remove {node}"));
-        let added = each(&|node| format!("try add {node} at L; sleep 1..2 units"));
+        let added = each(&|node| format!("try add {node} at L; sleep 2 units"));
         let voters = near.replacen('L', "V", 1);
-        cases.push(format!("{removed}; {added}; cut L {far} <-> {voters}; {succession}"));
+        cases.push(format!(
+            "{removed}; {added}; cut L {far} <-> {voters}; try change keys at L; {succession}"
+        ));
     }
     Ok(product(&[&[opening], &cases]))
 }

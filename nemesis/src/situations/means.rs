@@ -114,21 +114,34 @@ impl<'a> Means<'a> {
         internal::lists::distinct(names.map(|name| format!("inject {}:{name} at {node}", Kind::Operation)))
     }
 
+    /// The steps that keep all clients away, and that let them return.
+    pub(super) fn idleness(&self, Sides { near, far, .. }: &Sides) -> (String, String) {
+        let step = |verb: &str| format!("{verb} clients -> {near} {far} V");
+        if self.setting.cuts_clients { (step("cut"), step("heal")) } else { Default::default() }
+    }
+
+    fn may_break_quorum(&self) -> bool {
+        self.setting.timing.quorum != Quorum::Never
+    }
+
+    /// The step that makes a node lead.
+    pub(super) fn promotion(&self, node: &str) -> Option<String> {
+        let transfer = self.has(Kind::Transfer).then(|| format!("transfer to {node}"));
+        let election =
+            (self.may_break_quorum() && self.has(Kind::Partition)).then(|| format!("elect {node}"));
+        transfer.or(election).filter(|_| self.has_leader)
+    }
+
     /// Makes `L` or `F` lead, or else be needed for the majority, and asks it.
     pub(super) fn exposure(&self, node: &str, Sides { near, far, .. }: &Sides) -> String {
-        let may_break = self.setting.timing.quorum != Quorum::Never;
-        let may_cut = may_break && self.has(Kind::Partition);
-        if self.has_leader && self.has(Kind::Transfer) {
-            return format!("transfer to {node}; ask {node}");
-        }
-        if self.has_leader && may_cut {
-            return format!("elect {node}; ask {node}");
+        if let Some(promotion) = self.promotion(node) {
+            return format!("{promotion}; ask {node}");
         }
 
         // It may be a follower that refuses clients, so the nodes that depend on it are asked next.
         let (own, other) = if node == "L" { (near, far) } else { (far, near) };
-        let crash = self.crashes(other).pop().filter(|_| may_break);
-        match may_cut.then(|| format!("isolate {other}")).or(crash) {
+        let isolation = self.has(Kind::Partition).then(|| format!("isolate {other}"));
+        match isolation.or(self.crashes(other).pop()).filter(|_| self.may_break_quorum()) {
             Some(removal) => format!("sleep 1 unit; ask {own} V {other}; {removal}; ask {own} V"),
             None => format!("sleep 1 unit; ask {own} V {other}"),
         }

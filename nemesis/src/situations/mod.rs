@@ -56,6 +56,7 @@ pub const ALL: &[Situation] = &[
     elections::DEPOSED_LEADER,
     elections::SLOW_TAKEOVER,
     elections::UNCOMMITTED_TAIL,
+    elections::STALE_CANDIDATE,
     elections::UNKNOWN_OUTCOME,
     lives::BEHIND,
     lives::LATE_RESTART,

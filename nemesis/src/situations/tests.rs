@@ -112,6 +112,14 @@ fn every_kind_of_random_fault_is_over_before_the_first_case() {
 }
 
 #[test]
+fn cases_do_not_take_the_place_of_the_second_power_failure() {
+    for seed in 0..50 {
+        let (_, random) = planned(&Setting { seed, ..setting(5) });
+        assert!(random.iter().filter(|fault| fault.kind.ends_with("@acked")).count() >= 2, "seed {seed}");
+    }
+}
+
+#[test]
 fn cases_leave_the_quiet_times_free() {
     let with = |quiet: &str| Setting {
         timing: Timing { quiet: quiet.parse().ok(), ..Timing::default() },

@@ -236,3 +236,15 @@ async fn scenario_ends_with_all_nodes_as_members() {
     assert_eq!(members(&scene).len(), NODES);
     assert!(arguments(&scene, 2).contains("joins") && arguments(&scene, 3).contains("joins"));
 }
+
+#[tokio::test]
+async fn removed_node_can_start_without_data_while_it_is_cut_off() {
+    let mut scene = Scene::new().await;
+    let script = "remove n2; isolate n2; try start n2; sleep 1 unit";
+    let events = scene.run_well(&[scenario(script, FOR_EVER)]).await;
+
+    assert_eq!(details(&events, Effect).len(), 1, "{events:#?}");
+    assert!(format!("{events:?}").contains("runs without data"), "{events:#?}");
+    assert_eq!(members(&scene).len(), NODES);
+    assert!(arguments(&scene, 2).contains("joins"));
+}

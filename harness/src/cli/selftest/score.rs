@@ -65,8 +65,10 @@ impl Effort {
             Self::Random => vec!["--nemesis kill,pause,partition"],
             Self::Mix => vec!["--nemesis all --time-limit 2m --fail-fast"],
             Self::All => vec!["--nemesis all"],
-            Self::Crashes => vec!["--crashes --disk strict --budget 1m --jobs 1 --fail-fast"],
-            Self::Situations => vec!["--nemesis all --situations 80 --time-limit 2m --extend 0 --fail-fast"],
+            Self::Crashes => vec!["--crashes --disk strict --budget 1m --jobs 2 --fail-fast"],
+            Self::Situations => {
+                vec!["--nemesis all --situations 90 --rate 200 --time-limit 2m --extend 0 --fail-fast"]
+            }
             Self::Directed => DIRECTED.iter().filter(is_for).map(|run| run.options).collect(),
         }
     }

@@ -267,6 +267,12 @@ impl Execution<'_> {
     }
 
     async fn change_processes(&mut self, change: ProcessChange, nodes: &[NodeId]) -> Observed {
+        if let (ProcessChange::TryStart, [node]) = (change, nodes)
+            && self.state.node(node).away.is_some()
+        {
+            Member { cluster: self.cluster, node }.admit(None).await?;
+            return Ok(format!("{node} ({}) runs without data", start(self.cluster, node).await?));
+        }
         if let Some(node) = nodes.iter().find(|node| self.state.node(node).away.is_some()) {
             return Err(NotApplicable(format!("{node} is not a member, or may not be one")));
         }

@@ -55,7 +55,13 @@ impl Execution<'_> {
                 return Ok(self.remember_leader(&successor));
             }
 
-            match operate(self.cluster, &Operation::Transfer(successor.clone()), &leader).await {
+            // The old leader responds when it knows of its successor. The next steps may have to come before that.
+            let operation = Operation::Transfer(successor.clone());
+            let response = tokio::select! {
+                response = operate(self.cluster, &operation, &leader) => response,
+                Ok(true) = self.leads_within(&successor, ELECTION_UNITS) => Ok(String::new()),
+            };
+            match response {
                 Ok(_) if self.leads_within(&successor, 1.0).await? => {
                     return Ok(self.remember_leader(&successor));
                 }

@@ -6,11 +6,12 @@ use history::NodeId;
 use internal::text::count;
 
 use super::{Execution, Observed, TRY_SHARE, require};
+use crate::clock::wrong_clock;
 use crate::fault::FaultError::{self, NotApplicable};
 use crate::fault::{NODES_PREFIX, Request, Skip};
 use crate::quorum::reaches_majority;
 use crate::schedule::Quorum;
-use crate::{KeyStep, Nemesis};
+use crate::{KeyStep, Kind, Nemesis};
 
 /// How often a refused request is repeated in one election timeout.
 const ATTEMPTS_PER_UNIT: u32 = 10;
@@ -67,7 +68,7 @@ impl Execution<'_> {
             id: self.id,
             kind: nemesis.kind(),
             argument: nemesis.argument(),
-            variant: "",
+            variant: if nemesis.kind() == Kind::Clock { wrong_clock::BACK } else { "" },
             selector: &format!("{NODES_PREFIX}{node}"),
             aim: None,
             seed: self.state.rng.seed(),
