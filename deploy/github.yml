@@ -1,49 +1,81 @@
-# A nightly campaign on GitHub Actions. Copy this file to .github/workflows/campaign.yml, next to a campaign.toml in the root.
-name: campaign
+# Tests this repository with shakedown every night, and briefly for each pull request.
+# Written by `shakedown new --ci github`. The settings are in ci/shakedown.sh and campaign.toml.
+name: shakedown
 
 on:
   schedule:
     - cron: "17 1 * * *"
   workflow_dispatch:
+  pull_request:
 
 permissions:
   contents: read
 
+concurrency:
+  group: shakedown-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
 jobs:
   campaign:
     runs-on: ubuntu-24.04
-    # The budget, a build without cache, and the reports.
-    timeout-minutes: 150
+    timeout-minutes: 175
     steps:
       - uses: actions/checkout@v7
-      - id: build
-        uses: actions/cache@v6
         with:
-          path: target/release/shakedown
-          key: shakedown-${{ hashFiles('**/*.rs', '**/templates/*', 'targets/systems/**', 'Cargo.lock', 'rust-toolchain.toml') }}
-      - if: steps.build.outputs.cache-hit != 'true'
-        run: cargo build --release --locked
-      # The last summary, so that its failures come first. The first night has none.
-      - uses: actions/cache/restore@v6
+          persist-credentials: false
+
+      # The program is saved at once, because `actions/cache` would save it only after a green night.
+      - id: program
+        uses: actions/cache/restore@v6
         with:
-          path: last
-          key: campaign-${{ github.run_id }}
-          restore-keys: campaign-
-      - run: target/release/shakedown campaign --config campaign.toml --budget 2h --previous last/summary.json --out night
-      # Only the reports of runs that did not pass, and at most 500 MiB. The annotations are already there.
-      - if: always()
-        run: |
-          GITHUB_ACTIONS= target/release/shakedown campaign merge night --out report || true
-          target/release/shakedown prune report --max-size 500M
-          mkdir -p last && cp report/summary.json last/
-      - if: always()
+          path: shakedown-out/bin
+          key: shakedown-program-${{ runner.arch }}-${{ hashFiles('ci/shakedown.sh') }}
+      - name: Get shakedown
+        run: sh ci/shakedown.sh install
+      - if: steps.program.outputs.cache-hit != 'true'
         uses: actions/cache/save@v6
         with:
-          path: last
-          key: campaign-${{ github.run_id }}
-      - if: always()
+          path: shakedown-out/bin
+          key: ${{ steps.program.outputs.cache-primary-key }}
+
+      # This changes settings of the machine, so it is left to the owner of a self-hosted runner.
+      - name: Allow namespaces and FUSE
+        if: runner.environment == 'github-hosted'
+        run: sh ci/shakedown.sh allow
+      - name: Show which faults work
+        run: sh ci/shakedown.sh doctor
+      - name: Build
+        run: sh ci/shakedown.sh build
+
+      - name: Get last night's summary
+        if: github.event_name != 'pull_request'
+        uses: actions/cache/restore@v6
+        with:
+          path: shakedown-out/last
+          key: shakedown-summary-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: shakedown-summary-
+      - name: Nightly campaign
+        if: github.event_name != 'pull_request'
+        timeout-minutes: 130
+        run: sh ci/shakedown.sh nightly
+      - name: Short campaign
+        if: github.event_name == 'pull_request'
+        timeout-minutes: 40
+        run: sh ci/shakedown.sh short
+
+      - name: Write the report
+        if: always()
+        run: sh ci/shakedown.sh report
+      - name: Keep the summary for the next night
+        if: always() && github.event_name != 'pull_request' && hashFiles('shakedown-out/report/summary.json') != ''
+        uses: actions/cache/save@v6
+        with:
+          path: shakedown-out/last
+          key: shakedown-summary-${{ github.run_id }}-${{ github.run_attempt }}
+      - name: Upload the report and junit.xml
+        if: always()
         uses: actions/upload-artifact@v7
         with:
-          name: report
-          path: report
+          name: shakedown-report-${{ github.run_attempt }}
+          path: shakedown-out/report
           retention-days: 30

@@ -1,31 +1,50 @@
-# A nightly campaign on GitLab. Include this file from .gitlab-ci.yml, next to a campaign.toml in the root, and add a schedule
-# for the pipeline (Build > Pipeline schedules).
-campaign:
-  image: rust:1.95-bookworm
-  rules:
-    - if: $CI_PIPELINE_SOURCE == "schedule"
-  timeout: 2h 30m
-  variables:
-    CARGO_HOME: $CI_PROJECT_DIR/.cargo-home
-  cache:
-    - key:
-        files: [Cargo.lock, rust-toolchain.toml]
-      paths: [target/release, .cargo-home/registry]
-    # The last summary, so that its failures come first. The first night has none.
-    - key: campaign
-      when: always
-      paths: [last]
-  script:
-    - cargo build --release --locked
-    - target/release/shakedown campaign --config campaign.toml --budget 2h --previous last/summary.json --out night
-  # Only the reports of runs that did not pass, and at most 500 MiB.
+# Tests this repository with shakedown in scheduled pipelines, and briefly for each merge request.
+# Written by `shakedown new --ci gitlab`. The settings are in ci/shakedown.sh and campaign.toml.
+#
+# In a container, disk faults and the partitions of some systems need a privileged runner.
+.shakedown:
+  # Any image with glibc and curl in which your system builds.
+  image: buildpack-deps:bookworm
+  before_script:
+    - sh ci/shakedown.sh install
+    - sh ci/shakedown.sh allow
+    - sh ci/shakedown.sh doctor
+    - sh ci/shakedown.sh build
   after_script:
-    - target/release/shakedown campaign merge night --out report || true
-    - target/release/shakedown prune report --max-size 500M
-    - mkdir -p last && cp report/summary.json last/
+    - sh ci/shakedown.sh report
   artifacts:
     when: always
-    paths: [report]
+    paths: [shakedown-out/report]
     expire_in: 30 days
     reports:
-      junit: report/junit.xml
+      junit: shakedown-out/report/junit.xml
+
+shakedown-nightly:
+  extends: .shakedown
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "schedule"
+  timeout: 175m
+  variables:
+    # Leaves time for the report.
+    RUNNER_SCRIPT_TIMEOUT: 160m
+  cache:
+    key: shakedown-nightly-$CI_COMMIT_REF_SLUG
+    when: always
+    paths: [shakedown-out/bin, shakedown-out/last]
+  script:
+    - sh ci/shakedown.sh nightly
+
+shakedown-short:
+  extends: .shakedown
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "merge_request_event"
+  interruptible: true
+  timeout: 75m
+  variables:
+    RUNNER_SCRIPT_TIMEOUT: 60m
+  cache:
+    key: shakedown-short
+    when: always
+    paths: [shakedown-out/bin]
+  script:
+    - sh ci/shakedown.sh short

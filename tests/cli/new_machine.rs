@@ -93,7 +93,7 @@ fn files_of_a_new_system_are_complete_and_never_overwritten() {
     fs::write(dir.join("demo/client.py"), "my own").unwrap();
     fs::remove_file(dir.join("demo/demo.toml")).unwrap();
     expect![[r#"
-        2> error: demo/client.py exists and is not overwritten; choose another name
+        2> error: demo/client.py exists and is not overwritten; edit it, or move it away
     "#]]
     .assert_eq(&dir.run(2, "new demo"));
     assert_eq!(dir.read("demo/client.py"), "my own");

@@ -5,6 +5,7 @@ mod common;
 
 mod aims;
 mod campaign;
+mod ci_job;
 mod client_test;
 mod clock;
 mod events;

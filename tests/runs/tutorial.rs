@@ -4,6 +4,12 @@ use crate::common::{Folder, assert_has};
 
 const PAGE: &str = include_str!("../../docs/tutorial.md");
 
+/// A file as the page first shows it.
+pub(crate) fn file(name: &str) -> &'static str {
+    let start = PAGE.find(&format!("# {name}\n")).unwrap();
+    PAGE[start..].split("```").next().unwrap()
+}
+
 /// One side of a diff: all lines but those with the sign of the other side.
 fn side(diff: &str, other_sign: char) -> String {
     diff.split_inclusive('\n').filter(|line| !line.starts_with(other_sign)).map(|line| &line[1..]).collect()
@@ -27,10 +33,10 @@ fn tutorial_leads_from_a_violation_to_a_passed_campaign() {
             }
             "sh" => {
                 let code = i32::from(text.contains("# exits with 1"));
-                let script = format!("set -eo pipefail; shakedown() {{ \"$0\" \"$@\"; }}; {text}");
+                let script = format!("set -eo pipefail; PATH=$(dirname \"$0\"):$PATH; {text}");
                 printed.push_str(&dir.bash(code, &script));
             }
-            // Sample output and the crontab have no language.
+            // Sample output and the address of the archive have no language.
             _ => assert_eq!(language, ""),
         }
     }
@@ -42,6 +48,7 @@ fn tutorial_leads_from_a_violation_to_a_passed_campaign() {
         "[A1 contradiction]",
         "satisfy every check",
         "2 runs: 2 passed",
+        ".github/workflows/shakedown.yml",
     ];
     assert_has(PAGE, &quoted);
     assert_has(&printed, &quoted);

@@ -57,7 +57,7 @@ enum Command {
     Campaign(Box<campaign::Args>),
     /// Compare two campaigns or runs: failures, latency, throughput, time without service
     Compare(compare::Args),
-    /// Write a file that describes your own system, and a client program for it, as a start
+    /// Write a description and a client program for your own system, or a nightly CI job
     New(new::Args),
     /// Start your own system once, show what its client does, and test the client
     Try(try_file::Args),

@@ -1,4 +1,7 @@
-//! `shakedown new`: writes the description of a system and a client program, both to be completed by the user.
+//! `shakedown new`: writes the description of a system and a client program, both to be completed by the user,
+//! and a CI [`job`].
+
+mod job;
 
 use std::path::{Path, PathBuf};
 
@@ -16,45 +19,80 @@ const CLIENT: &str = include_str!("new/client.py");
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// The name of your system: lower-case letters, digits and hyphens. The files are written to a folder of that name
-    #[arg(required_unless_present = "from")]
+    #[arg(required_unless_present_any = ["from", "target"])]
     name: Option<String>,
     /// Copy the files of a system that comes with shakedown, such as `mongodb`, to change them
     #[arg(long, value_name = "SYSTEM")]
     from: Option<String>,
+    #[command(flatten)]
+    job: job::JobArgs,
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let name = args.name.as_ref().or(args.from.as_ref()).expect("invariant: clap requires one of them");
-    check_name(name).map_err(usage)?;
-    let folder = Path::new(name);
-    let files = match &args.from {
-        Some(from) => copied(from, name)?,
-        None => vec![
-            (format!("{name}.toml"), DESCRIPTION.replace("NAME", name).into_bytes()),
-            ("client.py".to_owned(), CLIENT.into()),
-        ],
+    let (mut draft, target) = match args.name.as_ref().or(args.from.as_ref()) {
+        Some(name) => (system(name, args.from.as_deref())?, format!("{name}/{name}.toml")),
+        None => (Draft::default(), args.job.target.clone().expect("invariant: clap requires one of them")),
     };
-    let paths: Vec<PathBuf> = files.iter().map(|(file, _)| folder.join(file)).collect();
-    if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
-        return Err(usage(format!("{} exists and is not overwritten; choose another name", path.display())));
-    }
-    files::create_folder(folder)?;
-    for (path, (_, text)) in paths.iter().zip(&files) {
-        write_file(path, text).with_context(|| format!("cannot write {}", path.display()))?;
-    }
-    if args.from.is_some() {
-        print::line("Created", &format!("the files in {name}/"));
-        println!("{:>12} shakedown run {name}/{name}.toml", "Next");
-        return Ok(exit::VALID);
-    }
-    let next = format!(
-        "1. {name}/{name}.toml: change `command` and `port` so that they start a node of your system\n2. {name}/client.py: change \
-         `read` and `write`, or use a client without code (see the end of {name}.toml)\n3. shakedown try {name}/{name}.toml: starts \
-         the cluster and tests the client\n4. shakedown run {name}/{name}.toml: tests your system under faults"
-    );
-    print::line("Created", &format!("{name}/{name}.toml and {name}/client.py"));
-    print::line("Next", &next);
+    args.job.add_to(&mut draft, &target)?;
+    draft.write()?;
     Ok(exit::VALID)
+}
+
+#[derive(Default)]
+struct Draft {
+    files: Vec<(PathBuf, Vec<u8>)>,
+    /// What the user still has to do.
+    steps: Vec<String>,
+}
+
+impl Draft {
+    fn add(&mut self, path: &str, text: impl Into<Vec<u8>>) {
+        self.files.push((path.into(), text.into()));
+    }
+
+    /// Writes nothing if one of the files exists.
+    fn write(&self) -> anyhow::Result<()> {
+        if let Some((path, _)) = self.files.iter().find(|(path, _)| path.symlink_metadata().is_ok()) {
+            return Err(usage(format!(
+                "{} exists and is not overwritten; edit it, or move it away",
+                path.display()
+            )));
+        }
+        for (path, text) in &self.files {
+            files::create_folder(path.parent().unwrap_or(Path::new(".")))?;
+            write_file(path, text).with_context(|| format!("cannot write {}", path.display()))?;
+        }
+
+        let paths = self.files.iter().map(|(path, _)| path.display().to_string());
+        let steps = (1..).zip(&self.steps).map(|(number, step)| format!("{number}. {step}"));
+        print::line("Created", &Vec::from_iter(paths).join(", "));
+        print::line("Next", &Vec::from_iter(steps).join("\n"));
+        Ok(())
+    }
+}
+
+fn system(name: &str, from: Option<&str>) -> anyhow::Result<Draft> {
+    check_name(name).map_err(usage)?;
+    let description = format!("{name}/{name}.toml");
+    let mut draft = Draft::default();
+
+    if let Some(from) = from {
+        for (file, text) in copied(from, name)? {
+            draft.add(&format!("{name}/{file}"), text);
+        }
+    } else {
+        draft.add(&description, DESCRIPTION.replace("NAME", name));
+        draft.add(&format!("{name}/client.py"), CLIENT);
+        draft.steps = vec![
+            format!("{description}: change `command` and `port` so that they start a node of your system"),
+            format!(
+                "{name}/client.py: change `read` and `write`, or use a client without code (see the end of {name}.toml)"
+            ),
+            format!("shakedown try {description}: starts the cluster and tests the client"),
+        ];
+    }
+    draft.steps.push(format!("shakedown run {description}: tests your system under faults"));
+    Ok(draft)
 }
 
 /// The files of a system that comes with shakedown, under another name.

@@ -1,0 +1,118 @@
+#!/bin/sh
+# The steps of the shakedown jobs. They also work on your own machine, from the root of the repository:
+#   sh ci/shakedown.sh install|allow|doctor|build|nightly|short|report
+set -eu
+
+# Where shakedown comes from. Set either a release archive (a URL or a file) and its checksum,
+archive=''
+sha256=''
+# or a git repository and the full hash of a commit. That needs rustup and a C compiler.
+repository=''
+commit=''
+
+# Builds your system, and installs what it and its client need.
+build() {
+  : # for example: make
+}
+
+out=shakedown-out
+PATH="$PWD/$out/bin:$PATH"
+
+fail() {
+  echo "$0: $1" >&2
+  exit 2
+}
+
+unpack_archive() {
+  case $archive in
+    *://*) curl --fail --silent --show-error --location --globoff --netrc-optional --retry 3 --output "$1/archive" --url "$archive" ;;
+    *) cp -- "$archive" "$1/archive" ;;
+  esac
+  found=$(sha256sum <"$1/archive" | cut -d ' ' -f 1)
+  [ "$found" = "$sha256" ] || fail "the checksum of the archive is $found, but sha256 is '$sha256'"
+
+  tar -xzf "$1/archive" -C "$1" --strip-components 1
+  mv "$1/shakedown" $out/bin/
+}
+
+compile_commit() {
+  git init --quiet "$1"
+  git -C "$1" fetch --quiet --depth 1 -- "$repository" "$commit"
+  git -C "$1" checkout --quiet FETCH_HEAD
+  [ "$(git -C "$1" rev-parse HEAD)" = "$commit" ] || fail "'$commit' is not the full hash of a commit"
+
+  (cd "$1" && cargo build --release --locked --target-dir target)
+  mv "$1/target/release/shakedown" $out/bin/
+}
+
+get_shakedown() {
+  [ -n "$archive$repository" ] || fail "set archive and sha256, or repository and commit, at the top of this file"
+
+  # The cache of the job may have another version.
+  pin="$archive $sha256 $repository $commit $(uname -m)"
+  if [ ! -f $out/bin/pin ] || [ "$(cat $out/bin/pin)" != "$pin" ]; then
+    scratch=$(mktemp -d)
+    trap 'rm -rf "$scratch"' EXIT
+    rm -rf "${out:?}/bin"
+    mkdir $out/bin
+    if [ -n "$archive" ]; then unpack_archive "$scratch"; else compile_commit "$scratch"; fi
+    printf '%s\n' "$pin" >$out/bin/pin
+  fi
+  $out/bin/shakedown --version
+}
+
+# Allows namespaces and FUSE on the whole machine, until its next boot. Without them, verdicts name the missing faults.
+allow() {
+  # Root needs neither setting, and in a container the first one would change the host.
+  [ "$(id -u)" != 0 ] || return 0
+
+  if grep -qs 1 /proc/sys/kernel/apparmor_restrict_unprivileged_userns; then
+    sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0 || echo "namespaces stay restricted"
+  fi
+  if [ -e /dev/fuse ] && [ ! -w /dev/fuse ]; then
+    sudo -n chmod 666 /dev/fuse || echo "FUSE stays restricted"
+  fi
+}
+
+campaign() {
+  rm -rf $out/campaign
+  # The step `report` writes the job summary, so that there is one after a timeout too.
+  unset GITHUB_STEP_SUMMARY
+  exec shakedown campaign --config campaign.toml --out $out/campaign "$@"
+}
+
+report() {
+  rm -rf $out/report
+  if [ ! -f $out/campaign/plan.jsonl ]; then
+    echo "The campaign did not start. See the log of the step that failed." | tee -a "${GITHUB_STEP_SUMMARY:-/dev/null}"
+    return
+  fi
+
+  # The campaign has already failed the job and written the annotations. Only a missing report is an error here.
+  GITHUB_ACTIONS='' shakedown campaign merge $out/campaign --out $out/report || [ -f $out/report/summary.json ]
+  tee -a "${GITHUB_STEP_SUMMARY:-/dev/null}" <$out/report/summary.md
+
+  mkdir -p $out/last
+  cp $out/report/summary.json $out/last/
+
+  # GitLab accepts artifacts of 100 MB by default.
+  shakedown prune $out/report --max-size 90M
+}
+
+[ $# -gt 0 ] || fail "name a step; the top of this file lists them"
+step=$1
+shift
+
+mkdir -p $out
+echo '*' >$out/.gitignore
+
+case $step in
+  install) get_shakedown ;;
+  allow) allow ;;
+  doctor) shakedown doctor "$@" ;;
+  build) build ;;
+  nightly) campaign --budget 2h --previous $out/last/summary.json "$@" ;;
+  short) campaign --budget 30m --seeds 1 "$@" ;;
+  report) report ;;
+  *) fail "unknown step '$step'" ;;
+esac

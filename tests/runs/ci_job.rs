@@ -1,0 +1,153 @@
+//! The jobs of `shakedown new --ci`, in a repository with the store of the tutorial.
+
+use std::fs;
+
+use crate::common::{Folder, SHAKEDOWN, assert_has};
+use crate::tutorial;
+
+const STEP: &str = "sh ci/shakedown.sh ";
+const GITHUB: &str = ".github/workflows/shakedown.yml";
+const GITLAB: &str = ".gitlab-ci.yml";
+
+/// A name that the shell must leave alone.
+const ARCHIVE: &str = "it's $(touch hacked).tar.gz";
+
+fn repository(service: &str) -> Folder {
+    let dir = Folder::in_memory();
+    dir.write("kv.toml", tutorial::file("kv.toml"));
+    dir.write("release/shakedown", &format!("#!/bin/sh\nexec '{SHAKEDOWN}' \"$@\"\n"));
+
+    let sum = dir.bash(0, "tar -czf a release && sha256sum a");
+    let sum = sum.split_whitespace().find(|word| word.len() == 64).unwrap();
+    fs::rename(dir.join("a"), dir.join(ARCHIVE)).unwrap();
+
+    let mut new = dir.command(&format!("new --ci {service} --target kv.toml --sha256 {sum}"));
+    crate::common::ended(
+        0,
+        &new.args(["--archive", ARCHIVE, "--build", "cp source.py kv.py"]).output().unwrap(),
+    );
+    dir
+}
+
+/// Runs the steps of a job as its service does, with only the cache left of the last one. Returns the job summary.
+fn job(dir: &Folder, file: &str, campaign: &str, day: u32, code: i32) -> String {
+    let text = dir.read(file);
+    let named = Vec::from_iter(text.lines().filter_map(|line| Some(line.split_once(STEP)?.1)));
+    assert_eq!(named[..4], ["install", "allow", "doctor", "build"]);
+    assert!(named.contains(&campaign.split(' ').next().unwrap()) && named.contains(&"report"), "{named:?}");
+
+    let variables = match file {
+        GITHUB => format!("export GITHUB_ACTIONS=true GITHUB_STEP_SUMMARY=summary GITHUB_SHA=c{day}"),
+        _ => format!("unset GITHUB_ACTIONS GITHUB_STEP_SUMMARY; export GITLAB_CI=true CI_COMMIT_SHA=c{day}"),
+    };
+    let campaign = format!("{campaign} --date 2027-01-0{day} --time-limit 5s --jobs 3");
+
+    // `allow` would change the machine.
+    let steps =
+        ["install", "doctor kill", "build", &campaign].map(|step| format!("{STEP}{step}")).join(" && ");
+    dir.bash(code, &format!("rm -rf summary shakedown-out/{{campaign,report}}; {variables}; {steps}"));
+
+    let printed = dir.bash(0, &format!("{variables}; {STEP}report"));
+    if file == GITHUB { dir.read("summary") } else { printed }
+}
+
+fn fixed_store() -> String {
+    tutorial::file("kv.py").replace("os.fsync(", "self.log.flush(); os.fsync(")
+}
+
+#[test]
+fn nights_report_a_new_failure_and_its_fix_across_a_broken_build() {
+    let dir = repository("github");
+    let night = |day, code| job(&dir, GITHUB, "nightly --seeds 3", day, code);
+
+    dir.write("source.py", &fixed_store());
+    assert_eq!(night(1, 0).matches("3 passed").count(), 1);
+    assert!(!dir.join("hacked").exists());
+
+    // The program is in the cache.
+    fs::remove_file(dir.join(ARCHIVE)).unwrap();
+    dir.write("source.py", &fixed_store().replace("\"a+b\"", "\"w+b\""));
+    assert_has(&night(2, 1), &["new since 2027-01-01"]);
+    assert_has(&dir.read("shakedown-out/report/junit.xml"), &["[[ATTACHMENT|shakedown-out/report/runs/"]);
+
+    fs::remove_file(dir.join("source.py")).unwrap();
+    assert_has(&night(3, 1), &["did not start"]);
+
+    dir.write("source.py", &fixed_store());
+    assert_has(&night(4, 0).to_lowercase(), &["fixed"]);
+}
+
+#[test]
+fn merge_request_gets_one_run() {
+    let dir = repository("gitlab");
+    dir.write("source.py", &fixed_store());
+    assert_has(&job(&dir, GITLAB, "short", 1, 0), &["1 run: 1 passed"]);
+}
+
+#[test]
+fn archive_with_another_checksum_is_not_unpacked() {
+    let dir = repository("github");
+    dir.write(ARCHIVE, "something else");
+
+    assert_has(&dir.bash(2, &format!("{STEP}install")), &["the checksum of the archive is"]);
+    assert!(!dir.join("shakedown-out/bin/shakedown").exists());
+}
+
+#[test]
+fn pinned_commit_is_built_and_not_the_newest() {
+    let source = Folder::new();
+    source.write("Cargo.toml", "[package]\nname = 'shakedown'\nedition = '2024'\n");
+    source.write("src/main.rs", "fn main() { println!(\"pinned build\") }");
+    let commit = "git add . && git -c user.name=a -c user.email=a@example.org commit -qm m";
+    source.bash(
+        0,
+        &format!("git init -q && cargo generate-lockfile --offline && {commit} && git rev-parse HEAD >pin"),
+    );
+    source.bash(0, &format!("sed -i s/pinned/newest/ src/main.rs && {commit}"));
+
+    let dir = Folder::new();
+    let address = format!("--git file://{} --commit {}", source.path().display(), source.read("pin").trim());
+    dir.run(0, &format!("new mykv --ci gitlab {address}"));
+
+    assert_has(&dir.bash(0, &format!("{STEP}install")), &["pinned build"]);
+    assert_has(&dir.read(GITLAB), &["image: rust:"]);
+    assert_has(&dir.read("campaign.toml"), &["\ntarget = \"mykv/mykv.toml\""]);
+}
+
+#[test]
+fn files_of_the_user_are_kept_and_no_address_is_invented() {
+    let dir = Folder::new();
+    dir.write("campaign.toml", "mine");
+    dir.write(GITLAB, "mine");
+
+    assert_has(
+        &dir.run(0, "new --ci gitlab --target raft"),
+        &["include: ci/shakedown.yml", "set the address"],
+    );
+    assert_eq!([dir.read("campaign.toml"), dir.read(GITLAB)], ["mine", "mine"]);
+    assert_has(&dir.bash(2, &format!("{STEP}install")), &["set archive and sha256"]);
+
+    assert_has(&dir.run(2, "new --ci github --target raft --build make"), &["ci/shakedown.sh exists"]);
+    assert!(!dir.join(GITHUB).exists());
+    dir.run(0, "new --ci github --target raft");
+}
+
+#[test]
+fn job_that_could_not_work_is_refused() {
+    let dir = Folder::new();
+    for (options, reason) in [
+        ("--target ../kv.toml", "inside it"),
+        ("--target missing.toml", "missing.toml"),
+        ("kv --archive a.tar.gz", "--sha256"),
+        ("kv --git ../shakedown --commit main", "40 hexadecimal digits"),
+        ("kv --archive https://token@example.org/a.tar.gz", "credentials"),
+    ] {
+        assert_has(&dir.run(2, &format!("new --ci github {options}")), &[reason]);
+    }
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+
+    assert_has(
+        &dir.bash(2, "mkdir .git sub && cd sub && $0 new kv --ci github"),
+        &["root of the repository"],
+    );
+}
