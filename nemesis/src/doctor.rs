@@ -82,11 +82,18 @@ impl Mechanism {
     }
 }
 
+const KERNEL: Mechanism = Mechanism {
+    name: "kernel",
+    used_for: "every run needs Linux 5.11 or later",
+    needed_by: None,
+    remedy: "use a newer kernel; a container has that of its host\n\
+             if the kernel is new enough, allow close_range in the seccomp profile, or update the container runtime",
+};
 const GUARDIAN: Mechanism = Mechanism {
     name: "guardian",
     used_for: "every run: it starts nodes and ends them",
     needed_by: None,
-    remedy: "needs Linux 5.11, a readable /proc, and permission to fork; a sandbox may forbid prctl or pidfd_open",
+    remedy: "needs a suitable kernel, a readable /proc, and permission to fork; a sandbox may forbid prctl or pidfd_open",
 };
 const PAUSE: Mechanism = Mechanism {
     name: "pause",
@@ -152,7 +159,8 @@ pub fn examine(guardian: &(dyn Fn() -> Command + Sync)) -> Answer<'_, Vec<Probe>
         let examined = examine_processes(guardian()).await;
         let [started, pause, parent_death] =
             examined.unwrap_or_else(|reason| [Err(reason), not_tried(), not_tried()]);
-        let mut probes = vec![GUARDIAN.found(started), PAUSE.found(pause), PARENT_DEATH.found(parent_death)];
+        let mut probes = vec![KERNEL.found(kernel())];
+        probes.extend([GUARDIAN.found(started), PAUSE.found(pause), PARENT_DEATH.found(parent_death)]);
         probes.push(LOOPBACK.found(loopback()));
         probes.push(SOCK_DIAG.found(sock_diag()));
         probes.push(CLOCK.found(clock(guardian()).await));
@@ -161,6 +169,17 @@ pub fn examine(guardian: &(dyn Fn() -> Command + Sync)) -> Answer<'_, Vec<Probe>
         probes.push(USER_NAMESPACES.found(user_namespaces(guardian()).await));
         probes
     })
+}
+
+/// The version does not decide it: distributions backport system calls, and sandboxes forbid them.
+fn kernel() -> ProbeResult {
+    let system = rustix::system::uname();
+    let name = format!("Linux {} on {}", system.release().to_string_lossy(), std::env::consts::ARCH);
+
+    match crate::guardian::try_newest_call() {
+        Ok(()) => Ok(name),
+        Err(error) => Err(format!("{name} refuses close_range with CLOSE_RANGE_CLOEXEC: {error}").into()),
+    }
 }
 
 /// The results for the guardian, for pauses and for the parent-death signal.
@@ -245,6 +264,10 @@ pub fn clocks(guardian: Command) -> Answer<'static, Result<String, String>> {
 
 /// Sets the clock of a process back by a day and reads the time in it.
 async fn clock(guardian: Command) -> ProbeResult {
+    if !cfg!(target_arch = "x86_64") {
+        return Err("clock faults work only on x86-64".into());
+    }
+
     let directory = tempfile::tempdir()?;
     let processes = processes(guardian)?;
     let clock = NodeClock::create(&directory.path().join("clock"))?;

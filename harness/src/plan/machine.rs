@@ -45,6 +45,7 @@ impl Mechanism {
         match self {
             Self::Switch => "this machine does not allow network namespaces",
             Self::Disks => "this machine cannot mount simulated disks with FUSE",
+            Self::Clocks if !cfg!(target_arch = "x86_64") => "clock faults work only on x86-64",
             Self::Clocks => "this machine cannot change the clock of a process",
         }
     }
@@ -53,6 +54,7 @@ impl Mechanism {
         match self {
             Self::Switch => "allow user namespaces as `shakedown doctor packet` explains",
             Self::Disks => "allow /dev/fuse and mounts as `shakedown doctor power` explains",
+            Self::Clocks if !cfg!(target_arch = "x86_64") => "test them on such a machine",
             Self::Clocks => "allow ptrace as `shakedown doctor clock` explains",
         }
     }

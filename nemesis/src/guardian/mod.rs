@@ -41,6 +41,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
 
+pub(crate) use self::sys::try_newest_call;
 use crate::process::procfs::Identity;
 use session::{Order, Session};
 use wire::{Answer, Request};

@@ -220,6 +220,11 @@ fn restore_signals() {
     unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &raw const none, old, mask_bytes) };
 }
 
+/// Tries the newest system call that every run needs, on no descriptor.
+pub(crate) fn try_newest_call() -> io::Result<()> {
+    close_on_exec_from(u32::MAX)
+}
+
 fn close_on_exec_from(first: u32) -> io::Result<()> {
     // SAFETY: the call only sets a flag on descriptors of this process.
     let done = unsafe { libc::syscall(libc::SYS_close_range, first, u32::MAX, libc::CLOSE_RANGE_CLOEXEC) };
