@@ -8,7 +8,7 @@ use std::thread;
 use crate::acceptance::Acceptance;
 use crate::bench::{checker, node};
 use crate::steps::step;
-use crate::{cargo, examples, systems, tidy};
+use crate::{cargo, examples, jobs, systems, tidy};
 
 /// As in `nice(1)`: far below that of servers.
 const LOW_PRIORITY: i32 = 12;
@@ -31,11 +31,13 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
 
 fn lints(root: &Path) -> anyhow::Result<()> {
     step("programs in Python", || examples::check_python(root))?;
+    step("job script and GitLab job", || jobs::check_script_and_gitlab(root))?;
     if checker::go_version().is_some() {
+        step("GitHub jobs", || jobs::check_github(root))?;
         step("Go program of the benchmarks", || checker::test_go(root))?;
         step("examples in Go", || examples::check_go(root))?;
     } else {
-        println!("== skipped: the programs in Go, because there is no Go on this machine");
+        println!("== skipped: the programs in Go and actionlint, because there is no Go on this machine");
     }
     step("load generator of the benchmarks", node::lint_generator)?;
 

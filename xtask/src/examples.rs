@@ -3,30 +3,24 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 
 use crate::bench::mistakes;
 use crate::bounded;
 use crate::files::entries;
 use crate::process::execute;
+use crate::python::{LINTERS, Tools};
 
 const PYTHON: [&str; 4] = ["examples", "tests/clients", "tests/runs/tls", "tests/zoo"];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
 
-/// Lints and type-checks the programs in Python. The tools are installed below `target`: Debian's Python accepts packages only
-/// in a virtual environment.
+/// Lints and type-checks the programs in Python.
 pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
-    let environment = root.join("target/python");
-    if !environment.join("bin/pip").exists() {
-        let create = ["-m", "venv", "target/python"];
-        execute(Command::new("python3").args(create).current_dir(root)).context("install python3-venv")?;
-    }
-    let tool = |name: &str, options: &[&str], paths: &[&str]| {
-        let mut command = Command::new(environment.join("bin").join(name));
-        execute(command.args(options).args(paths).current_dir(root))
-    };
-    tool("pip", &["install", "--quiet", "--disable-pip-version-check", "-r"], &[".ci/requirements.txt"])?;
+    let tools = Tools::install(root, LINTERS)?;
+    let tool =
+        |name: &str, options: &[&str], paths: &[&str]| execute(tools.command(name).args(options).args(paths));
+
     let all = [&PYTHON[..], &[SYSTEMS]].concat();
     tool("ruff", &["check", "--no-cache"], &all)?;
     tool("ruff", &["format", "--no-cache", "--diff"], &all)?;

@@ -10,10 +10,12 @@ mod ci;
 mod detection;
 mod examples;
 mod files;
+mod jobs;
 mod links;
 mod nightly;
 mod package;
 mod process;
+mod python;
 mod slurm;
 mod steps;
 mod systems;
@@ -54,7 +56,7 @@ enum Task {
     /// A campaign on Slurm with killed and requeued tasks. The packages of Slurm are unpacked, not installed
     Slurm(slurm::Options),
     /// An archive with the program for machines without Rust, in `target/package`
-    Package,
+    Package(package::Options),
     /// Measures and writes the tables in `bench/`, see `bench/README.md`
     #[command(subcommand)]
     Bench(Benchmark),
@@ -120,7 +122,7 @@ fn main() -> ExitCode {
         Task::Acceptance => acceptance::run(root()),
         Task::Systems(options) => systems::run(root(), &options),
         Task::Bugs(options) => bugs::run(root(), &options),
-        Task::Package => package::run(root()),
+        Task::Package(options) => package::run(root(), &options),
         Task::Slurm(options) => slurm::run(root(), &options),
         Task::Bench(benchmark) => bench::run(root(), &benchmark),
         Task::ReadyClient { concurrent } => recorder::ready(stdin().lock(), stdout().lock(), concurrent),
