@@ -120,6 +120,24 @@ fn cases_do_not_take_the_place_of_the_second_power_failure() {
 }
 
 #[test]
+fn many_kinds_of_faults_leave_the_idle_successor_time_for_its_elections() {
+    let more = "latency,term,crash-loop,rolling-restart,starve,reset,bandwidth,half-open,slow-close,message,power,\
+                disk-error,disk-full,slow-disk,transfer,membership,wipe,clock";
+    let kinds = faults(&format!("{DEFAULT},{more}"));
+
+    for seed in 0..50 {
+        let schedule = plan(&kinds, &Setting { seed, ..setting(5) }, 50).unwrap();
+        let first = |kind: &str| schedule.iter().find(|fault| fault.kind == kind);
+
+        assert!(kinds.iter().all(|kind| first(&kind.to_string()).is_some()), "seed {seed}");
+        assert!(
+            Duration::from(first("idle").unwrap().duration) > setting(5).election_timeout * 4,
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
 fn cases_leave_the_quiet_times_free() {
     let with = |quiet: &str| Setting {
         timing: Timing { quiet: quiet.parse().ok(), ..Timing::default() },

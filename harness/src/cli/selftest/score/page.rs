@@ -26,7 +26,8 @@ const LEGEND: &str = "\
 * **held out** counts the third of the mutants, chosen by a hash of their name, that is not used to tune
   schedules and workloads. B2, C1 and C3 are exceptions. A composition of the default faults was tuned on B2.
   The readers of `mixed` and the scenario in `all` were chosen for C4, which is of the same kind as C1 and C3.
-  The [situations](situations.md) were written with knowledge of all mutants, and tried on A2, A7, B4, C1, C3, C4 and G7.
+  The [situations](situations.md) were written with knowledge of all mutants, and tried on A2, A7, A10, B4, B8, C1, C3,
+  C4, C6, F6 and G7.
 * **random** is the default without `power@acked`, `idle`, `black-hole` and situations.
 
 ";
