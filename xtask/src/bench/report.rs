@@ -265,9 +265,17 @@ mod tests {
     #[test]
     fn pages_show_the_figures_of_their_json_files() {
         let root = crate::files::root();
-        for name in
-            ["checker", "clients", "cpu", "nemesis", "node", "node-memory", "recorder", "transactions"]
-        {
+        for name in [
+            "checker",
+            "clients",
+            "cpu",
+            "nemesis",
+            "node",
+            "node-memory",
+            "ratios",
+            "recorder",
+            "transactions",
+        ] {
             let file = |extension| {
                 expect_test::expect_file![root.join("bench").join(name).with_extension(extension)]
             };

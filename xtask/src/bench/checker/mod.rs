@@ -58,6 +58,9 @@ pub(crate) struct Arguments {
     /// Only the dozen small histories, which take two minutes
     #[arg(long)]
     quick: bool,
+    /// Only the histories that both checkers decided in `bench/checker.json`, which give the ratios; writes `bench/ratios.md`
+    #[arg(long, conflicts_with_all = ["quick", "only", "files"])]
+    ratios: bool,
     /// Only the generated histories whose name contains this; files are always measured
     #[arg(long, value_name = "SUBSTRING")]
     only: Option<String>,
@@ -75,7 +78,13 @@ pub(crate) struct Arguments {
 /// Runs the benchmark. What is wrong with a history does not keep the others from being measured.
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let subjects = histories::selected(arguments, &work)?;
+    let mut subjects = histories::selected(arguments, &work)?;
+    if arguments.ratios {
+        // Most of the hour goes to histories on which Porcupine reaches a limit.
+        let whole: Report = crate::files::read_json(&root.join("bench/checker.json"))?;
+        subjects.retain(|subject| whole.median(HISTORIES, &subject.name, "ratio: check").is_finite());
+    }
+
     let generator: Vec<String> = match &arguments.generator {
         Some(command) => command.split_whitespace().map(str::to_owned).collect(),
         None => vec![crate::cargo::build(&work)?.display().to_string(), "generate".to_owned()],
@@ -95,7 +104,8 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
         LIMITS.time.as_secs(),
         LIMITS.memory_bytes >> 30
     );
-    let mut report = Report::new("checker", "The checker, measured", &method);
+    let name = if arguments.ratios { "ratios" } else { "checker" };
+    let mut report = Report::new(name, "The checker, measured", &method);
     let mut complaints = Vec::new();
     for subject in &subjects {
         subject.prepare(&generator)?;
