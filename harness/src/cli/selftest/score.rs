@@ -289,7 +289,7 @@ const DIRECTED: &[Directed] = &[
     Directed {
         mutants: &["C6"],
         options: "--nemesis scenario:isolated-leader-reads,clock --workload register --nodes 3 --time-limit 60s",
-        situation: "the time of day jumps while a leader that was cut off has a lease",
+        situation: "the time of day jumps while a leader that was cut off has a lease; clock faults do not reach this reading",
     },
     Directed {
         mutants: &["E4"],
