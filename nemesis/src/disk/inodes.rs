@@ -183,7 +183,8 @@ impl Inodes {
             crtime: UNIX_EPOCH,
             kind: kind(rustix::fs::FileType::from_raw_mode(stat.st_mode)),
             perm: u16::try_from(stat.st_mode & 0o7777).unwrap_or_default(),
-            nlink: u32::try_from(stat.st_nlink.saturating_sub(trashed)).unwrap_or(u32::MAX),
+            #[allow(clippy::useless_conversion, reason = "the count has 32 bits on arm64")]
+            nlink: u32::try_from(u64::from(stat.st_nlink).saturating_sub(trashed)).unwrap_or(u32::MAX),
             uid: stat.st_uid,
             gid: stat.st_gid,
             rdev: u32::try_from(stat.st_rdev).unwrap_or_default(),

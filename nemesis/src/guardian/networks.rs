@@ -120,7 +120,7 @@ fn leave_no_checksums_to_hardware() -> io::Result<()> {
     // SAFETY: all zeroes is an `ifreq`.
     let mut request: libc::ifreq = unsafe { mem::zeroed() };
     for (place, byte) in request.ifr_name.iter_mut().zip(INTERFACE.bytes()) {
-        *place = byte.cast_signed();
+        *place = libc::c_char::from_ne_bytes([byte]);
     }
     request.ifr_ifru.ifru_data = (&raw mut setting).cast();
     // SAFETY: the request and the setting that it points to outlive the call.
