@@ -114,6 +114,7 @@ pub fn status(pid: i32) -> Option<Status> {
 }
 
 /// The addresses of the vDSO of a process.
+#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "only clock faults need it"))]
 pub(crate) fn vdso(pid: i32) -> Option<Range<u64>> {
     let map = parsed::<MemoryMaps>(pid, "maps")?.into_iter().find(|map| map.pathname == MMapPath::Vdso)?;
     Some(map.address.0..map.address.1)
