@@ -109,7 +109,9 @@ impl Member<'_> {
     /// and waits until it and a majority list all members. A node that is a member already only has to answer.
     /// [`FaultError::NotAdded`] when the system does not make the change in time.
     pub(crate) async fn rejoin(self, at: Option<&NodeId>) -> Result<String, FaultError> {
-        let (cluster, processes, node) = (self.cluster, self.cluster.processes(), self.node);
+        let Self { cluster, node } = self;
+        let processes = cluster.processes();
+
         self.admit(at).await?;
         self.start().await?;
         let listed = self.catch_up_with_restarts().await?;
@@ -122,7 +124,9 @@ impl Member<'_> {
 
     /// The part of [`Self::rejoin`] before the start. It does nothing a second time.
     pub(crate) async fn admit(self, at: Option<&NodeId>) -> Result<(), FaultError> {
-        let (cluster, processes, node) = (self.cluster, self.cluster.processes(), self.node);
+        let Self { cluster, node } = self;
+        let processes = cluster.processes();
+
         let itself = std::slice::from_ref(node);
         if processes.is_away(node) {
             processes.end(node).await?;

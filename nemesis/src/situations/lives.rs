@@ -150,7 +150,7 @@ fn member_replaced(means: &Means) -> Cases {
         cases.push(format!("{removal}; {compaction}; add {node}; {exposures}"));
     }
 
-    // A new member that hears nobody must not serve its empty state. The first node has often founded the cluster, and
+    // An isolated new member must not serve its empty state. The first node has often bootstrapped the cluster, and
     // is configured differently.
     if means.has(Kind::Partition) {
         let alone =
