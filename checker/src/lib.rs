@@ -122,6 +122,10 @@ pub use spec::Spec;
 pub use verdicts::check_name::CheckName;
 pub use verdicts::coverage::{Measured, Need, Requirements, measure};
 pub use verdicts::decide::{decide, decide_counted, decide_history, decide_with_caveats};
+#[doc(hidden)]
+pub use verdicts::decision::Decision;
+#[doc(hidden)]
+pub use verdicts::evidence::Observations;
 pub use verdicts::expect::Expect;
 #[doc(hidden)]
 pub use verdicts::reason::Reason;

@@ -4,6 +4,8 @@ mod caveats;
 pub(crate) mod check_name;
 pub mod coverage;
 pub mod decide;
+pub(crate) mod decision;
+pub(crate) mod evidence;
 pub mod expect;
 mod lost_append;
 pub(crate) mod order;

@@ -12,6 +12,9 @@ use crate::exit::usage;
 /// The folders of a node whose files are its data. With a simulated disk they are in `disk`.
 pub(crate) const DATA_FOLDERS: [&str; 2] = ["data", "disk"];
 
+/// The limit for plans, summaries and records. A campaign of 100,000 runs stays below it.
+pub(crate) const RECORD_LIMIT_MIB: u64 = 256;
+
 pub(crate) fn this_executable() -> anyhow::Result<PathBuf> {
     std::env::current_exe().context("cannot find this executable")
 }
@@ -40,8 +43,9 @@ pub(crate) fn create_folder(path: &Path) -> anyhow::Result<()> {
 }
 
 /// Reads a file that the user has named.
-pub(crate) fn read_input(path: &Path) -> anyhow::Result<String> {
-    fs::read_to_string(path).map_err(|error| usage(format!("cannot read {}: {error}", path.display())))
+pub(crate) fn read_input(path: &Path, limit_mib: u64) -> anyhow::Result<String> {
+    internal::files::read_text(path, limit_mib)
+        .map_err(|error| usage(format!("cannot read {}: {error}", path.display())))
 }
 
 /// Writes a file, and creates its folder. If that fails, an existing file is unchanged.

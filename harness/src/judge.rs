@@ -1,4 +1,4 @@
-//! From the files of a run to its verdict. `run`, `check` and `rerun` share this code, so that they agree.
+//! From the files of a run to its verdict. This file loads them; [`observed`] judges, also for sweeps and live runs.
 //!
 //! It needs no plan, target or nemesis. The only processes that it starts are users' models and checks.
 
@@ -15,6 +15,7 @@ mod hints;
 mod input;
 mod journal;
 mod not_recovered;
+mod observed;
 mod questions;
 mod reading;
 mod roles;
@@ -25,38 +26,36 @@ mod untested;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use checker::raft_trace::raft_trace;
-use checker::{Budget, Claim, Finding, Verdict, decide_with_caveats};
+use checker::{Budget, Claim, Decision, Finding, Verdict};
 use history::import::{Choices, EventReader, ReadOptions};
 use history::{
-    Caveat, History, MissingFault, Operation, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, legacy,
-    read_history, read_run_entries,
+    Caveat, History, MissingFault, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, legacy, read_history,
+    read_run_entries,
 };
 pub(crate) use reports::raft_traces as traces;
-use reports::{HistoryInfo, KnownKinds, Proof, StoredVerdict};
+use reports::{HistoryInfo, Proof, StoredVerdict};
 use serde::Serialize;
-use workloads::outcome::unreadable_reads;
-use workloads::{Run, Workload};
+use workloads::Workload;
 
 use self::assumed_state::AssumedValue;
-use self::criterion::{Criterion, workload};
+use self::criterion::workload;
 use self::damage::data_was_damaged;
 use self::input::truncation_remark;
-use self::untested::Gaps;
-use crate::availability::Limits;
 use crate::store::{Record, write_json};
 use crate::user_program;
 
 pub(crate) use alternatives::AlternativeVerdict;
 pub(crate) use criterion::{Model, model_to_follow, models_of};
 pub(crate) use input::skipped_remark;
+pub(crate) use observed::{FinalState, Judge, Observed};
 pub(crate) use reading::Reading;
 
-pub(crate) struct CheckReport {
+pub(crate) struct CheckReport<V = Verdict> {
     /// The run directory, unless only a history was checked.
     pub(crate) run: Option<RunPaths>,
-    pub(crate) verdict: Verdict,
+    pub(crate) verdict: V,
     /// Whether another interpretation of the history would change the verdict.
     pub(crate) depends: Option<AlternativeVerdict>,
     /// The initial values that were guessed.
@@ -64,6 +63,16 @@ pub(crate) struct CheckReport {
     pub(crate) remarks: Vec<String>,
     /// How it was checked, for a single history without a run.
     pub(crate) how_checked: Option<HowChecked>,
+}
+
+/// A report whose reason can still get parts.
+type Draft = CheckReport<Decision>;
+
+impl Draft {
+    fn render(self) -> CheckReport {
+        let Self { run, verdict, depends, assumed_initial, remarks, how_checked } = self;
+        CheckReport { run, verdict: verdict.render(), depends, assumed_initial, remarks, how_checked }
+    }
 }
 
 /// How a history without a run was checked: how the file was read, which consistency model was checked, and the operations that
@@ -176,91 +185,14 @@ pub(crate) fn run_as(
         return sweep::report(paths, record.info, claim);
     }
 
-    let workload = recorded_workload(&record, paths)?;
-    if let Some(claim) = claim.filter(|_| record.own_workload.is_some()) {
-        let name = workload.name();
-        bail!(
-            "`{name}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out"
-        );
-    }
+    let judge = Judge::of_run(&record, paths, claim)?;
+    let mut remarks = Vec::new();
+    let (observed, truncation) = load(&record, paths, unrecorded, &mut remarks)?;
 
-    let mut caveats = record.all_caveats();
-    let Record { info, origin, own_workload, evidence, unused_functions, .. } = record;
-    let known = KnownKinds::of_run(&info.expect, origin.campaign.as_ref());
-
-    let (mut history, truncation) = read_history(&paths.history())?;
-    let mut remarks = truncation_remark(&paths.history(), truncation.as_ref());
-    let (entries, events_truncation) = read_run_entries(&paths.nemesis())?;
-    let mut events = RunEntry::events(&entries);
-    remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));
-    caveats.extend(legacy::full_disk(&events));
-
-    events.extend_from_slice(&unrecorded.events);
-    caveats.extend_from_slice(&unrecorded.caveats);
-    crashes::explain(paths, &mut events);
-    caveats.extend(
-        reports::excused_exits(&entries)
-            .map(|exits| Caveat::Remark { detail: format!("`restart` excused {exits}.") }),
-    );
-    caveats.extend(not_recovered::exceptions(paths, &info.nodes, &events));
-
-    let lacks_final_state = untested::lacks_final_state(&caveats, &events);
-    if lacks_final_state {
-        // They count as ordinary operations: a queue that is half drained has not lost the other half.
-        let ordinary = history.operations.iter().map(|operation| Operation { is_final: false, ..operation });
-        history.operations = ordinary.collect();
-    }
-    if record.needs_failover {
-        caveats.extend(failover::missing(&events));
-    }
-
-    let (of_terms, about_terms) = terms::check(&record.terms, data_was_damaged(&events));
-    caveats.extend(about_terms);
-
-    let claim = claim.map_or_else(|| recorded_claim(&info, &*workload), |claim| Ok(Some(claim)))?;
-    let load_seconds = info.time_limit_ms as f64 / 1000.0;
-    let mut required = workload.requirements(load_seconds);
-    required.functions.retain(|(function, _)| !unused_functions.iter().any(|unused| unused == function));
-
-    let traces = traces(paths, &info.nodes);
-    let began = Instant::now();
-    let traced = (!traces.is_empty()).then(|| raft_trace(&traces, data_was_damaged(&events)));
-    let mut traced = traced.transpose().context("cannot read the traces of the nodes")?;
-    if let Some(finding) = &mut traced {
-        finding.result.duration_ms = began.elapsed().as_micros().div_ceil(1000) as u64;
-    }
-
-    let promised = info.availability.as_deref().map(str::parse::<Limits>).transpose();
-    let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
-    let run = Run { history: &history, events: &events, promised: promised.map(|limits| limits.0) };
-    let gaps = evidence.map(|evidence| Gaps::find(&evidence, &*workload, &run, claim)).unwrap_or_default();
-    let mut caveats = [caveats, gaps.caveats.clone()].concat();
-
-    let needs_final_state = own_workload.is_some_and(|own| own.relies_on_final_operations());
-    let mut findings = if lacks_final_state && needs_final_state {
-        let doubt = "it was not started, because the final operations are incomplete".to_owned();
-        Ok(vec![Finding::new(workload.name(), 0, Vec::new(), Some(doubt))])
-    } else {
-        Criterion::of_workload(workload, claim)?.check(&run, budget)
-    };
-    if let Ok(findings) = &mut findings {
-        caveats.extend(hints::durability(findings).filter(|_| record.offers_registers));
-        if needs_final_state {
-            hints::mark_early_reads(findings, &history.operations, &events);
-        }
-        journal::add_facts(&paths.messages(), &history.operations, findings);
-        findings.extend(traced.into_iter().chain(unreadable_reads(&history.operations)));
-        findings.extend(of_terms);
-        findings.extend(roles::other_replicas(&origin.roles, &entries));
-    }
-
-    let info = roles::with_serving_nodes(info, &origin.roles);
-    let mut verdict = decide_with_caveats(&info, &history, &events, findings, &required, &caveats);
+    let mut verdict = judge.judge(&observed, budget);
     if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
         check.duration_ms = record.log_search_ms.unwrap_or_default();
     }
-    known.sort_and_number(&mut verdict);
-    let verdict = gaps.qualify(verdict, &caveats);
     let checked = CheckReport {
         run: Some(paths.clone()),
         verdict,
@@ -269,7 +201,57 @@ pub(crate) fn run_as(
         remarks,
         how_checked: None,
     };
-    Ok((checked, (history, truncation)))
+    Ok((checked, (observed.history, truncation)))
+}
+
+/// Reads what a run has observed so far. `remarks` gets those about its files.
+fn load(
+    record: &Record,
+    paths: &RunPaths,
+    unrecorded: &Unrecorded,
+    remarks: &mut Vec<String>,
+) -> anyhow::Result<(Observed, Option<Truncation>)> {
+    let (history, truncation) = read_history(&paths.history())?;
+    let (entries, events_truncation) = read_run_entries(&paths.nemesis())?;
+    remarks.extend(truncation_remark(&paths.history(), truncation.as_ref()));
+    remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));
+
+    let mut events = RunEntry::events(&entries);
+    let mut caveats = record.all_caveats();
+    caveats.extend(legacy::full_disk(&events));
+    events.extend_from_slice(&unrecorded.events);
+    caveats.extend_from_slice(&unrecorded.caveats);
+
+    crashes::explain(paths, &mut events);
+    let excused = reports::excused_exits(&entries);
+    caveats.extend(excused.map(|exits| Caveat::Remark { detail: format!("`restart` excused {exits}.") }));
+    caveats.extend(not_recovered::exceptions(paths, &record.info.nodes, &events));
+
+    let (of_terms, about_terms) = terms::check(&record.terms, data_was_damaged(&events));
+    caveats.extend(about_terms);
+    let mut other_findings = Vec::from_iter(check_traces(paths, &record.info, &events)?);
+    other_findings.extend(of_terms);
+    other_findings.extend(roles::other_replicas(&record.origin.roles, &entries));
+
+    let final_state = untested::final_state(&caveats, &events);
+    let mut observed = Observed::new(history, events, caveats, final_state);
+    observed.other_findings = other_findings;
+    observed.messages = Some(paths.messages());
+    Ok((observed, truncation))
+}
+
+/// `None` if the nodes have no traces.
+fn check_traces(paths: &RunPaths, info: &RunInfo, events: &[RunEvent]) -> anyhow::Result<Option<Finding>> {
+    let traces = traces(paths, &info.nodes);
+    if traces.is_empty() {
+        return Ok(None);
+    }
+
+    let began = Instant::now();
+    let mut finding =
+        raft_trace(&traces, data_was_damaged(events)).context("cannot read the traces of the nodes")?;
+    finding.result.duration_ms = began.elapsed().as_micros().div_ceil(1000) as u64;
+    Ok(Some(finding))
 }
 
 /// The claim of the run, unless its workload checks that anyway. Runs of a workload with a guarantee of its own may have recorded

@@ -95,6 +95,9 @@ pub(crate) struct Plan {
     /// The faults that would be in `nemesis` if the machine could apply them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) left_out: Vec<MissingFault>,
+    /// The names of the faults that the user has not named.
+    #[serde(skip)]
+    pub(crate) chosen_faults: Vec<String>,
     /// Each with its own launch. The identity of a plan needs only their number, or with roles their names.
     #[serde(serialize_with = "serialize_count")]
     pub(crate) nodes: Vec<Node>,
@@ -233,6 +236,14 @@ impl Plan {
     pub(crate) fn without_extension(mut self) -> Self {
         self.time_limit_ms += self.extended_ms;
         (self.extend_ms, self.extended_ms) = (0, 0);
+        self
+    }
+
+    /// The same plan with its faults, and the end of its load, at later times. That uses up a part of the extension.
+    pub(crate) fn delayed(mut self, delay: Duration) -> Self {
+        let delay_ms = delay.as_millis() as u64;
+        self.schedule.iter_mut().for_each(|fault| fault.at = fault.at + Nanos::from_millis(delay_ms));
+        self.extended_ms += delay_ms;
         self
     }
 

@@ -1,6 +1,7 @@
 //! The store of runs: `STORE/<run_id>/`, written as `<run_id>.partial` and renamed when complete. Nothing is overwritten.
 
 pub(crate) mod fault_name;
+pub(crate) mod private_keys;
 mod record;
 pub(crate) mod redact;
 pub(crate) mod system_files;
@@ -214,7 +215,8 @@ pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<
 }
 
 pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
-    let text = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let text = internal::files::read(path, files::RECORD_LIMIT_MIB);
+    let text = text.with_context(|| format!("cannot read {}", path.display()))?;
     serde_json::from_slice(&text).with_context(|| format!("{} is invalid", path.display()))
 }
 

@@ -1,5 +1,5 @@
-//! What limits the meaning of a run, and cannot be seen in its history: a fault that was missing, something that was not
-//! tested, a failure of the test machine.
+//! What the verdict on a run needs beside its history and its events: a fault that was missing, something that was not
+//! tested, a failure of the test machine, the meaning of a log line.
 //!
 //! A run stores its caveats in `run.json`. Histories of other programs, and runs of earlier versions, have none.
 
@@ -53,6 +53,32 @@ pub enum Caveat {
         node: Option<NodeId>,
         /// The evidence, and the fix.
         detail: String,
+    },
+    /// A [forbidden line](crate::RunEvent::ForbiddenLog) says that a child process of its node died of a memory or
+    /// arithmetic error. That is a crash, although the node went on.
+    ChildCrash {
+        /// The name of the node.
+        node: NodeId,
+        /// The log.
+        file: String,
+        /// The line number, counted from 1.
+        line: u64,
+    },
+    /// A running member that had answered before gave no response after the load, while others did.
+    Unresponsive {
+        /// The end of the attempts.
+        time: Nanos,
+        /// The name of the node.
+        node: NodeId,
+        /// How long it was asked.
+        limit: Nanos,
+        /// The error of the last attempt.
+        error: String,
+    },
+    /// shakedown chose these faults, and not the user. It is enough that one of them has an effect.
+    ChosenFaults {
+        /// The faults, as named on the command line.
+        faults: Vec<String>,
     },
 }
 

@@ -79,7 +79,8 @@ pub use export::{EdnWriter, REORDER_WINDOW_EVENTS, write_edn};
 #[allow(deprecated, reason = "the former function stays available")]
 pub use initial::write_initial_value;
 pub use initial::{
-    InitialState, assume_initial_state, has_unexplained_state, write_initial_state, write_initial_values,
+    InitialState, assume_initial_state, has_unexplained_state, initial_values_behind_failures,
+    write_initial_state, write_initial_values,
 };
 pub use inserts::rename_inserts;
 pub use lines::{Located, locate};

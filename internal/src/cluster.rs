@@ -46,6 +46,8 @@ pub struct CustomFault {
     pub heal: Vec<String>,
     /// Succeeds when the node serves again; empty if its readiness is enough.
     pub check: Vec<String>,
+    /// The text in the output of `start` that proves an effect.
+    pub effect: Option<String>,
     /// The working directory.
     pub directory: PathBuf,
     /// The time limit of each command, and of all attempts of `check` together.

@@ -30,6 +30,8 @@ pub struct Upgrade {
     pub image: Image,
     /// The path of the new executable, for messages.
     pub path: PathBuf,
+    /// Its `argv[0]`, unless that is the name of an interpreter.
+    pub name: Option<String>,
     /// The log messages of a node that refuses the downgrade to the old executable.
     pub refusals: &'static [&'static str],
 }

@@ -133,6 +133,7 @@ const MEANINGS: &[(&[&str], &str)] = &[
          unknown name, or answered without in_reply_to.",
     ),
     (&["not-recovered"], "the system did not answer after all faults were healed, or after a crash."),
+    (&["unresponsive"], "a member ran, but did not respond after all faults were healed."),
     (&["replicas-diverged", "replica-stuck"], "nodes hold different data, or one does not catch up."),
     (
         &[

@@ -180,7 +180,7 @@ fn checks_and_faults(verdict: &Verdict, width: Option<usize>) -> String {
     let checks = verdict.checks.iter().map(|check| {
         vec![
             check.name.clone(),
-            check.outcome.to_string(),
+            check.shown_outcome().to_owned(),
             grouped(check.examined),
             // A check that is not measured has zeros, too.
             or_dash((check.duration_ms > 0).then(|| format!("{} ms", grouped(check.duration_ms)))),

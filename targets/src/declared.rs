@@ -123,6 +123,11 @@ impl Table {
         FEATURES.iter().filter(|(_, needed)| has_all(needed)).map(|(feature, _)| *feature).collect()
     }
 
+    /// Whether its `read` names no response that means an absent key.
+    pub fn lacks_absent(&self) -> bool {
+        self.entry("read").is_some_and(|entry| matches!(&entry.call, Call::Http(call) if call.lacks_absent()))
+    }
+
     /// Looks up what is the same for all requests: `env.NAME`, `value.NAME` and `run`.
     ///
     /// # Errors

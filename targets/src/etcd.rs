@@ -132,6 +132,7 @@ impl Server for Etcd {
             downgrade_refusals: &[
                 "invalid downgrade; server version is lower than determined cluster version",
             ],
+            stack_signal: Some(crate::StackSignal::Quit),
             ..ProcessOptions::default()
         }
     }

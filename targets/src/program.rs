@@ -39,6 +39,9 @@ use tokio::time::timeout;
 
 use protocol::{Greeted, VERSION, line};
 
+/// The error of an operation that was not sent, and so says nothing about the server.
+pub const STILL_STARTING: &str = "the client program is still starting";
+
 /// The time limit for a start: many interpreters start at once on a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(60);
 /// The longest line. The longest answer is a read of the whole set at the end of a long run.

@@ -31,7 +31,9 @@ pub use self::control::{
 pub use self::crash_policy::{CrashPolicy, FilePattern};
 pub use self::executable::{Diagnosis, Executable, NotFound};
 pub use self::nodes::{FixedCount, NODE_LIMIT, Node, Peering, Ports, Provider, Readiness, Transport};
-pub use self::server::{Launch, NodeCommand, ProcessOptions, Restart, Server, Start, StopSignal};
+pub use self::server::{
+    Launch, NodeCommand, ProcessOptions, Restart, Server, StackSignal, Start, StopSignal,
+};
 use crate::access::AccessOptions;
 use crate::etcd::Etcd;
 use crate::liar::Liar;
@@ -129,7 +131,12 @@ impl Properties<'static> {
         is_never_run: false,
         is_colocated: false,
         needs_failover: false,
-        clients: ClientProperties { declares_functions: false, is_concurrent: false, shares_set: false },
+        clients: ClientProperties {
+            declares_functions: false,
+            is_concurrent: false,
+            shares_set: false,
+            lacks_absent: false,
+        },
     };
 }
 

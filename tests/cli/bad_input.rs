@@ -75,8 +75,8 @@ fn torn_history_is_checked_up_to_its_last_complete_line() {
         std::fs::write(dir.join("torn.jsonl"), kept).unwrap();
         // A complete line counts even without its line feed.
         let lines = kept.matches('\n').count() + usize::from(lost.starts_with('\n'));
-        // The violation needs the last line. Without it there is one successful write, and before that none.
-        let text = dir.run([3, 3, 3, 0, 0, 1][lines], "check torn.jsonl --workload register");
+        // The violation needs the last line. Without it no operation has observed a value.
+        let text = dir.run([3, 3, 3, 3, 3, 1][lines], "check torn.jsonl --workload register");
         let is_torn = end > 0 && !kept.ends_with('\n') && !lost.starts_with('\n');
         assert_eq!(stderr(&text).contains("checked on the whole lines"), is_torn, "at byte {end}: {text}");
     }

@@ -13,8 +13,8 @@ const RUN: &str = "run store.toml --time-limit 3s --extend 60s --rate 200 --seed
 #[test]
 fn final_reads_of_a_silent_node_have_a_deadline_and_show_progress() {
     let machine = Machine::new(Rights::Own, "--bug=hung-follower", "faults = []\nrequest_timeout = '2s'");
-    let text = machine.run(&[3], RUN);
-    assert_has(&text, &["Reading final reads through every node (", "has served no request since"]);
+    let text = machine.run(&[1], RUN);
+    assert_has(&text, &["Reading final reads through every node (", "unresponsive"]);
 
     let history = machine.dir.history();
     let attempts = history.operations.iter().filter(|read| read.is_final && read.error.is_some());

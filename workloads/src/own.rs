@@ -219,6 +219,10 @@ pub struct OwnTemplate {
 }
 
 impl OwnTemplate {
+    pub fn function(&self) -> &'static str {
+        self.operation.function()
+    }
+
     pub(crate) fn request(&self, last: &LastResults) -> Option<Request> {
         self.operation.request(self.key.as_deref(), self.draw, last)
     }
@@ -304,6 +308,14 @@ impl Workload for OwnWorkload {
 
     fn check(&self, history: &History, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
         (self.judge)(history, budget).map(|finding| vec![finding])
+    }
+
+    fn own_writers(&self) -> Vec<&'static str> {
+        self.operations
+            .iter()
+            .filter(|operation| !operation.reads)
+            .map(|operation| operation.function())
+            .collect()
     }
 
     /// Final operations need no answer, because followers may refuse them; except those that the load never calls.

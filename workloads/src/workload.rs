@@ -1,7 +1,7 @@
 //! The interface of all workloads.
 
 use checker::{
-    AvailabilityLimits, Budget, CheckError, Claim, Finding, Requirements, Spec, availability,
+    AvailabilityLimits, Budget, CheckError, Claim, Finding, Observations, Requirements, Spec, availability,
     successful_share,
 };
 use history::{History, RunEvent};
@@ -180,7 +180,10 @@ pub trait Workload: Send + Sync {
             Properties { claim: Some(claim), spec: Some(spec), checks: [], .. } => {
                 claim.judge(spec, history, budget)
             }
-            Properties { checks, .. } => checks.iter().map(|check| check(history, budget)).collect(),
+            Properties { checks, .. } => {
+                let seen = Observations::of(&history.operations);
+                checks.iter().map(|check| Ok(seen.qualify(check(history, budget)?))).collect()
+            }
         }
     }
 
@@ -197,6 +200,11 @@ pub trait Workload: Send + Sync {
     /// The same workload with checks for another claim, if it consists of several, for which that may be defined or not.
     fn for_claim(&self, _claim: Claim) -> Option<Box<dyn Workload>> {
         None
+    }
+
+    /// The functions of the user that change something.
+    fn own_writers(&self) -> Vec<&'static str> {
+        Vec::new()
     }
 
     /// The coverage that a run with so many seconds of load must reach.

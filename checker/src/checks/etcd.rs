@@ -123,6 +123,7 @@ fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection) -> Doubt {
         timeline.expiries.insert(0, (Nanos(0), Lease::Unknown));
         report_contradictions(&timeline, Start::Any(oldest), inspection)?;
     }
+    inspection.is_ambiguous = true;
     Ok(Some(cause))
 }
 

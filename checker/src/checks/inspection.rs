@@ -20,7 +20,7 @@ use crate::{Affected, Anomaly, Budget, CheckError, CheckOutcome, Finding, Observ
 /// The maximum number of listed operations for further cases of an anomaly.
 const MAX_NAMED: usize = 20;
 
-/// Why a history without anomalies is `unknown` instead of `valid`, if it is.
+/// What the check needs to have seen and has not, if anything. A history without anomalies is then not tested.
 pub(crate) type Doubt = Result<Option<String>, Limit>;
 
 pub(crate) fn doubt_if(is_doubtful: bool, reason: &str) -> Doubt {
@@ -105,6 +105,8 @@ pub(crate) struct Inspection<'a> {
     cases: Vec<Case>,
     /// A note that does not affect the outcome.
     pub(crate) remark: Option<String>,
+    /// Whether a doubt is about the meaning of what was seen, and not about something that is lacking.
+    pub(crate) is_ambiguous: bool,
 }
 
 pub(crate) struct Proof {
@@ -196,7 +198,8 @@ impl<'a> Inspection<'a> {
     pub(crate) fn start(name: &'static str, history: &'a History, budget: &'a Budget) -> Self {
         let meter = Meter::start(budget);
         meter.progress().begin(name, 1, history.operations.len());
-        Self { text: Text::about(&history.operations), name, budget, meter, cases: Vec::new(), remark: None }
+        let text = Text::about(&history.operations);
+        Self { text, name, budget, meter, cases: Vec::new(), remark: None, is_ambiguous: false }
     }
 
     /// Checks the time, and accounts for the memory of additional items.
@@ -247,12 +250,14 @@ impl<'a> Inspection<'a> {
     /// The finding. Without an anomaly, a remaining doubt makes the outcome `unknown`.
     pub(crate) fn finish(self, judged: Doubt) -> Finding {
         let examined = self.text.operations.len();
-        let doubt = match judged {
-            Err(limit) => Some(limit.note(self.budget)),
-            Ok(_) if examined == 0 => Some("there is no operation to judge".to_owned()),
-            Ok(doubt) => doubt,
-        };
         self.meter.progress().settle(examined, !self.cases.is_empty());
+
+        let (examined, doubt) = match judged {
+            Err(limit) => (examined, Some(limit.note(self.budget))),
+            Ok(_) if examined == 0 => (0, Some("there is no operation to judge".to_owned())),
+            Ok(Some(lacking)) if self.cases.is_empty() && !self.is_ambiguous => (0, Some(lacking)),
+            Ok(doubt) => (examined, doubt),
+        };
         let anomalies = self.cases.into_iter().map(Case::anomaly).collect();
         Finding::new(self.name, examined as u64, anomalies, doubt)
             .measured_by(&self.meter)

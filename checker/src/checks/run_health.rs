@@ -3,12 +3,14 @@
 //! They read only the run events. A node that fails before the first acknowledged write is an error of the
 //! setup (`infrastructure`); after that it is an error of the system (`violation`).
 
+mod all;
 mod exits;
 mod moments;
 
 use history::{FaultPhase, Nanos, NodeId, RunEvent, RunPhase};
 use rustc_hash::FxHashMap;
 
+pub(crate) use self::all::{has_ended, of_run};
 pub use self::exits::{NOT_STARTED, crash, failed_start, forbidden_log, unexplained_crashes};
 pub use self::moments::{Moment, moments};
 
@@ -20,6 +22,10 @@ use crate::{Anomaly, Finding};
 /// How long a healed cluster may leave a request for a change of members unanswered, and how long a member may stay
 /// behind the leader without any progress.
 pub const PATIENCE: Nanos = Nanos::from_millis(30_000);
+
+/// The names of these checks.
+#[doc(hidden)]
+pub const NAMES: [&str; 5] = ["crash", "forbidden-log", "recovery", "replicas", "protocol"];
 
 /// The time of the first acknowledged write, if there was one.
 pub fn first_acknowledged(events: &[RunEvent]) -> Option<Nanos> {
@@ -52,7 +58,10 @@ pub fn recovery(events: &[RunEvent]) -> Finding {
             RunEvent::NotRecovered { time, limit } => {
                 (is_reached, remark) = (true, None);
                 let silence = format!("{} within {}", asked(events, "not successful"), duration(*limit));
-                let had_faults = fault_events(events).any(|event| event.phase == FaultPhase::Injected);
+                let is_restart =
+                    |event: &RunEvent| matches!(event, RunEvent::Started { generation: 1.., .. });
+                let had_faults = fault_events(events).any(|event| event.phase == FaultPhase::Injected)
+                    || events.iter().any(is_restart);
                 let damage = match had_faults {
                     true => format!("The system did not recover: {silence} after all faults were healed"),
                     false => format!("The system stopped serving without a fault: {silence} after the load"),
@@ -63,19 +72,28 @@ pub fn recovery(events: &[RunEvent]) -> Finding {
         }
     }
     let doubt = (!is_reached).then(|| "the run ended before all faults were healed".to_owned());
-    Finding::new("recovery", u64::from(is_reached), anomalies, doubt).with_remark(remark)
+    let lacking =
+        asked_functions(events).is_some_and(<[_]>::is_empty).then(|| "no request showed it".to_owned());
+    Finding::new("recovery", u64::from(is_reached), anomalies, doubt)
+        .with_remark(remark)
+        .unless_lacking(lacking)
+}
+
+/// `None` for a read and a write.
+fn asked_functions(events: &[RunEvent]) -> Option<&[String]> {
+    events.iter().find_map(|event| match event {
+        RunEvent::Asked { functions, .. } => Some(&functions[..]),
+        _ => None,
+    })
 }
 
 /// What the harness asked after all faults were healed, with what happened to it.
 fn asked(events: &[RunEvent], result: &str) -> String {
-    let functions = events.iter().find_map(|event| match event {
-        RunEvent::Asked { functions, .. } => Some(&functions[..]),
-        _ => None,
-    });
-    match functions {
+    match asked_functions(events) {
         None => format!("a read and then a write were {result}"),
-        Some([]) => format!("no request had to be {result}"),
-        Some(functions) => format!("`{}` was {result}", functions.join("`, `")),
+        Some([]) => format!("requests were {result}"),
+        Some([function]) => format!("`{function}` was {result}"),
+        Some(functions) => format!("`{}` were {result}", functions.join("`, `")),
     }
 }
 

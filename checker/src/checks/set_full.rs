@@ -63,8 +63,9 @@ pub fn set_full(history: &History, budget: &Budget) -> Result<Finding, CheckErro
         }
     }
 
-    let note = stopped.map(|limit| limit.note(budget)).or_else(|| doubt(operations, &sets));
-    Ok(Finding::new(NAME, operations.len() as u64, anomalies, note).measured_by(&meter))
+    let note = stopped.map(|limit| limit.note(budget));
+    let finding = Finding::new(NAME, operations.len() as u64, anomalies, note).measured_by(&meter);
+    Ok(finding.unless_lacking(doubt(operations, &sets)))
 }
 
 /// The anomalies of one set, the most severe first.

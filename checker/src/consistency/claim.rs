@@ -102,6 +102,11 @@ impl Claim {
     /// When an operation is not one of the model's. Models that the claim does not [support](Self::supports)
     /// have functions that it does not know.
     pub fn judge(self, spec: Spec, history: &History, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
+        let seen = crate::Observations::of(&history.operations);
+        Ok(self.check(spec, history, budget)?.into_iter().map(|finding| seen.qualify(finding)).collect())
+    }
+
+    fn check(self, spec: Spec, history: &History, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
         match self {
             Self::Linearizable => Ok(vec![linearizable(spec, history, budget)?]),
             Self::Sequential => Ok(vec![sequential(spec, history, budget)?]),

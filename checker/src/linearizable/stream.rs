@@ -62,6 +62,7 @@ pub struct Stream {
     pairing: Pairing,
     keys: Box<dyn Judge + Send>,
     counts: Counts,
+    seen: crate::Observations,
     clock: HeldBack,
     meter: Meter,
     budget: Budget,
@@ -119,6 +120,7 @@ impl Stream {
             pairing: Pairing::default(),
             keys,
             counts: Counts::default(),
+            seen: crate::Observations::default(),
             clock: HeldBack::default(),
             meter: Meter::start(budget),
             budget: budget.clone(),
@@ -133,6 +135,7 @@ impl Stream {
         self.clock.see(event.time);
         let Some(at) = self.pairing.push(event)? else { return Ok(()) };
         self.counts.add(self.pairing.operations().outcome(at));
+        self.seen.add(self.pairing.operations(), at);
         if let Some(due) = self.keys.take(self.pairing.operations(), at)? {
             self.keys.judge(due, self.settled_until());
         }
@@ -181,6 +184,12 @@ impl Stream {
         };
         let doubt = doubt.filter(|_| anomalies.is_empty());
         Finding::new(NAME, self.counts.all(), anomalies, doubt).measured_by(&self.meter)
+    }
+
+    /// What the operations so far have observed.
+    #[doc(hidden)]
+    pub fn observations(&self) -> crate::Observations {
+        self.seen
     }
 
     /// The time up to which nothing new can happen.

@@ -1,6 +1,6 @@
 //! What the [caveats](history::Caveat) of a run mean for its verdict, and the sentences that say so.
 
-use history::{Caveat, MissingFault, RunEvent};
+use history::{Caveat, MissingFault, Nanos, NodeId, RunEvent};
 use internal::lists::distinct;
 
 use crate::{Anomaly, Need};
@@ -53,6 +53,11 @@ impl<'a> Caveats<'a> {
         (!groups.is_empty()).then(|| format!("without {}", groups.join(" and without ")))
     }
 
+    /// The same as a sentence.
+    pub(super) fn tested_without(self) -> Option<String> {
+        self.without().map(|without| format!("The system was tested {without}."))
+    }
+
     pub(super) fn remarks(self) -> impl Iterator<Item = &'a str> {
         self.0.iter().filter_map(|caveat| match caveat {
             Caveat::Remark { detail } => Some(&**detail),
@@ -80,19 +85,30 @@ impl<'a> Caveats<'a> {
         })
     }
 
-    /// Whether an event is a failure of a node that shakedown or the machine caused.
-    pub(super) fn explains(self, event: &RunEvent) -> bool {
-        let failed = match event {
-            RunEvent::Exited { node, .. }
-            | RunEvent::RestartFailed { node, .. }
-            | RunEvent::ForbiddenLog { node, .. } => Some(node),
-            RunEvent::NotRecovered { .. } => None,
-            _ => return false,
+    /// The events without the failures of nodes that shakedown or the machine caused.
+    pub(super) fn unexplained(self, events: &[RunEvent]) -> Vec<RunEvent> {
+        let is_explained = |event: &RunEvent| match event {
+            RunEvent::Exited { time, node, .. }
+            | RunEvent::RestartFailed { time, node, .. }
+            | RunEvent::ForbiddenLog { time, node, .. } => self.explains(*time, Some(node)),
+            RunEvent::NotRecovered { time, .. } => self.explains(*time, None),
+            _ => false,
         };
+        events.iter().filter(|event| !is_explained(event)).cloned().collect()
+    }
+
+    /// The same for the failures that are recorded as caveats.
+    pub(super) fn unexplained_caveats(self) -> Vec<Caveat> {
+        let is_explained = |caveat: &Caveat| matches!(caveat, Caveat::Unresponsive { time, .. } if self.explains(*time, None));
+        self.0.iter().filter(|caveat| !is_explained(caveat)).cloned().collect()
+    }
+
+    /// `failed` is `None` for a failure that any node can cause.
+    fn explains(self, at: Nanos, failed: Option<&NodeId>) -> bool {
         self.0.iter().any(|caveat| {
             let Caveat::MachineFailure { time, node, .. } = caveat else { return false };
             let is_affected = node.is_none() || failed.is_none() || node.as_ref() == failed;
-            is_affected && event.time() >= *time
+            is_affected && at >= *time
         })
     }
 }

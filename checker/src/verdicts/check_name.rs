@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 const SEPARATOR: &str = " of ";
 
@@ -18,7 +18,7 @@ pub struct CheckName {
 }
 
 impl CheckName {
-    fn parse(name: &str) -> Self {
+    pub(super) fn parse(name: &str) -> Self {
         match name.split_once(SEPARATOR) {
             Some((checker, workload)) => Self { checker: checker.into(), workload: Some(workload.into()) },
             None => Self { checker: name.into(), workload: None },
@@ -33,10 +33,6 @@ impl fmt::Display for CheckName {
             None => f.write_str(&self.checker),
         }
     }
-}
-
-pub(super) fn serialize<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
-    CheckName::parse(name).serialize(serializer)
 }
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {

@@ -4,9 +4,12 @@
 //! Unmet requirements are listed as missing, and make the outcome `unknown`. A transaction counts once for each
 //! of its micro-operations, so a requirement of `r` and `append` is not met by transactions that only read.
 //!
-//! [`measure`] can also be called during a run, with the history so far: coverage never decreases.
+//! [`measure`] can also be called during a run, with the history so far: its counts never decrease.
 
+mod advice;
+mod faults;
 mod final_reads;
+mod outages;
 #[cfg(test)]
 mod tests;
 
@@ -17,11 +20,20 @@ use internal::lists::merge_ranges;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
+pub(crate) use self::advice::advice;
+use self::faults::{effects, skipped_late};
+pub(crate) use self::faults::{tallies, without_effect};
 use self::final_reads::FinalReads;
 pub use self::final_reads::is_same_refusal;
+#[doc(hidden)]
+pub use self::outages::faults_without_writes;
 use crate::events::{self, FaultEvent, fault_events, faults};
 use crate::grouping::Keyed;
-use crate::{Counts, Coverage, FaultTally};
+use crate::{Counts, Coverage};
+
+/// A function that has less than this share of all calls needs proportionally fewer: no rate or duration would
+/// make the generator send it more often than the others.
+const RARE_SHARE: f64 = 0.05;
 
 /// The minimum coverage of a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -129,18 +141,22 @@ pub(super) fn measure_with_caveats(
     let skipped = skipped_late(events);
     let mut windows = windows(operations, events);
     windows.retain(|window| !skipped.contains(&window.fault));
-    drop_lone_maintenance(&mut windows, events);
+    drop_incidental(&mut windows, info, events);
+
+    // The function that fails most often comes first, because it explains the others.
+    let mut functions = function_counts(operations, events, &windows, required);
+    functions.sort_by(|one, other| one.share_of_successes().total_cmp(&other.share_of_successes()));
+
     let mut measured = Vec::new();
-    let counts = function_counts(operations, events, &windows, required);
-    for ((function, least), [load, _]) in required.functions.iter().zip(&counts) {
-        let what = format!("of {} `{function}` operations ended ok", load.all());
+    for Calls { name, least, load, .. } in &functions {
+        let what = format!("of {} `{name}` operations ended ok", load.all());
         measured.push(Measured::new(Need::Operations, load.ok, *least, &what));
     }
     if !info.nemesis.is_empty() {
-        measured.extend(effects(info, events));
+        measured.extend(effects(info, events, caveats));
         if windows.iter().any(|window| window.leaves_quorum) {
-            for ((function, least), [_, inside]) in required.functions.iter().zip(&counts) {
-                let ended = format!("of {} `{function}` operations ended ok", inside.all());
+            for Calls { name, least, inside, .. } in &functions {
+                let ended = format!("of {} `{name}` operations ended ok", inside.all());
                 let what = format!("{ended} while a fault was active that left a quorum");
                 measured.push(Measured::new(Need::OperationsUnderFaults, inside.ok, *least, &what));
             }
@@ -156,12 +172,14 @@ pub(super) fn measure_with_caveats(
     measured
 }
 
-/// A single node serves only between its faults, so its whole load counts. A maintenance operation among these faults
-/// must not reduce that to the few seconds of its own window.
-fn drop_lone_maintenance(windows: &mut Vec<Window>, events: &[RunEvent]) {
+/// A system whose faults take the quorum serves only between them, so its whole load counts. The few seconds in which
+/// it is under maintenance, or in which a single node is merely slowed down, must not replace that.
+fn drop_incidental(windows: &mut Vec<Window>, info: &RunInfo, events: &[RunEvent]) {
     let maintenance = faults(events, &|event| event.kind.starts_with("operation:"));
-    let others =
-        Vec::from_iter(windows.iter().copied().filter(|window| !maintenance.contains(&window.fault)));
+    let is_incidental = |window: &Window| {
+        maintenance.contains(&window.fault) || info.nodes.len() == 1 && window.leaves_quorum
+    };
+    let others = Vec::from_iter(windows.iter().copied().filter(|window| !is_incidental(window)));
 
     if !others.is_empty() && others.iter().all(|window| !window.leaves_quorum) {
         *windows = others;
@@ -176,89 +194,82 @@ impl From<&[Measured]> for Coverage {
     }
 }
 
-/// The calls of each required function during the load: all, and those that ended while an active fault left a
-/// quorum.
+/// Whether the first missing requirement is that of a function without any success.
+pub(crate) fn never_succeeded(measured: &[Measured]) -> bool {
+    measured
+        .iter()
+        .find(|one| !one.is_met())
+        .is_some_and(|one| one.need == Need::Operations && one.found == 0)
+}
+
+/// The calls of a required function during the load.
+#[derive(Debug, Clone, Copy, Default)]
+struct Calls {
+    /// The name of the function as its users know it.
+    name: &'static str,
+    least: u64,
+    load: Counts,
+    /// Those that ended while an active fault left a quorum.
+    inside: Counts,
+    /// Those that began while no fault was active.
+    undisturbed: Counts,
+    last_success: Option<Nanos>,
+}
+
+impl Calls {
+    /// 1 if there was no call.
+    fn share_of_successes(&self) -> f64 {
+        share_of_successes(self.load).unwrap_or(1.0)
+    }
+}
+
+fn share_of_successes(counts: Counts) -> Option<f64> {
+    (counts.all() > 0).then(|| counts.ok as f64 / counts.all() as f64)
+}
+
 fn function_counts(
     operations: &Operations,
     events: &[RunEvent],
     windows: &[Window],
     required: &Requirements,
-) -> Vec<[Counts; 2]> {
+) -> Vec<Calls> {
     let quorate = Times::of(windows.iter().filter(|window| window.leaves_quorum));
-    let mut counts = vec![[Counts::default(); 2]; required.functions.len()];
+    let faults = Times::of(windows);
+    let of_function = |&(name, least): &(_, u64)| Calls { name, least, ..Calls::default() };
+    let mut functions = Vec::from_iter(required.functions.iter().map(of_function));
+    let mut all = 0;
+    let mut has_swaps = false;
+
     // Operations after the load must not compensate for an idle load.
     let early_reads = RunPhase::FinalReads.began(events).unwrap_or(Nanos(u64::MAX));
     for operation in operations.iter().filter(|o| !o.is_final && o.call < early_reads) {
-        let is_inside = operation.ret.is_some_and(|end| quorate.meet(end, end));
-        for ((function, _), [load, inside]) in required.functions.iter().zip(&mut counts) {
-            if does(&operation, &[*function], None) {
-                load.add(operation.outcome);
-                if is_inside {
-                    inside.add(operation.outcome);
-                }
+        all += 1;
+        has_swaps |= operation.f == "cas" && operation.input.get(0) != Some(&Value::Null);
+
+        for calls in functions.iter_mut().filter(|calls| does(&operation, &[calls.name], None)) {
+            calls.load.add(operation.outcome);
+            if operation.ret.is_some_and(|end| quorate.meet(end, end)) {
+                calls.inside.add(operation.outcome);
+            }
+            if !faults.meet(operation.call, operation.call) {
+                calls.undisturbed.add(operation.outcome);
+            }
+            if operation.outcome == Outcome::Ok {
+                calls.last_success = calls.last_success.max(operation.ret);
             }
         }
     }
-    counts
-}
 
-/// Whether faults of every kind were active and had an effect. An event that a fault waits for may not come, or come at a bad
-/// moment, so such faults are required only if the run has no others.
-fn effects(info: &RunInfo, events: &[RunEvent]) -> Vec<Measured> {
-    let has_others = info.nemesis.iter().any(|kind| !waits_for_event(kind));
-    let of_kind = |FaultTally { kind, evidenced, effective, .. }| {
-        let skipped = usual_reason(&kind, events).filter(|_| evidenced == 0);
-        let reason = skipped.map_or_else(String::new, |reason| format!(" (skipped: {reason})"));
-        let faults_were = if evidenced == 1 { "fault was" } else { "faults were" };
-        let verified = format!("`{kind}` {faults_were} verified to be active{reason}");
-        let faults = if effective == 1 { "fault" } else { "faults" };
-        let effect = format!("`{kind}` {faults} had an effect on the system");
-        [
-            Measured::new(Need::Verified(kind.clone()), evidenced, 1, &verified),
-            Measured::new(Need::Effect(kind), effective, 1, &effect),
-        ]
-    };
-    let is_required = |tally: &FaultTally| !has_others || !waits_for_event(&tally.kind);
-    tallies(info, events).into_iter().filter(is_required).flat_map(of_kind).collect()
-}
+    for calls in functions.iter_mut().filter(|calls| calls.load.all() > 0) {
+        let share = calls.load.all() as f64 / f64::from(all);
+        calls.least = (calls.least as f64 * (share / RARE_SHARE).min(1.0)).ceil() as u64;
 
-/// Counts the faults of each requested kind by phase, in the order of the request.
-pub(crate) fn tallies(info: &RunInfo, events: &[RunEvent]) -> Vec<FaultTally> {
-    let skipped_late = skipped_late(events);
-    let tally = |kind: &String| {
-        let reached = |phase| faults(events, &|event| event.phase == phase && event.kind == kind);
-        FaultTally {
-            kind: kind.clone(),
-            planned: info.schedule.iter().filter(|fault| fault.kind == *kind).count() as u64,
-            skipped: reached(FaultPhase::Skipped).len() as u64,
-            injected: reached(FaultPhase::Injected).difference(&skipped_late).count() as u64,
-            evidenced: reached(FaultPhase::Verified).len() as u64,
-            effective: reached(FaultPhase::Effect).len() as u64,
+        // A creation is recorded as a compare-and-set from `null`.
+        if calls.name == "cas" && !has_swaps {
+            calls.name = "create";
         }
-    };
-    info.nemesis.iter().map(tally).collect()
-}
-
-/// Faults that were injected and then skipped, because their precondition no longer held. Verified faults with
-/// skipped parts are not included.
-fn skipped_late(events: &[RunEvent]) -> FxHashSet<u32> {
-    let reached = |phase| faults(events, &|event| event.phase == phase);
-    &(&reached(FaultPhase::Skipped) & &reached(FaultPhase::Injected)) - &reached(FaultPhase::Verified)
-}
-
-/// The most frequent reason why faults of a kind were skipped during the load.
-fn usual_reason<'a>(kind: &str, events: &'a [RunEvent]) -> Option<&'a str> {
-    let mut reasons = Keyed::<&str, usize>::new();
-    let over = RunPhase::Heal.began(events).unwrap_or(Nanos(u64::MAX));
-    let skipped =
-        fault_events(events).filter(|event| event.phase == FaultPhase::Skipped && event.kind == kind);
-    skipped.filter(|event| event.time < over).for_each(|event| *reasons.entry(event.detail) += 1);
-    reasons.into_entries().max_by_key(|(reason, count)| (*count, *reason)).map(|(reason, _)| reason)
-}
-
-/// Whether it is a fault like `power@acked`. What follows a colon may be any text.
-fn waits_for_event(kind: &str) -> bool {
-    kind.split(':').next().is_some_and(|name| name.contains('@'))
+    }
+    functions
 }
 
 /// Counts overlaps within fault windows. When no fault leaves a quorum, operations cannot overlap there, so
@@ -373,82 +384,6 @@ impl Times {
         let next = self.0.partition_point(|time| time.1 < from);
         self.0.get(next).is_some_and(|time| time.0 <= to)
     }
-}
-
-const SEE_LOGS: &str = "See the logs of the nodes (nodes/*/*.log).";
-/// If the load started at least this share of the requested operations, the system did not slow it down.
-const STARTED_SHARE: f64 = 0.9;
-/// Fewer faults help if the share of successful operations during faults is less than this part of the share
-/// without faults.
-const HARMED_PART: f64 = 0.7;
-
-/// Advice for a run with too little coverage, in one or two sentences; `None` when nothing is missing. It follows from the
-/// missing requirement, and from the operations that succeeded with and without faults.
-pub(crate) fn advice(
-    info: &RunInfo,
-    operations: &Operations,
-    events: &[RunEvent],
-    required: &Requirements,
-    measured: &[Measured],
-    caveats: &[Caveat],
-) -> Option<String> {
-    let at = measured.iter().position(|one| !one.is_met())?;
-    let Measured { need, found, least, .. } = &measured[at];
-    // The requirements on functions are the first ones, in the same order.
-    let calls = || function_counts(operations, events, &[], required)[at][0].all();
-    let advice = match need {
-        Need::FinalReads => {
-            let cause = FinalReads::of(info, operations, events, caveats).first_failure();
-            &cause.map_or_else(|| SEE_LOGS.to_owned(), |cause| format!("{cause} {SEE_LOGS}"))
-        }
-        Need::Replicas => SEE_LOGS,
-        Need::Operations if *found == 0 && calls() >= *least => {
-            "See the most frequent errors of the clients."
-        }
-        Need::Verified(_) | Need::Effect(_) if info.nemesis.len() > 1 => {
-            "Use a longer --time-limit or fewer kinds of faults (--nemesis)."
-        }
-        Need::Verified(_) | Need::Effect(_) => "Use a longer --time-limit.",
-        Need::Operations | Need::OperationsUnderFaults | Need::Overlaps => {
-            &for_clients(info, operations, events, need)
-        }
-    };
-    Some(advice.to_owned())
-}
-
-/// What helps clients to do more.
-fn for_clients(info: &RunInfo, operations: &Operations, events: &[RunEvent], need: &Need) -> String {
-    // Operations that began while a fault was active, and all others.
-    let (mut during, mut without) = (Counts::default(), Counts::default());
-    let faults = Times::of(&windows(operations, events));
-    for at in (0..operations.len()).filter(|at| !operations.is_final(*at)) {
-        let call = operations.call(at);
-        let counts = if faults.meet(call, call) { &mut during } else { &mut without };
-        counts.add(operations.outcome(at));
-    }
-    let share = |counts: Counts| (counts.all() > 0).then(|| counts.ok as f64 / counts.all() as f64);
-    let harmed = share(during).filter(|during| *during < HARMED_PART * share(without).unwrap_or(1.0));
-    let shares = harmed.map_or_else(String::new, |during| {
-        let percent = |share: f64| (100.0 * share).round();
-        let others = |share| format!(", and {} % of the others", percent(share));
-        let others = share(without).map_or_else(String::new, others);
-        format!("{} % of the operations during faults succeeded{others}. ", percent(during))
-    });
-    let load_ms = info.load_ms.unwrap_or(info.time_limit_ms) as f64;
-    let has_kept_up = (during.all() + without.all()) as f64 >= STARTED_SHARE * info.rate * load_ms / 1000.0;
-    let possible = possible_rate(info.concurrency, operations, events).unwrap_or(0.0);
-    let lower = format!("a lower --rate (the clients could have kept up with {})", possible as u64);
-    let changes = [
-        (harmed.is_some(), "fewer faults (--nemesis-interval)"),
-        (!has_kept_up && (1.0..info.rate).contains(&possible), &lower),
-        (true, "a longer --time-limit"),
-        (has_kept_up && harmed.is_none() && info.rate > 0.0, "a higher --rate"),
-        (*need == Need::Overlaps, "more clients (--concurrency)"),
-    ];
-    let mut changes =
-        Vec::from_iter(changes.into_iter().filter_map(|(helps, change)| helps.then_some(change)));
-    let last = changes.pop().unwrap_or_default();
-    format!("{shares}Use {}{}{last}.", changes.join(", "), if changes.is_empty() { "" } else { " or " })
 }
 
 /// The rate at which clients can execute sequential operations, in operations per second; `None` when no operation

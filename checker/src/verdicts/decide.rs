@@ -2,18 +2,24 @@
 //!
 //! Precedence: violation > infrastructure > unknown > valid. Exception: when the recorder or the adapter was
 //! faulty, the history proves nothing, so its violations are ignored.
+//!
+//! `valid` needs evidence: every check of the history is satisfied, the run has reached its end, and its coverage is
+//! sufficient. A check of the nodes that had nothing to examine, such as an empty log, is only named.
 
 use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo, RunPhase, legacy};
 
 use super::caveats::Caveats;
+use super::decision::{Cause, Decision};
 use super::lost_append;
 use super::order::{self, TimeSpan};
-use super::reason::{Reason, followed_by};
-use crate::coverage::{Requirements, advice, measure_with_caveats, tallies};
+use crate::coverage::{Requirements, advice, measure_with_caveats, never_succeeded, tallies, without_effect};
 use crate::events::{faults, is_client_replacement};
-use crate::text::{Precision, count, grouped, joined};
+use crate::text::{Precision, grouped};
 use crate::verdict::LOSSES;
-use crate::{Anomaly, CheckError, CheckOutcome, Counts, Coverage, Finding, RunOutcome, Verdict, run_health};
+use crate::{
+    Anomaly, CheckError, CheckOutcome, CheckResult, Counts, Coverage, Finding, RunOutcome, Verdict,
+    run_health,
+};
 
 /// 25 nodes that each pass a message on to all others, which acknowledge it, need 1,200.
 const FLOOD_MESSAGES_PER_OPERATION: u64 = 2000;
@@ -39,58 +45,80 @@ pub fn decide_with_caveats(
     required: &Requirements,
     caveats: &[Caveat],
 ) -> Verdict {
-    let caveats = Caveats(caveats);
-    let machine_failure = caveats.machine_failure().map(str::to_owned);
-    let mut infrastructure = machine_failure.or_else(|| infrastructure(info, events));
+    Decision::of_run(info, history, events, findings, required, caveats).render()
+}
 
-    let mut health = events.to_vec();
-    health.retain(|event| !caveats.explains(event));
-    let health = &health;
-    let mut found = vec![run_health::recovery(health)];
-    if !run_health::nodes_are_external(events) {
-        found.splice(0..0, [run_health::crash(health), run_health::forbidden_log(health)]);
-    }
-    found.extend(run_health::divergence(events));
-    found.extend(run_health::protocol(events));
-    match findings {
-        Ok(findings) => _ = found.splice(0..0, findings),
-        Err(CheckError::Program(reason)) => infrastructure = Some(reason),
-        Err(error) => {
-            infrastructure =
-                Some(format!("the adapter of {} recorded an invalid history: {error}", info.target));
-            found.clear();
+impl Decision {
+    /// See [`decide_with_caveats`].
+    pub fn of_run(
+        info: &RunInfo,
+        history: &History,
+        events: &[RunEvent],
+        findings: Result<Vec<Finding>, CheckError>,
+        required: &Requirements,
+        caveats: &[Caveat],
+    ) -> Self {
+        let caveats = Caveats(caveats);
+        let machine_failure = caveats.machine_failure().map(str::to_owned);
+        let mut infrastructure = machine_failure.or_else(|| infrastructure(info, events));
+
+        let mut health = run_health::of_run(&caveats.unexplained(events), &caveats.unexplained_caveats());
+        let mut found = findings.unwrap_or_else(|error| {
+            infrastructure = Some(match error {
+                CheckError::Program(reason) => reason,
+                error => {
+                    health.clear();
+                    format!("the adapter of {} recorded an invalid history: {error}", info.target)
+                }
+            });
+            Vec::new()
+        });
+        let checks_of_history = found.len();
+        found.append(&mut health);
+        for anomaly in found.iter_mut().flat_map(|finding| &mut finding.anomalies) {
+            compare_with_leaders(anomaly, history, events);
+            caveats.add_hints(anomaly);
         }
+
+        let operations = &history.operations;
+        let mut measured = measure_with_caveats(info, operations, events, required, caveats.0);
+        measured.retain(|one| !caveats.replaces(&one.need));
+        let mut coverage = Coverage::from(&measured[..]);
+
+        // A function that never works also explains why a fault found nothing to disturb.
+        let is_function_first = never_succeeded(&measured) && caveats.first_untested().is_none();
+        let place = usize::from(is_function_first);
+        coverage.missing.splice(place..place, caveats.missing_coverage());
+
+        let mut faults = tallies(info, events);
+        for tally in faults.iter_mut().filter(|tally| caveats.is_missing(&tally.kind)) {
+            tally.evidenced = 0;
+            tally.effective = 0;
+        }
+
+        let context = Context {
+            caveats,
+            is_without_faults: info.nemesis.is_empty(),
+            recorded: Some((history, events)),
+            checks_of_history: Some(checks_of_history),
+            infrastructure,
+            interrupted: interrupted(info, events),
+            is_incomplete: !run_health::has_ended(events),
+            has_failed_fast: events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })),
+            is_function_first,
+            advice: advice(info, operations, events, required, &measured, caveats.0),
+        };
+        let RunInfo { run_id, plan_id, target, workload, nemesis, seed, repro, .. } = info.clone();
+        let rest = of_history(None, Counts::of(history));
+        let verdict =
+            Verdict { run_id, plan_id, target, workload, nemesis, seed, faults, coverage, repro, ..rest };
+        conclude(verdict, found, &context)
     }
 
-    let mut measured = measure_with_caveats(info, &history.operations, events, required, caveats.0);
-    measured.retain(|one| !caveats.replaces(&one.need));
-    let mut coverage = Coverage::from(&measured[..]);
-    coverage.missing.splice(0..0, caveats.missing_coverage());
-
-    let mut faults = tallies(info, events);
-    for tally in faults.iter_mut().filter(|tally| caveats.is_missing(&tally.kind)) {
-        tally.evidenced = 0;
-        tally.effective = 0;
+    /// See [`decide_counted`].
+    pub fn of_counted(header: Option<&Header>, operations: Counts, findings: Vec<Finding>) -> Self {
+        conclude(of_history(header, operations), findings, &Context::default())
     }
-
-    for anomaly in found.iter_mut().flat_map(|finding| &mut finding.anomalies) {
-        compare_with_leaders(anomaly, history, events);
-        caveats.add_hints(anomaly);
-    }
-    let context = Context {
-        caveats,
-        is_without_faults: info.nemesis.is_empty(),
-        recorded: Some((history, events)),
-        infrastructure,
-        interrupted: interrupted(info, events),
-        has_failed_fast: events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })),
-        advice: advice(info, &history.operations, events, required, &measured, caveats.0),
-    };
-    let RunInfo { run_id, plan_id, target, workload, nemesis, seed, repro, .. } = info.clone();
-    let rest = of_history(None, Counts::of(history));
-    let verdict =
-        Verdict { run_id, plan_id, target, workload, nemesis, seed, faults, coverage, repro, ..rest };
-    conclude(verdict, found, &context)
 }
 
 /// What determines the verdict beside findings and coverage.
@@ -101,12 +129,18 @@ struct Context<'a> {
     is_without_faults: bool,
     /// The history and the events, if they are in memory.
     recorded: Option<(&'a History, &'a [RunEvent])>,
+    /// How many of the findings are about the history, if not all. The others are about the nodes.
+    checks_of_history: Option<usize>,
     /// An error of the harness.
     infrastructure: Option<String>,
     /// When the user interrupted the run.
     interrupted: Option<String>,
+    /// Whether it is a run that has not reached its end.
+    is_incomplete: bool,
     /// Whether `--fail-fast` ended the load.
     has_failed_fast: bool,
+    /// Whether the first missing requirement is the cause, even if a fault is missing too.
+    is_function_first: bool,
     /// What to change when the coverage is too low.
     advice: Option<String>,
 }
@@ -120,12 +154,12 @@ pub fn decide_history(
     findings: Result<Vec<Finding>, CheckError>,
 ) -> Result<Verdict, CheckError> {
     let context = Context { recorded: Some((history, &[])), ..Context::default() };
-    Ok(conclude(of_history(history.header.as_ref(), Counts::of(history)), findings?, &context))
+    Ok(conclude(of_history(history.header.as_ref(), Counts::of(history)), findings?, &context).render())
 }
 
 /// The same for a history that is not in memory: its header, the outcomes of its operations, and its findings.
 pub fn decide_counted(header: Option<&Header>, operations: Counts, findings: Vec<Finding>) -> Verdict {
-    conclude(of_history(header, operations), findings, &Context::default())
+    Decision::of_counted(header, operations, findings).render()
 }
 
 /// A verdict without findings.
@@ -150,7 +184,7 @@ fn of_history(header: Option<&Header>, operations: Counts) -> Verdict {
     }
 }
 
-fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) -> Verdict {
+fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) -> Decision {
     for finding in found {
         verdict.checks.push(finding.result);
         verdict.anomalies.extend(finding.anomalies);
@@ -162,89 +196,91 @@ fn conclude(mut verdict: Verdict, found: Vec<Finding>, context: &Context<'_>) ->
     for (i, anomaly) in verdict.anomalies.iter_mut().enumerate() {
         anomaly.id = format!("A{}", i + 1);
     }
-    (verdict.outcome, verdict.reason) = outcome(&verdict, context);
-    if verdict.outcome != RunOutcome::Valid
-        && let Some(flood) = flood(events, history.operations.len())
-    {
-        verdict.reason = followed_by(&verdict.reason, &flood);
+
+    let (outcome, cause) = outcome(&verdict, context);
+    verdict.outcome = outcome;
+
+    let mut remarks = Vec::new();
+    match outcome {
+        RunOutcome::Valid => {
+            remarks.extend(context.interrupted.iter().map(|when| format!("{when}.")));
+            let is_named = |kind: &str| context.caveats.is_missing(kind);
+            remarks.extend(without_effect(&verdict.faults, is_named));
+        }
+        RunOutcome::Violation | RunOutcome::Unknown if !matches!(cause, Cause::MissingFaults(_)) => {
+            remarks.extend(context.caveats.tested_without());
+        }
+        _ => {}
     }
-    for remark in context.caveats.remarks() {
-        verdict.reason = followed_by(&verdict.reason, remark);
-    }
-    verdict
+    remarks.extend(flood(events, history.operations.len()).filter(|_| outcome != RunOutcome::Valid));
+    remarks.extend(context.caveats.remarks().map(str::to_owned));
+    Decision { verdict, conditions: Vec::new(), cause, remarks }
 }
 
-fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, String) {
-    let without = context.caveats.without();
-    let also_without = without.iter().map(|without| format!(" The system was tested {without}."));
-    let also_without: String = also_without.collect();
-
-    if let Some(first) = verdict.anomalies.first() {
-        let reason = Reason::Anomaly { explanation: &first.explanation, remarks: also_without.trim_start() };
-        return (RunOutcome::Violation, reason.to_string());
+fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, Cause) {
+    if !verdict.anomalies.is_empty() {
+        return (RunOutcome::Violation, Cause::Anomaly);
     }
     if let Some(reason) = &context.infrastructure {
-        return (RunOutcome::Infrastructure, reason.clone());
-    }
-
-    let required = context.caveats.required_faults().join(",");
-    if !required.is_empty() && context.interrupted.is_none() {
-        let accept = format!("To accept that, add `--accept-missing {required}`.");
-        return (RunOutcome::Unknown, format!("{} {accept}", also_without.trim_start()));
+        return (RunOutcome::Infrastructure, Cause::Stated(reason.clone()));
     }
     if let Some(doubt) = doubt(verdict, context) {
-        return (RunOutcome::Unknown, doubt + &also_without);
+        return (RunOutcome::Unknown, doubt);
     }
 
-    let limits = match (without, context.is_without_faults) {
-        (Some(without), true) => format!(", without faults: {without}"),
-        (Some(without), false) => format!(", but {without}"),
-        (None, true) => ", without faults".to_owned(),
-        (None, false) => String::new(),
-    };
-    let replaced = context.recorded.map_or(0, |(History { operations, .. }, _)| {
+    let replaced_clients = context.recorded.map_or(0, |(History { operations, .. }, _)| {
         (0..operations.len()).filter(|at| is_client_replacement(operations, *at)).count()
     });
-    let ok = verdict.operations.ok;
-    let info = verdict.operations.info.saturating_sub(replaced as u64);
-    let checks = joined(verdict.checks.iter().map(|check| &check.name), ", ");
-    let interrupted = context.interrupted.iter().map(|when| format!(" {when}.")).collect::<String>();
-    let unchecked: String =
-        verdict.checks.iter().filter_map(|check| Some(format!("; {}", check.unchecked()?))).collect();
-    let unknown = if info > 0 { format!(" and {info} of unknown outcome") } else { String::new() };
-    let all = count(ok as usize, "completed operation");
-    let satisfy = if ok + info == 1 { "satisfies" } else { "satisfy" };
-    let mut reason =
-        format!("{all}{unknown} {satisfy} every check ({checks}){limits}{unchecked}.{interrupted}");
-    if replaced > 0 {
-        reason += &format!(" The workload replaced {}, recorded as `info`.", count(replaced, "client"));
-    }
-    (RunOutcome::Valid, reason)
+    let without = context.caveats.without();
+    let is_without_faults = context.is_without_faults;
+    (RunOutcome::Valid, Cause::Satisfied { without, is_without_faults, replaced_clients })
 }
 
 /// Why a run without a violation is not valid, if that is so.
-fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<String> {
-    let unfinished = verdict.checks.iter().find(|check| check.outcome == CheckOutcome::Unknown);
+fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<Cause> {
+    let stated = |sentences: &str| Some(Cause::Stated(sentences.to_owned()));
+    let low_coverage = || Cause::LowCoverage { advice: context.advice.clone().unwrap_or_default() };
+
+    let is_required = |position: usize, check: &CheckResult| {
+        !check.is_untested() || context.checks_of_history.is_none_or(|checks| position < checks)
+    };
+    let mut checks = verdict.checks.iter().enumerate();
+    let open = checks
+        .find(|(position, check)| check.outcome == CheckOutcome::Unknown && is_required(*position, check));
+    let required_faults = context.caveats.required_faults().join(",");
+    let lacks_coverage = !verdict.coverage.missing.is_empty();
+
     if let Some(interrupted) = &context.interrupted
-        && (unfinished.is_some() || !verdict.coverage.missing.is_empty())
+        && (open.is_some() || lacks_coverage || context.is_incomplete)
     {
-        return Some(format!("{interrupted}, before its coverage was sufficient."));
+        return stated(&format!("{interrupted}, before its coverage was sufficient."));
+    }
+    if context.is_function_first && !context.is_incomplete {
+        return Some(low_coverage());
+    }
+    if let Some(tested) = context.caveats.tested_without().filter(|_| !required_faults.is_empty()) {
+        let accept = format!("To accept that, add `--accept-missing {required_faults}`.");
+        return Some(Cause::MissingFaults(format!("{tested} {accept}")));
     }
     if let Some(detail) = context.caveats.first_untested() {
-        return Some(Reason::Untested { detail, remarks: "" }.to_string());
+        return stated(detail);
     }
-    if let Some(check) = unfinished {
+    if context.is_incomplete {
+        return stated(
+            "The run has not reached its end: it was killed, or is still going on. Its records so far show no violation.",
+        );
+    }
+    if let Some((_, check)) = open {
+        let result = if check.is_untested() { "was not tested" } else { "could not decide" };
         let why = check.note.as_deref().unwrap_or("it had no result");
-        return Some(format!("The check `{}` could not decide: {why}.", check.name));
+        return stated(&format!("The check `{}` {result}: {why}.", check.name));
     }
     if context.has_failed_fast {
-        let reason = "--fail-fast ended the load at a violation that these checks do not confirm. Repeat the run without it.";
-        return Some(reason.to_owned());
+        return stated(
+            "--fail-fast ended the load at a violation that these checks do not confirm. Repeat the run without it.",
+        );
     }
-
-    let missing = verdict.coverage.missing.first()?;
-    let advice = context.advice.as_deref().unwrap_or_default();
-    Some(Reason::LowCoverage { missing, advice }.to_string())
+    lacks_coverage.then(low_coverage)
 }
 
 /// When the user interrupted the run: `The run was interrupted 3.2 s into a load of 30 s`.
@@ -281,8 +317,9 @@ fn infrastructure(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
     };
     let settled = faults(events, &|event| matches!(event.phase, FaultPhase::Verified | FaultPhase::Skipped));
     own.chain(events).find_map(reason).or_else(|| {
-        // An interrupt may come between the two.
-        if interrupted(info, events).is_some() {
+        // An interrupt or a kill of the run may come between the two.
+        let is_unfinished = RunPhase::Load.began(events).is_some() && RunPhase::End.began(events).is_none();
+        if interrupted(info, events).is_some() || is_unfinished {
             return None;
         }
         let fault =

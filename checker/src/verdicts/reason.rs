@@ -1,4 +1,5 @@
-//! The parts of [`Verdict::reason`], which is stored as one string.
+//! The parts of the [`Verdict::reason`] of a stored verdict, for reports. Until a verdict is stored, they are those of a
+//! [`Decision`](crate::Decision).
 //!
 //! A reason quotes another field of its verdict, and may go on with more sentences. It is read by finding that
 //! quotation, so a stored verdict does not need the wording of this version.

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::{History, Nanos, Outcome};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use strum::VariantArray;
 
+use super::check_name::CheckName;
 use crate::Progress;
 use crate::cycles::Order;
 use crate::meter::Meter;
@@ -66,24 +67,50 @@ impl CheckOutcome {
     }
 }
 
-/// One row of `checks` in `verdict.json`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// One row of `checks` in `verdict.json`. That of a check that [was not tested](Self::is_untested) also has the field
+/// `"not_tested": true`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct CheckResult {
     /// The checker's name, such as `linearizable`. If it checked several workloads of one run, ` of ` and the name of
     /// the workload follow. Files have that name in the field `workload` of its own.
-    #[serde(flatten, with = "super::check_name")]
+    #[serde(flatten, deserialize_with = "super::check_name::deserialize")]
     pub name: String,
     /// The outcome.
     pub outcome: CheckOutcome,
-    /// The number of examined operations, log lines, or exits.
+    /// The number of examined operations, log lines, or processes; 0 if the check lacked what it needs to have seen.
     pub examined: u64,
     /// The duration in milliseconds.
     pub duration_ms: u64,
     /// The maximum memory of the check, in bytes.
     pub peak_memory_bytes: u64,
     /// Why the outcome is `unknown`, with the budget; or another remark.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub note: Option<String>,
+}
+
+impl Serialize for CheckResult {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Stored<'a> {
+            #[serde(flatten)]
+            name: CheckName,
+            outcome: CheckOutcome,
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            not_tested: bool,
+            examined: u64,
+            duration_ms: u64,
+            peak_memory_bytes: u64,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            note: Option<&'a str>,
+        }
+
+        let Self { ref name, outcome, examined, duration_ms, peak_memory_bytes, ref note } = *self;
+        let name = CheckName::parse(name);
+        let not_tested = self.is_untested();
+        let note = note.as_deref();
+        Stored { name, outcome, not_tested, examined, duration_ms, peak_memory_bytes, note }
+            .serialize(serializer)
+    }
 }
 
 /// Something that a valid outcome does not cover. It writes and reads the end of [`CheckResult::note`], so it
@@ -105,6 +132,16 @@ impl Unchecked<'_> {
 }
 
 impl CheckResult {
+    /// Whether the outcome is `unknown` because the check had nothing to examine. The note says what it lacked.
+    pub fn is_untested(&self) -> bool {
+        self.outcome == CheckOutcome::Unknown && self.examined == 0
+    }
+
+    /// The outcome for readers: its name, or `not tested`.
+    pub fn shown_outcome(&self) -> &'static str {
+        if self.is_untested() { "not tested" } else { self.outcome.name() }
+    }
+
     /// What a valid outcome does not cover, according to the note.
     pub fn unchecked(&self) -> Option<&str> {
         let note = self.note.as_deref().filter(|_| self.outcome == CheckOutcome::Valid)?;
@@ -295,9 +332,12 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// A violation if there are anomalies. Otherwise a doubt makes the outcome `unknown`.
+    /// A violation if there are anomalies. Otherwise a doubt makes the outcome `unknown`, and so does having examined
+    /// nothing: no check is satisfied without evidence.
     #[doc(hidden)]
     pub fn new(name: &str, examined: u64, anomalies: Vec<Anomaly>, doubt: Option<String>) -> Self {
+        let is_idle = examined == 0 && anomalies.is_empty();
+        let doubt = doubt.or_else(|| is_idle.then(|| "there was nothing to examine".to_owned()));
         let outcome = match (anomalies.is_empty(), &doubt) {
             (false, _) => CheckOutcome::Violation,
             (true, Some(_)) => CheckOutcome::Unknown,
@@ -307,6 +347,24 @@ impl Finding {
         let (duration_ms, peak_memory_bytes) = (0, 0);
         let result = CheckResult { name, outcome, examined, duration_ms, peak_memory_bytes, note: doubt };
         Self { result, anomalies }
+    }
+
+    /// The same finding, but not tested if it is valid although the check lacks something that it needs to have seen.
+    pub(crate) fn unless_lacking(mut self, lacking: Option<String>) -> Self {
+        if lacking.is_some() && self.result.outcome == CheckOutcome::Valid {
+            self.result =
+                CheckResult { outcome: CheckOutcome::Unknown, examined: 0, note: lacking, ..self.result };
+        }
+        self
+    }
+
+    /// The same finding with more anomalies.
+    pub(crate) fn with_anomalies(mut self, anomalies: impl IntoIterator<Item = Anomaly>) -> Self {
+        self.anomalies.extend(anomalies);
+        if !self.anomalies.is_empty() && self.result.outcome != CheckOutcome::Violation {
+            self.result = CheckResult { outcome: CheckOutcome::Violation, note: None, ..self.result };
+        }
+        self
     }
 
     /// The same finding with a note that does not affect the outcome, unless it has a doubt.

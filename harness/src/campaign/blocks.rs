@@ -112,7 +112,8 @@ fn date<'de, D: Deserializer<'de>>(from: D) -> Result<Date, D::Error> {
 impl Campaign {
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let wrong = |why: &dyn Display| usage(format!("{}: {why}", path.display()));
-        let campaign: Self = toml::from_str(&files::read_input(path)?).map_err(|error| wrong(&error))?;
+        let campaign: Self = toml::from_str(&files::read_input(path, internal::files::TEXT_LIMIT_MIB)?)
+            .map_err(|error| wrong(&error))?;
         let campaign = Self { file: Some(path.to_owned()), ..campaign };
         if campaign.cells.is_empty() { Err(wrong(&"it has no [[cells]]")) } else { Ok(campaign) }
     }

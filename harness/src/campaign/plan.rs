@@ -101,7 +101,8 @@ impl CampaignPlan {
     }
 
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
-        let (shown, text) = (path.display(), files::read_input(path)?);
+        let shown = path.display();
+        let text = files::read_input(path, files::RECORD_LIMIT_MIB)?;
         let mut lines = text.lines().map(str::as_bytes);
         let wrong = |error: serde_json::Error| usage(format!("{shown} is not a plan: {error}"));
         let header: PlanHeader = serde_json::from_slice(lines.next().unwrap_or_default()).map_err(wrong)?;

@@ -47,6 +47,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     // A run without load.
     let plan = Plan {
         left_out: Vec::new(),
+        chosen_faults: Vec::new(),
         workload: Named::register(),
         nemesis: Vec::new(),
         nodes,

@@ -14,15 +14,14 @@ use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
 use checker::{
-    Budget, Check, CheckOutcome, Claim, Counts, Finding, RunOutcome, Spec, Verdict, decide_counted,
+    Budget, Check, CheckOutcome, Claim, Counts, Decision, Finding, RunOutcome, Spec, Verdict,
     session_guarantees,
 };
 use history::import::{
-    EventReader, Format, InitialState, assume_initial_state, has_unexplained_state, rename_inserts,
-    write_initial_state,
+    EventReader, Format, InitialState, assume_initial_state, has_unexplained_state,
+    initial_values_behind_failures, rename_inserts, write_initial_state,
 };
 use history::{Header, History, NameId, Nanos, Operation, Operations, Order, Outcome, Process, ValueId};
-use internal::text::capitalized;
 use reports::HistoryInfo;
 use serde::Serialize;
 use serde_json::Value;
@@ -32,7 +31,7 @@ use super::assumed_state::{self, AssumedValue};
 use super::criterion::{Criterion, Model, Own, detect, has_final_reads, named_workload, of_named_workload};
 use super::input::{Input, header_claim, initial_remark, refuse_claim_about_time};
 use super::questions::Question;
-use super::{CheckReport, HowChecked, Reading, clock_error, questions};
+use super::{CheckReport, Draft, HowChecked, Reading, clock_error, questions, untested};
 
 /// The meaning of a successful `read` of `nil` in Jepsen's histories of registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -72,15 +71,11 @@ pub(super) fn judge(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> an
         }
     }
     assumed_state::qualify(&mut checked);
-    Ok(checked)
+    Ok(checked.render())
 }
 
 /// Checks one reading, and returns the questions about it.
-fn judge_as(
-    paths: &[PathBuf],
-    reading: &Reading,
-    budget: &Budget,
-) -> anyhow::Result<(CheckReport, Vec<Question>)> {
+fn judge_as(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<(Draft, Vec<Question>)> {
     let mut input = Input::read(paths, reading, reading.order)?;
     let questions = questions::of(&input, reading);
     let path = &paths[0];
@@ -110,7 +105,7 @@ fn judge_as(
     let mut checked = Alternatives { paths, reading, budget, criterion, counts }.judge(input)?;
     if lacks_unit && checked.verdict.outcome == RunOutcome::Valid {
         let reason = clock_error::UNKNOWN_UNIT.to_owned();
-        questions::make_unknown(&mut checked.verdict, reason, "the unit of the times is unknown");
+        checked.verdict.withdraw(reason, "the unit of the times is unknown");
     }
     Ok((checked, questions))
 }
@@ -125,7 +120,7 @@ struct Alternatives<'a> {
 }
 
 impl Alternatives<'_> {
-    fn judge(&self, mut input: Input) -> anyhow::Result<CheckReport> {
+    fn judge(&self, mut input: Input) -> anyhow::Result<Draft> {
         let has_nil = matches!(self.model(), Some(spec) if spec == Spec::Register || empty(spec).is_some());
         let is_ambiguous = has_nil && input.readers.iter().all(EventReader::has_ambiguous_nil);
         let chosen = self.reading.nil.filter(|_| is_ambiguous);
@@ -141,7 +136,37 @@ impl Alternatives<'_> {
         if checked.verdict.outcome != RunOutcome::Valid && self.is_counter_without_claim(&input.history) {
             return self.eventually(&mut input, checked.verdict);
         }
+        self.with_other_start(&mut checked, &mut input, nil)?;
         self.by_times(checked, input, nil)
+    }
+
+    /// Whether a violation depends on taking a value for the effect of a failed write, and not for the initial one.
+    fn with_other_start(
+        &self,
+        checked: &mut Draft,
+        input: &mut Input,
+        nil: NilReadMeaning,
+    ) -> anyhow::Result<()> {
+        let Some(model @ (Spec::Register | Spec::Kv)) = self.model() else { return Ok(()) };
+        if checked.verdict.outcome != RunOutcome::Violation
+            || self.reading.initial.is_some()
+            || !is_foreign(input)
+        {
+            return Ok(());
+        }
+
+        input.history.operations.retain(|row| !row.is_assumed());
+        let mut values = initial_values_behind_failures(&input.history.operations);
+        if values.iter().all(|value| input.assumed.contains(value)) {
+            return Ok(());
+        }
+
+        // The other keys get their guesses again.
+        values.retain(|value| !input.assumed.contains(value));
+        write_initial_state(&mut input.history, model.name(), &values);
+        let other = self.once(input, nil)?;
+        assumed_state::name_other_reading(checked, &values, &other);
+        Ok(())
     }
 
     /// Whether the history is one of a counter, and only its functions say so.
@@ -155,7 +180,7 @@ impl Alternatives<'_> {
     }
 
     /// Judges once more, as an eventually consistent counter, what is not found to be linearizable.
-    fn eventually(&self, input: &mut Input, strict: Verdict) -> anyhow::Result<CheckReport> {
+    fn eventually(&self, input: &mut Input, strict: Decision) -> anyhow::Result<Draft> {
         let criterion = Criterion::Own(Own::Listed(Check::PnCounter));
         let mut checked = Alternatives { criterion, ..*self }.once(input, NilReadMeaning::Absent)?;
         if checked.verdict.outcome == RunOutcome::Valid {
@@ -163,11 +188,11 @@ impl Alternatives<'_> {
                 RunOutcome::Violation => "it is not linearizable",
                 _ => "whether it is linearizable is undecided",
             };
-            checked.verdict.reason = format!(
-                "valid as an eventually consistent counter; {strictly} (--model counter judges it so). {}",
-                capitalized(&checked.verdict.reason)
-            );
-            let (outcome, reason) = (strict.outcome, strict.reason);
+            checked.verdict.conditions.push(format!(
+                "valid as an eventually consistent counter; {strictly} (--model counter judges it so)."
+            ));
+            let outcome = strict.outcome;
+            let reason = strict.reason();
             checked.depends = Some(AlternativeVerdict { option: "--model counter", outcome, reason });
         }
         Ok(checked)
@@ -182,7 +207,7 @@ impl Alternatives<'_> {
     }
 
     /// Checks one interpretation.
-    fn once(&self, input: &mut Input, nil: NilReadMeaning) -> anyhow::Result<CheckReport> {
+    fn once(&self, input: &mut Input, nil: NilReadMeaning) -> anyhow::Result<Draft> {
         if nil == NilReadMeaning::Unknown {
             input.history.operations.retain(|row| !is_nil_read(row));
         } else if let Some(empty) = self.model().and_then(empty) {
@@ -195,8 +220,11 @@ impl Alternatives<'_> {
             Some(findings) => (findings, Vec::new()),
             None => (self.findings(input)?, input.assumed.clone()),
         };
-        let mut verdict = decide_counted(input.history.header.as_ref(), self.counts, findings);
-        self.criterion.name().clone_into(&mut verdict.workload);
+        let mut verdict = Decision::of_counted(input.history.header.as_ref(), self.counts, findings);
+        self.criterion.name().clone_into(&mut verdict.verdict.workload);
+        if verdict.outcome != RunOutcome::Violation {
+            verdict.remarks.extend(untested::never_succeeded(&input.history.operations));
+        }
         if verdict.outcome == RunOutcome::Violation && initial.is_empty() {
             self.name_option(input, &mut verdict);
         }
@@ -211,7 +239,7 @@ impl Alternatives<'_> {
         }
         let how_checked = self.how_checked(input, &verdict);
         let assumed_initial = AssumedValue::all(initial);
-        Ok(CheckReport { run: None, verdict, depends: None, assumed_initial, remarks, how_checked })
+        Ok(Draft { run: None, verdict, depends: None, assumed_initial, remarks, how_checked })
     }
 
     /// The findings if the guessed initial state is not needed. The guess rests on real time, but a weaker
@@ -232,25 +260,24 @@ impl Alternatives<'_> {
     /// Writes the initial state: the one that `--initial` names, or for a file of another tool what the first reads show. Returns what
     /// was assumed.
     fn begin(&self, input: &mut Input, model: &str) -> InitialState {
-        // Objects of our own histories, and of those for isolation checkers, are known to begin empty.
-        let begins_empty = |format| matches!(format, Format::Jsonl | Format::Plume | Format::Dbcop);
-        let is_foreign = input.readers.iter().any(|reader| !begins_empty(reader.format()));
         if let Some(initial) = &self.reading.initial {
             let state = known_state(&input.history.operations, initial);
             write_initial_state(&mut input.history, model, &state);
             input.unify_numbers();
             return Vec::new();
         }
-        if is_foreign { assume_initial_state(&mut input.history, model) } else { Vec::new() }
+        if is_foreign(input) { assume_initial_state(&mut input.history, model) } else { Vec::new() }
     }
 
     /// Names the option for the initial state if a violation may be due to it.
-    fn name_option(&self, input: &Input, verdict: &mut Verdict) {
+    fn name_option(&self, input: &Input, verdict: &mut Decision) {
         let is_collection =
             matches!(self.model(), Some(Spec::Counter | Spec::Set | Spec::AppendList | Spec::ListAppend));
         if is_collection && self.reading.initial.is_none() && has_unexplained_state(&input.history.operations)
         {
-            verdict.reason.push_str(" If it did not begin empty, name its initial state with --initial.");
+            verdict
+                .remarks
+                .push("If it did not begin empty, name its initial state with --initial.".to_owned());
         }
     }
 
@@ -298,7 +325,7 @@ impl Alternatives<'_> {
     }
 
     /// Judges once more what is a violation, or undecided, if reads of `nil` found nothing.
-    fn without_nil(&self, input: &mut Input, strict: Verdict, lost: &Lost) -> anyhow::Result<CheckReport> {
+    fn without_nil(&self, input: &mut Input, strict: Decision, lost: &Lost) -> anyhow::Result<Draft> {
         input.history.operations.retain(|row| !lost.found_nil.contains(&row.index) && !row.is_assumed());
         let mut checked = self.once(input, NilReadMeaning::Unknown)?;
         if strict.outcome == RunOutcome::Violation && checked.verdict.outcome != RunOutcome::Violation {
@@ -310,10 +337,9 @@ impl Alternatives<'_> {
                 1 => "1 read of nil has".to_owned(),
                 reads => format!("{reads} reads of nil have"),
             };
-            checked.verdict.reason = format!(
-                "{word} only if {reads} an unknown result; if they found nothing, {reason} (--nil absent judges it so). {}",
-                checked.verdict.reason
-            );
+            checked.verdict.conditions.push(format!(
+                "{word} only if {reads} an unknown result; if they found nothing, {reason} (--nil absent judges it so)."
+            ));
             checked.depends =
                 Some(AlternativeVerdict { option: "--nil absent", outcome: strict.outcome, reason });
         }
@@ -321,12 +347,7 @@ impl Alternatives<'_> {
     }
 
     /// Whether a violation depends on the order of lines with equal times.
-    fn by_times(
-        &self,
-        mut checked: CheckReport,
-        input: Input,
-        nil: NilReadMeaning,
-    ) -> anyhow::Result<CheckReport> {
+    fn by_times(&self, mut checked: Draft, input: Input, nil: NilReadMeaning) -> anyhow::Result<Draft> {
         let has_ties =
             |file: &EventReader| file.order() == Order::Lines && file.ties() > 0 && !file.was_set_back();
         let is_open = checked.verdict.outcome == RunOutcome::Violation
@@ -338,17 +359,21 @@ impl Alternatives<'_> {
             return Ok(checked);
         }
         let mut input = Input::read(self.paths, self.reading, Some(Order::Times))?;
-        let Verdict { outcome, reason, .. } = self.once(&mut input, nil)?.verdict;
+        let Verdict { outcome, reason, .. } = self.once(&mut input, nil)?.verdict.render();
         if outcome == RunOutcome::Valid {
-            checked.verdict.reason = format!(
-                "this depends on the order of equal times: the lines are taken for the order of events, and if equal times are \
-                 concurrent (--order times) the history is valid. {}",
-                capitalized(&checked.verdict.reason)
-            );
+            let condition = "this depends on the order of equal times: the lines are taken for the order of events, and if \
+                             equal times are concurrent (--order times) the history is valid.";
+            checked.verdict.conditions.push(condition.to_owned());
             checked.depends = Some(AlternativeVerdict { option: "--order times", outcome, reason });
         }
         Ok(checked)
     }
+}
+
+/// Objects of our own histories, and of those for isolation checkers, are known to begin empty.
+fn is_foreign(input: &Input) -> bool {
+    let begins_empty = |format| matches!(format, Format::Jsonl | Format::Plume | Format::Dbcop);
+    input.readers.iter().any(|reader| !begins_empty(reader.format()))
 }
 
 /// What a read of `nil` finds if the object was never changed.

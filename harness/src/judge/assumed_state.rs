@@ -6,12 +6,11 @@
 
 use checker::{Check, RunOutcome, Spec};
 use history::import::InitialState;
-use internal::text::{capitalized, count, shortened};
+use internal::text::{count, shortened};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::questions::make_unknown;
-use super::{AlternativeVerdict, CheckReport};
+use super::{AlternativeVerdict, Draft};
 
 /// The maximum length of a value in a sentence.
 const SHOWN_CHARACTERS: usize = 60;
@@ -31,7 +30,7 @@ impl AssumedValue {
 }
 
 /// Puts the guess on which a valid verdict rests into its first sentence.
-pub(super) fn qualify(checked: &mut CheckReport) {
+pub(super) fn qualify(checked: &mut Draft) {
     let verdict = &mut checked.verdict;
     let [first, others @ ..] = &checked.assumed_initial[..] else { return };
     if verdict.outcome != RunOutcome::Valid {
@@ -63,12 +62,29 @@ pub(super) fn qualify(checked: &mut CheckReport) {
         let confirmation = if first.key.is_null() { &value } else { "with the start of each key" };
         let reason =
             format!("valid {condition} (--initial {confirmation} confirms it; {option} checks from 0).");
-        make_unknown(verdict, reason, "the initial value is unknown");
+        verdict.withdraw(reason, "the initial value is unknown");
     } else {
-        let rest = capitalized(&verdict.reason);
-        verdict.reason = format!("this holds {condition} ({option} checks from an empty state). {rest}");
+        verdict.conditions.push(format!("this holds {condition} ({option} checks from an empty state)."));
     }
 
     let reason = format!("{value} was read before it can have been written");
     checked.depends.get_or_insert(AlternativeVerdict { option, outcome: RunOutcome::Violation, reason });
+}
+
+/// Says so in the first sentence if a violation rests on a value that may have been there from the beginning. `values` are
+/// those that were not assumed because a failed operation had tried to write them, and `other` is the verdict with them.
+pub(super) fn name_other_reading(checked: &mut Draft, values: &InitialState, other: &Draft) {
+    let Some((_, value)) = values.first().filter(|_| other.verdict.outcome == RunOutcome::Valid) else {
+        return;
+    };
+    let value = shortened(&value.to_string(), SHOWN_CHARACTERS);
+
+    checked.verdict.conditions.push(format!(
+        "this depends on the initial value: if it was {value} (--initial {value}), the history is valid."
+    ));
+    checked.depends = Some(AlternativeVerdict {
+        option: "--initial",
+        outcome: RunOutcome::Valid,
+        reason: other.verdict.reason(),
+    });
 }

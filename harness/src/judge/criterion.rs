@@ -229,6 +229,8 @@ pub(crate) enum Own {
     CausalReverse,
     /// See [`checker::insert_order`](mod@checker::insert_order).
     InsertOrder,
+    /// See [`checker::echo`](fn@checker::echo).
+    Echo,
     /// A lock or semaphore that belongs to its clients.
     Lock(OwnedLock),
     /// A program of the user.
@@ -238,7 +240,7 @@ pub(crate) enum Own {
 impl Own {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let listed = Check::ALL.into_iter().map(Self::Listed);
-        let others = [Self::CausalReverse, Self::InsertOrder].into_iter();
+        let others = [Self::CausalReverse, Self::InsertOrder, Self::Echo].into_iter();
         listed.chain(others).chain(OwnedLock::ALL.into_iter().map(Self::Lock))
     }
 
@@ -248,6 +250,7 @@ impl Own {
             Self::Listed(check) => check.name(),
             Self::CausalReverse => "causal-reverse",
             Self::InsertOrder => "insert-order",
+            Self::Echo => "echo",
             Self::Lock(lock) => lock.name(),
             Self::Program(path) => path,
         }
@@ -259,6 +262,7 @@ impl Own {
             Self::Listed(check) => check.functions(),
             Self::CausalReverse => "insert element; read → list, with all that was inserted before",
             Self::InsertOrder => "insert-parts name; read-parts name → [name, parts], the newest first",
+            Self::Echo => "echo value → the same value",
             Self::Lock(lock) => lock.functions(),
             Self::Program(_) => "those of the program",
         }
@@ -269,6 +273,7 @@ impl Own {
             Self::Listed(check) => check.judge(history, budget),
             Self::CausalReverse => checker::causal_reverse(history, budget),
             Self::InsertOrder => checker::insert_order(history, budget),
+            Self::Echo => checker::echo(history, budget),
             Self::Lock(lock) => lock.judge(history, budget),
             Self::Program(path) => {
                 let program = Program { words: vec![path.to_owned()], folder: ".".into() };

@@ -129,7 +129,8 @@ impl Follow<'_> {
         let Some(stream) = &followed.stream else {
             return self.check_at_the_end("this model has no incremental check");
         };
-        let verdict = decide_counted(followed.header.as_ref(), stream.counts(), vec![stream.finding()]);
+        let finding = stream.observations().qualify(stream.finding());
+        let verdict = decide_counted(followed.header.as_ref(), stream.counts(), vec![finding]);
         if verdict.outcome == RunOutcome::Violation {
             // The check of the whole file has better explanations, and detects lines that are out of order.
             if let Ok(checked) = (self.full_check)()

@@ -1,13 +1,13 @@
 //! What a file leaves open. Every possible reading is checked; if the verdicts differ, the result is `unknown` and names the option that
 //! settles it.
 
-use checker::{CheckOutcome, RunOutcome, Verdict};
+use checker::RunOutcome;
 use history::Order;
 use history::import::{CasResult, Unsuccessful};
 use history::timeline::Found;
 
 use super::input::Input;
-use super::{AlternativeVerdict, CheckReport, Reading};
+use super::{AlternativeVerdict, Draft, Reading};
 
 /// Two readings of a file.
 pub(super) struct Question {
@@ -101,7 +101,7 @@ fn meaning(result: CasResult) -> (String, &'static str) {
 
 impl Question {
     /// The verdict from those of both readings.
-    pub(super) fn settle(self, mut checked: CheckReport, other: CheckReport) -> CheckReport {
+    pub(super) fn settle(self, mut checked: Draft, other: Draft) -> Draft {
         let outcomes = [checked.verdict.outcome, other.verdict.outcome];
         if outcomes[0] == outcomes[1] {
             checked.remarks.push(format!("the result does not depend on {}", self.what));
@@ -118,23 +118,12 @@ impl Question {
         };
         let violation =
             [&checked, &other].into_iter().find(|checked| checked.verdict.outcome == RunOutcome::Violation);
-        let why = violation.map_or_else(String::new, |checked| format!(" {}", checked.verdict.reason));
+        let why = violation.map_or_else(String::new, |checked| format!(" {}", checked.verdict.reason()));
         let reason = format!("this depends on {}: {}, {}.{why}", self.what, case(0), case(1));
-        let (outcome, of_other) = (other.verdict.outcome, other.verdict.reason.clone());
-        make_unknown(&mut checked.verdict, reason, "the file can be read in two ways");
+        let outcome = other.verdict.outcome;
+        let of_other = other.verdict.reason();
+        checked.verdict.withdraw(reason, "the file can be read in two ways");
         checked.depends = Some(AlternativeVerdict { option: self.cases[1].1, outcome, reason: of_other });
         checked
     }
-}
-
-/// Withdraws a verdict that holds for only one reading, with its anomalies. The checks get the `note`.
-pub(super) fn make_unknown(verdict: &mut Verdict, reason: String, note: &str) {
-    verdict.anomalies.clear();
-    for check in verdict.checks.iter_mut().filter(|check| check.outcome != CheckOutcome::Unknown) {
-        check.outcome = CheckOutcome::Unknown;
-        check.note = Some(note.to_owned());
-    }
-
-    verdict.outcome = RunOutcome::Unknown;
-    verdict.reason = reason;
 }

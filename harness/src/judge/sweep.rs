@@ -1,45 +1,16 @@
-//! Judges the history of one crash state, and a whole sweep from its `crashes.json`.
+//! Sums up the states of a sweep from its `crashes.json`. Each of them was [judged](super::observed) when it was tried.
 
-use anyhow::{Context, ensure};
-use checker::{Anomaly, Budget, Claim, Coverage, Finding, RunOutcome, Verdict, decide_history};
-use history::operation::Pairing;
-use history::{Event, RunInfo, RunPaths, read_history};
+use anyhow::ensure;
+use checker::{Anomaly, Claim, Coverage, Finding, RunOutcome, Verdict};
+use history::{RunInfo, RunPaths, read_history};
 use internal::text::{count, grouped};
 use reports::crashes::{CrashFinding, CrashTally, Standing, Sweep};
-use workloads::Run;
-use workloads::outcome::unreadable_reads;
 
-use super::criterion::Criterion;
-use super::{CheckReport, Recorded, recorded_claim, recorded_workload};
-use crate::store::{Record, read_json};
+use super::{CheckReport, Recorded};
+use crate::store::read_json;
 
 /// The states from after the first acknowledged write that a valid sweep has tried at least.
-const LEAST_STATES: u64 = 10;
-
-/// The checkers of a run's workload.
-pub(crate) struct HistoryJudge(Criterion);
-
-impl HistoryJudge {
-    pub(crate) fn new(record: &Record, paths: &RunPaths) -> anyhow::Result<Self> {
-        let workload = recorded_workload(record, paths)?;
-        let claim = recorded_claim(&record.info, &*workload)?;
-        Criterion::of_workload(workload, claim).map(Self)
-    }
-
-    /// Events are numbered by their position.
-    pub(crate) fn check(&self, events: &[Event]) -> anyhow::Result<Verdict> {
-        let mut pairing = Pairing::default();
-        for (index, event) in (0..).zip(events) {
-            pairing.push(Event { index, ..event.clone() })?;
-        }
-        let history = pairing.finish(None);
-
-        let run = Run { history: &history, events: &[], promised: None };
-        let mut findings = self.0.check(&run, &Budget::default()).context("cannot check a history")?;
-        findings.extend(unreadable_reads(&history.operations));
-        Ok(decide_history(&history, Ok(findings))?)
-    }
-}
+pub(crate) const LEAST_STATES: u64 = 10;
 
 /// The states are gone, so this repeats no check. Also returns the history of the first recording.
 pub(super) fn report(
@@ -83,7 +54,10 @@ fn verdict(paths: &RunPaths, info: RunInfo) -> anyhow::Result<Verdict> {
         (Some(first), ..) => (RunOutcome::Violation, first.explanation.clone()),
         (_, Some(error), _) => (RunOutcome::Infrastructure, error.clone()),
         (_, _, Some(first)) => (RunOutcome::Unknown, first.clone()),
-        _ => (RunOutcome::Valid, format!("No violation in {tried}.{}", listed_apart(&sweep))),
+        _ => (
+            RunOutcome::Valid,
+            format!("No violation in {tried}{}.{}", limits(&sweep, &info), listed_apart(&sweep)),
+        ),
     };
 
     let doubt = sweep.error.clone().or_else(|| missing.first().cloned()).filter(|_| anomalies.is_empty());
@@ -120,6 +94,14 @@ fn anomaly(finding: &CrashFinding) -> Anomaly {
         details: vec![format!("The data directory and the history are in {}.", finding.directory)],
         ..Anomaly::default()
     }
+}
+
+/// What a reader would otherwise assume to be tested.
+fn limits(sweep: &Sweep, info: &RunInfo) -> String {
+    let has_power_failures = sweep.crashes.iter().any(|row| row.crash.is_power_failure());
+    let nodes = if info.nodes.len() == 1 { ", with one node" } else { "" };
+    let crashes = if has_power_failures { "" } else { ", without power failures" };
+    format!("{nodes}{crashes}")
 }
 
 fn listed_apart(sweep: &Sweep) -> String {

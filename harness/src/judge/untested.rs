@@ -1,11 +1,12 @@
 //! What a run has not tested, as far as its history and its record show it.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
-use checker::{Claim, RunOutcome, Verdict};
-use history::{Caveat, FaultPhase, Operations, Outcome, RunEvent, RunPhase};
+use checker::Claim;
+use history::{Caveat, FaultPhase, NameId, Operations, Outcome, RunEvent, RunPhase};
 use workloads::{Run, Workload, evidence};
 
+use super::FinalState;
 use crate::store::Evidence;
 
 /// The gaps of one run.
@@ -13,7 +14,8 @@ use crate::store::Evidence;
 pub(super) struct Gaps {
     /// Those that prevent `valid`.
     pub(super) caveats: Vec<Caveat>,
-    remarks: Vec<String>,
+    /// For a `valid` verdict.
+    pub(super) remarks: Vec<String>,
 }
 
 impl Gaps {
@@ -40,38 +42,40 @@ impl Gaps {
         }
         gaps
     }
+}
 
-    /// Adds the remarks to a `valid` verdict. They would distract from the cause of any other.
-    pub(super) fn qualify(&self, mut verdict: Verdict, caveats: &[Caveat]) -> Verdict {
-        if verdict.outcome != RunOutcome::Valid {
-            return verdict;
-        }
+/// Whether the final reads of a run have ended. They have not if it was killed or is still going on, whatever else it has recorded.
+pub(super) fn final_state(caveats: &[Caveat], events: &[RunEvent]) -> FinalState {
+    let comes_later =
+        |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
+    let have_begun = RunPhase::FinalReads.began(events).is_some();
+    let have_ended = RunPhase::End.began(events).is_some() || events.iter().any(comes_later);
 
-        // The coverage does not require a fault whose event may never come.
-        let is_named =
-            |kind: &str| caveats.iter().filter_map(Caveat::missing_fault).any(|one| one.fault == kind);
-        for tally in verdict.faults.iter().filter(|tally| tally.effective == 0 && !is_named(&tally.kind)) {
-            verdict.reason +=
-                &format!(" `{}` never took effect at its event, and was not tested.", tally.kind);
-        }
-        self.remarks.iter().for_each(|remark| verdict.reason += &format!(" {remark}"));
-        verdict
+    if have_begun && have_ended && !caveats.contains(&Caveat::FinalReadsInconclusive) {
+        FinalState::Complete
+    } else {
+        FinalState::Incomplete
     }
 }
 
-/// Whether it is not the system's fault that the final reads are missing or incomplete.
-pub(super) fn lacks_final_state(caveats: &[Caveat], events: &[RunEvent]) -> bool {
-    if caveats.contains(&Caveat::FinalReadsInconclusive) {
-        return true;
-    }
-    if RunPhase::FinalReads.began(events).is_none() {
-        return events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. }));
+/// Names the functions of a history without a run that were tried often, and always in vain.
+pub(super) fn never_succeeded(operations: &Operations) -> Option<String> {
+    /// A few attempts can all fail by chance.
+    const LEAST_ATTEMPTS: usize = 10;
+
+    let mut failures = BTreeMap::new();
+    for at in 0..operations.len() {
+        let attempts = failures.entry(operations.function(at).0).or_insert(Some(0));
+        *attempts = attempts.filter(|_| operations.outcome(at) != Outcome::Ok).map(|attempts| attempts + 1);
     }
 
-    // A run that was killed during them could not record its caveats.
-    let comes_later =
-        |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
-    RunPhase::End.began(events).is_none() && !events.iter().any(comes_later)
+    let named = |(function, attempts): (u32, Option<usize>)| {
+        // `crash` of `log` replaces a client, and never ends `ok`.
+        let name = operations.names().get(NameId(function)).filter(|name| *name != "crash")?;
+        Some(format!("`{name}` in {} attempts", attempts.filter(|attempts| *attempts >= LEAST_ATTEMPTS)?))
+    };
+    let names = Vec::from_iter(failures.into_iter().filter_map(named));
+    (!names.is_empty()).then(|| format!("Never successful: {}.", names.join(", ")))
 }
 
 /// Session guarantees compare only the operations of one process, and a process ends at an unknown outcome. If none was

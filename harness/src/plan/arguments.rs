@@ -274,6 +274,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
         let names: Vec<String> = plan.nemesis.iter().map(Nemesis::to_string).collect();
         eprintln!("{:>12} {}", "Faults", names.join(", "));
     }
+    plan.chosen_faults = missing::chosen(&plan, origin);
     applicable::check(&plan)?;
     super::situations::add(plan.with_schedule()?, origin == Origin::Defaults)
 }
@@ -328,6 +329,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     Ok(Plan {
         nemesis: faults::named(&args.nemesis, &*args.target)?,
         left_out: Vec::new(),
+        chosen_faults: Vec::new(),
         concurrency: concurrency(args.concurrency.as_deref().unwrap_or(usual_workers), serving)?,
         nodes,
         rate,

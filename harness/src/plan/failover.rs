@@ -4,8 +4,8 @@
 //! enough. Such a run of a correct system would be `unknown`.
 
 use history::{Nanos, ScheduledFault};
-use nemesis::schedule::{self, Setting};
-use nemesis::{Kind, Nemesis};
+use nemesis::Kind;
+use nemesis::schedule::Setting;
 
 /// The schedules that are drawn at most. The faults or the load may allow no failover at all.
 const DRAWS: u64 = 200;
@@ -14,8 +14,11 @@ const SEED_STEP: u64 = 1 << 40;
 /// The time to notice a stopped leader and to replace it, in election timeouts.
 const FAILOVER_UNITS: f64 = 1.5;
 
-/// The first schedule of this seed that forces a failover.
-pub(super) fn schedule(nemeses: &[Nemesis], setting: &Setting) -> Option<Vec<ScheduledFault>> {
+/// The first schedule of this seed that forces a failover. `plan` makes the schedule of a seed.
+pub(super) fn schedule(
+    setting: &Setting,
+    plan: impl Fn(&Setting) -> Vec<ScheduledFault>,
+) -> Option<Vec<ScheduledFault>> {
     // Systems without roles keep the schedules of their seeds.
     let main = setting.roles.main().filter(|_| !setting.roles.is_uniform())?;
 
@@ -28,7 +31,7 @@ pub(super) fn schedule(nemeses: &[Nemesis], setting: &Setting) -> Option<Vec<Sch
     };
 
     let seeds = (0..DRAWS).map(|draw| setting.seed.wrapping_add(draw * SEED_STEP));
-    let mut schedules = seeds.map(|seed| schedule::plan(nemeses, &Setting { seed, ..setting.clone() }));
+    let mut schedules = seeds.map(|seed| plan(&Setting { seed, ..setting.clone() }));
     schedules.find(|faults| faults.iter().any(stops_leader))
 }
 

@@ -272,7 +272,8 @@ impl Plan {
         }
         self.schedule = nemesis::schedule::plan(&self.nemesis, &setting);
         if self.target.properties().needs_failover
-            && let Some(schedule) = super::failover::schedule(&self.nemesis, &setting)
+            && let Some(schedule) =
+                super::failover::schedule(&setting, |setting| nemesis::schedule::plan(&self.nemesis, setting))
         {
             self.schedule = schedule;
         }

@@ -77,6 +77,12 @@ fn refusal(code: u8, MissingFault { fault, cause, fix, .. }: &MissingFault) -> a
     exit::with(code, message).context(Refused(fault.clone()))
 }
 
+/// The names of the faults that neither the command line nor a description of the user names.
+pub(super) fn chosen(plan: &Plan, origin: Origin) -> Vec<String> {
+    let is_chosen = |nemesis: &&Nemesis| origin != Origin::Typed && !is_named_by_user(plan, origin, nemesis);
+    plan.nemesis.iter().filter(is_chosen).map(Nemesis::to_string).collect()
+}
+
 fn is_network_fault(nemesis: &Nemesis) -> bool {
     nemesis.kind().needs_peer_addresses() || nemesis.kind().needs_switch()
 }

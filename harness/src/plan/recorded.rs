@@ -72,6 +72,7 @@ impl Plan {
             offers_registers: target.offers().contains(&Feature::Registers),
             evidence: Some(self.evidence()),
             left_out: self.left_out.clone(),
+            chosen_faults: self.chosen_faults.clone(),
             caveats: self.never_run_warning().map(|detail| Caveat::Remark { detail }).into_iter().collect(),
             ..Record::default()
         }
@@ -106,6 +107,7 @@ impl Plan {
             target,
             nemesis: parse_nemeses(&info.nemesis).with_context(|| paths.run().display().to_string())?,
             left_out: record.left_out.clone(),
+            chosen_faults: record.chosen_faults.clone(),
             concurrency: info.concurrency,
             rate: info.rate,
             time_limit_ms: info.time_limit_ms,

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use history::ScheduledFault;
+use internal::situations::is_case;
 use nemesis::situations::{self, Obstacle};
-use nemesis::{Kind, Nemesis};
+use nemesis::{Kind, Nemesis, schedule};
 use reports::situations::{Cause, PlannedSituation, Reason};
 
 use super::faults::every_fault;
-use super::{Net, Plan};
+use super::long_fault::LongFault;
+use super::{Net, Plan, failover};
 use crate::exit::usage;
 
 /// A shorter load needs all its time to cover the random faults.
@@ -29,7 +32,7 @@ pub(super) fn add(mut plan: Plan, has_default_faults: bool) -> anyhow::Result<Pl
     ensure!(plan.starts_nodes(), usage("--situations: generated scenarios need nodes that the run starts"));
 
     // The report says why there is no case.
-    let Some(schedule) = situations::plan(&plan.nemesis, &plan.setting()?, percent) else { return Ok(plan) };
+    let Some(schedule) = with_cases(&plan, percent)? else { return Ok(plan) };
 
     // With a fixed interval, the rest of the load may be too short for a fault of every kind. Coverage needs these.
     let is_planned = |nemesis: &Nemesis| schedule.iter().any(|fault| fault.kind == nemesis.to_string());
@@ -37,6 +40,29 @@ pub(super) fn add(mut plan: Plan, has_default_faults: bool) -> anyhow::Result<Pl
         plan.schedule = schedule;
     }
     Ok(plan)
+}
+
+/// A schedule with cases that keeps what [`Plan::with_schedule`] guarantees: the long fault, and a failover.
+fn with_cases(plan: &Plan, percent: u32) -> anyhow::Result<Option<Vec<ScheduledFault>>> {
+    let mut setting = plan.setting()?;
+    let long_fault = LongFault::of(plan, &setting);
+    setting.time_limit -= long_fault.as_ref().map_or(Duration::ZERO, LongFault::end);
+    let Some(mut schedule) = situations::plan(&plan.nemesis, &setting, percent) else { return Ok(None) };
+
+    if plan.target.properties().needs_failover
+        && let Some(first_case) = schedule.iter().position(|fault| is_case(&fault.kind))
+    {
+        let end = schedule[first_case].at.into();
+        match failover::schedule(&setting, |setting| schedule::plan_before(&plan.nemesis, setting, end)) {
+            Some(random) => _ = schedule.splice(..first_case, random),
+            None if setting.roles.is_uniform() => {}
+            None => return Ok(None),
+        }
+    }
+    Ok(Some(match long_fault {
+        Some(long_fault) => long_fault.followed_by(schedule),
+        None => schedule,
+    }))
 }
 
 /// `None` for runs that are not meant to have situations.
@@ -121,6 +147,18 @@ mod tests {
         ] {
             assert_eq!(plan_of(line).unwrap().has_cases(), has_cases, "{line}");
         }
+    }
+
+    #[test]
+    fn cases_keep_the_long_fault_of_availability() {
+        let longest = |percent: u32| {
+            let line = format!(
+                "raft --nodes 3 --workload availability --time-limit 60s --seed 1 --situations {percent}"
+            );
+            let schedule = plan_of(&line).unwrap().schedule;
+            schedule.iter().filter(|fault| !is_case(&fault.kind)).map(|fault| fault.duration).max()
+        };
+        assert_eq!(longest(30), longest(0));
     }
 
     #[test]

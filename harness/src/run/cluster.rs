@@ -34,9 +34,10 @@ use history::{NodeId, Roles, RunPaths};
 use nemesis::links::{Latency, Messaging};
 use nemesis::{EventSink, Kind, Links, Processes, Upgrade};
 use parking_lot::Mutex;
+use rustix::process::Signal;
 use targets::access::Hosts;
 use targets::maelstrom::services::services;
-use targets::{Clients, Launch, NODE_LIMIT, Node, Routes, Server, Target, maelstrom};
+use targets::{Clients, Launch, NODE_LIMIT, Node, Routes, Server, StackSignal, Target, maelstrom};
 use tokio::task::JoinSet;
 use workloads::Request;
 
@@ -178,6 +179,25 @@ impl RunCluster {
     pub(crate) fn asked(&self) -> Option<Vec<String>> {
         let functions = self.own_requests.iter().map(|request| request.function().to_owned());
         (functions.len() != 2).then(|| functions.collect())
+    }
+
+    /// Whether the requests of the harness go to functions of the user, or there are none.
+    pub(crate) fn probes_with_own_functions(&self) -> bool {
+        self.own_requests.iter().all(|request| matches!(request, Request::Own { .. }))
+    }
+
+    /// Makes a running node print its stacks, if its description says how. Returns whether it does.
+    pub(crate) fn request_stacks(&self, node: &NodeId) -> bool {
+        let signal = match self.process_options(node).stack_signal {
+            Some(_) if self.processes.identity(node).is_none() => return false,
+            None => return false,
+            Some(StackSignal::Quit) => Signal::QUIT,
+            Some(StackSignal::Abrt) => Signal::ABORT,
+            Some(StackSignal::Usr1) => Signal::USR1,
+            Some(StackSignal::Usr2) => Signal::USR2,
+        };
+        self.processes.request_stacks(node, signal);
+        true
     }
 
     /// A request that reads, or takes from, what no workload uses.

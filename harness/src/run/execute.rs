@@ -31,7 +31,8 @@ use super::recorder::Recorder;
 use super::scenario_client::ScenarioClient;
 use super::stall::StallDetector;
 use super::stop::{Reason, Stop};
-use super::{fail_fast, sought};
+use super::unresponsive::Responsive;
+use super::{warm_up, watcher};
 use crate::judge::Unrecorded;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, aims};
@@ -81,9 +82,18 @@ struct Run<'a> {
     stop: Stop,
 }
 
+/// How the nodes behaved before any fault.
+struct Baseline {
+    /// The errors with which followers refuse reads.
+    refusals: Vec<String>,
+    responsive: Option<Responsive>,
+}
+
 /// A load whose time is over. Its faults are still active, and its last requests may wait for them to end.
 struct EndedLoad {
     lasted: Duration,
+    /// How long it would have lasted without an extension.
+    planned: Duration,
     nemesis: RunningNemesis,
     /// One task, in a set so that it is aborted with a phase that is cut off.
     workers: JoinSet<anyhow::Result<u64>>,
@@ -91,19 +101,21 @@ struct EndedLoad {
 
 impl Run<'_> {
     async fn prepare_and_test(&self, stalls: &StallDetector) -> anyhow::Result<()> {
-        let refusals =
+        let baseline =
             self.phases.run("Starting", "waiting for the cluster to serve", self.prepare()).await??;
 
+        let judging = watcher::start(self.plan, self.paths, &self.stop, self.progress)?;
         let mut watchers = self.start_watchers();
-        let result = self.with_terms(self.test(refusals, stalls)).await;
+        let result = self.with_terms(Box::pin(self.test(baseline, stalls))).await;
         watchers.abort_all();
+        drop(judging);
 
         self.record_message_counts().await;
         self.report_client_problems().await;
         result
     }
 
-    async fn test(&self, refusals: Vec<String>, stalls: &StallDetector) -> anyhow::Result<()> {
+    async fn test(&self, baseline: Baseline, stalls: &StallDetector) -> anyhow::Result<()> {
         let reach = Reach::observe(&self.cluster, self.plan);
         let load = Load::new(self.plan, &self.cluster, self.recorder);
 
@@ -113,23 +125,30 @@ impl Run<'_> {
         let ended = self.apply_load(&load, &reach).await?;
         let used = self.heal(ended, &reach).await;
         let cold_reads = scenario_client.close().await;
-        let used = used?;
+        let mut used = used?;
         if self.stop.has(Reason::Broken) {
             return Ok(());
         }
 
         // Replicas are compared also if these two fail.
-        let read = match self.recover(&load).await {
-            Ok(has_recovered) => self.final_reads(&load, used, cold_reads, refusals, has_recovered).await,
+        let recovered = self.recover(&load, &mut used).await;
+        let has_recovered = recovered.as_ref().ok().copied();
+        let read = match recovered {
+            Ok(has_recovered) => {
+                self.final_reads(&load, used, cold_reads, baseline.refusals, has_recovered).await
+            }
             Err(error) => Err(error),
         };
         self.compare_replicas(stalls).await?;
+
+        if let Some(has_recovered) = has_recovered {
+            self.examine_silent_nodes(&load, baseline.responsive, has_recovered, stalls).await?;
+        }
         read
     }
 
-    /// Everything between the start of the processes and the load. Returns the errors with which followers refuse
-    /// reads.
-    async fn prepare(&self) -> anyhow::Result<Vec<String>> {
+    /// Everything between the start of the processes and the load.
+    async fn prepare(&self) -> anyhow::Result<Baseline> {
         let Plan { workload, target, .. } = self.plan;
         if workload.unused(&target.strict_features()) != workload.unused(target.offers()) {
             let advice = "test them with `--workload list-append` or `rw-register`";
@@ -160,28 +179,34 @@ impl Run<'_> {
             self.sink.caveat(Caveat::OnlyLeaderServes { refusals: refusals.clone(), election_timeout });
         }
 
+        let responsive = Responsive::observe(&load, cluster).await;
         load.open(&cluster.serving, &refusals).await?;
-        Ok(refusals)
+        Ok(Baseline { refusals, responsive })
     }
 
     /// Runs clients and nemesis concurrently, until the time is over or something stops the run.
     async fn apply_load(&self, load: &Arc<Load>, reach: &Arc<Reach>) -> anyhow::Result<EndedLoad> {
         let Self { plan, paths, progress, recorder, stop, .. } = self;
-        if plan.fail_fast {
-            fail_fast::start(plan, paths, stop, progress)?;
-        }
 
         recorder.phase(RunPhase::Load).await;
+        // The nemesis starts later, and its first fault may need to know the links with traffic.
+        self.cluster.links.begin_load();
         let begin = Instant::now();
         let shown =
             tokio::spawn(load_progress::show(self.progress.clone(), self.recorder.clone(), plan.load_time()));
 
+        let workers = JoinSet::from_iter([workers(load.clone(), stop.clone())]);
+
+        let plan = reach.without_harmful_faults(plan);
+        let delay = warm_up::wait(&plan, load, stop, progress).await;
+        let plan = plan.delayed(delay);
+        let planned = plan.load_time();
+
         // A load that has not covered enough at its planned end goes on, and asks the nemesis for more faults.
         let (ask_for_faults, wanted_faults) = oneshot::channel();
         let extension =
-            Extension::new(plan, &self.record.info, paths, progress, ask_for_faults, reach.clone());
-        let nemesis = self.start_nemesis(begin, wanted_faults);
-        let workers = JoinSet::from_iter([workers(load.clone(), stop.clone())]);
+            Extension::new(&plan, begin, &self.record.info, paths, progress, ask_for_faults, reach.clone());
+        let nemesis = self.start_nemesis(plan, begin, wanted_faults);
 
         tokio::select! {
             () = extension.over() => stop.request(Reason::LoadComplete),
@@ -196,14 +221,14 @@ impl Run<'_> {
             progress.line("Violated", "found a violation; healing, then checking the whole run");
             recorder.run_event(RunEvent::FailedFast { time: recorder.clock.now() }).await;
         }
-        Ok(EndedLoad { lasted, nemesis, workers })
+        Ok(EndedLoad { lasted, planned, nemesis, workers })
     }
 
     /// Ends all faults, waits for the last requests, and restarts all nodes. Returns how many templates the
     /// busiest worker used.
     async fn heal(&self, ended: EndedLoad, reach: &Reach) -> anyhow::Result<u64> {
         let stop = &self.stop;
-        let planned_part = ended.lasted.min(self.plan.load_time());
+        let planned_part = ended.lasted.min(ended.planned);
         self.recorder.phase(RunPhase::Heal).await;
 
         let stopped = self.stop_nemesis(ended.nemesis).await;
@@ -222,7 +247,10 @@ impl Run<'_> {
             if !stop.is_early() {
                 self.cluster.processes.grace_periods_over().await;
             }
-            if injected.unhealed.is_empty() && !stop.has_any(&[Reason::Interrupted, Reason::Broken]) {
+            if injected.unhealed.is_empty()
+                && !reach.has_foreign_server()
+                && !stop.has_any(&[Reason::Interrupted, Reason::Broken])
+            {
                 self.restart_all(&mut injected, lasted).await;
             }
             used
@@ -240,7 +268,7 @@ impl Run<'_> {
         used?
     }
 
-    // `recover`, `final_reads` and `compare_replicas` are in the module `healed`.
+    // `recover`, `final_reads`, `compare_replicas` and `examine_silent_nodes` are in the module `healed`.
 
     /// Stops all nodes and searches their logs, whatever the result of the earlier phases.
     async fn shut_down(&self, result: anyhow::Result<()>) -> anyhow::Result<()> {
@@ -270,9 +298,6 @@ impl Run<'_> {
         ));
         watchers.spawn(cluster.clone().watch_leader(self.sink.clone()));
         watchers.spawn(nemesis::restart_failed_nodes(cluster.clone(), self.sink.clone()));
-        if let Some(kind) = self.plan.sought_kind.clone() {
-            watchers.spawn(sought::watch(kind, self.paths.clone(), self.recorder.clock, stop.clone()));
-        }
         watchers
     }
 }

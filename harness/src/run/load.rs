@@ -33,6 +33,7 @@ use super::home::Home;
 use super::recorder::Recorder;
 use super::stall::Patience;
 use super::stop::{Reason, Stop};
+use super::warm_up::WriteStreak;
 use crate::plan::Plan;
 
 /// The maximum attempts for an operation before or after the load. Each is recorded as a separate operation.
@@ -74,6 +75,7 @@ pub(crate) struct Load {
     pub(crate) end: Nanos,
     /// The highest number of a template that a worker has reached.
     pub(crate) foremost: AtomicU64,
+    pub(crate) writes: WriteStreak,
 }
 
 /// Runs all workers until the load has reached its maximum time, or is stopped. Returns how many templates the
@@ -117,6 +119,7 @@ impl Load {
             start,
             end: start + Nanos::from(plan.load_time() + plan.extension()),
             foremost: 0.into(),
+            writes: WriteStreak::new(plan),
         })
     }
 
@@ -155,8 +158,15 @@ impl Load {
                 continue;
             };
             let is_local = is_local(&invocation);
+            let is_write = !is_local && !invocation.is_read();
+            if is_write {
+                self.writes.sent();
+            }
             let completion = session.perform(invocation, intended, false).await;
             let now = self.recorder.clock.now();
+            if is_write && completion.is_ok() {
+                self.writes.succeeded(now);
+            }
             match &completion {
                 Completion::Ok(value) if keeps_session && !value.is_null() => last_seen = Some(template),
                 Completion::Ok(_) => {}

@@ -29,6 +29,8 @@ const PERIOD: Duration = Duration::from_millis(500);
 const PERIOD_SHARE: u32 = 9;
 /// The number of events that are read before the first measurement.
 const FIRST_EVENTS: usize = 200_000;
+/// So many faults of a kind without an effect show that more of them would have none.
+const UNNOTICED_FAULTS: u64 = 3;
 
 pub(super) struct Extension {
     meter: CoverageMeter,
@@ -39,9 +41,10 @@ pub(super) struct Extension {
 }
 
 impl Extension {
-    /// For a load that starts now. `ask_for_faults` gets a value once, if the load is extended.
+    /// For a load that has started at `begin`. `ask_for_faults` gets a value once, if the load is extended.
     pub(super) fn new(
         plan: &Plan,
+        begin: Instant,
         info: &RunInfo,
         paths: &RunPaths,
         progress: &Progress,
@@ -50,9 +53,9 @@ impl Extension {
     ) -> Self {
         let meter = CoverageMeter::new(info.clone(), paths.clone(), of_the_load(plan));
         Self {
-            meter: CoverageMeter { reach: Some(reach), ..meter },
+            meter: CoverageMeter { reach: Some(reach), chosen_faults: plan.chosen_faults.clone(), ..meter },
             progress: progress.clone(),
-            end: Instant::now() + plan.load_time(),
+            end: begin + plan.load_time(),
             limit: plan.extension(),
             ask_for_faults,
         }
@@ -115,6 +118,7 @@ struct CoverageMeter {
     line: Vec<u8>,
     pairing: Pairing,
     reach: Option<Arc<Reach>>,
+    chosen_faults: Vec<String>,
 }
 
 impl CoverageMeter {
@@ -127,6 +131,7 @@ impl CoverageMeter {
             line: Vec::new(),
             pairing: Pairing::default(),
             reach: None,
+            chosen_faults: Vec::new(),
         }
     }
 
@@ -147,10 +152,23 @@ impl CoverageMeter {
             let operations = self.pairing.operations();
             let mut measured = measure_operations(&self.info, operations, &run_events, &self.required);
             measured.retain(|one| !is_futile(&one.need));
+            self.forget_unnoticed(&mut measured);
             if is_end || measured.iter().all(Measured::is_met) {
                 return Ok(measured);
             }
         }
+    }
+
+    /// Gives up the effect of faults that shakedown chose and the server has not noticed several times.
+    fn forget_unnoticed(&self, measured: &mut Vec<Measured>) {
+        let unnoticed = |one: &Measured| match &one.need {
+            Need::Verified(kind) if one.found >= UNNOTICED_FAULTS && self.chosen_faults.contains(kind) => {
+                Some(Need::Effect(kind.clone()))
+            }
+            _ => None,
+        };
+        let given_up = Vec::from_iter(measured.iter().filter_map(unnoticed));
+        measured.retain(|one| !given_up.contains(&one.need));
     }
 
     /// Reads the next `count` events; `false` if the file has fewer.

@@ -4,6 +4,7 @@
 //!
 //! A log may have tens of megabytes. It is read in [`block_in_place`], or the links and clients on that thread would stand still.
 
+mod crash_lines;
 mod sanitizer;
 mod scan;
 mod search;
@@ -23,6 +24,8 @@ use crate::logs::{Quote, by_time, cause, first_found, last_lines, output, plain,
 
 /// The lines that are shown of the beginning, and of the end, of a log.
 const SHOWN_LINES: usize = 5;
+/// Why output may be missing, and the fix.
+pub(crate) const BUFFERING: &str = "many programs buffer what they print into a pipe; flush each line, print to standard error, or use `stdbuf -oL`";
 
 /// The files that a node writes itself, each with its pattern.
 fn own(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<(String, PathBuf)> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::{Caveat, Clock, Nanos, NodeId, RunEvent};
-use nemesis::guardian::ExitStatus;
+use nemesis::guardian::{ExitClass, ExitStatus};
 use parking_lot::Mutex;
 
 const PERIOD: Duration = Duration::from_millis(50);
@@ -23,8 +23,6 @@ const RESERVED_BYTES: u64 = 512 << 10;
 const DELAY: Nanos = Nanos::from_millis(2000);
 /// Lines within this time before "No space left" are part of the same message.
 const MESSAGE_TIME: Nanos = Nanos::from_millis(100);
-/// `SIGKILL`, and how a shell and a Python launcher pass it on.
-const KILLED: [ExitStatus; 3] = [ExitStatus::Signal(9), ExitStatus::Code(128 + 9), ExitStatus::Code(256 - 9)];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FreeSpace {
@@ -120,8 +118,8 @@ impl Machine {
             NotRecovered { .. } => None,
             _ => return,
         };
-        let is_kill =
-            matches!(event, Exited { status, .. } if KILLED.iter().any(|kill| kill.to_string() == *status));
+        let class = |status| ExitStatus::parse(status).map(ExitStatus::class);
+        let is_kill = matches!(event, Exited { status, .. } if class(status) == Some(ExitClass::Killed));
 
         self.measure();
         self.evidence.lock().failures.push(Failure { time: event.time(), node, is_kill });

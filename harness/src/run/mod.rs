@@ -7,7 +7,6 @@ mod cluster;
 pub(crate) mod cluster_lock;
 mod convergence;
 mod execute;
-mod fail_fast;
 mod final_reads;
 mod home;
 mod load;
@@ -17,6 +16,7 @@ pub(crate) mod log_sources;
 mod logs;
 pub(crate) mod machine;
 pub(crate) mod overhead;
+mod own_recovery;
 mod phase;
 mod read_back;
 pub(crate) mod record;
@@ -24,10 +24,12 @@ mod recorder;
 mod scenario_client;
 mod settle;
 mod short_path;
-mod sought;
 mod stall;
 mod stop;
 mod sweep;
+mod unresponsive;
+mod warm_up;
+mod watcher;
 
 use std::io;
 use std::path::Path;
@@ -178,7 +180,7 @@ fn conclude(
 
     // Secrets are removed after the check, which may need them, and also if it has failed.
     let secrets = plan.secrets();
-    let redacted = redact::directory(&paths.dir, &secrets);
+    let redacted = redact::directory(&paths.dir, &secrets).and(store::private_keys::unlink(&paths.dir));
     let mut remarks = Vec::new();
     if let Err(error) = store::compress(&paths, &info.nodes) {
         remarks.push(format!("some recorded files stay uncompressed: {error}"));

@@ -132,6 +132,7 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         start,
         end: start + Nanos::from(time),
         foremost: 0.into(),
+        writes: super::warm_up::WriteStreak::default(),
     };
     Ok((load, ending))
 }

@@ -184,9 +184,9 @@ pub(super) struct MemoryRecorder {
 }
 
 #[derive(Default)]
-pub(super) struct Buffer {
-    pub(super) history: Vec<Event>,
-    pub(super) events: Vec<RunEntry>,
+struct Buffer {
+    history: Vec<Event>,
+    events: Vec<RunEntry>,
 }
 
 impl MemoryRecorder {
@@ -212,9 +212,20 @@ impl MemoryRecorder {
         started
     }
 
-    /// Everything since the last call.
-    pub(super) async fn take(&self) -> Buffer {
+    /// The history since the last call.
+    pub(super) async fn take_history(&self) -> Vec<Event> {
         self.recorder.flush().await;
-        std::mem::take(&mut self.buffer.lock())
+        std::mem::take(&mut self.buffer.lock().history)
+    }
+
+    /// The other events since [`Self::clear`].
+    pub(super) async fn entries(&self) -> Vec<RunEntry> {
+        self.recorder.flush().await;
+        self.buffer.lock().events.clone()
+    }
+
+    pub(super) async fn clear(&self) {
+        self.recorder.flush().await;
+        *self.buffer.lock() = Buffer::default();
     }
 }

@@ -3,6 +3,7 @@
 //! With registers it uses [`ColdKeys`]. For the other data of a workload it repeats reads that the workers were given
 //! since `write keys`, which are about what they changed meanwhile.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -25,6 +26,8 @@ const SEARCHED_TEMPLATES: u64 = 200;
 pub(super) struct ScenarioClient {
     load: Arc<Load>,
     is_closed: AtomicBool,
+    /// The keys that certainly have a value, if the client would take an absent one for an error. No others are read then.
+    written: Option<parking_lot::Mutex<BTreeSet<String>>>,
     /// Locked for a whole step.
     state: Mutex<State>,
 }
@@ -43,10 +46,13 @@ impl ScenarioClient {
     pub(super) fn new(plan: &Plan, load: &Arc<Load>) -> Arc<Self> {
         // The checks of weaker claims need every state of a key to be unique.
         let deletes = load.offers.contains(&Feature::Deletes) && plan.claim() == Claim::Linearizable.name();
-        let keys = load.workload.properties().checks_cold_keys.then(|| ColdKeys::new(deletes));
+        let lacks_absent = plan.target.properties().clients.lacks_absent;
+        let keys =
+            load.workload.properties().checks_cold_keys.then(|| ColdKeys::new(deletes && !lacks_absent));
+        let written = (lacks_absent && keys.is_some()).then(parking_lot::Mutex::default);
 
         let state = Mutex::new(State { session: None, reader: None, keys, first_template: 0 });
-        Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), state })
+        Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), written, state })
     }
 
     /// Returns the number of operations, or the error of the first that did not succeed. It must not be cancelled: the
@@ -90,16 +96,35 @@ impl ScenarioClient {
 
         let mut served = 0;
         for template in &templates {
+            if !self.can_read(template) {
+                continue;
+            }
             if self.is_closed.load(Ordering::Relaxed) {
                 return Err("the load is over".to_owned());
             }
             match session.perform_once(template).await {
-                Some((_, Completion::Ok(_))) => served += 1,
+                Some((_, Completion::Ok(_))) => {
+                    served += 1;
+                    self.note_write(template);
+                }
                 Some((_, Completion::Fail(why) | Completion::Info(why))) => return Err(why),
                 None => {}
             }
         }
         Ok(served)
+    }
+
+    fn can_read(&self, template: &Template) -> bool {
+        let Template::Known(Invocation::Request(Request::Read { key })) = template else { return true };
+        self.written.as_ref().is_none_or(|written| written.lock().contains(key))
+    }
+
+    fn note_write(&self, template: &Template) {
+        if let (Some(written), Template::Known(Invocation::Request(Request::Write { key, .. }))) =
+            (&self.written, template)
+        {
+            written.lock().insert(key.clone());
+        }
     }
 
     /// Waits for its last operation, and returns the final reads of its keys.
@@ -109,7 +134,9 @@ impl ScenarioClient {
         let mut state = self.state.lock().await;
         state.session = None;
         state.reader = None;
-        state.keys.as_ref().map(ColdKeys::final_templates).unwrap_or_default()
+        let mut reads = state.keys.as_ref().map(ColdKeys::final_templates).unwrap_or_default();
+        reads.retain(|read| self.can_read(read));
+        reads
     }
 }
 

@@ -77,6 +77,10 @@ pub(crate) struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) left_out: Vec<MissingFault>,
 
+    /// The faults that shakedown chose. Runs of earlier versions lack them, and need an effect of every fault.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) chosen_faults: Vec<String>,
+
     /// What the run itself could not test.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) caveats: Vec<Caveat>,

@@ -46,6 +46,7 @@ fn search_and_confirm(program: &Program, history: &History, budget: &Budget) -> 
         Ok(model) => model,
         Err(reason) => return Ok(Finding::new(Claim::Linearizable.name(), 0, Vec::new(), note(reason))),
     };
+    let seen = checker::Observations::of(&history.operations);
     let mut finding = linearizable_as(&model, history, budget)?;
 
     // Each search can show that a function has results after all, so fewer and fewer are left out.
@@ -71,7 +72,7 @@ fn search_and_confirm(program: &Program, history: &History, budget: &Budget) -> 
         (finding.result.outcome, finding.result.note) = (CheckOutcome::Unknown, note(reason));
         finding.anomalies.clear();
     }
-    Ok(finding)
+    Ok(seen.qualify(finding))
 }
 
 /// A state as JSON with sorted names.

@@ -29,6 +29,14 @@ pub fn assume_initial_state(history: &mut History, model: &str) -> InitialState 
     state
 }
 
+/// The initial values of registers that only failed writes keep [`assume_initial_state`] from assuming: each was either there
+/// at the beginning, or is the effect of an operation that must have none.
+#[doc(hidden)]
+pub fn initial_values_behind_failures(operations: &Operations) -> InitialState {
+    let others: Operations = operations.iter().filter(|row| row.outcome != Outcome::Fail).collect();
+    of_registers(&others)
+}
+
 /// Writes a known initial state.
 pub fn write_initial_state(history: &mut History, model: &str, state: &[(Value, Value)]) {
     let (f, step) = match model {

@@ -60,7 +60,7 @@ async fn output(processes: &Processes, node: &NodeId, command: SpawnCommand) -> 
     let log = tempfile::NamedTempFile::new()?;
     let command = command.logged_to(log.path());
     match (processes.execute(node, command, LIMIT).await?, std::fs::read_to_string(&log)?) {
-        (Some(status), printed) if status.is_orderly() => Ok(printed),
+        (Some(status), printed) if status.class() == nemesis::guardian::ExitClass::Orderly => Ok(printed),
         (status, printed) => Err(format!("the measuring process ended with {status:?}: {printed}").into()),
     }
 }

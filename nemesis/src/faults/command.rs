@@ -1,7 +1,7 @@
 //! Runs a command of the user at the start and at the end of a fault.
 //!
-//! `FILE start` must apply the fault, verify that it is active, and exit with 0; its output is recorded as the effect
-//! on the system. `FILE end` must heal the fault and verify that; it may be called although `start` failed. The time
+//! `FILE start` must apply the fault, verify that it is active, and exit with 0. Its [effect](super::effects) is a change
+//! of a chosen node, or a line of its output that begins with `effect:`. `FILE end` must heal the fault and verify that; it may be called although `start` failed. The time
 //! limit of each is [`LIMIT`]. Environment variables describe the cluster:
 //!
 //! | variable | value |
@@ -17,15 +17,18 @@
 //! The command runs below the guardian like a node, so nothing that it starts outlives the run; `end` must stop what
 //! `start` leaves running. Its output is kept in the run directory. The evidence is its exit status.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use history::NodeId;
 use internal::text::last_lines;
 
 use crate::Cluster;
-use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, words};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, words};
 use crate::faults::description::{Argument, Description, Need, resolve};
+use crate::faults::effects::{self, NodeWatch};
 use crate::guardian::{ExitStatus, SpawnCommand};
 use crate::selection::Victims;
 
@@ -41,6 +44,7 @@ pub(crate) const COMMAND: Description = Description {
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
+const EFFECT_PREFIX: &str = "effect:";
 
 struct Command {
     nodes: Vec<NodeId>,
@@ -49,7 +53,7 @@ struct Command {
     name: String,
     seed: u64,
     leader: Option<NodeId>,
-    printed: String,
+    watches: Vec<NodeWatch>,
 }
 
 #[async_trait]
@@ -60,16 +64,29 @@ impl Fault for Command {
         let name = format!("command-{}", request.id.0);
         let leader = cluster.leader_of(&request.role(cluster)).await;
         let scope = Scope::of_nodes(request, cluster, &nodes, &[]);
-        Ok((scope, Box::new(Self { nodes, file, name, seed: request.seed, leader, printed: String::new() })))
+        Ok((scope, Box::new(Self { nodes, file, name, seed: request.seed, leader, watches: Vec::new() })))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        self.printed = self.execute(cluster, "start").await?;
-        Ok(format!("{} start: exit status 0", self.file))
+        for node in &self.nodes {
+            self.watches.push(NodeWatch::begin(cluster, node).await);
+        }
+        let printed = self.execute(cluster, "start").await?;
+        Ok(effects::with_output(format!("{} start: exit status 0", self.file), &printed))
     }
 
-    fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
-        (!self.printed.is_empty()).then(|| self.printed.clone())
+    async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
+        join_all(self.watches.iter_mut().map(|watch| watch.probe(cluster, activity))).await;
+        Ok(())
+    }
+
+    fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
+        let proof = effects::line_in(&self.output(cluster, "start"), |line| line.starts_with(EFFECT_PREFIX));
+        let proof = proof.map(|line| line.trim_start_matches(EFFECT_PREFIX).trim_start().to_owned());
+
+        let effects: Vec<String> =
+            self.watches.iter().flat_map(|watch| watch.effects(cluster)).chain(proof).collect();
+        (!effects.is_empty()).then(|| effects.join("; "))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
@@ -88,7 +105,7 @@ impl Command {
         let directory = cluster.directory().join("commands");
         std::fs::create_dir_all(&directory)
             .map_err(|error| failed(format!("cannot create {}: {error}", directory.display())))?;
-        let output = directory.join(format!("{}-{step}.log", self.name));
+        let output = self.output(cluster, step);
         let arguments = vec![self.file.clone(), step.to_owned()];
         let command = SpawnCommand {
             environment: self.environment(cluster),
@@ -104,6 +121,10 @@ impl Command {
             Some(status) => Err(failed(format!("{status}; it printed: {printed}"))),
             None => Err(failed(format!("not over after {} s; it printed: {printed}", LIMIT.as_secs()))),
         }
+    }
+
+    fn output(&self, cluster: &dyn Cluster, step: &str) -> PathBuf {
+        cluster.directory().join("commands").join(format!("{}-{step}.log", self.name))
     }
 
     fn environment(&self, cluster: &dyn Cluster) -> Vec<(String, String)> {

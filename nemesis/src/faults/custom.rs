@@ -1,9 +1,8 @@
 //! Faults by commands that the description of the system names: `start`, `heal` and `check`.
 //!
 //! `start` applies the fault to a node, `heal` ends it, and then `check` is repeated until it succeeds. Without `check` the
-//! node has to answer as at the start of the run. The evidence is the exit status of `start`. A node is affected if it
-//! closes a connection that was open before; what `start` prints counts as an effect too, because not every fault ends
-//! connections.
+//! node has to answer as at the start of the run. The evidence is the exit status of `start`; the
+//! [effect](super::effects) is a change of the node, or the text `effect` in the output of `start`.
 //!
 //! A command that fails is a failure of the harness, never of the system. The commands for an existing node do not
 //! run below the guardian, because a server that they start must outlive the run. Those for a started node do, and so
@@ -14,12 +13,12 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use history::NodeId;
 use internal::cluster::CustomFault;
 use internal::text::last_lines;
@@ -27,12 +26,13 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Cluster;
-use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, list};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Argument, Description, Need, resolve};
+use crate::faults::effects::{self, NodeWatch};
 use crate::guardian::{ExitStatus, SpawnCommand};
 use crate::members::Member;
 use crate::process::kill::KILL;
-use crate::process::procfs::{Identity, TaskCount};
+use crate::process::procfs::Identity;
 use crate::process::restart::bring_up_tolerated;
 use crate::recovery::external_answers;
 use crate::selection::Victims;
@@ -48,15 +48,14 @@ pub(crate) const CUSTOM: Description = Description {
 };
 
 const CHECK_PAUSE: Duration = Duration::from_millis(200);
-/// The time limit for a connection that shows whether a node closes it.
-const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 
 struct Custom {
     name: String,
     victims: Victims,
     nodes: Vec<Affected>,
-    /// What `start` printed.
-    printed: Vec<String>,
+    watches: Vec<NodeWatch>,
+    /// The lines of `start` that prove an effect.
+    proofs: Vec<String>,
 }
 
 /// One node of a [`Custom`] fault.
@@ -65,8 +64,6 @@ struct Affected {
     commands: CustomFault,
     /// The beginning of the paths of its logs.
     logs: PathBuf,
-    /// An idle connection to the node, from before the fault.
-    connection: Option<TcpStream>,
     /// Its process before the fault, if the run has started it.
     process: Option<Identity>,
 }
@@ -87,31 +84,42 @@ impl Fault for Custom {
                 node: node.clone(),
                 commands,
                 logs,
-                connection: None,
                 process: cluster.processes().identity(node),
             });
         }
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
-        Ok((scope, Box::new(Self { name: name.to_owned(), victims, nodes, printed: Vec::new() })))
+        Ok((
+            scope,
+            Box::new(Self { name: name.to_owned(), victims, nodes, watches: Vec::new(), proofs: Vec::new() }),
+        ))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        for node in &mut self.nodes {
-            node.begin(cluster).await;
-        }
         for node in &self.nodes {
-            let printed = node.execute(cluster, "start", &node.commands.start).await?;
-            self.printed.extend(Some(printed).filter(|text| !text.is_empty()));
+            self.watches.push(NodeWatch::begin(cluster, &node.node).await);
+            node.begin(cluster);
         }
-        Ok(format!("exit status 0: {}", list(self.nodes.iter().map(|node| shown(&node.commands.start)))))
+
+        let mut printed = Vec::new();
+        for node in &self.nodes {
+            printed.push(node.execute(cluster, "start", &node.commands.start).await?);
+            let Some(text) = &node.commands.effect else { continue };
+            self.proofs.extend(effects::line_in(&node.log("start"), |line| line.contains(text)));
+        }
+        printed.retain(|text| !text.is_empty());
+
+        let programs = list(self.nodes.iter().map(|node| shown(&node.commands.start)));
+        Ok(effects::with_output(format!("exit status 0: {programs}"), &printed.join("; ")))
+    }
+
+    async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
+        join_all(self.watches.iter_mut().map(|watch| watch.probe(cluster, activity))).await;
+        Ok(())
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        let closed = self.nodes.iter().filter(|node| node.connection.as_ref().is_some_and(is_closed));
-        let closed = list(closed.map(|affected| &affected.node));
-        let closed = (!closed.is_empty()).then(|| format!("connections of {closed} broke"));
-        let changed = self.nodes.iter().filter_map(|node| node.process_change(cluster));
-        let effects: Vec<String> = changed.chain(closed).chain(self.printed.clone()).collect();
+        let of_nodes = self.watches.iter().flat_map(|watch| watch.effects(cluster));
+        let effects: Vec<String> = of_nodes.chain(self.proofs.clone()).collect();
         (!effects.is_empty()).then(|| effects.join("; "))
     }
 
@@ -177,9 +185,8 @@ impl Custom {
 }
 
 impl Affected {
-    async fn begin(&mut self, cluster: &dyn Cluster) {
+    fn begin(&self, cluster: &dyn Cluster) {
         let processes = cluster.processes();
-        self.connection = connected(cluster, &self.node).await;
         processes.set_affected(&self.node, true);
 
         match self.process {
@@ -189,13 +196,10 @@ impl Affected {
         }
     }
 
-    /// What has happened to the process of a started node.
-    fn process_change(&self, cluster: &dyn Cluster) -> Option<String> {
-        let node = &self.node;
-        if let Some(status) = cluster.processes().status_of(node, self.process?) {
-            return Some(format!("{node} ended with {status}"));
-        }
-        (TaskCount::of(&cluster.processes().tree(node)).stopped > 0).then(|| format!("{node} is stopped"))
+    fn log(&self, step: &str) -> PathBuf {
+        let mut log = self.logs.clone();
+        log.as_mut_os_string().push(format!("-{step}.log"));
+        log
     }
 
     async fn serves(&self, cluster: &dyn Cluster) -> Result<(), FaultError> {
@@ -221,8 +225,7 @@ impl Affected {
     ) -> Result<String, FaultError> {
         let CustomFault { directory, timeout: limit, .. } = &self.commands;
         let failed = |reason: String| FaultError::NotVerified(format!("{}: {reason}", shown(words)));
-        let mut log = self.logs.clone();
-        log.as_mut_os_string().push(format!("-{step}.log"));
+        let log = self.log(step);
         if self.process.is_some() {
             return self.execute_guarded(cluster, words, &log).await.map_err(failed);
         }
@@ -298,16 +301,4 @@ fn spawn(words: &[String], directory: &Path, log: &Path) -> io::Result<tokio::pr
 fn shown(words: &[String]) -> String {
     let program = words.first().and_then(|program| Path::new(program).file_name());
     program.unwrap_or_default().to_string_lossy().into_owned()
-}
-
-async fn connected(cluster: &dyn Cluster, node: &NodeId) -> Option<TcpStream> {
-    let connecting = tokio::net::TcpStream::connect(cluster.address(node)?);
-    let stream = timeout(CONNECT_LIMIT, connecting).await.ok()?.ok()?;
-    // It stays non-blocking.
-    stream.into_std().ok()
-}
-
-/// Whether the other end has closed an idle connection. What it sent before is skipped.
-fn is_closed(mut connection: &TcpStream) -> bool {
-    !io::copy(&mut connection, &mut io::sink()).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
 }

@@ -8,6 +8,7 @@
 mod command;
 mod custom;
 pub(crate) mod description;
+mod effects;
 pub mod scenario;
 
 use crate::clock::wrong_clock;

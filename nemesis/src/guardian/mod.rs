@@ -48,7 +48,7 @@ use wire::{Answer, Request};
 
 pub use server::serve;
 pub use supervisor::supervise;
-pub use wire::{Account, ExitStatus, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
+pub use wire::{Account, ExitClass, ExitStatus, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
 
 /// The capacity for requests that wait for the control socket.
 const ORDERS_LIMIT: usize = 64;

@@ -124,17 +124,42 @@ pub enum ExitStatus {
 impl ExitStatus {
     pub const KILLED: Self = Self::Signal(libc::SIGKILL);
 
-    /// Whether this is a normal reaction to the request to stop: exited without an error, killed by the signal, or
-    /// exited with the code that runtimes use for it.
-    pub fn is_orderly(self) -> bool {
-        const BY_SIGNAL: i32 = 128;
+    /// How the server has ended, also if a launch script stands between it and shakedown.
+    pub fn class(self) -> ExitClass {
         let signal = match self {
-            Self::Code(0) => return true,
-            Self::Code(code) => code - BY_SIGNAL,
+            Self::Code(0) => return ExitClass::Orderly,
             Self::Signal(signal) => signal,
+            // A shell exits with 128 + n when the standard signal n has ended its command, and so does Java.
+            Self::Code(code @ 129..=159) => code - 128,
+            // Python's `sys.exit(child.returncode)` gives 256 - n. Most such codes are ordinary negative ones.
+            Self::Code(code) if matches!(256 - code, libc::SIGKILL | libc::SIGSEGV) => 256 - code,
+            Self::Code(_) => return ExitClass::Failure,
         };
-        matches!(signal, libc::SIGTERM | libc::SIGINT | libc::SIGQUIT)
+        match signal {
+            libc::SIGTERM | libc::SIGINT | libc::SIGQUIT => ExitClass::Orderly,
+            libc::SIGKILL => ExitClass::Killed,
+            _ => ExitClass::Signal,
+        }
     }
+
+    /// Reads the `status` of an `exited` event.
+    pub fn parse(status: &str) -> Option<Self> {
+        let signal = || status.strip_prefix("signal ")?.parse().ok().map(Self::Signal);
+        internal::exit_status::code(status).map(Self::Code).or_else(signal)
+    }
+}
+
+/// What an exit status says. All rules about exits use this, and no numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExitClass {
+    /// Success, or a normal reaction to the request to stop.
+    Orderly,
+    /// The program has ended itself with an error.
+    Failure,
+    /// By `SIGKILL`, which faults and the kernel's OOM killer send.
+    Killed,
+    /// By another signal: a bug in any case.
+    Signal,
 }
 
 /// The program that mounts the disks of nodes.

@@ -5,20 +5,19 @@
 //! run gives the same verdict. Log lines are never excused.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use history::{NodeId, Role, Roles};
 use tokio::time::Instant;
 
 use super::Processes;
-use crate::guardian::ExitStatus;
+use crate::guardian::{ExitClass, ExitStatus};
 use crate::hits::Touched;
 use crate::links::{FaultId, Rule};
 use crate::{Cluster, Link};
 
-/// A shell exits with 128 + n when the standard signal n has ended its command.
-const SIGNAL_CODES: RangeInclusive<i32> = 129..=159;
+/// The number of the crash of a sweep, which has no other faults.
+const CRASH: FaultId = FaultId(0);
 
 /// What a fault disturbs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,10 +74,12 @@ impl Excuses {
     /// The fault that excuses an exit.
     pub(super) fn of_exit(&self, node: &NodeId, status: ExitStatus, now: Instant) -> Result<u32, NoExcuse> {
         match status {
+            _ if status.class() == ExitClass::Failure => {
+                self.recent_fault(node, now).ok_or(NoExcuse::NoFault(self.period))
+            }
             ExitStatus::Signal(_) => Err(NoExcuse::Signal),
             ExitStatus::Code(0) => Err(NoExcuse::Success),
-            ExitStatus::Code(code) if SIGNAL_CODES.contains(&code) => Err(NoExcuse::SignalBehindShell(code)),
-            ExitStatus::Code(_) => self.recent_fault(node, now).ok_or(NoExcuse::NoFault(self.period)),
+            ExitStatus::Code(code) => Err(NoExcuse::SignalBehindShell(code)),
         }
     }
 
@@ -133,6 +134,17 @@ impl Processes {
     pub(crate) fn end_disturbances(&self, fault: FaultId) {
         let is_over = |of, hit: &Disturbance| of == fault.0 && !matches!(hit, Disturbance::Outage(_));
         self.state.send_modify(|state| state.excuses.end(Instant::now(), is_over));
+    }
+
+    /// Notes that a sweep keeps a node down. That excuses the same exits as a kill in a run.
+    pub fn begin_crash(&self, node: &NodeId) {
+        self.begin_disturbances(CRASH, [Disturbance::Node(node.clone())]);
+    }
+
+    /// Notes that its start after that crash has succeeded, or has failed once.
+    pub fn end_crash(&self, node: &NodeId) {
+        let crashed = Disturbance::Node(node.clone());
+        self.state.send_modify(|state| state.excuses.end(Instant::now(), |_, hit| *hit == crashed));
     }
 
     /// Whether an active fault concerns a node.

@@ -21,7 +21,7 @@ use crate::fault::{
     Activity, Fault, FaultError, Request, Resolved, Scope, any_left, list, retry, unless_ended,
 };
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
-use crate::guardian::ExitStatus;
+use crate::guardian::{ExitClass, ExitStatus};
 use crate::process::Running;
 use crate::process::pause::interrupted_work;
 use crate::process::procfs::Identity;
@@ -267,7 +267,7 @@ impl End {
         let is_orderly = self == Self::Orderly;
         match processes.ended(node, main).await {
             Ok(ExitStatus::KILLED) if !is_orderly => Ok(format!("{node} (pid {pid}) by signal 9")),
-            Ok(status) if is_orderly && status.is_orderly() => {
+            Ok(status) if is_orderly && status.class() == ExitClass::Orderly => {
                 Ok(format!("{node} (pid {pid}) with {status}"))
             }
             Err(ProcessError::Immortal(..)) if is_orderly => {

@@ -249,7 +249,7 @@ impl Processes {
     /// # Errors
     /// When it is already running or cannot be executed.
     pub async fn launch(&self, node: &NodeId) -> Result<Identity, ProcessError> {
-        let mut command = self.get(node, |state| state.command.clone())?;
+        let mut command = self.get(node, NodeState::next_command)?;
         self.end_grace(node);
         self.modify(node, NodeState::set_starting);
         if let Some(logs) = self.logs_of(node) {

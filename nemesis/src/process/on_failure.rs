@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::{NodeId, RunEvent};
+use history::{NodeId, Roles, RunEvent};
 use tokio::time::{Instant, sleep};
 
 use super::restart::start;
@@ -64,6 +64,14 @@ impl Processes {
         self.modify(node, |state| state.on_failure = Some(OnFailure::default()));
     }
 
+    /// Begins to excuse the exits of nodes with this policy. The caller starts them again.
+    pub fn excuse_exits(&self, roles: Roles, election_timeout: Duration) {
+        self.state.send_modify(|state| {
+            state.excuses.roles = roles;
+            state.excuses.period = EXCUSED_PERIOD.max(EXCUSED_TIMEOUTS * election_timeout);
+        });
+    }
+
     pub(super) fn has_restart_policy(&self, node: &NodeId) -> bool {
         self.get(node, |state| state.on_failure.is_some()).unwrap_or(false)
     }
@@ -104,12 +112,7 @@ impl Processes {
 
 /// Applies the policy to the nodes that have it, until the result is dropped.
 pub fn restart_failed_nodes(cluster: Arc<dyn Cluster>, sink: EventSink) -> Answer<'static, ()> {
-    let roles = cluster.roles();
-    let period = EXCUSED_PERIOD.max(EXCUSED_TIMEOUTS * cluster.election_timeout());
-    cluster.processes().state.send_modify(|state| {
-        state.excuses.roles = roles;
-        state.excuses.period = period;
-    });
+    cluster.processes().excuse_exits(cluster.roles(), cluster.election_timeout());
 
     Box::pin(async move {
         let mut nodes = cluster.processes().nodes();

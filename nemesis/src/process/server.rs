@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use history::NodeId;
+use rustix::process::Signal;
 
 use super::procfs::{self, Identity};
 use super::{NodeState, Processes};
@@ -42,6 +43,17 @@ impl Processes {
         let is_foreign = !sockets.is_subset(&procfs::sockets(procfs::own_pid()));
         let is_visible = self.tree(node).iter().all(|process| !procfs::open_files(process.pid).is_empty());
         if is_foreign && is_visible { ServerLocation::Outside } else { ServerLocation::Unknown }
+    }
+
+    /// Sends a signal that makes the server of a node print its stacks. It may exit then, as Go programs do.
+    pub fn request_stacks(&self, node: &NodeId, signal: Signal) {
+        self.tolerate_failures(node);
+
+        // A launch script would die of the signal, and take the server with it.
+        let servers = self.servers(node).filter(|servers| !servers.is_empty());
+        for process in servers.unwrap_or_else(|| self.tree(node).into_iter().collect()) {
+            let _has_ended = process.signal(signal);
+        }
     }
 
     /// What a node has done with its simulated disk, if it has one.

@@ -20,8 +20,8 @@ use super::procfs::Identity;
 use super::tolerated::Downgrade;
 use crate::clock::NodeClock;
 use crate::disk::{Disk, UNSUPPORTED_CALLS, unsupported};
-use crate::guardian::{ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
-use crate::{EventSink, Registry};
+use crate::guardian::{ExitClass, ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
+use crate::{EventSink, Registry, Upgrade};
 
 /// Log lines within this time before an exit are about its cause.
 const LAST_MESSAGE: Nanos = Nanos::from_millis(1000);
@@ -57,6 +57,10 @@ pub(super) struct NodeState {
     /// The fault that could not bring it back.
     pub(super) removal: Option<Removal>,
     pub(super) downgrade: Downgrade,
+    /// Set once it was upgraded.
+    pub(super) upgrade: Option<Upgrade>,
+    /// Whether one of its exits was not expected.
+    has_crashed: bool,
     /// Where its server listens for clients, if that identifies the server's processes.
     pub(super) server_address: Option<SocketAddr>,
     /// Those processes, when the last fault began that they need not survive.
@@ -197,6 +201,7 @@ async fn record_exit(
         state.running = None;
         state.paused = false;
         state.last_end = Some((process, status));
+        state.has_crashed |= !licensed;
         if let Some(refusal) = refusal {
             state.keep_newer(refusal);
         }
@@ -229,13 +234,13 @@ impl State {
         excuse.ok()
     }
 
-    /// Whether this exit was requested. After a request for `SIGKILL`, an exit code means that the process crashed
-    /// first.
+    /// Whether this exit was requested. After a request for `SIGKILL`, another status means that the process
+    /// crashed first.
     pub(super) fn expects(&self, node: &NodeId, status: ExitStatus) -> bool {
         let node = &self.nodes[node];
         node.tolerated.is_some()
-            || ((self.closing || node.kill_expected) && status == ExitStatus::KILLED)
-            || (node.term_expected && status.is_orderly())
+            || ((self.closing || node.kill_expected) && status.class() == ExitClass::Killed)
+            || (node.term_expected && status.class() == ExitClass::Orderly)
     }
 }
 
@@ -263,7 +268,7 @@ pub(crate) struct Removal {
 
 impl Processes {
     /// Notes that a node answers after a restart.
-    pub(super) fn set_restarted(&self, node: &NodeId) {
+    pub fn set_restarted(&self, node: &NodeId) {
         self.modify(node, |state| {
             state.is_restarting = false;
             state.set_ready();
@@ -271,6 +276,11 @@ impl Processes {
 
         let outage = Disturbance::Outage(node.clone());
         self.state.send_modify(|state| state.excuses.end(Instant::now(), |_, hit| *hit == outage));
+    }
+
+    /// Whether a process of a node has exited unexpectedly.
+    pub fn has_crashed(&self, node: &NodeId) -> bool {
+        self.get(node, |state| state.has_crashed).unwrap_or(false)
     }
 
     pub(crate) fn set_place(&self, node: &NodeId, place: Place) {

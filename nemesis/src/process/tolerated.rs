@@ -14,7 +14,7 @@ use history::NodeId;
 
 use super::{NodeState, Processes};
 use crate::Upgrade;
-use crate::guardian::OpenExecutable;
+use crate::guardian::{OpenExecutable, SpawnCommand};
 
 #[derive(Debug, Clone, Default)]
 pub(super) enum Downgrade {
@@ -70,7 +70,10 @@ impl Processes {
 
     /// Sets the newer version for the next start of a node.
     pub(crate) fn upgrade(&self, node: &NodeId, upgrade: &Upgrade) {
-        self.modify(node, |state| state.command.executable = upgrade.to);
+        self.modify(node, |state| {
+            state.command.executable = upgrade.to;
+            state.upgrade = Some(upgrade.clone());
+        });
     }
 
     /// Sets the older version for the next start of an upgraded node that has not refused it before; returns whether it is one.
@@ -93,6 +96,18 @@ impl Processes {
 }
 
 impl NodeState {
+    /// The command of its next start. Each build gets its own path as `argv[0]`, by which it may find its libraries.
+    pub(super) fn next_command(&self) -> SpawnCommand {
+        let mut command = self.command.clone();
+        let upgrade = self.upgrade.as_ref().filter(|upgrade| upgrade.to == command.executable);
+        if let Some((name, first)) =
+            upgrade.and_then(|upgrade| upgrade.name.as_ref()).zip(command.arguments.first_mut())
+        {
+            first.clone_from(name);
+        }
+        command
+    }
+
     /// The parts of the logs in which an exited node refuses the downgrade; `None` when it exited for another reason.
     pub(super) fn refusal(&self) -> Option<Refusal> {
         let Downgrade::Tried { refusals, begins, .. } = &self.downgrade else { return None };

@@ -5,14 +5,15 @@
 //! same node wait for each other. When the run is stopped, active faults are healed at once and the rest is skipped.
 //!
 //! The cluster can change between the choice of a fault and its injection: another node leads, a process exits, other
-//! faults act. A fault that has lost its precondition is withdrawn and recorded as skipped, with the reason. This is no
-//! failure.
+//! faults act. A fault waits for those that are in its way. One that has lost its precondition is withdrawn and
+//! recorded as skipped, with the reason. This is no failure.
 //!
 //! The runner makes no verdict: `Record` goes through the life cycle of one fault, and records each step as an event.
 
 mod cases;
 mod catch;
 mod lines;
+mod waiting;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,6 +25,7 @@ use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+use self::waiting::Waiting;
 use crate::fault::{Action, Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::hits::Touched;
 use crate::links::FaultId;
@@ -56,6 +58,8 @@ pub struct Rules {
     pub quorum: Quorum,
     /// The end of the last operation that succeeded; `None` if faults last as planned although no client is served.
     pub served: Option<Served>,
+    /// Whether the schedule has times that must stay free of faults, so that none may end later than planned.
+    pub has_quiet_times: bool,
 }
 
 /// The time at which a client was last served. Clones share it.
@@ -98,7 +102,8 @@ pub fn run<'a>(
     rules: Rules,
 ) -> Answer<'a, Summary> {
     let (injection, early_heal) = (Mutex::default(), watch::Sender::default());
-    let runner = Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal });
+    let runner =
+        Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal, waiting: Waiting::default() });
     // The box compiles all faults in this crate and not in every program that awaits the result.
     Box::pin(async move {
         runner.cluster.links().begin_load();
@@ -107,20 +112,22 @@ pub fn run<'a>(
         let begin = Instant::now();
         let mut lives = JoinSet::new();
         let mut begun = done;
+        let limits = waiting::limits(schedule);
         for (index, fault) in (0..).zip(schedule.iter().cloned()).skip(done) {
             let moment = begin + Duration::from(fault.at).saturating_sub(elapsed);
             if runner.stopped_before(moment).await && done > 0 {
                 break;
             }
+            let latest_start = begin + limits[begun].saturating_sub(elapsed);
             begun += 1;
             if is_case(&fault.kind) {
                 // A case needs a whole cluster, so it overlaps with nothing.
                 std::mem::take(&mut lives).join_all().await;
                 let end = moment + Duration::from(fault.duration);
-                runner.clone().live(index, fault, Some(end)).await;
+                runner.clone().live(index, fault, latest_start, Some(end)).await;
                 continue;
             }
-            lives.spawn(runner.clone().live(index, fault, None));
+            lives.spawn(runner.clone().live(index, fault, latest_start, None));
             // Collects finished tasks, because a long schedule has too many faults to keep.
             while let Some(ended) = lives.try_join_next() {
                 ended.expect("invariant: a fault neither panics nor is aborted");
@@ -142,11 +149,18 @@ struct Runner {
     injection: Mutex<()>,
     /// Asks for an early heal. Each fault that allows one has a receiver, from its injection to the end of its healing.
     early_heal: watch::Sender<()>,
+    waiting: Waiting,
 }
 
 impl Runner {
     /// Executes one fault from its start to its heal.
-    async fn live(self: Arc<Self>, index: u32, scheduled: ScheduledFault, window_end: Option<Instant>) {
+    async fn live(
+        self: Arc<Self>,
+        index: u32,
+        scheduled: ScheduledFault,
+        latest_start: Instant,
+        window_end: Option<Instant>,
+    ) {
         match scheduled.kind.parse() {
             Ok(nemesis) => {
                 let cluster = &*self.cluster;
@@ -158,6 +172,7 @@ impl Runner {
                     nemesis,
                     aim: None,
                     scheduled,
+                    latest_start,
                     window_end,
                     forbidden,
                 }
@@ -214,6 +229,8 @@ struct Record<'a> {
     /// That of the fault, or the place that it visits.
     aim: Option<Aim>,
     scheduled: ScheduledFault,
+    /// Until when the schedule lets it wait for other faults.
+    latest_start: Instant,
     /// Of a generated scenario: the end of the time that it shares with others.
     window_end: Option<Instant>,
     /// The last choice that the quorum option forbade. It is recorded if the fault is skipped.
@@ -250,7 +267,7 @@ impl Record<'_> {
             (None, _) => self.ready().await.map_err(|skip| self.not_tried(skip)),
         };
         match ready {
-            Ok(ready) => self.apply(ready).await,
+            Ok(ready) => self.runner.waiting.while_active(Box::pin(self.apply(ready))).await,
             Err(reason) => {
                 let choice = self.forbidden.lock().take();
                 self.record(FaultPhase::Skipped, &[], None, choice, reason).await;
@@ -274,12 +291,6 @@ impl Record<'_> {
         };
         self.scheduled.selector = selector.to_owned();
         Ok(())
-    }
-
-    /// Chooses the nodes of a fault that waits for nothing but other faults.
-    async fn ready(&self) -> Result<Ready<'_>, Skip> {
-        let injection = Some(self.runner.injection().await?);
-        Ok(Ready { injection, ..self.allowed(self.choose(&self.scheduled.selector).await?)? })
     }
 
     /// Chooses the affected nodes or links.

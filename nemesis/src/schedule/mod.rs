@@ -122,7 +122,7 @@ pub fn plan(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
 }
 
 /// The same, with faults that are over by `end`.
-pub(crate) fn plan_before(nemeses: &[Nemesis], setting: &Setting, end: Duration) -> Vec<ScheduledFault> {
+pub fn plan_before(nemeses: &[Nemesis], setting: &Setting, end: Duration) -> Vec<ScheduledFault> {
     let Setting { time_limit, election_timeout, .. } = *setting;
     let mut possible: Vec<Nemesis> =
         nemeses.iter().filter(|nemesis| setting.allows(nemesis)).cloned().collect();

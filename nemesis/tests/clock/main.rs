@@ -191,7 +191,7 @@ async fn script_without_a_server_is_a_normal_node() {
     eventually("it has a child", || watched.host.processes.tree(&n(1)).len() == 2).await;
     watched.host.processes.terminate(&n(1)).await.unwrap();
     let ended = watched.host.processes.ended(&n(1), identity).await.unwrap();
-    assert!(ended.is_orderly(), "{ended}");
+    assert_eq!(ended.class(), nemesis::guardian::ExitClass::Orderly, "{ended}");
 }
 
 #[tokio::test]

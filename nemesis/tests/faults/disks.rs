@@ -126,10 +126,11 @@ async fn no_data_is_damaged_while_a_member_is_away_or_damaged() {
     let away = (Kind::Membership, "remove leader");
     for (first, (kind, selector)) in [(away, flip), (away, damage), (damage, (Kind::Wipe, "one"))] {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        let handle = scene.run(&[
+        let faults = [
             fault(SOME_RECORDS, FOR_EVER, first.0, first.1),
             fault(SOME_RECORDS + A_WHILE, A_WHILE, kind, selector),
-        ]);
+        ];
+        let handle = scene.run_with(&faults, ON_TIME);
         scene.reports(1, Skipped, "n1 is not a member").await;
         scene.end(handle).await;
     }

@@ -194,13 +194,29 @@ async fn overlapping_fault_that_breaks_the_quorum_is_skipped_with_quorum_never()
     let mut scene = Scene::new().await;
     let faults = [
         for_ever(Kind::Pause, "nodes n1"),
-        for_ever(Kind::Kill, "nodes n2"),
+        at_once(Kind::Kill, "nodes n2"),
         for_ever(Kind::Kill, "nodes n1"),
     ];
-    let handle = scene.run_with(&faults, KEEP_QUORUM);
-    scene.reports(1, Skipped, "no majority would be left beside nodes n2").await;
+    let handle = scene.run_with(&faults, nemesis::runner::Rules { has_quiet_times: true, ..KEEP_QUORUM });
     scene.phase(2, Verified).await;
+    scene.reports(1, Skipped, "no majority would be left beside nodes n2").await;
     assert!(scene.processes.is_active(&n(2)));
+    scene.end(handle).await;
+}
+
+#[tokio::test]
+async fn first_fault_of_a_kind_waits_until_the_quorum_allows_it() {
+    let mut scene = Scene::new().await;
+    let faults = [
+        for_long(Kind::Pause, "nodes n1"),
+        fault(A_WHILE, A_WHILE, Kind::Kill, "nodes n2"),
+        // The schedule goes on.
+        fault(FOR_EVER, A_WHILE, Kind::Pause, "nodes n3"),
+    ];
+    let handle = scene.run_with(&faults, KEEP_QUORUM);
+
+    scene.phase(0, Healed).await;
+    scene.phase(1, Verified).await;
     scene.end(handle).await;
 }
 
@@ -210,8 +226,8 @@ async fn restarted_node_is_part_of_the_quorum_only_when_it_has_answered() {
     let meeting = std::sync::Arc::new(tokio::sync::Barrier::new(2));
     scene.system().meeting = Some(meeting.clone());
     let faults =
-        [at_once(Kind::Kill, "nodes n2"), fault(Duration::from_secs(1), FOR_EVER, Kind::Pause, "nodes n1")];
-    let handle = scene.run_with(&faults, KEEP_QUORUM);
+        [at_once(Kind::Kill, "nodes n2"), fault(Duration::from_secs(1), A_WHILE, Kind::Pause, "nodes n1")];
+    let handle = scene.run_with(&faults, nemesis::runner::Rules { has_quiet_times: true, ..KEEP_QUORUM });
     scene.reports(1, Skipped, "no majority would be left beside nodes n1").await;
     scene.system().meeting = None;
     within(meeting.wait()).await;

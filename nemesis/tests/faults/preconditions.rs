@@ -106,8 +106,9 @@ async fn fault_that_is_unsupported_or_unsafe_is_never_injected() {
         let mut scene = Scene::new().await;
         prepare(&mut scene.system());
         let last = u32::from(active.is_some());
-        let faults = Vec::from_iter(active.into_iter().chain([fault(A_WHILE, FOR_EVER, kind, selector)]));
-        let run = scene.run_with(&faults, Rules { quorum, served: None });
+        let duration = if active.is_some() && kind == "wipe" { A_WHILE } else { FOR_EVER };
+        let faults = Vec::from_iter(active.into_iter().chain([fault(A_WHILE, duration, kind, selector)]));
+        let run = scene.run_with(&faults, Rules { quorum, ..ON_TIME });
         text += &format!("{}\n", scene.phase(last, Skipped).await);
         let events = scene.end(run).await;
         assert_eq!((phases(&events, last), first_failure(&events)), (vec![Skipped], None), "{faults:?}");

@@ -40,7 +40,9 @@ pub(crate) const A_WHILE: Duration = Duration::from_millis(200);
 /// Long enough for a fault that repeats its effect.
 pub(crate) const A_LONG_WHILE: Duration = Duration::from_secs(2);
 /// No fault may take the majority away.
-pub(crate) const KEEP_QUORUM: Rules = Rules { quorum: Quorum::Never, served: None };
+pub(crate) const KEEP_QUORUM: Rules = Rules { quorum: Quorum::Never, served: None, has_quiet_times: false };
+/// A fault waits for others only within its planned time, and is skipped then.
+pub(crate) const ON_TIME: Rules = Rules { quorum: Quorum::AtMost, served: None, has_quiet_times: true };
 /// Longer than any test runs.
 pub(crate) const FOR_EVER: Duration = Duration::from_secs(3600);
 
@@ -376,7 +378,7 @@ impl Scene {
         std::fs::copy(&own, &path).unwrap();
         let (from, image) = (self.processes.open(&own).await.unwrap(), Image::of_file(&path).unwrap());
         let to = self.processes.open(&path).await.unwrap();
-        self.system().upgrade = Some(Upgrade { from, to, image, path, refusals: &[REFUSAL] });
+        self.system().upgrade = Some(Upgrade { from, to, image, path, name: None, refusals: &[REFUSAL] });
         image
     }
 

@@ -67,7 +67,7 @@ pub(super) fn has_notes(verdict: &Verdict) -> bool {
 
 /// Whether a check may have reached a limit, so that its time and memory matter.
 pub(super) fn has_limits(verdict: &Verdict) -> bool {
-    verdict.checks.iter().any(|check| check.outcome == CheckOutcome::Unknown)
+    verdict.checks.iter().any(|check| check.outcome == CheckOutcome::Unknown && !check.is_untested())
 }
 
 /// The faults of the load with the longest time to recover, the longest first.

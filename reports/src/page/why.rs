@@ -94,6 +94,9 @@ fn advice(Run { verdict, missing_faults, .. }: &Run) -> String {
 
 fn missing(verdict: &Verdict) -> Vec<String> {
     let unknown = verdict.checks.iter().filter(|check| check.outcome == checker::CheckOutcome::Unknown);
+    // A check of the nodes that had nothing to examine, such as an empty log, does not decide the outcome.
+    let unknown = unknown
+        .filter(|check| !check.is_untested() || !checker::run_health::NAMES.contains(&check.name.as_str()));
     let notes = unknown.map(|check| {
         let note = check.note.as_deref().unwrap_or("no reason given");
         format!("Check {}: {}", check.name, clip(note, SENTENCE_CHARACTERS))

@@ -111,6 +111,10 @@ pub(crate) struct HttpCall {
 }
 
 impl HttpCall {
+    pub(super) fn lacks_absent(&self) -> bool {
+        self.absent.is_empty()
+    }
+
     /// Checks the meanings of answers, for a request of this function.
     pub(super) fn check(&self, function: Function) -> Result<(), String> {
         let Function { name, returns, .. } = function;

@@ -118,10 +118,15 @@ impl RedisClient {
     }
 
     async fn exchange(&mut self, command: &[String]) -> Result<Reply, Exchange> {
-        let deadline = Instant::now() + self.timeout;
+        let mut deadline = Instant::now() + self.timeout;
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => in_time(deadline, self.connect()).await.map_err(Exchange::NotConnected)?,
+            None => {
+                let latest = deadline + self.node.handshake_limit();
+                let connection = in_time(latest, self.connect()).await.map_err(Exchange::NotConnected)?;
+                deadline = latest.min(Instant::now() + self.timeout);
+                connection
+            }
         };
         let reply =
             in_time(deadline, exchange(&mut connection, command)).await.map_err(Exchange::NoAnswer)?;

@@ -102,7 +102,7 @@ impl Exchange {
                 return started;
             }
             while let Ok(mut operation) = self.operations.try_recv() {
-                let reason = "the client program is still starting".to_owned();
+                let reason = super::STILL_STARTING.to_owned();
                 operation.waiting.finish(Err(Completion::Fail(reason)));
             }
         }

@@ -126,13 +126,14 @@ impl Configuration for System {
         let names = [self.kept_files(), vec![self.description.name.get_ref().into()]].concat();
         let is_public = |value: &str| names.iter().any(|name| name.to_string_lossy().contains(value));
         let of_access = self.access.secrets().filter(|value| !NO_RUN.contains(value));
-        self.secrets
-            .0
-            .values()
-            .map(String::as_str)
-            .chain(of_access)
-            .filter(|value| !is_public(value))
-            .collect()
+
+        let public = &self.description.public_env;
+        let is_secret = |name: &str| {
+            crate::template::variable(name).is_none_or(|name| !public.iter().any(|one| one == name))
+        };
+        let named =
+            self.secrets.0.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value.as_str());
+        named.chain(of_access).filter(|value| !is_public(value)).collect()
     }
 
     fn chosen_access(&self) -> Option<&AccessOptions> {

@@ -27,6 +27,8 @@ pub(super) struct FaultTable {
     pub(super) heal: Words,
     #[serde(default)]
     pub(super) check: Words,
+    /// The text in the output of `start` that proves an effect.
+    effect: Option<String>,
     #[serde(default = "seconds::<60>", deserialize_with = "time")]
     timeout: Duration,
     /// The role whose nodes it affects.
@@ -48,6 +50,12 @@ impl Description {
             }
             if fault.start.is_empty() {
                 return Err(format!("fault.{name}: start: name the program and its arguments").into());
+            }
+            if fault.effect.as_ref().is_some_and(|text| text.trim().is_empty()) {
+                return Err(format!(
+                    "fault.{name}: effect: name a text that `start` prints only if it has worked"
+                )
+                .into());
             }
 
             for word in
@@ -121,6 +129,7 @@ impl System {
             start: line(&fault.start),
             heal: line(&fault.heal),
             check: line(&fault.check),
+            effect: fault.effect.clone(),
             directory: self.here.clone(),
             timeout: fault.timeout,
             ends_node: fault.ends_node,

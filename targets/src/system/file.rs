@@ -26,9 +26,9 @@ use super::roles::RoleContext;
 use super::running::Nodes;
 use super::status_patterns::Pattern;
 use super::template::Template;
-use crate::StopSignal;
 use crate::access::TlsOptions;
 use crate::declared::{Protocol, Table};
+use crate::{StackSignal, StopSignal};
 
 /// The words of a command.
 pub(super) type Words = Vec<Spanned<Template>>;
@@ -62,6 +62,9 @@ pub(super) struct Description {
     pub(super) settings: BTreeMap<String, Setting>,
     #[serde(default)]
     pub(super) env: BTreeMap<String, Spanned<Template>>,
+    /// The variables of `{env.NAME}` that are no secrets.
+    #[serde(default)]
+    pub(super) public_env: Vec<String>,
     /// The templates of files, by the path in the directory of a node.
     #[serde(default)]
     pub(super) files: BTreeMap<Spanned<String>, Spanned<String>>,
@@ -126,6 +129,7 @@ pub(super) struct Description {
     pub(super) refuses_root: bool,
     #[serde(default)]
     pub(super) stop_signal: StopSignal,
+    pub(super) stack_signal: Option<StackSignal>,
     #[serde(default)]
     pub(super) restart: crate::Restart,
     #[serde(default = "seconds::<30>", deserialize_with = "time")]

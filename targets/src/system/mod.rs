@@ -36,7 +36,6 @@ pub use self::installed::{Missing, packages};
 pub use self::installers::{InstallStep, install_steps};
 pub use self::setting::over;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -51,9 +50,6 @@ use crate::existing::NO_RUN;
 use crate::program::Offer;
 use crate::template::{RUN, Secrets, own_value, variable};
 use crate::{Configuration, IsolationLevel, Ports};
-
-/// The most bytes of the file, and of each template.
-const FILE_LIMIT_BYTES: u64 = 1 << 20;
 
 /// A system that a file describes.
 #[derive(Debug, Clone)]
@@ -147,6 +143,9 @@ impl System {
             return Err(TextError::at(description.command.span(), "name the program and its arguments"));
         }
         let mut secrets = check::placeholders(&description)?;
+        for value in description.all_values() {
+            secrets.add_set_variables(&value.clone().into());
+        }
         check::logs(&description)?;
         description.check_start_args()?;
         description.check_control()?;
@@ -268,11 +267,7 @@ pub fn is_path(target: &str) -> bool {
 
 /// The text of a file, up to a limit.
 fn limited(path: &Path) -> Result<String, String> {
-    let size = fs::metadata(path).map_err(|error| error.to_string())?.len();
-    if size > FILE_LIMIT_BYTES {
-        return Err(format!("larger than {} MiB", FILE_LIMIT_BYTES >> 20));
-    }
-    fs::read_to_string(path).map_err(|error| error.to_string())
+    internal::files::read_text(path, internal::files::TEXT_LIMIT_MIB).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -40,6 +40,7 @@ const SYSTEM_KEYS: &[&str] = &[
     "existing",
     "workload",
     "python",
+    "public_env",
     "options",
     "settings",
     "claim",

@@ -29,6 +29,7 @@ impl Server for System {
         ProcessOptions {
             start: built_in.map_or(Start::ByPath, |options| options.start),
             stop_signal: self.description.stop_signal,
+            stack_signal: self.description.stack_signal.or(built_in.and_then(|options| options.stack_signal)),
             restart: self.description.restart,
             refuses_root: self.description.refuses_root,
             needs_short_path: true,

@@ -3,7 +3,7 @@
 use internal::spelling;
 
 use super::System;
-use super::file::Setting;
+use super::file::{Description, Setting};
 use crate::Configuration;
 use crate::access::AccessOptions;
 
@@ -20,6 +20,14 @@ pub(super) struct Choice {
     pub(super) access: AccessOptions,
     /// Whether `[crashes]` applies.
     pub(super) is_sweep: bool,
+}
+
+impl Description {
+    /// The texts that `{value.NAME}` can stand for, with any setting.
+    pub(super) fn all_values(&self) -> impl Iterator<Item = &String> {
+        let of_settings = self.settings.values().flat_map(|setting| setting.values.values());
+        self.values.values().chain(self.crashes.values.values()).chain(of_settings)
+    }
 }
 
 impl System {

@@ -47,6 +47,7 @@ impl Target for System {
                 declares_functions: true,
                 is_concurrent: self.offer.is_concurrent,
                 shares_set: self.shares_set,
+                lacks_absent: matches!(&self.description.client, Client::Table(table) if table.lacks_absent()),
             },
             ..Properties::USUAL
         }

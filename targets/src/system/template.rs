@@ -75,7 +75,13 @@ impl Values {
             ["ip", "host", "advertised"].contains(&name)
                 && self.texts.get(name).is_some_and(|ip| ip.contains(':'))
         };
-        template.0.with_brackets(is_ipv6).fill(|name| self.texts.get(name).cloned())
+        let text = |name: &str| self.texts.get(name).cloned();
+
+        // An entry of `values` has the placeholders of the place at which it is used.
+        template.0.with_brackets(is_ipv6).fill(|name| match own_value(name) {
+            Some(_) => Some(template::Template::from(text(name)?).with_brackets(is_ipv6).fill(text)),
+            None => text(name),
+        })
     }
 
     /// The words of a command. `{peers...}` alone stands for one word for each node.

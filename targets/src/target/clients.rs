@@ -78,6 +78,8 @@ pub struct ClientProperties {
     pub is_concurrent: bool,
     /// Whether they have a set, but that of all runs.
     pub shares_set: bool,
+    /// Whether they may take the response for an absent key for an error.
+    pub lacks_absent: bool,
 }
 
 /// Why a request did not succeed that tests whether a node serves.

@@ -55,6 +55,7 @@ pub trait Server: Send + Sync {
 pub struct ProcessOptions {
     pub start: Start,
     pub stop_signal: StopSignal,
+    pub stack_signal: Option<StackSignal>,
     pub restart: Restart,
     /// Whether the program refuses to run as root.
     pub refuses_root: bool,
@@ -98,6 +99,16 @@ pub enum StopSignal {
     Term,
     Int,
     Quit,
+}
+
+/// The signal at which a server prints its stacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum StackSignal {
+    Quit,
+    Abrt,
+    Usr1,
+    Usr2,
 }
 
 /// The configuration of a node.

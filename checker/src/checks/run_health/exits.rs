@@ -100,7 +100,11 @@ pub fn crash(events: &[RunEvent]) -> Finding {
     let first = first_acknowledged(events);
     let crashed = ended_nodes(events).into_iter().filter(|ended| ended.has_crashed);
     let mut anomalies: Vec<Anomaly> = crashed.map(|ended| ended.anomaly("crash")).collect();
-    let mut examined = events.iter().filter(|event| matches!(event, RunEvent::Exited { .. })).count() as u64;
+
+    // In a run that was killed, the last processes have no exit.
+    let starts = events.iter().filter(|event| matches!(event, RunEvent::Started { .. })).count();
+    let exits = events.iter().filter(|event| matches!(event, RunEvent::Exited { .. })).count();
+    let mut examined = starts.max(exits) as u64;
     for event in events {
         let RunEvent::RestartFailed { time, node, detail } = event else { continue };
         examined += 1;
@@ -135,7 +139,11 @@ pub fn forbidden_log(events: &[RunEvent]) -> Finding {
         _ => None,
     });
     let is_unsearched = searched.is_none() && anomalies.is_empty() && crashed.is_empty();
-    let doubt = is_unsearched.then(|| "the nodes' logs were not searched".to_owned());
+    let doubt = match searched {
+        _ if is_unsearched => Some("the nodes' logs were not searched".to_owned()),
+        Some(0) if anomalies.is_empty() => Some("the logs are empty".to_owned()),
+        _ => None,
+    };
     let mut finding = Finding::new("forbidden-log", searched.unwrap_or(0), anomalies, doubt);
     if !crashed.is_empty() {
         finding.result.outcome = CheckOutcome::Violation;

@@ -69,9 +69,17 @@ impl<'a> FinalReads<'a> {
     pub(super) fn first_failure(&self) -> Option<String> {
         let operations = self.operations;
         let node = self.failed.first()?;
-        let error = last(operations, node, |at| operations.is_final(at))?.error?;
+        let read = last(operations, node, |at| operations.is_final(at))?;
+        let error = read.error?;
 
         let served = last(operations, node, |at| operations.outcome(at) == Outcome::Ok);
+        if served.as_ref().is_some_and(|operation| operation.is_final) {
+            let of_key = read.key.map(|key| format!(" of key {key}")).unwrap_or_default();
+            return Some(format!(
+                "Node {node} served other final reads, but `{}`{of_key} failed with `{error}`.",
+                read.f
+            ));
+        }
         let since = match served.and_then(|operation| operation.ret) {
             Some(time) => format!("has served no request since {:.1} s", time.as_secs_f64()),
             None => "has never served a request".to_owned(),

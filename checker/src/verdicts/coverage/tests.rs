@@ -51,13 +51,17 @@ fn maintenance_does_not_narrow_the_coverage_of_a_single_node() {
     assert!(has_overlaps(&[compaction.clone(), kill(false)]));
     assert!(!has_overlaps(&[compaction.clone(), kill(true)]));
     assert!(!has_overlaps(&[compaction]));
+
+    let slowed = fault(Nanos(20), (2, "slow"), FaultPhase::Injected, (1, Some(true)));
+    assert!(has_overlaps(&[slowed.clone(), kill(false)]));
+    assert!(!has_overlaps(&[slowed]));
 }
 
 #[test]
 fn faults_at_events_are_required_only_if_there_are_no_others() {
     let needs = |nemesis: &[&str]| {
         let needed =
-            effects(&info(nemesis, 0.0), &[]).into_iter().filter_map(|measured| match measured.need {
+            effects(&info(nemesis, 0.0), &[], &[]).into_iter().filter_map(|measured| match measured.need {
                 Need::Verified(kind) => Some(kind),
                 _ => None,
             });
@@ -213,7 +217,13 @@ fn advice_names_what_the_measured_load_lacked() {
              (--nemesis-interval) or a longer --time-limit.",
         ),
         // The faults did not cause the failures.
-        (run(&["kill"], [[9, 20], [9, 20]], at_least(10)), "Use a longer --time-limit."),
+        (run(&["kill"], [[9, 15], [9, 15]], at_least(10)), "Use a longer --time-limit."),
+        (
+            run(&["kill"], [[9, 20], [9, 20]], at_least(10)),
+            "`read` also failed without faults: 18 of 40 succeeded, the last at 5.1 s. See the most frequent errors of the \
+             clients. `--nemesis none` shows whether the faults are the cause; a system that recovers slowly needs a longer \
+             `election_timeout`.",
+        ),
         (
             run(&["kill"], [[50, 50], [50, 50]], overlaps),
             "Use a longer --time-limit, a higher --rate or more clients (--concurrency).",
@@ -223,7 +233,10 @@ fn advice_names_what_the_measured_load_lacked() {
             "Use a longer --time-limit or fewer kinds of faults (--nemesis).",
         ),
         (run(&[], [[0, 0], [9, 9]], final_reads), "See the logs of the nodes (nodes/*/*.log)."),
-        (run(&[], [[0, 0], [0, 100]], at_least(25)), "See the most frequent errors of the clients."),
+        (
+            run(&[], [[0, 0], [0, 100]], at_least(25)),
+            "No `read` succeeded. See the most frequent errors of the clients.",
+        ),
     ] {
         assert_eq!(found, advice, "{missing}");
     }
@@ -242,4 +255,48 @@ fn possible_rate_follows_from_operations_without_faults() {
     assert_eq!(possible_rate(3, &operations, &until(HEALED_MS)), Some(100.0));
     assert_eq!(possible_rate(3, &operations, &until(LOAD_MS)), Some(10.0), "there are no others");
     assert_eq!(possible_rate(3, &Operations::default(), &[]), None);
+}
+
+#[test]
+fn named_faults_need_an_effect_each_and_chosen_ones_only_one() {
+    use FaultPhase::{Effect, Injected, Verified};
+    let effective = faults("kill", &[(0, Injected), (0, Verified), (0, Effect)]);
+    let is_covered = |events: &[RunEvent], chosen: &[&str]| {
+        let chosen = Caveat::ChosenFaults { faults: chosen.iter().map(ToString::to_string).collect() };
+        effects(&info(&["kill", "starve"], 0.0), events, &[chosen]).iter().all(Measured::is_met)
+    };
+
+    assert!(is_covered(&effective, &["kill", "starve"]));
+    assert!(!is_covered(&effective, &[]));
+    assert!(!is_covered(&effective, &["kill"]));
+    assert!(!is_covered(&[], &["kill", "starve"]));
+}
+
+#[test]
+fn rare_function_needs_fewer_successes() {
+    let is_covered = |writes: u64| {
+        let function = |index| if index < writes { "write" } else { "read" };
+        let operations = (0..1000).map(|index| operation(index, function(index), index, index + 1)).collect();
+        let required =
+            Requirements { functions: vec![("read", 25), ("write", 25)], ..Requirements::default() };
+        measure_operations(&info(&[], 0.0), &operations, &[], &required).iter().all(Measured::is_met)
+    };
+    assert!(is_covered(5));
+    assert!(!is_covered(0));
+}
+
+#[test]
+fn fault_that_left_a_quorum_and_stopped_all_writes_is_named() {
+    let events = faults("pause", &[(0, FaultPhase::Injected), (HEALED_MS, FaultPhase::Healed)]);
+    let remark = |outcome| {
+        let write = |index| {
+            let call = Nanos::from_millis(100 * index).0;
+            Operation { outcome, ..operation(index, "write", call, call + 1) }
+        };
+        let writes = (0..HEALED_MS / 100).map(write).collect();
+        faults_without_writes(&info(&["pause"], 0.0), &writes, &events, &["write"], Nanos::from_millis(1000))
+    };
+
+    assert!(remark(Outcome::Fail).unwrap().contains("during `pause`, although a quorum was left"));
+    assert_eq!(remark(Outcome::Ok), None);
 }

@@ -95,7 +95,9 @@ impl Launcher {
         let tested = self.nodes.iter().find(|(node, _)| self.main_nodes.contains(node));
         let (_, node) = tested.context("no node runs the build that is to be upgraded")?;
 
+        let program = Program::of(node.server.process().start, &path);
         Ok(Some(Upgrade {
+            name: program.words.into_iter().next().filter(|_| program.executable == path),
             from: node.executable,
             to: open(&self.processes, &path).await?,
             image: Image::of_file(&path).with_context(|| format!("cannot inspect {}", path.display()))?,
@@ -194,6 +196,12 @@ impl Launcher {
 
         // Programs use the first of two variables with the same name, or the last.
         let mut all = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
+
+        // Python buffers what it prints into a pipe, and a kill loses the buffer. Programs that send their messages that
+        // way flush them, and rely on the buffer to keep the lines of their threads apart.
+        if !self.nodes[&launch.node].is_piped {
+            all.insert("PYTHONUNBUFFERED".to_owned(), "1".to_owned());
+        }
         all.extend(self.command(launch).env);
         all.extend(self.extra_env.clone());
         all.insert(RUN_VARIABLE.to_owned(), self.paths.dir.display().to_string());

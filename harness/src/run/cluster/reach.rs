@@ -94,6 +94,23 @@ impl Reach {
         })
     }
 
+    pub(crate) fn has_foreign_server(&self) -> bool {
+        self.outside.is_some()
+    }
+
+    /// The plan without the faults of processes, if these would miss the server. A kill would end only a client such
+    /// as `docker run`, and its restart would find the port taken.
+    pub(crate) fn without_harmful_faults(&self, plan: &Plan) -> Plan {
+        let mut plan = plan.clone();
+        if self.has_foreign_server() {
+            let harmless = self.faults.iter().filter(|fault| !fault.affects_processes);
+            plan.nemesis = harmless.map(|fault| fault.nemesis.clone()).collect();
+            plan.schedule
+                .retain(|fault| plan.nemesis.iter().any(|nemesis| nemesis.to_string() == fault.kind));
+        }
+        plan
+    }
+
     /// The names of the faults that have not reached the server so far.
     pub(crate) fn unreached_faults(&self) -> Vec<String> {
         self.unreached(&self.storage()).into_iter().map(|(name, _)| name).collect()

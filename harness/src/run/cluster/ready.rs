@@ -65,7 +65,8 @@ impl RunCluster {
                 let option =
                     self.target.hint(Situation::SlowStart).map(|key| format!(" ({key})")).unwrap_or_default();
                 let instead = self.wrong_address(node).map(|why| format!(". {why}")).unwrap_or_default();
-                bail!("{node}: {why} after {limit} s{option}{instead}; {}", self.log_end(node));
+                let buffering = self.buffering_hint(node).map(|hint| format!(". {hint}")).unwrap_or_default();
+                bail!("{node}: {why} after {limit} s{option}{instead}{buffering}; {}", self.log_end(node));
             }
             tokio::time::sleep(WRITE_PAUSE).await;
         }
@@ -144,6 +145,14 @@ impl RunCluster {
             Some(text) => format!("no log has the text `{text}`"),
             None => "it is not ready".to_owned(),
         }
+    }
+
+    /// A possible cause, if the line that a node waits for may be in a buffer.
+    fn buffering_hint(&self, node: &NodeId) -> Option<String> {
+        let stdout = self.paths.node(node).join("stdout.log");
+        let is_empty = stdout.metadata().is_ok_and(|file| file.len() == 0);
+        (is_empty && self.missing_text(node).is_some())
+            .then(|| format!("Its standard output is empty: {}", logs::BUFFERING))
     }
 
     /// Where a node with fixed ports listens instead of its address, and what to change.

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::Run;
-use crate::plan::Missing;
+use crate::plan::{Missing, Plan};
 
 /// In one run of so many, faults last as planned although no client is served: some bugs need a long outage.
 const LONG_OUTAGE_EVERY: u64 = 10;
@@ -35,20 +35,21 @@ impl Run<'_> {
     /// Injects the faults of the schedule, and more if `extension` tells what a longer load lacks.
     pub(super) fn start_nemesis(
         &self,
+        plan: Plan,
         begin: Instant,
         extension: oneshot::Receiver<Missing>,
     ) -> RunningNemesis {
-        let plan = self.plan.clone();
         let cluster = self.cluster.clone();
         let sink = self.sink.clone();
         let (heal, healing) = watch::channel(false);
 
         let allows_long_outage = plan.seed.is_multiple_of(LONG_OUTAGE_EVERY);
         let served = (!allows_long_outage).then(|| self.recorder.counts.served.clone());
-        let rules = Rules { quorum: plan.fault_timing().quorum, served };
+        let timing = plan.fault_timing();
+        let rules = Rules { quorum: timing.quorum, served, has_quiet_times: timing.quiet.is_some() };
 
         let task = tokio::spawn(async move {
-            let planned = Part { schedule: &plan.schedule, ..Part::default() };
+            let planned = Part { schedule: &plan.schedule, done: 0, elapsed: begin.elapsed() };
             let first =
                 runner::run(planned, cluster.clone(), sink.clone(), healing.clone(), rules.clone()).await;
             let Ok(missing) = extension.await else {
@@ -100,7 +101,7 @@ impl Run<'_> {
         injected.schedule.push(fault);
 
         let part = Part { schedule: &injected.schedule, done, elapsed };
-        let rules = Rules { quorum: self.plan.fault_timing().quorum, served: None };
+        let rules = Rules { quorum: self.plan.fault_timing().quorum, ..Rules::default() };
         let never = watch::Sender::new(false).subscribe();
         let summary = runner::run(part, self.cluster.clone(), self.sink.clone(), never, rules).await;
         injected.unhealed = summary.unhealed;

@@ -1,10 +1,11 @@
 //! What a run asks of the healed cluster: that it serves again, the final reads, and the state of its replicas.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use history::{Caveat, NodeId, Role, RunEvent, RunPhase};
 use targets::Replica;
+use tokio::task::block_in_place;
 use tokio::time::timeout;
 use workloads::{Feature, Template};
 
@@ -13,10 +14,10 @@ use crate::run::convergence::{self, empty_queues};
 use crate::run::final_reads::FinalReads;
 use crate::run::load::{Load, Session};
 use crate::run::phase::CutOff;
-use crate::run::sought::REPLICA_KINDS;
 use crate::run::stall::StallDetector;
 use crate::run::stop::Reason;
-use crate::run::{read_back, settle};
+use crate::run::unresponsive::Responsive;
+use crate::run::{own_recovery, read_back, settle};
 
 /// The time limit for the first acknowledged write after healing.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
@@ -24,32 +25,88 @@ const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
 /// How often `durability` may have to read all keys outside the time to settle: before it, across its end, and after.
 const READ_BACK_ROUNDS: u32 = 3;
+/// The kinds of anomalies that only the comparison of replicas can show.
+const REPLICA_KINDS: [&str; 2] = ["replicas-diverged", "replica-stuck"];
+/// The time that a server gets to print its stacks.
+const STACKS_TIME: Duration = Duration::from_secs(2);
 
 impl Run<'_> {
     /// Waits until the system serves again after healing, and records whether it does.
-    async fn recovery(&self, limit: Duration) -> bool {
-        let clock = self.recorder.clock;
-        if let Some(functions) = self.cluster.asked() {
-            self.recorder.run_event(RunEvent::Asked { time: clock.now(), functions }).await;
+    async fn recovery(&self, load: &Arc<Load>, used: &mut u64) -> anyhow::Result<bool> {
+        let began = Instant::now();
+        let limit = self.recovery_limit();
+        let repeats_functions = self.plan.own_workload().is_some() && !self.plan.nemesis.is_empty();
+
+        // The harness could not tell whether a function of the user refuses its request rightly.
+        let mut asked = self.cluster.asked();
+        let mut result = Ok(());
+        if !repeats_functions || !self.cluster.probes_with_own_functions() {
+            let probed = self.cluster.recovery(limit).await;
+            result = probed.map(drop).map_err(|error| format!("In the last attempts, {error}."));
+        }
+        if repeats_functions && result.is_ok() {
+            let functions;
+            (functions, result) = self.repeat_own_functions(load, used, limit).await?;
+            asked = Some(functions);
         }
 
-        let recovery = self.cluster.recovery(limit).await;
-        let event = match &recovery {
-            Ok(after) => RunEvent::Recovered { time: clock.now(), after: (*after).into() },
-            Err(error) => {
-                self.sink.caveat(Caveat::NotRecovered { detail: format!("In the last attempts, {error}.") });
-                RunEvent::NotRecovered { time: clock.now(), limit: limit.into() }
+        let time = self.recorder.clock.now();
+        if let Some(functions) = asked {
+            self.recorder.run_event(RunEvent::Asked { time, functions }).await;
+        }
+        let event = match &result {
+            Ok(()) => RunEvent::Recovered { time, after: began.elapsed().into() },
+            Err(detail) => {
+                self.sink.caveat(Caveat::NotRecovered { detail: detail.clone() });
+                RunEvent::NotRecovered { time, limit: limit.into() }
             }
         };
         self.machine.observe(&event);
         self.recorder.run_event(event).await;
-        recovery.is_ok()
+        Ok(result.is_ok())
+    }
+
+    /// Returns the functions that decide the recovery, and their errors if they have failed.
+    async fn repeat_own_functions(
+        &self,
+        load: &Arc<Load>,
+        used: &mut u64,
+        limit: Duration,
+    ) -> anyhow::Result<(Vec<String>, Result<(), String>)> {
+        self.recorder.flush().await;
+        let functions = block_in_place(|| own_recovery::succeeded(&self.paths.history_plain()))?;
+        let recovery =
+            own_recovery::repeat(load, functions, *used, limit, self.cluster.target.request_timeout()).await;
+        *used = recovery.used;
+
+        if !recovery.failed.is_empty() {
+            let (functions, errors): (Vec<_>, Vec<_>) = recovery.failed.into_iter().unzip();
+            let detail = format!("In the last attempts, `{}` failed through {}.", functions[0], errors[0]);
+            return Ok((functions, Err(detail)));
+        }
+
+        for function in recovery.unsent {
+            let detail =
+                format!("`{function}` could not be sent after the faults, so its recovery was not tested.");
+            self.sink.caveat(Caveat::Remark { detail });
+        }
+        for (function, error) in &recovery.refused {
+            let detail = format!(
+                "`{function}` succeeded during the load, but not after all faults were healed ({error}). The system may \
+                 not have recovered. If that refusal is a result, such as \"sold out\", name the response in `mismatch` of \
+                 the function, or let the client program answer `ok` with false."
+            );
+            self.sink.caveat(Caveat::Untested { detail });
+        }
+        let served = if recovery.refused.is_empty() { recovery.served } else { Vec::new() };
+        Ok((served, Ok(())))
     }
 
     /// Waits until the system serves again, and until nodes that converge have done so. Returns whether it serves.
-    pub(super) async fn recover(&self, load: &Arc<Load>) -> anyhow::Result<bool> {
-        let serves = self.recovery(self.recovery_limit());
-        let has_recovered = self.phases.run("Waiting", "for the cluster to serve again", serves).await?;
+    /// `used` grows by the templates that this takes.
+    pub(super) async fn recover(&self, load: &Arc<Load>, used: &mut u64) -> anyhow::Result<bool> {
+        let serves = Box::pin(self.recovery(load, used));
+        let has_recovered = self.phases.run("Waiting", "for the cluster to serve again", serves).await??;
 
         let processes = &self.cluster.processes;
         if processes.may_be_in_crash_loop() && !self.stop.is_early() {
@@ -176,6 +233,41 @@ impl Run<'_> {
             }
         };
         self.phases.run("Waiting", "for every replica to catch up", of_all_roles).await
+    }
+
+    /// Records the members that have stopped responding. They print their stacks, and all nodes do if the system has
+    /// not recovered.
+    pub(super) async fn examine_silent_nodes(
+        &self,
+        load: &Load,
+        responsive: Option<Responsive>,
+        has_recovered: bool,
+        stalls: &StallDetector,
+    ) -> Result<(), CutOff> {
+        let cluster = &self.cluster;
+        let is_sought = self.plan.sought_kind.as_deref().is_none_or(|kind| kind == "unresponsive");
+        if !is_sought || self.stop.has(Reason::Broken) {
+            return Ok(());
+        }
+
+        let mut suspects = if has_recovered { Vec::new() } else { cluster.nodes.clone() };
+        if let Some(responsive) = responsive.filter(|_| has_recovered) {
+            let silent = Box::pin(responsive.find_silent(load, cluster, stalls));
+            for caveat in self.phases.run("Waiting", "for every node to respond", silent).await? {
+                if let Caveat::Unresponsive { node, .. } = &caveat {
+                    suspects.push(node.clone());
+                }
+                self.sink.caveat(caveat);
+            }
+        }
+
+        suspects.retain(|node| cluster.request_stacks(node));
+        if suspects.is_empty() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(suspects.iter().map(ToString::to_string)).join(", ");
+        self.sink.caveat(Caveat::Remark { detail: format!("The logs of {names} end with their stacks.") });
+        self.phases.run("Waiting", "for the stacks of the nodes", tokio::time::sleep(STACKS_TIME)).await
     }
 
     async fn observe_replicas(&self, role: &Role, stalls: &StallDetector) {

@@ -10,6 +10,7 @@ use history::Nanos;
 use memchr::{memchr, memchr_iter, memrchr};
 use nemesis::KeptLog;
 
+use super::crash_lines::{self, CHILD_HINTS, PANICS};
 use super::sanitizer::{self, Report};
 use crate::any_of::AnyOf;
 use crate::logs::cause::Message;
@@ -35,6 +36,10 @@ pub(super) struct Line {
 pub(super) struct Found {
     pub(super) lines: u64,
     pub(super) forbidden: Vec<Line>,
+    /// Other lines that say that a child process has crashed.
+    pub(super) child_crashes: Vec<Line>,
+    /// The first other line that begins a panic.
+    pub(super) panic: Option<Line>,
     /// When the node said that its disk is full, without a fault that explains it.
     pub(super) no_space: Vec<Nanos>,
 }
@@ -42,6 +47,8 @@ pub(super) struct Found {
 /// Which lines are reported: those with a forbidden string and without an allowed one.
 pub(super) struct Rules {
     forbidden: AnyOf,
+    /// These, and the parts of other lines that can matter.
+    noteworthy: AnyOf,
     allowed: AnyOf,
     headers: AnyOf,
     no_space: AnyOf,
@@ -54,6 +61,7 @@ impl Rules {
         };
         Ok(Self {
             forbidden: any_of(&[forbidden, &sanitizer::HEADERS].concat())?,
+            noteworthy: any_of(&[forbidden, &sanitizer::HEADERS, &CHILD_HINTS, &PANICS].concat())?,
             allowed: any_of(allowed)?,
             headers: any_of(&sanitizer::HEADERS)?,
             no_space: any_of(&NO_SPACE)?,
@@ -140,7 +148,7 @@ impl Scan<'_> {
             return Some(0);
         }
 
-        let wanted = if self.is_tolerated { &self.rules.headers } else { &self.rules.forbidden };
+        let wanted = if self.is_tolerated { &self.rules.headers } else { &self.rules.noteworthy };
         let found = wanted.find(text)?;
         Some(memrchr(b'\n', &text[..found]).map_or(0, |end| end + 1))
     }
@@ -170,16 +178,23 @@ impl Scan<'_> {
             if !is_allowed {
                 self.add(Line { time: self.time, number, text: place.joined(&first.text, &text) });
             }
-        } else if self.crash.is_none()
-            && !is_allowed
-            && !self.is_tolerated
-            && self.rules.forbidden.is_match(bytes)
-        {
+        } else if self.crash.is_none() && !is_allowed && !self.is_tolerated {
             let line = Line { time: self.time, number, text: text.trim().to_owned() };
             match Message::after(&text) {
+                _ if !self.rules.forbidden.is_match(bytes) => self.note(line),
                 Some(place) => self.crash = Some((place, line)),
                 None => self.add(line),
             }
+        }
+    }
+
+    /// Looks at a line that the description does not forbid.
+    fn note(&mut self, line: Line) {
+        let Found { child_crashes, panic, .. } = &mut self.found;
+        if child_crashes.len() < FINDINGS_LIMIT && crash_lines::is_child_crash(&line.text) {
+            child_crashes.push(line);
+        } else if PANICS.iter().any(|beginning| line.text.contains(beginning)) {
+            panic.get_or_insert(line);
         }
     }
 

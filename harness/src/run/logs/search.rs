@@ -1,6 +1,7 @@
 //! Keeps the logs of a run's nodes, and searches them at its end for lines that the target must never write.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,8 +10,8 @@ use nemesis::{KeptLog, ProcessError, Processes};
 use parking_lot::Mutex;
 use targets::Server;
 
-use super::own;
 use super::scan::{Line, Rules};
+use super::{BUFFERING, own};
 use crate::logs::{plain, shown};
 use crate::plan::Plan;
 use crate::store::redact;
@@ -25,6 +26,10 @@ pub(crate) struct RunLogs {
     paths: RunPaths,
     secrets: Vec<String>,
     servers: BTreeMap<NodeId, Arc<dyn Server>>,
+    /// Made when they are first needed. A sweep searches thousands of times.
+    rules: Arc<Mutex<BTreeMap<NodeId, Arc<Rules>>>>,
+    /// Whether the user has written `forbidden_log`, and so expects the nodes to log something.
+    is_described: bool,
     /// The patterns of `logs` that have not matched a file of any node so far.
     unmatched: Arc<Mutex<BTreeSet<String>>>,
     /// A sweep searches and deletes the logs after each state instead.
@@ -35,7 +40,7 @@ pub(crate) struct RunLogs {
 pub(crate) struct SearchResult {
     /// The forbidden lines, and the number of all lines.
     pub(crate) events: Vec<RunEvent>,
-    /// What could not be searched.
+    /// What could not be searched, and what lines mean.
     pub(crate) caveats: Vec<Caveat>,
     /// When nodes said that their disk is full.
     pub(crate) no_space: Vec<(Nanos, NodeId)>,
@@ -51,6 +56,8 @@ impl RunLogs {
             paths: paths.clone(),
             secrets: plan.secrets().into_iter().map(str::to_owned).collect(),
             servers,
+            rules: Arc::default(),
+            is_described: plan.target.configuration().folder().is_some(),
             unmatched: Arc::new(Mutex::new(patterns)),
             are_kept: plan.sweep.is_none(),
         }
@@ -79,17 +86,58 @@ impl RunLogs {
 
     /// Searches everything that the nodes have logged. They must have exited.
     pub(crate) fn search(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
-        let mut result = SearchResult::default();
-        let mut lines = 0;
-        for (node, server) in &self.servers {
-            let rules = Rules::new(&server.forbidden_log(), &server.allowed_log())?;
-            lines += self.search_node(processes, node, &rules, now, &mut result);
-        }
-        result.events.push(RunEvent::LogsSearched { time: now, lines });
+        let mut result = self.search_in(processes, now, |node| processes.finish_logs(node))?;
         let _not_empty = std::fs::remove_dir(self.paths.dir.join(KEPT_LOGS));
 
         result.caveats.extend(self.unmatched_now().into_iter().map(|detail| Caveat::Untested { detail }));
         Ok(result)
+    }
+
+    /// The same for the files that the nodes have now, if their logs are not kept.
+    pub(crate) fn search_present(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
+        self.search_in(processes, now, |node| {
+            let files = super::of_node(&self.paths, node, Some(&*self.servers[node]));
+            files.into_iter().map(|path| KeptLog { path, ..KeptLog::default() }).collect()
+        })
+    }
+
+    fn search_in(
+        &self,
+        processes: &Processes,
+        now: Nanos,
+        logs: impl Fn(&NodeId) -> Vec<KeptLog>,
+    ) -> anyhow::Result<SearchResult> {
+        let mut result = SearchResult::default();
+        let mut lines = 0;
+        let mut panic = None;
+        let mut silent = Vec::new();
+
+        for (node, server) in &self.servers {
+            let (own_lines, own_panic) =
+                self.search_node(node, logs(node), &*self.rules(node)?, now, &mut result);
+            lines += own_lines;
+
+            // The crash of a node quotes its panic.
+            panic = panic.or(own_panic.filter(|_| !processes.has_crashed(node)));
+            if own_lines == 0 && self.is_described && !server.forbidden_log().is_empty() {
+                silent.push(node.to_string());
+            }
+        }
+
+        let silent = (!silent.is_empty())
+            .then(|| format!("`forbidden_log` had no line of {} to search: {BUFFERING}.", silent.join(", ")));
+        result.caveats.extend(panic.into_iter().chain(silent).map(|detail| Caveat::Remark { detail }));
+        result.events.push(RunEvent::LogsSearched { time: now, lines });
+        Ok(result)
+    }
+
+    fn rules(&self, node: &NodeId) -> anyhow::Result<Arc<Rules>> {
+        let mut all = self.rules.lock();
+        if !all.contains_key(node) {
+            let server = &self.servers[node];
+            all.insert(node.clone(), Arc::new(Rules::new(&server.forbidden_log(), &server.allowed_log())?));
+        }
+        Ok(all[node].clone())
     }
 
     /// A sentence for each pattern of `logs` that has matched no file until now.
@@ -105,61 +153,68 @@ impl RunLogs {
         self.unmatched.lock().iter().map(sentence).collect()
     }
 
-    /// The first forbidden line in the files that a node has now.
-    pub(crate) fn first_forbidden(&self, node: &NodeId) -> anyhow::Result<Option<String>> {
-        let server = &*self.servers[node];
-        let rules = Rules::new(&server.forbidden_log(), &server.allowed_log())?;
-
-        for path in super::of_node(&self.paths, node, Some(server)) {
-            let found = match rules.search(&KeptLog { path, ..KeptLog::default() }, Nanos::default()) {
-                // The node may rotate its logs meanwhile.
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
-                found => found?,
-            };
-            if let Some(line) = found.forbidden.first() {
-                return Ok(Some(self.quoted(&line.text)));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns the number of lines.
+    /// Returns the number of lines, and a remark on the first panic.
     fn search_node(
         &self,
-        processes: &Processes,
         node: &NodeId,
+        logs: Vec<KeptLog>,
         rules: &Rules,
         now: Nanos,
         result: &mut SearchResult,
-    ) -> u64 {
+    ) -> (u64, Option<String>) {
         let mut lines = 0;
+        let mut panic = None;
         let mut reported = BTreeSet::new();
 
-        for log in processes.finish_logs(node) {
+        for log in logs {
             let file = self.name(&log.path);
             if let Some((time, error)) = &log.loss {
                 let detail = format!("cannot write {file}: {error}; choose another store with --out");
                 result.caveats.push(Caveat::MachineFailure { time: *time, node: Some(node.clone()), detail });
             }
 
-            let found = rules.search(&log, now).unwrap_or_else(|error| {
-                let detail = format!("{file} was not searched: {error}. A node must not remove this file.");
-                result.caveats.push(Caveat::Untested { detail });
-                Default::default()
-            });
+            let found = match rules.search(&log, now) {
+                Ok(found) => found,
+                // A node that runs may rotate its logs meanwhile.
+                Err(error) if error.kind() == ErrorKind::NotFound && !self.are_kept => continue,
+                Err(error) => {
+                    let detail =
+                        format!("{file} was not searched: {error}. A node must not remove this file.");
+                    result.caveats.push(Caveat::Untested { detail });
+                    continue;
+                }
+            };
             lines += found.lines;
             result.no_space.extend(found.no_space.into_iter().map(|time| (time, node.clone())));
+            panic = panic.or(found.panic.map(|Line { number, text, .. }| {
+                format!(
+                    "Node {node} logged a panic: {} ({file}:{number}). Name it in `forbidden_log` or `allowed_log`.",
+                    self.quoted(&text)
+                )
+            }));
 
-            for Line { time, number: line, text } in found.forbidden {
+            let of_children = found.child_crashes.into_iter().map(|line| (line, true));
+            for (Line { time, number: line, text }, is_of_child) in
+                found.forbidden.into_iter().map(|line| (line, false)).chain(of_children)
+            {
                 // A backup of a log has the same lines.
-                if reported.len() < FINDINGS_LIMIT && reported.insert((line, text.clone())) {
-                    let node = node.clone();
-                    let text = self.quoted(&text);
-                    result.events.push(RunEvent::ForbiddenLog { time, node, file: file.clone(), line, text });
+                if reported.len() >= FINDINGS_LIMIT || !reported.insert((line, text.clone())) {
+                    continue;
                 }
+                if is_of_child {
+                    result.caveats.push(Caveat::ChildCrash { node: node.clone(), file: file.clone(), line });
+                }
+                let text = self.quoted(&text);
+                result.events.push(RunEvent::ForbiddenLog {
+                    time,
+                    node: node.clone(),
+                    file: file.clone(),
+                    line,
+                    text,
+                });
             }
         }
-        lines
+        (lines, panic)
     }
 
     fn name(&self, log: &Path) -> String {

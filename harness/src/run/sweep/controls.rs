@@ -35,6 +35,10 @@ impl Job<'_> {
         // All first starts are alike, and would count as distinct states.
         classes.retain(|class, _| self.is_first || !class.is_first_start);
 
+        if let Some(end) = recorded.violated_from {
+            return self.classes_before(recorded, classes, end).await;
+        }
+
         let orderly = Case::control(recorded.disks.state_at(Nanos(u64::MAX)));
 
         // This comes before any trial writes: a store outside {data} would keep that.
@@ -59,20 +63,55 @@ impl Job<'_> {
         Ok(Some(classes))
     }
 
-    async fn passes(&self, recorded: &Recorded, orderly: Case) -> anyhow::Result<bool> {
-        let attempt = self.attempt(recorded, orderly, Mode::Quick).await?;
+    /// A recording with a violation has decided the result. Its states until then may show another bug, unless the
+    /// server has state elsewhere.
+    async fn classes_before(
+        &self,
+        recorded: &Recorded,
+        mut classes: Classes,
+        end: Nanos,
+    ) -> anyhow::Result<Option<Classes>> {
+        classes
+            .values_mut()
+            .for_each(|states| states.retain(|state| recorded.disks.time(state.point) <= end));
+        classes.retain(|_, states| !states.is_empty());
 
+        self.show("Checking", "the start from the data before the load");
+        let before_load = Case::control(recorded.disks.state_at(recorded.opened));
+        let attempt = self.trial(recorded, before_load, Mode::Reading(recorded.opened)).await?;
+        if matches!(attempt.outcome, Outcome::Failed(_)) {
+            return Ok(None);
+        }
+
+        self.set_quick_limit(attempt.longest_wait);
+        self.shared.began.get_or_init(Instant::now);
+        Ok(Some(classes))
+    }
+
+    fn set_quick_limit(&self, usual_wait: Duration) {
         let is_cluster = self.cluster.nodes.len() > 1;
         let elections = self.plan.target.election_timeout() * QUICK_ELECTIONS * u32::from(is_cluster);
-        self.quick_limit.set((attempt.longest_wait * QUICK_FACTOR).max(elections).max(LEAST_QUICK_LIMIT));
+        self.quick_limit.set((usual_wait * QUICK_FACTOR).max(elections).max(LEAST_QUICK_LIMIT));
+    }
+
+    async fn passes(&self, recorded: &Recorded, orderly: Case) -> anyhow::Result<bool> {
+        let attempt = self.attempt(recorded, orderly, Mode::Quick).await?;
+        self.set_quick_limit(attempt.longest_wait);
 
         // That is the work of the kill in between, and a crash state shows it better.
         let fails_later =
             matches!(&attempt.outcome, Outcome::Failed(evidence) if evidence.is_at_second_start);
 
         let result = self.triage(recorded, orderly, attempt).await?;
-        if let StateResult::Undecided(why) = &result {
-            self.shared.tally.lock().untested(format!("The recorded history could not be decided: {why}"));
+        let doubt = match &result {
+            StateResult::Undecided(why) => Some(format!("The recorded history could not be decided: {why}.")),
+            StateResult::Untested(why) => {
+                Some(format!("A check was not tested by the recorded history ({why})."))
+            }
+            _ => None,
+        };
+        if let Some(doubt) = doubt.filter(|_| self.is_first || matches!(result, StateResult::Undecided(_))) {
+            self.shared.tally.lock().untested(doubt);
         }
         Ok(fails_later || matches!(result, StateResult::Passed | StateResult::PidTaken))
     }
@@ -112,7 +151,10 @@ impl Job<'_> {
     async fn can_go_back(&self, recorded: &Recorded) -> anyhow::Result<bool> {
         let Some(time) = recorded.all_stopped else { return Ok(true) };
         let restart = Case::control(recorded.disks.state_at(time));
-        let Outcome::Failed(evidence) = self.trial(recorded, restart, Mode::Reading).await?.outcome else {
+
+        // Writes through a mapping are not logged, so the next change of the state may be long after the restart.
+        let Outcome::Failed(evidence) = self.trial(recorded, restart, Mode::Reading(time)).await?.outcome
+        else {
             return Ok(true);
         };
 

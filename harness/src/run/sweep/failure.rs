@@ -1,19 +1,32 @@
-//! How a cluster can fail after a crash, and when two failures are the same symptom.
+//! Why a trial ends early, and when two failures are the same symptom. What counts as a failure is decided by the
+//! [judge](super::judging).
 
-use checker::{Anomaly, Verdict};
+use std::time::Duration;
+
+use checker::Anomaly;
 use history::NodeId;
 use internal::text::shortened;
 use nemesis::disk::recording::without_numbers;
-use nemesis::guardian::ExitStatus;
 
 const REFUSAL_KIND: &str = "torn-write-refusal";
 const ERROR_CHARS: usize = 300;
 
 /// Why a trial or a recording has ended early.
 pub(super) enum Setback {
+    /// It cannot go on, and has not been judged yet.
+    Halt(Box<Halt>),
     Failure(Box<Failure>),
     /// Of shakedown or the test machine.
     Error(anyhow::Error),
+}
+
+pub(super) enum Halt {
+    /// A node has exited, and its restart policy does not start it again.
+    Exit { node: NodeId, has_served: bool },
+    /// Attempts have failed for a time.
+    Silence { what: String, limit: Duration, error: String },
+    /// The same with responses that are neither a value nor a known error.
+    Unreadable { node: NodeId, limit: Duration, response: String },
 }
 
 impl<E: Into<anyhow::Error>> From<E> for Setback {
@@ -25,24 +38,45 @@ impl<E: Into<anyhow::Error>> From<E> for Setback {
 impl Setback {
     pub(super) fn into_error(self) -> anyhow::Error {
         match self {
+            Self::Halt(halt) => anyhow::anyhow!(halt.sentence()),
             Self::Failure(failure) => anyhow::anyhow!(failure.anomaly.explanation),
             Self::Error(error) => error,
         }
     }
 
     pub(super) fn is_silence(&self) -> bool {
-        matches!(self, Self::Failure(failure) if failure.sign == Sign::Silence)
+        matches!(self, Self::Halt(halt) if !matches!(**halt, Halt::Exit { .. }))
     }
 
-    pub(super) fn split<T>(result: Result<T, Self>) -> anyhow::Result<Result<T, Failure>> {
-        match result {
-            Ok(value) => Ok(Ok(value)),
-            Err(Self::Failure(failure)) => Ok(Err(*failure)),
-            Err(Self::Error(error)) => Err(error),
-        }
+    /// Whether more time could end it.
+    pub(super) fn may_be_slow(&self) -> bool {
+        self.is_silence() || matches!(self, Self::Failure(failure) if failure.may_be_slow())
     }
 }
 
+impl Halt {
+    pub(super) fn silence(what: &str, limit: Duration, error: &str) -> Self {
+        let error = shortened(error.lines().next().unwrap_or_default(), ERROR_CHARS);
+        Self::Silence { what: what.to_owned(), limit, error }
+    }
+
+    pub(super) fn sentence(&self) -> String {
+        match self {
+            Self::Exit { node, .. } => format!("Node {node} has exited."),
+            Self::Silence { what, error, .. } => format!("{what}: {}.", error.trim_end_matches('.')),
+            Self::Unreadable { node, response, .. } => format!(
+                "Reads through {node} keep returning what is neither a value nor a known error: {}.",
+                shortened(response, ERROR_CHARS)
+            ),
+        }
+    }
+
+    pub(super) fn raise<T>(self) -> Result<T, Setback> {
+        Err(Setback::Halt(Box::new(self)))
+    }
+}
+
+/// What the sweep has to know about a failure to repeat it and to rank it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sign {
     /// A node has exited. With a panic or a signal that is a bug in any case. Without, the cause may be the machine.
@@ -57,7 +91,9 @@ pub(super) enum Sign {
     Silence,
     /// Data is missing that a system may deliver late.
     Missing,
-    /// A wrong response, a forbidden log line, or different replicas.
+    /// A line of a log.
+    Logged,
+    /// A wrong response, or different replicas.
     Proof,
 }
 
@@ -70,57 +106,19 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    fn new(sign: Sign, kind: &str, explanation: String, message: &str) -> Self {
-        let title = kind.replace('-', " ");
-        let anomaly = Anomaly { kind: kind.to_owned(), title, explanation, ..Anomaly::default() };
-        Self { sign, anomaly, message: without_paths(message) }
+    pub(super) fn new(sign: Sign, anomaly: &Anomaly, message: &str) -> Self {
+        Self { sign, anomaly: anomaly.clone(), message: without_paths(message) }
     }
 
-    /// `cause` is the line of its log that explains the exit.
-    pub(super) fn exit(node: &NodeId, status: ExitStatus, sign: Sign, cause: Option<String>) -> Self {
-        let mut explanation = format!("Node {node} ended with {status}.");
-        explanation
-            .extend(cause.iter().map(|line| format!(" Its log says: {}.", line.trim_end_matches('.'))));
-        Self::new(sign, "crash", explanation, &cause.unwrap_or_else(|| status.to_string()))
-    }
-
-    pub(super) fn silence(what: &str, seconds: u64, error: &str) -> Self {
-        let error = shortened(error.lines().next().unwrap_or_default(), ERROR_CHARS);
-        let explanation = format!("{what} within {seconds} s: {}.", error.trim_end_matches('.'));
-        Self::new(Sign::Silence, "not-recovered", explanation, &error)
-    }
-
-    /// Reads keep getting a response that is neither a value nor a known error. Each has other bytes.
-    pub(super) fn unreadable(node: &NodeId, response: &str) -> Self {
-        let response = shortened(response, ERROR_CHARS);
-        let explanation = format!(
-            "Reads through {node} keep returning what is neither a value nor a known error: {response}."
-        );
-        Self::new(Sign::Silence, "unreadable", explanation, "")
-    }
-
-    pub(super) fn forbidden(node: &NodeId, line: &str) -> Self {
-        Self::new(
-            Sign::Proof,
-            "forbidden-log",
-            format!("The log of {node} has a forbidden line: {line}."),
-            line,
-        )
-    }
-
-    pub(super) fn proven(anomaly: Anomaly) -> Self {
-        Self { sign: Sign::Proof, anomaly, message: String::new() }
-    }
-
-    /// Its first anomaly. One loss violates the checks of several workloads, so `lost` stands for all.
-    pub(super) fn of_verdict(verdict: &Verdict) -> Option<Self> {
-        verdict.anomalies.iter().min_by_key(|anomaly| anomaly.kind != "lost").cloned().map(Self::proven)
+    /// Gives it a more specific kind.
+    pub(super) fn rename(&mut self, kind: &str) {
+        kind.clone_into(&mut self.anomaly.kind);
+        self.anomaly.title = kind.replace('-', " ");
     }
 
     pub(super) fn make_refusal(&mut self, is_bug: bool) {
         self.sign = Sign::Refusal { is_bug };
-        REFUSAL_KIND.clone_into(&mut self.anomaly.kind);
-        self.anomaly.title = REFUSAL_KIND.replace('-', " ");
+        self.rename(REFUSAL_KIND);
     }
 
     /// Whether more time could end it.

@@ -54,8 +54,14 @@ impl Job<'_> {
     }
 
     pub(super) fn evidence(&self, failure: Failure, history: Vec<Event>) -> anyhow::Result<Evidence> {
-        self.check_machine()?;
-        Ok(Evidence { failure, is_at_second_start: false, majority: Vec::new(), history, logs: self.logs()? })
+        Ok(Evidence {
+            failure,
+            is_at_second_start: false,
+            has_written: false,
+            majority: Vec::new(),
+            history,
+            logs: self.logs()?,
+        })
     }
 
     /// The logs of nodes and clients, by their path from the directory of the job.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
-use history::{Caveat, Clock, RunPaths};
+use anyhow::{Context, anyhow};
+use history::{Caveat, Clock, RunEntry, RunPaths};
 use internal::crash::Crash;
 use nemesis::EventSink;
 use nemesis::disk::recording::TooLarge;
@@ -18,10 +18,11 @@ use super::queue::Queue;
 use super::recording::Recorded;
 use super::trial::{Case, Mode};
 use super::{JOBS_FOLDER, NotStarted, Shared};
-use crate::judge::sweep::HistoryJudge;
+use crate::judge::Judge;
 use crate::plan::{CONCURRENCY_LIMIT, Plan};
 use crate::print::with_causes;
 use crate::run::cluster::RunCluster;
+use crate::run::machine::Machine;
 use crate::run::recorder::MemoryRecorder;
 use crate::run::stop::Reason;
 
@@ -32,8 +33,6 @@ const DRAWS: u32 = 1000;
 /// file. Its states cost more, so it is there mainly for its classes.
 const LARGE_EVERY: u64 = 8;
 const FEW_DRAWS: u32 = 50;
-/// With less free space in the store, a failure may be that of the test machine.
-const LEAST_FREE_BYTES: u64 = 64 << 20;
 
 /// A cluster, for the time of one recording and its states.
 pub(super) struct Job<'a> {
@@ -46,8 +45,9 @@ pub(super) struct Job<'a> {
     pub(super) paths: RunPaths,
     pub(super) cluster: Arc<RunCluster>,
     pub(super) memory: MemoryRecorder,
-    pub(super) judge: HistoryJudge,
-    sink: EventSink,
+    pub(super) judge: Judge,
+    pub(super) sink: EventSink,
+    pub(super) machine: Arc<Machine>,
     /// How long a start may take before it is repeated with the full time limit.
     pub(super) quick_limit: Cell<Duration>,
     /// The digests of the tried states. Those that have passed have the length of their history, and their second crash.
@@ -105,16 +105,19 @@ impl<'a> Job<'a> {
         let clock = Clock::start();
         let memory = MemoryRecorder::start(clock);
         let recorder = memory.recorder.clone();
-        let (events, mut received) = mpsc::channel(SINK_EVENTS);
+        let machine = Machine::watch(&shared.paths.dir, clock);
+        let watched = machine.clone();
+        let (events, mut received) = mpsc::channel::<RunEntry>(SINK_EVENTS);
         tokio::spawn(async move {
             while let Some(entry) = received.recv().await {
+                watched.observe(&entry.event);
                 recorder.run_event(entry).await;
             }
         });
 
         let sink = EventSink::new(clock, events);
         Ok(Self {
-            judge: HistoryJudge::new(shared.record, shared.paths)?,
+            judge: Judge::of_states(shared.record, shared.paths)?,
             cluster: RunCluster::start(&plan, shared.binaries, paths, &sink).await?,
             shared,
             plan,
@@ -123,6 +126,7 @@ impl<'a> Job<'a> {
             paths: paths.clone(),
             memory,
             sink,
+            machine,
             quick_limit: Cell::new(Duration::MAX),
             tried: RefCell::default(),
         })
@@ -191,33 +195,10 @@ impl<'a> Job<'a> {
     }
 
     pub(super) fn not_started(&self, error: anyhow::Error) -> anyhow::Error {
-        match self.check_machine() {
-            Err(cause) => cause,
-            Ok(()) if self.is_first => error.context(NotStarted),
-            Ok(()) => error,
+        match self.machine_failures().pop() {
+            Some(Caveat::MachineFailure { detail, .. }) => anyhow!(detail),
+            _ if self.is_first => error.context(NotStarted),
+            _ => error,
         }
-    }
-
-    /// An error if a failure need not be the server's.
-    pub(super) fn check_machine(&self) -> anyhow::Result<()> {
-        if self.cluster.processes.guardian_died() {
-            bail!("the guardian has exited, and all nodes with it");
-        }
-        if let Some(error) = self.cluster.clients.protocol_errors().pop() {
-            bail!(error);
-        }
-
-        self.cluster.report_disk_limits(&self.sink);
-        for caveat in self.sink.caveats() {
-            if let Caveat::MachineFailure { detail, .. } = caveat {
-                bail!(detail);
-            }
-        }
-
-        let space = rustix::fs::statvfs(&self.paths.dir)?;
-        if space.f_blocks > 0 && space.f_bavail.saturating_mul(space.f_frsize) < LEAST_FREE_BYTES {
-            bail!("the disk of the store is full; free some space, or choose another store with --out");
-        }
-        Ok(())
     }
 }

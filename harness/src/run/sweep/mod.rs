@@ -4,13 +4,14 @@
 //! Each *job* therefore has a cluster and a recording of its own. They share the classes and the findings.
 //!
 //! Start reading at `job`. It uses `recording`, takes states from the `queue`, gives each a `trial`, and passes
-//! failures to `triage`.
+//! what `judging` finds to `triage`.
 
 mod controls;
 mod cut_history;
 mod failure;
 mod finding;
 mod job;
+mod judging;
 mod nodes;
 mod pid_files;
 mod queue;
@@ -52,6 +53,8 @@ const MOST_JOBS_PER_CORE: usize = 4;
 const BUSY_SHARE: f64 = 0.75;
 const BUSY_PERIOD: Duration = Duration::from_secs(2);
 const BAR_CHARS: usize = 20;
+/// A sweep that has no result at the end of its budget goes on for at most so many budgets in all.
+const MOST_BUDGETS: u32 = 3;
 
 /// The context of an error before the first cluster served.
 #[derive(Debug, thiserror::Error)]
@@ -136,14 +139,20 @@ impl Shared<'_> {
             let mut jobs = vec![scope.spawn(move || work(0))];
             let mut usage = CpuUsage::now();
             let mut shown = Instant::now();
+            let mut confirming = Duration::ZERO;
 
             while !jobs.iter().all(ScopedJoinHandle::is_finished) {
+                let before = self.elapsed();
                 thread::sleep(POLL_PERIOD);
+                if self.tally.lock().is_investigating() {
+                    confirming += self.elapsed() - before;
+                }
+
                 if *interrupted.borrow() && !self.stop.has(Reason::Interrupted) {
                     self.stop.request(Reason::Interrupted);
                     self.note_interrupt();
                 }
-                if self.time_left().is_zero() && !self.stop.is_load_over() {
+                if self.is_time_over(confirming) && !self.stop.is_load_over() {
                     self.stop.request(Reason::LoadComplete);
                 }
 
@@ -163,6 +172,21 @@ impl Shared<'_> {
                 jobs.into_iter().map(|job| job.join().map_err(|_| anyhow::anyhow!("a job panicked"))?);
             results.collect::<Vec<_>>().into_iter().collect()
         })
+    }
+
+    /// Until a violation decides the result, the time for confirming failures is not charged, and the sweep goes on
+    /// until it has enough states. Otherwise a busy machine would make it `unknown`.
+    fn is_time_over(&self, confirming: Duration) -> bool {
+        let budget = Duration::from_millis(self.options.budget_ms);
+        let elapsed = self.elapsed();
+        if elapsed < budget {
+            return false;
+        }
+
+        let tally = self.tally.lock();
+        let has_result =
+            elapsed >= budget + confirming && !tally.is_investigating() && tally.has_enough_states();
+        has_result || tally.is_violated() || elapsed >= budget.saturating_mul(MOST_BUDGETS)
     }
 
     fn note_interrupt(&self) {

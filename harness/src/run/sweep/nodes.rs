@@ -5,20 +5,16 @@ use std::time::{Duration, Instant};
 use history::NodeId;
 use internal::crash::Crash;
 use nemesis::ProcessError;
-use nemesis::guardian::ExitStatus;
-use targets::Restart;
+use nemesis::guardian::ExitClass;
 use tokio::time::{sleep, timeout};
 
-use super::failure::{Failure, Setback, Sign};
+use super::failure::{Halt, Setback};
 use super::job::Job;
-use crate::logs::{self, cause};
 use crate::run::stall::Patience;
 
 /// The pause between two attempts is this part of the wait so far, within these limits.
 const PAUSE_DIVISOR: u32 = 8;
 const PAUSES: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(250)];
-/// How often a node with `restart = "on-failure"` may exit while others start.
-const MOST_RESTARTS: u32 = 10;
 
 /// Repeated attempts with one time limit.
 pub(super) struct Wait {
@@ -50,7 +46,8 @@ pub(super) struct Nodes<'a> {
     starting: Vec<NodeId>,
     /// Selects the node that gets the next request.
     contact: usize,
-    restarts: u32,
+    /// Whether repeating the commands of the first start has failed.
+    pub(super) has_set_up_failed: bool,
     pub(super) longest_wait: Duration,
 }
 
@@ -58,12 +55,23 @@ impl<'a> Nodes<'a> {
     pub(super) fn new(job: &'a Job<'a>, limit: Duration) -> Self {
         let mut up = job.cluster.nodes.clone();
         up.retain(|node| job.cluster.processes.is_running(node));
-        Self { job, limit, up, starting: Vec::new(), contact: 0, restarts: 0, longest_wait: Duration::ZERO }
+        Self {
+            job,
+            limit,
+            up,
+            starting: Vec::new(),
+            contact: 0,
+            has_set_up_failed: false,
+            longest_wait: Duration::ZERO,
+        }
     }
 
     /// Starts those of these nodes that are down, and waits until all are ready and one serves.
     pub(super) async fn start(&mut self, wanted: &[NodeId]) -> Result<(), Setback> {
         let cluster = &self.job.cluster;
+        let down = cluster.nodes.iter().filter(|node| !self.up.contains(node));
+        down.for_each(|node| cluster.processes.begin_crash(node));
+
         for role in cluster.roles.all() {
             let needed = wanted.iter().filter(|node| role.after.contains(&cluster.role_of(node).name));
             self.until_ready(needed).await?;
@@ -82,7 +90,10 @@ impl<'a> Nodes<'a> {
         while let Err(error) = cluster.read_through(&self.contact()).await {
             self.retry(&mut wait, "No read succeeded", &error).await?;
         }
-        self.starting.clear();
+        for node in self.starting.drain(..) {
+            cluster.processes.end_crash(&node);
+            cluster.processes.set_restarted(&node);
+        }
         Ok(())
     }
 
@@ -94,17 +105,13 @@ impl<'a> Nodes<'a> {
             return self.start(&cluster.nodes).await;
         }
 
+        cluster.nodes.iter().for_each(|node| cluster.processes.begin_crash(node));
         let set_up = timeout(self.limit + usual_time, Box::pin(cluster.initialize_again())).await;
         self.up = Self::new(self.job, self.limit).up;
         self.starting.clone_from(&self.up);
 
-        let mut started = self.start(&cluster.nodes).await;
-        if let Err(Setback::Failure(failure)) = &mut started
-            && !matches!(set_up, Ok(Ok(())))
-        {
-            failure.anomaly.explanation += " Repeating the set-up had failed before.";
-        }
-        started
+        self.has_set_up_failed = !matches!(set_up, Ok(Ok(())));
+        self.start(&cluster.nodes).await
     }
 
     async fn until_ready(&mut self, nodes: impl Iterator<Item = &NodeId>) -> Result<(), Setback> {
@@ -136,41 +143,27 @@ impl<'a> Nodes<'a> {
         self.contact += 1;
 
         self.check_exits().await?;
-        if goes_on { Ok(()) } else { Failure::silence(what, self.limit.as_secs(), error).raise() }
+        if goes_on { Ok(()) } else { Halt::silence(what, self.limit, error).raise() }
     }
 
     pub(super) async fn check_exits(&mut self) -> Result<(), Setback> {
         let cluster = &self.job.cluster;
         for node in self.up.iter().filter(|node| !cluster.processes.is_running(node)) {
-            let Some((_, status)) = cluster.processes.last_end(node) else { continue };
-
-            // The restart policy excuses an exit because of other nodes.
-            let is_excused = cluster.process_options(node).restart == Restart::OnFailure
-                && matches!(status, ExitStatus::Code(1..))
-                && cluster.nodes.len() > 1;
-            if !is_excused || self.restarts == MOST_RESTARTS {
-                return self.exit(node, status)?.raise();
+            if cluster.processes.last_end(node).is_none() {
+                continue;
             }
+            let Some(pause) = cluster.processes.restart_pause(node) else { return self.exit(node).raise() };
 
-            self.restarts += 1;
-            sleep(PAUSES[1] * self.restarts).await;
+            // As after a kill in a run, the time in which exits are excused begins now.
+            cluster.processes.end_crash(node);
+            sleep(pause).await;
             cluster.relaunch(node).await?;
         }
         Ok(())
     }
 
-    fn exit(&self, node: &NodeId, status: ExitStatus) -> anyhow::Result<Failure> {
-        let Job { cluster, paths, .. } = self.job;
-        let files = logs::by_time(cluster.log_files(node));
-        let find = |find| logs::first_found(paths, &files, None, find).map(|quote| quote.text);
-        let forbidden = cluster.logs.first_forbidden(node)?;
-
-        // The kernel sends `SIGKILL` when the machine lacks memory.
-        let is_bug =
-            forbidden.is_some() || matches!(status, ExitStatus::Signal(_)) && status != ExitStatus::KILLED;
-        let sign = Sign::Exit { is_bug, has_served: !self.starting.contains(node) };
-        let cause = find(cause::cause).or(forbidden).or_else(|| find(cause::last_error_or_line));
-        Ok(Failure::exit(node, status, sign, cause))
+    fn exit(&self, node: &NodeId) -> Halt {
+        Halt::Exit { node: node.clone(), has_served: !self.starting.contains(node) }
     }
 
     /// Stops a node in order, or kills it if that takes too long.
@@ -180,24 +173,25 @@ impl<'a> Nodes<'a> {
 
         if let Ok(process) = processes.terminate(node).await
             && let Ok(status) = processes.ended(node, process).await
-            && !status.is_orderly()
+            && status.class() != ExitClass::Orderly
+            && processes.restart_pause(node).is_none()
         {
-            return self.exit(node, status)?.raise();
+            return self.exit(node).raise();
         }
         self.kill(node).await
     }
 
     pub(super) async fn kill(&mut self, node: &NodeId) -> Result<(), Setback> {
         self.up.retain(|other| other != node);
+        self.job.cluster.processes.begin_crash(node);
         Ok(self.job.cluster.processes.end(node).await?)
     }
 
-    /// Crashes all nodes, and searches what they have logged.
     pub(super) async fn crash_all(&mut self, crash: Crash) -> Result<(), Setback> {
         let cluster = &self.job.cluster;
         let processes = &cluster.processes;
         self.check_exits().await?;
-        self.check_logs()?;
+        self.up.iter().for_each(|node| processes.begin_crash(node));
 
         // A node must not outlive those that it needs.
         for node in self.up.iter().rev() {
@@ -216,16 +210,6 @@ impl<'a> Nodes<'a> {
             }
             if crash.is_power_failure() && cluster.role_of(&node).keeps_data {
                 processes.cut_power(&node, None).await?;
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn check_logs(&self) -> Result<(), Setback> {
-        let cluster = &self.job.cluster;
-        for node in &cluster.nodes {
-            if let Some(line) = cluster.logs.first_forbidden(node)? {
-                return Failure::forbidden(node, &line).raise();
             }
         }
         Ok(())

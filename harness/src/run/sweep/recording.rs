@@ -4,21 +4,27 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::sync::Arc;
 
-use history::{Event, EventKind, Nanos, RunEventWriter, RunPhase};
+use checker::Counts;
+use history::{Caveat, Event, EventKind, Nanos, RunEventWriter, RunPhase};
 use internal::text::count;
 use nemesis::disk::recording::{DiskRecorder, Recording, without_numbers};
 use reports::crashes::{Standing, Step};
 
-use super::failure::{Failure, Setback};
+use super::cut_history;
+use super::failure::Failure;
 use super::job::Job;
+use super::judging::Period;
 use super::steps::Steps;
 use super::tally::Symptom;
 use crate::files;
+use crate::judge::FinalState;
 use crate::run::final_reads::follower_refusals;
 use crate::run::load::Load;
 
 /// The new files that are named for each step.
 const NAMED_FILES: usize = 8;
+/// How often a history is cut to find a part without a violation.
+const MOST_CUTS: usize = 20;
 
 pub(super) struct Recorded {
     pub(super) disks: Arc<Recording>,
@@ -32,6 +38,8 @@ pub(super) struct Recorded {
     pub(super) first_write: Nanos,
     /// A time during the orderly restart at which no node ran.
     pub(super) all_stopped: Option<Nanos>,
+    /// Set if the recording has a violation: the end of the part whose history has none.
+    pub(super) violated_from: Option<Nanos>,
     pub(super) do_followers_serve: bool,
     /// The resident memory of the nodes.
     pub(super) memory_bytes: u64,
@@ -86,13 +94,14 @@ impl Job<'_> {
         let opened = recorder.clock.now();
         recorder.phase(RunPhase::Load).await;
         let mut steps = Steps::new(self, &disks);
-        let result = Setback::split(Box::pin(steps.under_load()).await);
+        let result = Box::pin(steps.under_load()).await;
+        let result = self.failure(result, Period::default()).await;
         let Steps { done: steps, templates, obstacle, all_stopped, memory_bytes, .. } = steps;
 
         cluster.end_all().await?;
         recorder.phase(RunPhase::End).await;
         let history = self.take_history().await?;
-        let result = result?;
+        let failure = result?;
         disks.check()?;
 
         let policy = &shared.policy;
@@ -107,12 +116,13 @@ impl Job<'_> {
             opened,
             first_write,
             all_stopped,
+            violated_from: None,
             do_followers_serve,
             memory_bytes,
         };
         recorded.count_calls(cluster.nodes.len() > 1);
 
-        let is_usable = self.judge_recording(&recorded, result.err(), obstacle)?;
+        let is_usable = self.judge_recording(&mut recorded, failure, obstacle).await?;
         Ok(is_usable.then_some(recorded))
     }
 
@@ -147,44 +157,33 @@ impl Job<'_> {
 
     /// The recorded history. That of the first recording becomes the run's, with its events and logs.
     async fn take_history(&self) -> anyhow::Result<Vec<Event>> {
-        let recorded = self.memory.take().await;
+        let history = self.memory.take_history().await;
         if self.is_first {
             let run = self.shared.paths;
-            self.write_history(&run.history_plain(), &recorded.history)?;
+            self.write_history(&run.history_plain(), &history)?;
             self.logs()?.iter().try_for_each(|(path, text)| files::write(&run.dir.join(path), text))?;
 
             let mut events = RunEventWriter::new(File::create(run.nemesis())?);
-            recorded.events.iter().try_for_each(|entry| events.append_entry(entry))?;
+            self.memory.entries().await.iter().try_for_each(|entry| events.append_entry(entry))?;
         }
-        Ok(recorded.history)
+        Ok(history)
     }
 
     /// Returns whether its states are to be tried.
-    fn judge_recording(
+    async fn judge_recording(
         &self,
-        recorded: &Recorded,
+        recorded: &mut Recorded,
         failure: Option<Failure>,
         obstacle: Option<String>,
     ) -> anyhow::Result<bool> {
-        self.check_machine()?;
-        let verdict = self.judge.check(&recorded.history)?;
-
+        let nodes = self.observe(Period::default(), None).await?;
         if self.is_first {
-            let calls = count(recorded.steps.iter().map(|step| step.file_operations).sum(), "file operation");
-            let requests = count(verdict.operations.all() as usize, "request");
-            self.shared.progress.line("Recorded", &format!("{calls} and {requests}"));
-
-            let mut tally = self.shared.tally.lock();
-            tally.sweep.steps.clone_from(&recorded.steps);
-            tally.sweep.operations = verdict.operations;
-            obstacle.iter().for_each(|sentence| tally.untested(sentence.clone()));
+            self.report_recording(recorded, &nodes.caveats, obstacle.as_deref());
         }
 
-        // A check of the user may need the final operations.
-        let is_complete = self.plan.own_workload().is_none_or(|own| !own.relies_on_final_operations());
-        let Some(failure) = failure.or_else(|| Failure::of_verdict(&verdict).filter(|_| is_complete)) else {
-            return Ok(obstacle.is_none());
-        };
+        // A recording has no final reads.
+        let judgement = self.judge(&recorded.history, FinalState::Incomplete, nodes, None)?;
+        let Some(failure) = failure.or(judgement.failure) else { return Ok(obstacle.is_none()) };
 
         let symptom = Symptom {
             standing: Standing::Violation,
@@ -194,6 +193,55 @@ impl Job<'_> {
         };
         self.copy_nodes()?;
         self.keep_finding(&symptom, None, self.evidence(failure, recorded.history.clone())?, false)?;
-        Ok(false)
+
+        recorded.violated_from = self.end_of_valid_part(recorded)?;
+        Ok(recorded.violated_from.is_some() && obstacle.is_none())
+    }
+
+    fn report_recording(&self, recorded: &Recorded, caveats: &[Caveat], obstacle: Option<&str>) {
+        let mut operations = Counts::default();
+        for event in &recorded.history {
+            match event.kind {
+                EventKind::Invoke => {}
+                EventKind::Ok => operations.ok += 1,
+                EventKind::Fail => operations.fail += 1,
+                EventKind::Info => operations.info += 1,
+            }
+        }
+
+        let calls = count(recorded.steps.iter().map(|step| step.file_operations).sum(), "file operation");
+        let requests = count(operations.all() as usize, "request");
+        self.shared.progress.line("Recorded", &format!("{calls} and {requests}"));
+
+        let mut tally = self.shared.tally.lock();
+        tally.sweep.steps.clone_from(&recorded.steps);
+        tally.sweep.operations = operations;
+        obstacle.into_iter().for_each(|sentence| tally.untested(sentence.to_owned()));
+        for caveat in caveats {
+            match caveat {
+                Caveat::Untested { detail } => tally.untested(detail.clone()),
+                Caveat::Remark { detail } => tally.remark(detail.clone()),
+                _ => {}
+            }
+        }
+    }
+
+    /// A time until which the history has no violation, so that one in a later trial is due to its state.
+    fn end_of_valid_part(&self, recorded: &Recorded) -> anyhow::Result<Option<Nanos>> {
+        let mut end = recorded.disks.time(usize::MAX);
+        for _ in 0..MOST_CUTS {
+            let history = cut_history::until(&recorded.history, end, false);
+            let anomalies = self.judge_history(&history)?.anomalies;
+            if anomalies.is_empty() {
+                return Ok(Some(end).filter(|end| *end > recorded.opened));
+            }
+
+            let last_calls = anomalies
+                .iter()
+                .filter_map(|anomaly| history.get(*anomaly.operations.iter().max()? as usize));
+            let Some(earliest) = last_calls.map(|call| call.time).min() else { break };
+            end = earliest;
+        }
+        Ok(None)
     }
 }

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use checker::CheckOutcome;
-use history::{Declined, Event, EventKind, Nanos, NodeId};
+use history::{Declined, Event, EventKind, Nanos, NodeId, RunEvent};
 use workloads::outcome::Exchange;
 use workloads::{Completion, Feature, Template, durability};
 
 use super::cut_history;
-use super::failure::{Failure, Setback, Sign};
+use super::failure::{Failure, Halt, Setback, Sign};
 use super::job::Job;
+use super::judging::{Judgement, Period};
 use super::nodes::{Nodes, Wait};
 use super::recording::Recorded;
+use crate::judge::FinalState;
 use crate::run::load::{Load, Session};
 use crate::run::stop::Stop;
 
@@ -26,20 +27,20 @@ pub(super) struct Requests<'a> {
     job: &'a Job<'a>,
     load: Arc<Load>,
     history: Vec<Event>,
-    /// The start of the trial, and the time that it has in the history.
-    began: Nanos,
-    resumed: Nanos,
+    pub(super) period: Period,
     /// The number of the next template. No earlier one has its values.
     used: u64,
     /// Whether missing data gets time to appear, where the workload allows that.
     is_patient: bool,
-    /// Why the last check could not decide.
-    pub(super) doubt: Option<String>,
+    /// That after the last reads, if it had no failure.
+    pub(super) judgement: Option<Judgement>,
+    /// Whether a write of the trial was acknowledged.
+    pub(super) has_written: bool,
 }
 
 impl<'a> Requests<'a> {
     pub(super) async fn after(job: &'a Job<'a>, recorded: &Recorded, cut: Nanos, is_patient: bool) -> Self {
-        job.memory.take().await;
+        job.memory.clear().await;
 
         // No consumer from before the crash holds a message any more.
         let is_message_queue = job.plan.workload.native() == Some(Feature::MessageQueues);
@@ -50,11 +51,11 @@ impl<'a> Requests<'a> {
             job,
             load: Load::new(&job.plan, &job.cluster, recorder),
             history: cut_history::until(&recorded.history, cut, is_message_queue),
-            began: recorder.clock.now(),
-            resumed: cut + pause,
+            period: Period { began: recorder.clock.now(), resumed: cut + pause },
             used: recorded.templates_at(cut),
             is_patient,
-            doubt: None,
+            judgement: None,
+            has_written: false,
         }
     }
 
@@ -69,8 +70,8 @@ impl<'a> Requests<'a> {
     }
 
     async fn collect(&mut self) {
-        for mut event in self.job.memory.take().await.history {
-            event.time = event.time - self.began + self.resumed;
+        for mut event in self.job.memory.take_history().await {
+            event.time = self.period.shift(event.time);
             event.intended = None;
             self.history.push(event);
         }
@@ -88,11 +89,17 @@ impl<'a> Requests<'a> {
         self.perform_all(nodes, None, &self.load.workload.opening_templates(), false).await
     }
 
+    /// Whether the final reads take what they return.
+    pub(super) fn consumes(&self) -> bool {
+        let properties = self.load.workload.properties();
+        properties.is_emptied || properties.native == Some(Feature::Logs)
+    }
+
     /// Performs the final reads of the workload, and checks the history.
     pub(super) async fn read(&mut self, nodes: &mut Nodes<'_>, through_all: bool) -> Result<(), Setback> {
         let properties = self.load.workload.properties();
         let settle = self.job.plan.settle().filter(|time| !time.is_zero());
-        let consumes = properties.is_emptied || properties.native == Some(Feature::Logs);
+        let consumes = self.consumes();
         let may_be_late = consumes || properties.reads_back || properties.is_eventual || settle.is_some();
 
         self.collect().await;
@@ -107,15 +114,23 @@ impl<'a> Requests<'a> {
             for node in &asked {
                 self.perform_all(nodes, node.as_ref(), &templates, true).await?;
             }
-            let Some(failure) = self.check().await? else {
+            self.collect().await;
+            let observed = self.job.observe(self.period, None).await?;
+            let mut judgement = self.job.judge(&self.history, FinalState::Complete, observed, None)?;
+
+            let Some(failure) = judgement.failure.take() else {
                 // Only a queue that was found empty shows what it has lost.
-                if consumes && self.doubt.is_some() && wait.goes_on().await {
+                if consumes
+                    && judgement.undecided().or(judgement.untested()).is_some()
+                    && wait.goes_on().await
+                {
                     continue;
                 }
+                self.judgement = Some(judgement);
                 return Ok(());
             };
 
-            if !may_be_late {
+            if !may_be_late || failure.sign != Sign::Proof {
                 return failure.raise();
             }
             if !self.is_patient || !wait.goes_on().await {
@@ -158,7 +173,7 @@ impl<'a> Requests<'a> {
                 nodes.retry(&mut wait, "The data could not be read", &format!("{node}: {error}")).await;
             match Exchange::parse(&error) {
                 Some(Exchange::Unreadable(response)) if retried.as_ref().is_err_and(Setback::is_silence) => {
-                    return Failure::unreadable(&node, &response).raise();
+                    return Halt::Unreadable { node, limit: nodes.limit, response }.raise();
                 }
                 _ => retried?,
             }
@@ -194,6 +209,7 @@ impl<'a> Requests<'a> {
                 }
                 Some((true, _)) => {
                     written += 1;
+                    self.has_written = true;
                     wait = Wait::new(nodes.limit);
                 }
                 Some((false, _)) | None => without_write += 1,
@@ -202,16 +218,11 @@ impl<'a> Requests<'a> {
         Ok(())
     }
 
-    async fn check(&mut self) -> anyhow::Result<Option<Failure>> {
-        self.collect().await;
-        let verdict = self.job.judge.check(&self.history)?;
-
-        // A part of a workload has nothing to check before its first operation.
-        let mut checks = verdict.checks.iter();
-        let undecided = checks.find(|check| check.outcome == CheckOutcome::Unknown && check.examined > 0);
-        self.doubt =
-            undecided.map(|check| format!("{}: {}", check.name, check.note.as_deref().unwrap_or_default()));
-        Ok(Failure::of_verdict(&verdict))
+    /// Judges the nodes alone, with what their replicas have reported.
+    pub(super) async fn check_nodes(&self, replicas: Vec<RunEvent>) -> Result<(), Setback> {
+        let observed = self.job.observe(self.period, None).await?.with(replicas);
+        let judgement = self.job.judge(&[], FinalState::Incomplete, observed, None)?;
+        judgement.failure.map_or(Ok(()), Failure::raise)
     }
 }
 

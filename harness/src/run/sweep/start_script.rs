@@ -16,6 +16,8 @@ use crate::files;
 use crate::run::cluster::restarts::NodeStart;
 use crate::shell::{quoted, quoted_path};
 
+/// The end of `"${NAME:?}"`, which stands for a secret.
+const REQUIRED_VARIABLE: &str = r#":?}""#;
 const TEMPLATE: &str = include_str!("start.sh");
 /// A larger file beside the data is not a configuration.
 const CONFIGURATION_BYTES: u64 = 256 << 10;
@@ -38,8 +40,12 @@ impl Words {
         let mut word = String::new();
         let mut done = 0;
         for found in self.parts.find_iter(text) {
-            // `/srv/kv` is not a part of `/srv/kv-tools`.
-            if text[found.end()..].starts_with(|next: char| next.is_alphanumeric() || "-_.".contains(next)) {
+            // `/srv/kv` is not a part of `/srv/kv-tools`. But a secret must not stay in any word.
+            let is_secret = self.replacements[found.pattern()].ends_with(REQUIRED_VARIABLE);
+            if !is_secret
+                && text[found.end()..]
+                    .starts_with(|next: char| next.is_alphanumeric() || "-_.".contains(next))
+            {
                 continue;
             }
             word.extend((done < found.start()).then(|| quoted(&text[done..found.start()])));
@@ -175,7 +181,7 @@ impl Job<'_> {
 fn secret_variable(secret: &str) -> Option<(String, String)> {
     let (name, _) = std::env::vars_os().find(|(_, value)| value == secret && !value.is_empty())?;
     let name = name.to_str().filter(|name| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))?;
-    Some((secret.to_owned(), format!(r#""${{{name}:?}}""#)))
+    Some((secret.to_owned(), format!(r#""${{{name}{REQUIRED_VARIABLE}"#)))
 }
 
 /// One word that a shell splits into these.

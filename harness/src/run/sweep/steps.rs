@@ -14,7 +14,7 @@ use reports::crashes::Step;
 use tokio::time::sleep;
 
 use super::POLL_PERIOD;
-use super::failure::{Failure, Setback};
+use super::failure::{Halt, Setback};
 use super::job::Job;
 use super::nodes::{Nodes, Wait};
 use crate::plan::Plan;
@@ -39,6 +39,8 @@ pub(super) struct Steps<'a> {
     pub(super) templates: Vec<u64>,
     /// Why the states would say nothing about the server.
     pub(super) obstacle: Option<String>,
+    /// Whether a server does not descend from its node's command. Stopping that would only seem to be a crash.
+    is_server_foreign: bool,
     pub(super) all_stopped: Option<Nanos>,
     pub(super) memory_bytes: u64,
 }
@@ -55,6 +57,7 @@ impl<'a> Steps<'a> {
             done: vec![step("first start", Nanos::default())],
             templates: Vec::new(),
             obstacle: None,
+            is_server_foreign: false,
             all_stopped: None,
             memory_bytes: 0,
         }
@@ -71,16 +74,21 @@ impl<'a> Steps<'a> {
         self.templates.push(used);
         result?;
 
-        for node in self.job.cluster.nodes.iter().rev() {
+        for node in self.job.cluster.nodes.iter().rev().filter(|_| !self.is_server_foreign) {
             self.nodes.stop(node).await?;
         }
-        self.nodes.check_logs()
+        Ok(())
     }
 
     async fn all_steps(&mut self) -> Result<(), Setback> {
         let Job { cluster, shared, is_first, .. } = self.job;
         let since = SystemTime::now();
-        let outside = cluster.watch_storage();
+        self.obstacle = cluster.watch_storage();
+        self.is_server_foreign = self.obstacle.is_some();
+        if self.is_server_foreign {
+            return Ok(());
+        }
+        cluster.processes.excuse_exits(cluster.roles.clone(), cluster.target.election_timeout());
 
         self.begin("load");
         self.serve().await?;
@@ -88,7 +96,7 @@ impl<'a> Steps<'a> {
         self.memory_bytes = self.job.memory_bytes();
 
         if *is_first {
-            self.obstacle = outside.or_else(|| cluster.misplaced_data(since, &shared.policy));
+            self.obstacle = cluster.misplaced_data(since, &shared.policy);
         }
         let beside = cluster.files_beside_data(&shared.policy);
 
@@ -203,7 +211,7 @@ impl<'a> Steps<'a> {
         self.nodes.start(&cluster.nodes).await?;
         if let Err(why) = cluster.settle(std::slice::from_ref(leader), self.nodes.limit).await {
             self.nodes.check_exits().await?;
-            return Failure::silence("The cluster did not settle", self.nodes.limit.as_secs(), &why).raise();
+            return Halt::silence("The cluster did not settle", self.nodes.limit, &why).raise();
         }
         self.serve().await
     }

@@ -7,6 +7,8 @@ use internal::text::count;
 use nemesis::disk::recording::Class;
 use reports::crashes::{CrashFinding, CrashTally, Standing, Sweep};
 
+use crate::judge::sweep::LEAST_STATES;
+
 /// Later recordings add no classes beyond this number. Random file names would add new ones for ever.
 const MOST_CLASSES: usize = 100_000;
 /// The findings of each [`Standing`]. Further symptoms are only counted.
@@ -33,6 +35,8 @@ impl Strength {
 pub(super) enum StateResult {
     Passed,
     Undecided(String),
+    /// The checks had nothing to examine.
+    Untested(String),
     PidTaken,
     Failed(Symptom),
 }
@@ -63,6 +67,8 @@ pub(super) struct Tally {
     investigated: Vec<Symptom>,
     /// Their number, and the first reason.
     undecided: Option<(usize, String)>,
+    /// The same for states whose checks had nothing to examine.
+    unexamined: Option<(usize, String)>,
     without_finding: usize,
     pub(super) silent_majorities: usize,
     pub(super) slow_starts: usize,
@@ -122,6 +128,10 @@ impl Tally {
             self.undecided.get_or_insert((0, why)).0 += 1;
             return;
         }
+        if let StateResult::Untested(why) = result {
+            self.unexamined.get_or_insert((0, why)).0 += 1;
+            return;
+        }
         if let StateResult::PidTaken = result {
             self.reused_pids += 1;
             return;
@@ -146,6 +156,20 @@ impl Tally {
 
     pub(super) fn states(&self) -> u64 {
         self.rows.values().map(|row| row.states).sum()
+    }
+
+    /// Whether the sweep has tried what a verdict needs, or cannot be valid anyway.
+    pub(super) fn has_enough_states(&self) -> bool {
+        let has_tried = |is_power_failure: bool| {
+            let rows = self.rows.values().filter(|row| row.crash.is_power_failure() == is_power_failure);
+            rows.map(|row| row.classes_tried).max() != Some(0)
+        };
+        let later = self.states() - self.sweep.first_start_states;
+        later >= LEAST_STATES && has_tried(false) && has_tried(true) || !self.sweep.untested.is_empty()
+    }
+
+    pub(super) fn is_violated(&self) -> bool {
+        self.findings.iter().any(|(symptom, _)| symptom.standing == Standing::Violation)
     }
 
     fn position(&self, symptom: &Symptom) -> Option<usize> {
@@ -208,8 +232,15 @@ impl Tally {
         if let Some((states, why)) = self.undecided.take() {
             self.untested(format!("The checkers could not decide {} ({why}).", count(states, "state")));
         }
-        let is_violated = self.findings.iter().any(|(symptom, _)| symptom.standing == Standing::Violation);
-        if !is_violated && self.investigated.iter().any(|symptom| symptom.standing == Standing::Violation) {
+        if let Some((states, why)) = self.unexamined.take() {
+            self.remark(format!(
+                "{} did not count, because no check had anything to examine ({why}).",
+                count(states, "state")
+            ));
+        }
+        if !self.is_violated()
+            && self.investigated.iter().any(|symptom| symptom.standing == Standing::Violation)
+        {
             self.untested("The sweep was stopped while it confirmed a failure.".to_owned());
         }
 
@@ -217,10 +248,7 @@ impl Tally {
             (self.without_finding, "failed with further symptoms, which are not listed"),
             (self.silent_majorities, "did not serve with a bare majority, and got all nodes"),
             (self.slow_starts, "took long, and passed when repeated with the full time limit"),
-            (
-                self.reused_pids,
-                "did not count, because another process seems to have had the pid in a pid file",
-            ),
+            (self.reused_pids, "did not count, because another process had the pid in a pid file"),
         ];
         for (states, what) in remarks.into_iter().filter(|(states, _)| *states > 0) {
             self.remark(format!("{} {what}.", count(states, "state")));

@@ -37,7 +37,9 @@ impl Job<'_> {
                 outcome = self.trial(recorded, lost, Mode::Patient).await?.outcome;
             }
             match outcome {
-                Outcome::Passed | Outcome::Undecided(_) => evidence.failure.make_refusal(is_bug),
+                Outcome::Passed | Outcome::Undecided(_) | Outcome::Untested(_) => {
+                    evidence.failure.make_refusal(is_bug)
+                }
                 Outcome::PidTaken if !is_bug => attempt.outcome = Outcome::PidTaken,
                 Outcome::PidTaken | Outcome::Failed(_) => {}
             }
@@ -54,6 +56,7 @@ impl Job<'_> {
         let evidence = match attempt.outcome {
             Outcome::Passed => return Ok(StateResult::Passed),
             Outcome::Undecided(why) => return Ok(StateResult::Undecided(why)),
+            Outcome::Untested(why) => return Ok(StateResult::Untested(why)),
             Outcome::PidTaken => return Ok(StateResult::PidTaken),
             Outcome::Failed(evidence) => *evidence,
         };
@@ -111,9 +114,6 @@ impl Job<'_> {
         if let Sign::Exit { is_bug: false, has_served: false } | Sign::Refusal { is_bug: false } =
             evidence.failure.sign
         {
-            if !self.pid_files()?.is_empty() {
-                return Ok(StateResult::PidTaken);
-            }
             symptom.standing = symptom.standing.max(Standing::Unconfirmed);
         }
 
@@ -148,8 +148,12 @@ impl Job<'_> {
         Ok(None)
     }
 
-    fn symptom(&self, recorded: &Recorded, case: Case, Evidence { failure, .. }: &Evidence) -> Symptom {
-        let is_first_start = recorded.disks.time(case.state.point) < recorded.first_write;
+    fn symptom(&self, recorded: &Recorded, case: Case, evidence: &Evidence) -> Symptom {
+        let failure = &evidence.failure;
+
+        // Once the trial has had a write acknowledged, data is at risk, however early the crash was.
+        let is_first_start =
+            recorded.disks.time(case.state.point) < recorded.first_write && !evidence.has_written;
         let standing = match failure.sign {
             Sign::Refusal { is_bug: false } if self.shared.policy.allows_torn_write_refusal => {
                 Standing::Allowed

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use checker::run_health;
 use history::{Event, Nanos, NodeId, Role, RunEvent};
 use internal::crash::Crash;
 use nemesis::disk::recording::CrashState;
@@ -11,6 +10,7 @@ use nemesis::disk::recording::CrashState;
 use super::failure::{Failure, Setback, Sign};
 use super::job::Job;
 use super::nodes::Nodes;
+use super::pid_files::PidFiles;
 use super::recording::Recorded;
 use super::requests::Requests;
 
@@ -50,8 +50,8 @@ pub(super) enum Mode {
     Patient,
     /// The same with a copy of the data before each start.
     Confirming,
-    /// Only the first start and read.
-    Reading,
+    /// Only the first start and read, judged by the history until this time.
+    Reading(Nanos),
     /// The same, judged by the whole recorded history.
     ExpectingLoss,
 }
@@ -69,6 +69,8 @@ pub(super) enum Outcome {
     Passed,
     /// The reason of the checker.
     Undecided(String),
+    /// What a check lacked.
+    Untested(String),
     /// See [`super::pid_files`].
     PidTaken,
     Failed(Box<Evidence>),
@@ -78,6 +80,8 @@ pub(super) enum Outcome {
 pub(super) struct Evidence {
     pub(super) failure: Failure,
     pub(super) is_at_second_start: bool,
+    /// Whether writes were acknowledged between the crash and the failure.
+    pub(super) has_written: bool,
     pub(super) majority: Vec<NodeId>,
     pub(super) history: Vec<Event>,
     /// By their path from the directory of the job.
@@ -100,8 +104,11 @@ impl Job<'_> {
     /// No node runs before and after it.
     pub(super) async fn trial(&self, recorded: &Recorded, case: Case, mode: Mode) -> anyhow::Result<Attempt> {
         let restored = recorded.disks.restore(&self.cluster.processes, case.state).await?;
-        let cut =
-            recorded.disks.time(if mode == Mode::ExpectingLoss { usize::MAX } else { case.state.point });
+        let cut = match mode {
+            Mode::ExpectingLoss => recorded.disks.time(usize::MAX),
+            Mode::Reading(time) => time,
+            _ => recorded.disks.time(case.state.point),
+        };
         let known_events = recorded.history.iter().filter(|event| event.time < cut).count();
 
         let earlier = self.tried.borrow().get(&restored.digest).copied();
@@ -121,24 +128,32 @@ impl Job<'_> {
         }
 
         self.cluster.forget_starts()?;
+        let pid_files = PidFiles::before_start(self)?;
         let mut trial = Trial::new(self, recorded, case, mode, cut).await;
-        let result = Setback::split(Box::pin(trial.run()).await)?;
+        let result = Box::pin(trial.run()).await;
+        let failure = self.failure(result, trial.requests.period).await?;
         self.cluster.end_all().await?;
 
         attempt.longest_wait = trial.nodes.longest_wait;
         attempt.last_read = trial.requests.final_results();
-        attempt.outcome = match result {
-            Ok(()) => trial.requests.doubt.map_or(Outcome::Passed, Outcome::Undecided),
-            Err(Failure { sign: Sign::Exit { is_bug: false, has_served: false }, .. })
-                if !case.is_control && self.is_pid_taken()? =>
+        attempt.outcome = match failure {
+            None => trial.outcome_without_failure(),
+            Some(Failure { sign: Sign::Exit { is_bug: false, has_served: false }, .. })
+                if !case.is_control && !trial.is_at_second_start && pid_files.was_one_in_use() =>
             {
                 Outcome::PidTaken
             }
-            Err(failure) => Outcome::Failed(Box::new(Evidence {
-                is_at_second_start: trial.is_at_second_start,
-                majority: trial.majority,
-                ..self.evidence(failure, trial.requests.into_history().await)?
-            })),
+            Some(mut failure) => {
+                if trial.nodes.has_set_up_failed {
+                    failure.anomaly.explanation += " Repeating the set-up had failed before.";
+                }
+                Outcome::Failed(Box::new(Evidence {
+                    is_at_second_start: trial.is_at_second_start,
+                    has_written: trial.requests.has_written,
+                    majority: trial.majority,
+                    ..self.evidence(failure, trial.requests.into_history().await)?
+                }))
+            }
         };
 
         if !case.is_control {
@@ -155,7 +170,7 @@ impl<'a> Trial<'a> {
     async fn new(job: &'a Job<'a>, recorded: &'a Recorded, case: Case, mode: Mode, cut: Nanos) -> Self {
         let limit = match mode {
             Mode::Quick => job.full_limit().min(job.quick_limit.get()),
-            Mode::Patient | Mode::Confirming | Mode::Reading | Mode::ExpectingLoss => job.full_limit(),
+            Mode::Patient | Mode::Confirming | Mode::Reading(_) | Mode::ExpectingLoss => job.full_limit(),
         };
         Self {
             job,
@@ -173,11 +188,12 @@ impl<'a> Trial<'a> {
         let all = &self.job.cluster.nodes;
 
         self.keep_data()?;
-        if matches!(self.mode, Mode::Reading | Mode::ExpectingLoss) {
+        if matches!(self.mode, Mode::Reading(_) | Mode::ExpectingLoss) {
             self.nodes.start(all).await?;
             return self.requests.read(&mut self.nodes, false).await;
         }
         self.first_start().await?;
+        self.requests.check_nodes(Vec::new()).await?;
         self.nodes.crash_all(self.case.second_crash).await?;
 
         self.is_at_second_start = true;
@@ -188,12 +204,28 @@ impl<'a> Trial<'a> {
         self.nodes.crash_all(Crash::Kill).await
     }
 
+    /// An early state has no operations of some parts of a workload yet. But a control has the whole history, and a
+    /// queue that was never found empty may hide a loss.
+    fn outcome_without_failure(&self) -> Outcome {
+        let Some(judgement) = &self.requests.judgement else { return Outcome::Passed };
+        if let Some(why) = judgement.undecided() {
+            return Outcome::Undecided(why);
+        }
+        match judgement.untested() {
+            Some(why) if self.requests.consumes() => Outcome::Undecided(why),
+            Some(why) if self.case.is_control || !judgement.has_evidence() => Outcome::Untested(why),
+            _ => Outcome::Passed,
+        }
+    }
+
     async fn first_start(&mut self) -> Result<(), Setback> {
         let all = &self.job.cluster.nodes;
         if self.recorded.disks.time(self.case.state.point) < self.recorded.opened {
             self.nodes.start_with_set_up(self.recorded.opened.into()).await?;
             self.requests.open(&mut self.nodes).await?;
-            return self.read_and_write().await;
+            self.read_and_write().await?;
+            self.nodes.has_set_up_failed = false;
+            return Ok(());
         }
 
         let has_served = self.serve_by_majority().await?;
@@ -224,7 +256,7 @@ impl<'a> Trial<'a> {
         self.nodes.limit = limit;
 
         match served {
-            Err(Setback::Failure(failure)) if failure.may_be_slow() => {
+            Err(setback) if setback.may_be_slow() => {
                 self.job.shared.tally.lock().silent_majorities += usize::from(self.mode == Mode::Quick);
                 Ok(false)
             }
@@ -264,11 +296,7 @@ impl<'a> Trial<'a> {
                 applied,
                 digest,
             };
-            let events: Vec<RunEvent> = replicas.into_iter().map(event).collect();
-            if let Some(anomaly) = run_health::divergence(&events).and_then(|mut found| found.anomalies.pop())
-            {
-                return Failure::proven(anomaly).raise();
-            }
+            self.requests.check_nodes(replicas.into_iter().map(event).collect()).await?;
         }
         Ok(())
     }

@@ -163,7 +163,7 @@ impl Links {
     }
 
     /// Marks the end of the traffic that only starts the cluster. Later calls have no effect.
-    pub(crate) fn begin_load(&self) {
+    pub fn begin_load(&self) {
         self.0.table.before_load.get_or_init(|| self.stats());
     }
 

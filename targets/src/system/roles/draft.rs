@@ -6,6 +6,7 @@ use toml::de::{DeString, DeTable, DeValue};
 use super::part::{self, ShippedPart};
 use super::table::{self, Value};
 use super::{BuiltIn, SYSTEM_KEYS, names};
+use crate::NODE_LIMIT;
 use crate::system::file::TextError;
 use crate::system::{DescriptionFile, limited};
 
@@ -28,7 +29,7 @@ const OWN_KEYS: &[&str] = &["nodes", "init", "from", "setting", "schema", "args"
 /// The top-level keys that also apply to a role with `from`. The others are about the user's programs.
 const PART_DEFAULTS: &[&str] = &["env", "lists", "fault", "keep", "start_timeout", "election_timeout"];
 /// The keys of the whole system from which the placeholders of every role get their values.
-const SHARED_KEYS: &[&str] = &["name", "values", "settings", "python", "crashes"];
+const SHARED_KEYS: &[&str] = &["name", "values", "settings", "python", "crashes", "public_env"];
 /// The keys whose placeholders are not given to a node.
 const OUTSIDE_KEYS: &[&str] = &["logs", "fault", "forbidden_log", "allowed_log", "lists"];
 
@@ -147,6 +148,11 @@ pub(super) fn tables<'i>(top: &DeTable<'i>) -> Result<Vec<(Spanned<String>, DeTa
 
     let Some(roles) = top.get("role") else { return Ok(Vec::new()) };
     let entries = roles.get_ref().as_table().filter(|entries| !entries.is_empty());
+
+    // Each role has a node, and reading one takes time for every other role.
+    if entries.is_some_and(|entries| entries.len() > NODE_LIMIT) {
+        return Err(TextError::at(roles.span(), format!("a system can have at most {NODE_LIMIT} roles")));
+    }
 
     let mut tables = Vec::new();
     for (name, value) in entries.ok_or_else(|| TextError::at(roles.span(), EXPECTED))? {

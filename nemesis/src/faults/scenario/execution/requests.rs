@@ -19,20 +19,21 @@ const ATTEMPTS_PER_UNIT: u32 = 10;
 impl Execution<'_> {
     /// Tries the named nodes in turn, until one serves all operations of the step.
     pub(super) async fn use_keys(&self, step: KeyStep, names: &[String]) -> Observed {
-        let mut refusal = "no node can be asked".to_owned();
+        let mut refusal = None;
         loop {
             for node in self.nodes_to_ask(names).await {
                 tokio::select! {
                     served = self.cluster.use_keys(step, &node) => match served {
                         Ok(operations) => return Ok(format!("{node} served {}", count(operations, "operation"))),
-                        Err(error) => refusal = format!("{node} did not serve it ({error})"),
+                        Err(error) => refusal = Some(format!("{node} did not serve it ({error})")),
                     },
                     _ = self.activity.lasts(Duration::MAX) => {
-                        return Err(NotApplicable(format!("{node} has not responded, and the time was over")));
+                        let reason = refusal.unwrap_or_else(|| format!("{node} has not responded"));
+                        return Err(NotApplicable(format!("{reason}, and the time was over")));
                     }
                 }
             }
-            self.back_off(&refusal).await?;
+            self.back_off(refusal.as_deref().unwrap_or("no node can be asked")).await?;
         }
     }
 

@@ -1,0 +1,125 @@
+//! A verdict whose reason is still data. For the crates of shakedown; not part of the public API.
+//!
+//! Whatever has something to say adds a part, or reorders the anomalies. [`Decision::render`] comes last, and is
+//! the only place that puts [`Verdict::reason`] together.
+
+use super::reason::{Reason, followed_by};
+use crate::text::{capitalized, count, joined};
+use crate::{CheckOutcome, CheckResult, RunOutcome, Verdict};
+
+/// A verdict, and the parts of its reason.
+#[derive(Debug, Clone)]
+pub struct Decision {
+    /// Its `reason` is not used.
+    pub verdict: Verdict,
+    /// Sentences before the cause, which say what the outcome depends on. The last one is shown first.
+    pub conditions: Vec<String>,
+    pub(super) cause: Cause,
+    /// Sentences after it.
+    pub remarks: Vec<String>,
+}
+
+/// What has determined the outcome.
+#[derive(Debug, Clone)]
+pub(super) enum Cause {
+    /// The first anomaly.
+    Anomaly,
+    /// The first requirement that was not met.
+    LowCoverage { advice: String },
+    /// Faults that are required and missing. No remark has to name them.
+    MissingFaults(String),
+    /// A failure of the harness, or another doubt.
+    Stated(String),
+    /// Nothing objects.
+    Satisfied {
+        /// The missing faults, as ``without `power` (CAUSE; FIX)``.
+        without: Option<String>,
+        is_without_faults: bool,
+        /// The operations that ended `info` only to replace a client.
+        replaced_clients: usize,
+    },
+}
+
+impl std::ops::Deref for Decision {
+    type Target = Verdict;
+
+    fn deref(&self) -> &Verdict {
+        &self.verdict
+    }
+}
+
+impl Decision {
+    /// Withdraws an outcome that holds for only one reading of a history, with its anomalies. The checks get the `note`.
+    pub fn withdraw(&mut self, sentences: String, note: &str) {
+        let verdict = &mut self.verdict;
+        verdict.outcome = RunOutcome::Unknown;
+        verdict.anomalies.clear();
+        for check in verdict.checks.iter_mut().filter(|check| check.outcome != CheckOutcome::Unknown) {
+            check.outcome = CheckOutcome::Unknown;
+            check.note = Some(note.to_owned());
+        }
+
+        self.cause = Cause::Stated(sentences);
+        self.conditions.clear();
+        self.remarks.clear();
+    }
+
+    /// The reason as one text.
+    pub fn reason(&self) -> String {
+        let cause = self.cause_text();
+        let conditional =
+            self.conditions.iter().fold(cause, |rest, first| format!("{first} {}", capitalized(&rest)));
+        self.remarks.iter().fold(conditional, |text, remark| followed_by(&text, remark))
+    }
+
+    /// The verdict with its reason.
+    pub fn render(self) -> Verdict {
+        Verdict { reason: self.reason(), ..self.verdict }
+    }
+
+    fn cause_text(&self) -> String {
+        let verdict = &self.verdict;
+        match &self.cause {
+            Cause::Anomaly => verdict.anomalies[0].explanation.clone(),
+            Cause::LowCoverage { advice } => {
+                Reason::LowCoverage { missing: &verdict.coverage.missing[0], advice }.to_string()
+            }
+            Cause::MissingFaults(sentences) | Cause::Stated(sentences) => sentences.clone(),
+            Cause::Satisfied { without, is_without_faults, replaced_clients } => {
+                let limits = match (without, is_without_faults) {
+                    (Some(without), true) => format!(", without faults: {without}"),
+                    (Some(without), false) => format!(", but {without}"),
+                    (None, true) => ", without faults".to_owned(),
+                    (None, false) => String::new(),
+                };
+                satisfied(verdict, &limits, *replaced_clients)
+            }
+        }
+    }
+}
+
+fn satisfied(verdict: &Verdict, limits: &str, replaced_clients: usize) -> String {
+    let ok = verdict.operations.ok;
+    let info = verdict.operations.info.saturating_sub(replaced_clients as u64);
+    let all = count(ok as usize, "completed operation");
+    let unknown = if info > 0 { format!(" and {info} of unknown outcome") } else { String::new() };
+    let satisfy = if ok + info == 1 { "satisfies" } else { "satisfy" };
+
+    let (untested, tested): (Vec<&CheckResult>, Vec<&CheckResult>) =
+        verdict.checks.iter().partition(|check| check.is_untested());
+    let checks = joined(tested.iter().map(|check| &check.name), ", ");
+    let unchecked: String =
+        tested.iter().filter_map(|check| Some(format!("; {}", check.unchecked()?))).collect();
+
+    let mut text = format!("{all}{unknown} {satisfy} every check ({checks}){limits}{unchecked}.");
+    if !untested.is_empty() {
+        let named = |check: &&CheckResult| {
+            format!("`{}` ({})", check.name, check.note.as_deref().unwrap_or_default())
+        };
+        text += &format!(" Not tested: {}.", joined(untested.iter().map(named), ", "));
+    }
+    if replaced_clients > 0 {
+        text += &format!(" The workload replaced {}, recorded as `info`.", count(replaced_clients, "client"));
+    }
+    text
+}

@@ -1,0 +1,212 @@
+//! The one function that turns what was observed into a verdict.
+//!
+//! A run, a stored or killed one, a run that is still being watched, and each state of a sweep all end here. They
+//! differ in what they have [`Observed`], and a state has no coverage to reach. No rule has a second copy.
+
+use std::path::PathBuf;
+
+use anyhow::bail;
+use checker::coverage::faults_without_writes;
+use checker::{Budget, CheckError, Claim, Decision, Finding, Requirements, RunOutcome, Verdict};
+use history::{Caveat, History, Nanos, Operation, RunEvent, RunInfo, RunPaths};
+use reports::KnownKinds;
+use workloads::outcome::unreadable_reads;
+use workloads::{Promised, Run, Workload};
+
+use super::criterion::Criterion;
+use super::untested::Gaps;
+use super::{failover, hints, journal, recorded_claim, recorded_workload, roles};
+use crate::availability::Limits;
+use crate::store::{Evidence, Record};
+
+/// Whether the final reads have shown what the system holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FinalState {
+    /// They have ended. What they lack, the system lacks.
+    Complete,
+    /// They have not begun, or were cut off.
+    Incomplete,
+}
+
+/// Everything that is known about a run, or about one state of a sweep.
+pub(crate) struct Observed {
+    pub(super) history: History,
+    events: Vec<RunEvent>,
+    caveats: Vec<Caveat>,
+    final_state: FinalState,
+    /// The results of checks that read other files: traces, terms, the replicas of further roles.
+    pub(super) other_findings: Vec<Finding>,
+    /// The file with the messages between the nodes.
+    pub(super) messages: Option<PathBuf>,
+}
+
+impl Observed {
+    pub(crate) fn new(
+        mut history: History,
+        events: Vec<RunEvent>,
+        caveats: Vec<Caveat>,
+        final_state: FinalState,
+    ) -> Self {
+        let operations = &history.operations;
+        if final_state == FinalState::Incomplete && (0..operations.len()).any(|at| operations.is_final(at)) {
+            // They count as ordinary operations: a queue that is half drained has not lost the other half.
+            history.operations =
+                operations.iter().map(|operation| Operation { is_final: false, ..operation }).collect();
+        }
+        Self { history, events, caveats, final_state, other_findings: Vec::new(), messages: None }
+    }
+}
+
+/// What a run has to satisfy.
+pub(crate) struct Judge {
+    info: RunInfo,
+    workload: Box<dyn Workload>,
+    criterion: Criterion,
+    claim: Option<Claim>,
+    /// Whether a check of the user would take missing final operations for a loss.
+    needs_final_state: bool,
+    known: KnownKinds,
+    /// `None` for the states of a sweep.
+    load: Option<LoadDemands>,
+}
+
+/// What only a whole load has to reach.
+struct LoadDemands {
+    required: Requirements,
+    promised: Option<Promised>,
+    evidence: Option<Evidence>,
+    chosen_faults: Vec<String>,
+    needs_failover: bool,
+    offers_registers: bool,
+    election_timeout: Option<Nanos>,
+}
+
+impl Judge {
+    /// For a run, with another claim than its own if one is given.
+    pub(super) fn of_run(record: &Record, paths: &RunPaths, claim: Option<Claim>) -> anyhow::Result<Self> {
+        let mut judge = Self::new(record, paths, claim)?;
+
+        let mut required = judge.workload.requirements(record.info.time_limit_ms as f64 / 1000.0);
+        required
+            .functions
+            .retain(|(function, _)| !record.unused_functions.iter().any(|unused| unused == function));
+
+        let promised = record.info.availability.as_deref().map(str::parse::<Limits>).transpose();
+        let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
+        judge.load = Some(LoadDemands {
+            required,
+            promised: promised.map(|limits| limits.0),
+            evidence: record.evidence.clone(),
+            chosen_faults: record.chosen_faults.clone(),
+            needs_failover: record.needs_failover,
+            offers_registers: record.offers_registers,
+            election_timeout: record.origin.election_timeout_ms.map(Nanos::from_millis),
+        });
+        Ok(judge)
+    }
+
+    /// For the recordings and the states of a sweep.
+    pub(crate) fn of_states(record: &Record, paths: &RunPaths) -> anyhow::Result<Self> {
+        let mut judge = Self::new(record, paths, None)?;
+        judge.info.nemesis.clear();
+        Ok(judge)
+    }
+
+    fn new(record: &Record, paths: &RunPaths, claim: Option<Claim>) -> anyhow::Result<Self> {
+        let workload = recorded_workload(record, paths)?;
+        if let Some(claim) = claim.filter(|_| record.own_workload.is_some()) {
+            let name = workload.name();
+            bail!(
+                "`{name}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out"
+            );
+        }
+
+        let claim =
+            claim.map_or_else(|| recorded_claim(&record.info, &*workload), |claim| Ok(Some(claim)))?;
+        Ok(Self {
+            info: roles::with_serving_nodes(record.info.clone(), &record.origin.roles),
+            criterion: Criterion::of_workload(recorded_workload(record, paths)?, claim)?,
+            workload,
+            claim,
+            needs_final_state: record
+                .own_workload
+                .as_ref()
+                .is_some_and(|own| own.relies_on_final_operations()),
+            known: KnownKinds::of_run(&record.info.expect, record.origin.campaign.as_ref()),
+            load: None,
+        })
+    }
+
+    pub(crate) fn judge(&self, observed: &Observed, budget: &Budget) -> Verdict {
+        let Observed { history, events, .. } = observed;
+        let run = Run { history, events, promised: self.load.as_ref().and_then(|load| load.promised) };
+        let findings = self.findings(observed, &run, budget);
+
+        let mut caveats = observed.caveats.clone();
+        let mut gaps = Gaps::default();
+        if let Some(load) = &self.load {
+            gaps = self.gaps(load, &run);
+            caveats.append(&mut gaps.caveats);
+            caveats.push(Caveat::ChosenFaults { faults: load.chosen_faults.clone() });
+            caveats.extend(
+                findings.as_deref().ok().and_then(hints::durability).filter(|_| load.offers_registers),
+            );
+        }
+
+        let required = self.load.as_ref().map(|load| load.required.clone()).unwrap_or_default();
+        let mut decision = Decision::of_run(&self.info, history, events, findings, &required, &caveats);
+        self.known.sort_and_number(&mut decision.verdict);
+
+        // They would distract from the cause of any other outcome.
+        if decision.verdict.outcome == RunOutcome::Valid {
+            decision.remarks.append(&mut gaps.remarks);
+        }
+        decision.render()
+    }
+
+    fn findings(
+        &self,
+        observed: &Observed,
+        run: &Run<'_>,
+        budget: &Budget,
+    ) -> Result<Vec<Finding>, CheckError> {
+        let operations = &run.history.operations;
+        let mut findings = match observed.final_state {
+            // A sweep also asks about its nodes alone.
+            _ if self.load.is_none() && operations.is_empty() => Vec::new(),
+            FinalState::Incomplete if self.needs_final_state => {
+                let lacking = "the final operations are incomplete".to_owned();
+                vec![Finding::new(self.workload.name(), 0, Vec::new(), Some(lacking))]
+            }
+            _ => self.criterion.check(run, budget)?,
+        };
+
+        if self.needs_final_state {
+            hints::mark_early_reads(&mut findings, operations, run.events);
+        }
+        if let Some(messages) = &observed.messages {
+            journal::add_facts(messages, operations, &mut findings);
+        }
+        findings.extend(unreadable_reads(operations));
+        findings.extend_from_slice(&observed.other_findings);
+        Ok(findings)
+    }
+
+    fn gaps(&self, load: &LoadDemands, run: &Run<'_>) -> Gaps {
+        let found = |evidence| Gaps::find(evidence, &*self.workload, run, self.claim);
+        let mut gaps = load.evidence.as_ref().map(found).unwrap_or_default();
+
+        if load.needs_failover {
+            gaps.caveats.splice(0..0, failover::missing(run.events));
+        }
+
+        // A promise of availability has a check of its own.
+        if let Some(timeout) = load.election_timeout.filter(|_| load.promised.is_none()) {
+            let operations = &run.history.operations;
+            let writers = [&load.required.writers[..], &self.workload.own_writers()].concat();
+            let outages = faults_without_writes(&self.info, operations, run.events, &writers, timeout);
+            gaps.caveats.extend(outages.map(|detail| Caveat::Remark { detail }));
+        }
+        gaps
+    }
+}

@@ -1,0 +1,99 @@
+//! Lines that show a bug in any server, whatever its description forbids.
+//!
+//! A process manager or a shell replaces a child that has died, so the node goes on, and only their log tells. Only
+//! signals count that a program causes itself. Managers send `SIGABRT` and `SIGKILL` to workers that a pause has made late.
+
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
+
+/// Each such line has one of these parts.
+pub(super) const CHILD_HINTS: [&str; 18] = [
+    "SEGV",
+    "SIGBUS",
+    "SIGILL",
+    "SIGFPE",
+    "/BUS",
+    "/ILL",
+    "/FPE",
+    "signal 11",
+    "signal 7",
+    "signal 4",
+    "signal 8",
+    "egmentation fault",
+    "Bus error",
+    "bus error",
+    "llegal instruction",
+    "loating point exception",
+    "loating-point exception",
+    "code 139",
+];
+/// How Go, Rust and Go's HTTP server begin a panic. The last two let the process go on.
+pub(super) const PANICS: [&str; 3] = ["panic: ", "panicked at ", "panic serving "];
+
+/// Whether a line says that a process has died of `SIGSEGV`, `SIGBUS`, `SIGILL` or `SIGFPE`.
+pub(super) fn is_child_crash(line: &str) -> bool {
+    static PATTERN: LazyLock<Regex> = LazyLock::new(|| {
+        let described =
+            "(?:[Ss]egmentation fault|[Bb]us error|[Ii]llegal instruction|[Ff]loating[ -]point exception)";
+        let named = r"(?:SIG|\d/)(?:SEGV|BUS|ILL|FPE)\b";
+
+        // A signal's name alone may be about a handler, so a verb has to say that the process ended.
+        let verbs = r"\b(?:was sent|terminated|exited|exit signal|killed|died|reaped|crashed)\b";
+        let of_managers =
+            format!(r"(?i:{verbs}).{{0,60}}(?:{named}|signal (?:11|7|4|8)\b)|was sent code 139\b");
+        let of_libraries = format!("(?:exit signal|signal:|Fatal Python error:) {described}");
+        let of_shells =
+            format!(r"^(?:.*: line \d+: +\d+ {described}\b|{described}(?: \(core dumped\))?\s*$)");
+        Regex::new(&[of_managers, of_libraries, of_shells].join("|"))
+            .expect("invariant: the pattern is valid")
+    });
+    PATTERN.is_match(line)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_of_common_managers_and_shells_are_crashes() {
+        for line in [
+            "[2026-12-31 07:00:00 +0000] [7] [ERROR] Worker (pid:12) was sent SIGSEGV!",
+            "[7] [ERROR] Worker (pid:12) was sent code 139!",
+            "[7] [WARNING] Worker with pid 12 was terminated due to signal 11",
+            "2026/12/31 07:00:00 [alert] 7#7: worker process 12 exited on signal 11 (core dumped)",
+            "WARNING: [pool www] child 12 exited on signal 7 (SIGBUS) after 3.2 seconds from start",
+            "[core:notice] [pid 7] AH00052: child pid 12 exit signal Segmentation fault (11)",
+            "LOG:  server process (PID 12) was terminated by signal 4: Illegal instruction",
+            "WARN exited: app (terminated by SIGFPE (core dumped); not expected)",
+            "DAMN ! worker 1 (pid: 12) died, killed by signal 11 :( trying respawn ...",
+            "App [api:0] exited with code [0] via signal [SIGSEGV]",
+            "reaped #<Process::Status: pid 12 SIGSEGV (signal 11)> worker=0",
+            "Main process exited, code=dumped, status=11/SEGV",
+            "worker failed: signal: segmentation fault (core dumped)",
+            "./start.sh: line 3:    12 Segmentation fault      (core dumped) ./server",
+            "Bus error (core dumped)\n",
+            "Floating point exception",
+        ] {
+            assert!(is_child_crash(line), "{line}");
+            assert!(CHILD_HINTS.iter().any(|hint| line.contains(hint)), "{line}");
+        }
+    }
+
+    #[test]
+    fn other_signals_and_mentions_are_not() {
+        for line in [
+            "[7] [ERROR] Worker (pid:12) was sent SIGABRT!",
+            "[7] [ERROR] Worker (pid:12) was sent SIGKILL! Perhaps out of memory?",
+            "worker process 12 exited on signal 9",
+            "child 12 exited on signal 40",
+            "./start.sh: line 3:    12 Killed                  ./server",
+            "Installed handlers for SIGSEGV, SIGBUS and SIGFPE",
+            "ERROR:  floating-point exception",
+            "GET /search?q=Segmentation fault 200",
+            "Bus error rate: 0",
+        ] {
+            assert!(!is_child_crash(line), "{line}");
+        }
+    }
+}

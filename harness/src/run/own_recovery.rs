@@ -1,0 +1,173 @@
+//! Whether a system serves a workload of the user again after its faults.
+//!
+//! shakedown does not know what these functions mean. So each one that succeeded during the load has to succeed once
+//! more. The requests continue the sequence of the first worker, and are in the history like any other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use history::{Declined, NodeId, Outcome};
+use workloads::outcome::Exchange;
+use workloads::{Completion, Template};
+
+use super::load::{Load, Session};
+use super::stall::Patience;
+
+/// Its process numbers follow those of the client of scenarios.
+const GENERATION: u32 = 20_000;
+/// The templates that are searched for the functions. Each one that is passed may add a key to the final reads.
+const MOST_TEMPLATES: u64 = 50_000;
+/// The operations that are performed only because another one needs their result.
+const MOST_PREREQUISITES: u32 = 500;
+/// The pause after an error doubles within these limits.
+const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(500)];
+
+/// What became of the functions.
+#[derive(Debug, Default)]
+pub(super) struct Recovery {
+    pub(super) served: Vec<String>,
+    /// Those that met only silence and errors, each with the last ones.
+    pub(super) failed: Vec<(String, String)>,
+    /// Those that met a refusal which may be a result.
+    pub(super) refused: Vec<(String, String)>,
+    /// Those that the generator did not yield in time, or whose argument needs a result that did not come.
+    pub(super) unsent: Vec<String>,
+    /// How many templates are used up.
+    pub(super) used: u64,
+}
+
+/// The last error of a function through a node.
+struct Failure {
+    error: String,
+    may_be_rightful: bool,
+}
+
+/// The functions that have succeeded in a history.
+pub(super) fn succeeded(history: &Path) -> anyhow::Result<BTreeSet<String>> {
+    let operations = history::read_history(history)?.0.operations;
+    let successes = (0..operations.len()).filter(|at| operations.outcome(*at) == Outcome::Ok);
+    let names: BTreeSet<&str> =
+        successes.filter_map(|at| operations.names().get(operations.function(at))).collect();
+    Ok(names.into_iter().map(str::to_owned).collect())
+}
+
+/// Sends these functions through the nodes in turn, from the template `used` on, until each has succeeded or the time is over.
+pub(super) async fn repeat(
+    load: &Arc<Load>,
+    functions: BTreeSet<String>,
+    used: u64,
+    limit: Duration,
+    request_timeout: Duration,
+) -> Recovery {
+    let nodes = &load.client_nodes;
+    let mut session =
+        Session::open(load.clone(), load.process_stride * GENERATION - 1, nodes[0].clone(), true);
+    let mut recovery = Recovery { used, ..Recovery::default() };
+    let mut pending: BTreeMap<String, BTreeMap<NodeId, Failure>> =
+        functions.into_iter().map(|function| (function, BTreeMap::new())).collect();
+
+    let mut blocked = BTreeSet::new();
+    let mut prerequisites = 0;
+    let mut patience = Patience::new(limit);
+    let mut is_over = false;
+    let mut errors = 0;
+
+    for i in used..used + MOST_TEMPLATES {
+        // After the limit, each function still gets one attempt through every node.
+        let is_open = |(function, failures): (&String, &BTreeMap<_, _>)| {
+            !is_over || failures.len() < nodes.len() && !blocked.contains(function.as_str())
+        };
+        if !pending.iter().any(is_open) {
+            break;
+        }
+
+        let template = load.workload.template(load.seed, 0, load.workers, i);
+        let Template::Own(own) = &template else { continue };
+        let function = own.function();
+        match pending.get_key_value(function) {
+            Some(entry) if is_open(entry) => {}
+            None if !blocked.is_empty() && !is_over && prerequisites < MOST_PREREQUISITES => {
+                prerequisites += 1
+            }
+            _ => continue,
+        }
+
+        let began = Instant::now();
+        let Some((_, completion)) = session.perform_once(&template).await else {
+            blocked.extend(pending.contains_key(function).then_some(function));
+            continue;
+        };
+        blocked.remove(function);
+        recovery.used = i + 1;
+
+        let Some(failure) = Failure::of(completion, began.elapsed() >= request_timeout) else {
+            recovery.served.extend(pending.remove_entry(function).map(|(function, _)| function));
+            continue;
+        };
+        let Some(failures) = pending.get_mut(function) else { continue };
+        failures.insert(session.node().clone(), failure);
+        is_over = patience.is_over();
+
+        errors += 1;
+        let untried = nodes.iter().find(|node| !failures.contains_key(node));
+        session.go_to(untried.unwrap_or(&nodes[errors % nodes.len()]).clone());
+        tokio::time::sleep(PAUSES[1].min(PAUSES[0] * (1 << errors.min(8)))).await;
+    }
+
+    for (function, failures) in pending {
+        let shown = |(node, failure): (&NodeId, &Failure)| format!("{node}: {}", failure.error);
+        match failures.iter().find(|(_, failure)| failure.may_be_rightful) {
+            _ if failures.is_empty() => recovery.unsent.push(function),
+            Some(refusal) => recovery.refused.push((function, shown(refusal))),
+            None if is_over => {
+                recovery.failed.push((function, Vec::from_iter(failures.iter().map(shown)).join("; ")))
+            }
+            None => recovery.refused.extend(failures.iter().next().map(|failure| (function, shown(failure)))),
+        }
+    }
+    recovery
+}
+
+impl Failure {
+    /// `None` for a success. Client programs report a timeout in their own words, so only its duration shows it.
+    fn of(completion: Completion, is_late: bool) -> Option<Self> {
+        let is_definite = matches!(completion, Completion::Fail(_));
+        let (Completion::Fail(error) | Completion::Info(error)) = completion else { return None };
+        if Declined::parse(&error).is_some() {
+            return None;
+        }
+
+        let may_be_rightful = match Exchange::parse(&error) {
+            Some(Exchange::Rejected(status, _)) => is_definite && status < 500,
+            Some(_) => false,
+            None => error == targets::program::STILL_STARTING || is_definite && !is_late,
+        };
+        Some(Self { error, may_be_rightful })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_prompt_and_definite_refusal_may_be_rightful() {
+        let fail = |error: &str| Completion::Fail(error.to_owned());
+        for (completion, is_late, expected) in [
+            (Completion::Ok(false.into()), false, None),
+            (fail("declined: sold out"), false, None),
+            (fail("409: sold out"), false, Some(true)),
+            (fail("sold out"), false, Some(true)),
+            (fail(targets::program::STILL_STARTING), true, Some(true)),
+            (fail("TimeoutError"), true, Some(false)),
+            (fail("503: no leader"), false, Some(false)),
+            (fail("not-connected: refused"), false, Some(false)),
+            (Completion::Info("KeyError".to_owned()), false, Some(false)),
+        ] {
+            let found = Failure::of(completion.clone(), is_late).map(|failure| failure.may_be_rightful);
+            assert_eq!(found, expected, "{completion:?}");
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! A thread that judges a run while it goes on, for `--fail-fast` and for the attempts of `rerun --shrink`.
+//!
+//! It only reads the files, and judges them as those of a killed run. So recording does not depend on it, and it
+//! cannot take missing final reads for a loss. The verdict is made after the run as usual.
+
+use std::num::NonZeroUsize;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use checker::{Budget, CheckOutcome, Claim, RunOutcome, Spec, Verdict, raft_trace, run_health};
+use history::{RunPaths, read_run_events};
+
+use super::stop::{Reason, Stop};
+use crate::judge::follow::Follow;
+use crate::judge::{self, CheckReport};
+use crate::plan::Plan;
+use crate::progress::Progress;
+
+/// The shortest pause between two checks of the whole run.
+const PERIOD: Duration = Duration::from_millis(250);
+/// The pause as a multiple of the time of the last check, so that the nodes keep most of the CPU.
+const PAUSE_FACTOR: u32 = 3;
+/// The time limit of one check of an attempt.
+const ATTEMPT_CHECK_LIMIT: Duration = Duration::from_secs(2);
+
+/// Keeps the thread going.
+pub(super) type Watching = Arc<()>;
+
+struct Watcher {
+    paths: RunPaths,
+    /// The only kind of anomaly that counts. It also ends the phases after the load.
+    sought_kind: Option<String>,
+    ignores_traces: bool,
+    budget: Budget,
+    stop: Stop,
+}
+
+/// Starts the thread, if the plan needs one. The files of the run must exist.
+pub(super) fn start(
+    plan: &Plan,
+    paths: &RunPaths,
+    stop: &Stop,
+    progress: &Progress,
+) -> anyhow::Result<Watching> {
+    let watching = Watching::default();
+    if !plan.fail_fast && plan.sought_kind.is_none() {
+        return Ok(watching);
+    }
+
+    let time = if plan.sought_kind.is_some() { ATTEMPT_CHECK_LIMIT } else { Budget::default().time };
+    let watcher = Watcher {
+        paths: paths.clone(),
+        sought_kind: plan.sought_kind.clone(),
+        ignores_traces: plan.options.ignore_traces && plan.sought_kind.is_none(),
+        budget: Budget { time, ..Budget::default() },
+        stop: stop.clone(),
+    };
+
+    // The incremental check knows only linearizability, and a system may claim less.
+    let model = plan.workload.model().filter(|_| plan.claim() == Claim::Linearizable.name());
+    let is_wanted = Arc::downgrade(&watching);
+    let progress = progress.clone();
+    let watch = move || {
+        // The other processors are needed for the run.
+        history::threads::choose(NonZeroUsize::MIN);
+        if watcher.sought_kind.is_some() {
+            watcher.repeat(&is_wanted);
+        } else if let Err(error) = watcher.follow(model) {
+            let why = crate::print::with_causes(&error);
+            progress.line("note:", &format!("the history is checked only after the run: {why}"));
+        }
+    };
+
+    std::thread::Builder::new()
+        .name("watcher".into())
+        .spawn(watch)
+        .context("cannot start the thread that checks the run")?;
+    Ok(watching)
+}
+
+impl Watcher {
+    /// The verdict so far, which is a violation only if that is to end the run.
+    fn judge(&self) -> anyhow::Result<CheckReport> {
+        let (mut checked, _) = judge::run_as(&self.paths, None, &self.budget, &judge::Unrecorded::default())?;
+        if !self.counts(&checked.verdict) {
+            checked.verdict.outcome = RunOutcome::Unknown;
+        }
+        Ok(checked)
+    }
+
+    fn counts(&self, verdict: &Verdict) -> bool {
+        let mut violated = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
+        let is_sought = |kind: &String| checker::Expect::Violation(Some(kind.clone())).is_met_by(verdict);
+
+        violated.any(|check| !self.ignores_traces || check.name != raft_trace::NAME)
+            && self.sought_kind.as_ref().is_none_or(is_sought)
+    }
+
+    /// A check that fails proves nothing. The verdict of the whole run reports its error.
+    fn is_violated(&self) -> bool {
+        self.judge().is_ok_and(|checked| checked.verdict.outcome == RunOutcome::Violation)
+    }
+
+    /// Judges a short run again and again.
+    fn repeat(&self, is_wanted: &Weak<()>) {
+        let mut pause = PERIOD;
+        loop {
+            std::thread::sleep(pause);
+            let began = Instant::now();
+            if is_wanted.strong_count() == 0 {
+                return;
+            }
+            if self.is_violated() {
+                return self.stop.request(Reason::Reproduced);
+            }
+            pause = PERIOD.max(began.elapsed() * PAUSE_FACTOR);
+        }
+    }
+
+    /// Judges a load of any length: when its history has grown enough, and when a node has crashed.
+    fn follow(&self, model: Option<Spec>) -> anyhow::Result<()> {
+        let mut due = Instant::now();
+        let mut search_crashes = |_, _| {
+            let began = Instant::now();
+            if began >= due {
+                if self.has_crash() && self.is_violated() {
+                    self.stop.request(Reason::Violated);
+                }
+                due = Instant::now() + PERIOD.max(began.elapsed()) * PAUSE_FACTOR;
+            }
+        };
+
+        let path = self.paths.history_plain();
+        let follow =
+            Follow { path: &path, model: &|_| Ok(model), budget: &self.budget, full_check: &|| self.judge() };
+        let stop = self.stop.clone();
+        if follow.run(move || stop.is_load_over(), &mut search_crashes)?.is_violation() {
+            self.stop.request(Reason::Violated);
+        }
+        Ok(())
+    }
+
+    /// If the events cannot be read, the verdict says so.
+    fn has_crash(&self) -> bool {
+        read_run_events(&self.paths.nemesis())
+            .is_ok_and(|(events, _)| !run_health::crash(&events).anomalies.is_empty())
+    }
+}
