@@ -257,7 +257,16 @@ impl Explanation<'_> {
 
     /// An operation that contradicts the failing one.
     fn before(&self, last: usize) -> Option<String> {
+        // One that was still open at the end of the failing operation need not have taken effect, and proves nothing.
+        let end = self.failing.end();
+        let is_open = |call: &NumberedCall| call.end().zip(end).is_some_and(|(own, end)| own > end);
+        let is_change = |call: &NumberedCall| self.object.effect(call.op) != Effect::Pure;
         let last = &self.core.calls[last];
+        let completed =
+            self.core.calls.iter().rfind(|call| is_change(call) && call.ended_before(self.failing.start));
+        let last =
+            completed.filter(|_| is_open(last) && is_change(last) && self.seen.is_none()).unwrap_or(last);
+
         let recorded = self.recorded(last);
         let (call, by) = (self.object.show_call(last), capitalized(&who(&recorded)));
         let [start, end] = Precision::show_all([self.failing.start, recorded.ret.unwrap_or(recorded.call)]);
