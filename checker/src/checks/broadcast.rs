@@ -43,7 +43,9 @@ fn one_set(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
                 known.extend(row.is_ok.then_some((row.input, at)));
             }
             "read" if row.is_ok => {
-                let seen = row.observes(row.values.list(row.output), "a list of messages")?;
+                // Go writes an empty list as `null`.
+                let list = if row.output.is_absent() { Some(&[][..]) } else { row.values.list(row.output) };
+                let seen = row.observes(list, "a list of messages")?;
                 known.extend(seen.iter().map(|message| (*message, at)));
                 reads.push(at);
             }

@@ -9,7 +9,7 @@ use super::jepsen::workloads::is_guarded_insert;
 use crate::{Event, EventKind, Operations, Outcome};
 
 /// The models and their functions. Some of them are checkers without a sequential model.
-const MODELS: [(&str, &[&str]); 22] = [
+const MODELS: [(&str, &[&str]); 23] = [
     ("register", &["read", "write"]),
     ("cas-register", &["read", "write", "cas", "delete"]),
     ("versioned-register", &["read", "write", "cas"]),
@@ -27,6 +27,7 @@ const MODELS: [(&str, &[&str]); 22] = [
     ("total-queue", &["enqueue", "dequeue", "drain"]),
     ("bank", &["open", "transfer", "insert", "delete", "read"]),
     ("broadcast", &["broadcast", "read"]),
+    ("echo", &["echo"]),
     ("log", &["send", "poll", "txn", "assign", "subscribe", "crash"]),
     ("unique-ids", &["generate"]),
     ("write-skew", &["insert"]),

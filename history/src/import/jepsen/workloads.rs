@@ -10,6 +10,7 @@
 //! | | `:txn` of several of them | `txn [["send", "3", 9], ["poll"]]` |
 //! | counter | `:increment nil`, `:decrement 2` | `add 1`, `add -2` |
 //! | Adya's G2 | `:insert [7 [nil 1]]` | `insert [null, 1]` of key `7` |
+//! | Maelstrom's echo | `:echo "a"` -> `{:type "echo_ok" :echo "a"}` | `echo "a"` -> `"a"` |
 //!
 //! All other operations are not changed. A `:read` of `nil` in a multi-register has an unknown result in Knossos, so it is
 //! omitted. Consumers of Kafka only seek to the beginning at the end of a test, so their polls belong to the final phase.
@@ -53,6 +54,8 @@ enum Kind {
     Messages,
     Sign(i64),
     GuardedInsert,
+    /// The whole reply to an `echo`.
+    EchoReply,
 }
 
 /// Whether the operation has a format that only Jepsen uses.
@@ -65,6 +68,7 @@ fn kind(f: &str, value: &Value) -> Option<Kind> {
     let has_only = |names: &[&str]| has_steps(keyed.unwrap_or(value), |step| names.contains(&step));
     match f {
         "transfer" | "insert" | "delete" if value.get("from").is_some() => Some(Kind::Transfer),
+        "echo" => (value["type"] == "echo_ok").then_some(Kind::EchoReply),
         "insert" => is_guarded_insert(keyed?).then_some(Kind::GuardedInsert),
         "txn" | "send" | "poll" if has_only(&["send", "poll"]) => Some(Kind::Kafka),
         "send" | "poll" if value.is_array() => Some(Kind::Messages),
@@ -109,6 +113,7 @@ impl Workloads {
         let parts = event.value.as_array_mut().into_iter().flatten();
         match kind {
             Kind::Transfer => transfer(event),
+            Kind::EchoReply => event.value = event.value["echo"].take(),
             Kind::MultiRegister => multi_register(event),
             Kind::GuardedInsert => {
                 (event.key, event.value) = (Some(key_text(event.value[0].take())), event.value[1].take());
