@@ -4,7 +4,10 @@
 //! A secret is found as it is, in base64 (also as a part of a longer text, such as `user:secret`), and with any of its characters
 //! escaped as in URLs, JSON, XML, SQL and shells. It is not found if it is hashed, encrypted or compressed.
 //!
-//! The data directories of the nodes are not changed, because a changed file would look like corrupted data.
+//! Only free text is changed: logs, generated configuration, and parts of shakedown's [`records`]. The data directories of
+//! the nodes are not, because a changed file would look like corrupted data.
+
+mod records;
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -34,6 +37,54 @@ const ENTITIES: [(&str, char); 5] = [("amp", '&'), ("lt", '<'), ("gt", '>'), ("q
 /// The length of the longest of them, and of a number in its place.
 const ENTITY_BYTES: usize = 10;
 
+/// A secret of this length with letters and digits is no word or number of a format or a program.
+const DISTINCTIVE_CHARS: usize = 8;
+
+struct Secrets {
+    all: Patterns,
+    /// Those that cannot occur by chance, so that they can also be removed from results and from the user's programs.
+    distinctive: Patterns,
+}
+
+impl Secrets {
+    fn of(secrets: &[&str]) -> Self {
+        let is_distinctive = |secret: &&str| {
+            let is_mixed =
+                secret.contains(char::is_alphabetic) && secret.contains(|c: char| c.is_ascii_digit());
+            is_mixed && secret.chars().count() >= DISTINCTIVE_CHARS && !secret.starts_with('/')
+        };
+        let distinctive = Vec::from_iter(secrets.iter().copied().filter(is_distinctive));
+        Self { all: Patterns::of(secrets), distinctive: Patterns::of(&distinctive) }
+    }
+}
+
+/// What a file of a run is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Content {
+    Text,
+    /// JSON of shakedown, with one value a line or with one in all.
+    Lines,
+    Record,
+    /// A copy of a file of the user, which may be the program that checks the run.
+    Copy,
+    /// Numbers and names of shakedown or its Raft server.
+    Fixed,
+}
+
+impl Content {
+    /// `path` is relative to the run directory.
+    fn of(path: &Path) -> Self {
+        let parts = Vec::from_iter(path.iter().map(|part| part.to_str().unwrap_or_default()));
+        match parts[..] {
+            [name] if name.ends_with(".jsonl") => Self::Lines,
+            [name] if name.ends_with(".json") => Self::Record,
+            ["nodes", _, "trace.jsonl" | "stdout.exits" | "stderr.exits"] => Self::Fixed,
+            ["target", ..] => Self::Copy,
+            _ => Self::Text,
+        }
+    }
+}
+
 /// Deletes a file that cannot be changed or a folder that cannot be read, or at least its content. Returns what happened to it, or
 /// why it still has its secrets.
 fn discard(path: &Path, error: &io::Error, directory: &Path) -> Result<String, String> {
@@ -53,9 +104,10 @@ fn discard(path: &Path, error: &io::Error, directory: &Path) -> Result<String, S
 /// # Errors
 /// When that fails too, for all such files.
 pub(crate) fn directory(directory: &Path, secrets: &[&str]) -> io::Result<()> {
-    let (patterns, mut unredacted) = (Patterns::of(secrets), Vec::new());
-    if !patterns.all.is_empty() {
-        visit(directory, directory, &patterns, &mut unredacted);
+    let secrets = Secrets::of(secrets);
+    let mut unredacted = Vec::new();
+    if !secrets.all.all.is_empty() {
+        visit(directory, directory, &secrets, &mut unredacted);
     }
     let mut kept = Vec::new();
     for (path, error) in unredacted {
@@ -68,7 +120,7 @@ pub(crate) fn directory(directory: &Path, secrets: &[&str]) -> io::Result<()> {
 }
 
 pub(crate) fn text(text: &str, secrets: &[&str]) -> String {
-    let cleaned = Patterns::of(secrets).clean(text.as_bytes(), false);
+    let cleaned = Patterns::of(secrets).clean(text.as_bytes());
     cleaned.map_or_else(|| text.to_owned(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -77,23 +129,22 @@ pub(crate) fn in_place(secrets: &[&str]) -> impl Fn(&mut String) + use<> {
     let patterns = Patterns::of(secrets);
     move |text| {
         if !patterns.all.is_empty()
-            && let Some(cleaned) = patterns.clean(text.as_bytes(), false)
+            && let Some(cleaned) = patterns.clean(text.as_bytes())
         {
             *text = String::from_utf8_lossy(&cleaned).into_owned();
         }
     }
 }
 
-/// A value whose texts have no secrets. One that is also a name of the format, such as `valid`, stays.
+/// A record whose free text has no secrets.
 pub(crate) fn value<T: Serialize + DeserializeOwned>(value: T, secrets: &[&str]) -> T {
-    secrets.iter().fold(value, |value, secret| {
-        let json = serde_json::to_vec_pretty(&value).unwrap_or_default();
-        let cleaned = Patterns::of(&[secret]).clean(&json, true);
-        cleaned.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or(value)
-    })
+    let json = serde_json::to_vec(&value).unwrap_or_default();
+    let cleaned = records::clean(&json, &Secrets::of(secrets));
+    cleaned
+        .map_or(value, |json| serde_json::from_slice(&json).expect("invariant: only free text has changed"))
 }
 
-fn visit(run: &Path, directory: &Path, patterns: &Patterns, unredacted: &mut Vec<(PathBuf, io::Error)>) {
+fn visit(run: &Path, directory: &Path, secrets: &Secrets, unredacted: &mut Vec<(PathBuf, io::Error)>) {
     let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let entries = entries.unwrap_or_else(|error| {
         unredacted.push((directory.to_owned(), error));
@@ -104,12 +155,13 @@ fn visit(run: &Path, directory: &Path, patterns: &Patterns, unredacted: &mut Vec
         if kind.as_ref().is_ok_and(fs::FileType::is_dir) {
             if directory == run.join("findings") {
                 // The directory of a finding has the layout of a run.
-                visit(&path, &path, patterns, unredacted);
+                visit(&path, &path, secrets, unredacted);
             } else if files::name(&path) != "data" || directory.parent() != Some(&run.join("nodes")) {
-                visit(run, &path, patterns, unredacted);
+                visit(run, &path, secrets, unredacted);
             }
         } else if kind.is_ok_and(|kind| kind.is_file())
-            && let Err(error) = clean_file(&path, directory == run, patterns)
+            && let Err(error) =
+                clean_file(&path, Content::of(path.strip_prefix(run).unwrap_or(&path)), secrets)
             && path.exists()
         {
             unredacted.push((path, error));
@@ -117,26 +169,34 @@ fn visit(run: &Path, directory: &Path, patterns: &Patterns, unredacted: &mut Vec
     }
 }
 
-/// Writes a file again if it has secrets. Only JSON that shakedown has written, `is_own`, has to remain JSON.
-fn clean_file(path: &Path, is_own: bool, patterns: &Patterns) -> io::Result<()> {
+/// Writes a file again if it has secrets.
+fn clean_file(path: &Path, content: Content, secrets: &Secrets) -> io::Result<()> {
     let new = path.with_extension("redacted");
-    let is_json = is_own && path.extension().is_some_and(|end| end == "json" || end == "jsonl");
-    let cleaned = write_clean(path, &new, is_json, patterns);
+    let cleaned = write_clean(path, &new, content, secrets);
     let replaced = cleaned.and_then(|has_secrets| if has_secrets { fs::rename(&new, path) } else { Ok(()) });
     replaced.inspect_err(|_| _ = fs::remove_file(&new))
 }
 
 /// Writes a copy without secrets, and returns true, if the file has any.
-fn write_clean(path: &Path, new: &Path, is_json: bool, patterns: &Patterns) -> io::Result<bool> {
+fn write_clean(path: &Path, new: &Path, content: Content, secrets: &Secrets) -> io::Result<bool> {
     let mut input = BufReader::new(File::open(path)?);
     let mut lines = Vec::new();
     let mut clean_bytes = 0;
     let mut copy = None;
 
-    // In JSON, a damaged line must not change what counts as a string in the next one.
-    let block_bytes = if is_json { 0 } else { BLOCK_BYTES };
+    let block_bytes = match content {
+        Content::Fixed => return Ok(false),
+        // A damaged line must not change what counts as a string in the next one.
+        Content::Lines => 0,
+        Content::Record => u64::MAX,
+        Content::Text | Content::Copy => BLOCK_BYTES,
+    };
     while (&mut input).take(block_bytes).read_to_end(&mut lines)? + input.read_until(b'\n', &mut lines)? > 0 {
-        let cleaned = patterns.clean(&lines, is_json);
+        let cleaned = match content {
+            Content::Lines | Content::Record => records::clean(&lines, secrets),
+            Content::Copy => secrets.distinctive.clean(&lines),
+            Content::Text | Content::Fixed => secrets.all.clean(&lines),
+        };
         if cleaned.is_some() && copy.is_none() {
             let mut output = BufWriter::new(File::create(new)?);
             output.get_ref().set_permissions(fs::metadata(path)?.permissions())?;
@@ -179,42 +239,34 @@ impl Patterns {
         Self { all, first, prefixes }
     }
 
-    /// The text without secrets, if it has any. In JSON only strings can have them, so that numbers stay numbers.
-    fn clean(&self, text: &[u8], is_json: bool) -> Option<Vec<u8>> {
-        let (mut at, mut copied, mut cleaned) = (0, 0, Vec::new());
-        let mut can_have_secrets = !is_json;
-        while at < text.len() {
-            if !is_json {
-                let Some(next) = self.prefixes.find(&text[at..]) else { break };
-                at += next;
-            }
-            if can_have_secrets && let Some(length) = self.length_at(&text[at..], is_json) {
-                cleaned.extend_from_slice(&text[copied..at]);
-                cleaned.extend_from_slice(REMOVED);
-                at += length;
-                copied = at;
+    /// The text without secrets, if it has any.
+    fn clean(&self, text: &[u8]) -> Option<Vec<u8>> {
+        let mut cleaned = Vec::new();
+        let mut copied = 0;
+        let mut at = 0;
+        while let Some(next) = self.prefixes.find(&text[at..]) {
+            at += next;
+            let Some(length) = self.length_at(&text[at..]) else {
+                at += 1;
                 continue;
-            }
-            match text[at] {
-                b'"' if is_json => can_have_secrets = !can_have_secrets,
-                // The next character belongs to this one.
-                b'\\' if is_json => at += 1,
-                _ => {}
-            }
-            at += 1;
+            };
+            cleaned.extend_from_slice(&text[copied..at]);
+            cleaned.extend_from_slice(REMOVED);
+            at += length;
+            copied = at;
         }
         (copied > 0).then(|| [&cleaned, &text[copied..]].concat())
     }
 
     /// The length of the longest secret at the beginning of a text.
-    fn length_at(&self, text: &[u8], is_json: bool) -> Option<usize> {
+    fn length_at(&self, text: &[u8]) -> Option<usize> {
         let byte = text[0];
         if !self.first[usize::from(byte)] {
             return None;
         }
         let is_escape = b"%\\&+".contains(&byte);
         let candidates = self.all.iter().filter(|pattern| is_escape || first_byte(pattern) == byte);
-        candidates.filter_map(|pattern| length(pattern, text, is_json)).max()
+        candidates.filter_map(|pattern| length(pattern, text)).max()
     }
 }
 
@@ -245,19 +297,6 @@ fn prefixes(pattern: &[char]) -> Vec<String> {
     all
 }
 
-/// Whether a part of a line is within one JSON string, and ends with a whole character.
-fn is_part_of_string(text: &[u8]) -> bool {
-    let mut at = 0;
-    while at < text.len() {
-        match text[at] {
-            b'"' => return false,
-            b'\\' => at += 2,
-            _ => at += 1,
-        }
-    }
-    at == text.len()
-}
-
 fn first_byte(pattern: &[char]) -> u8 {
     pattern[0].encode_utf8(&mut [0; 4]).as_bytes()[0]
 }
@@ -277,7 +316,7 @@ fn in_base64(text: &str) -> impl Iterator<Item = String> {
 }
 
 /// The length of the longest text at the beginning that stands for a pattern, or for its first part if the rest was cut off.
-fn length(pattern: &[char], text: &[u8], is_json: bool) -> Option<usize> {
+fn length(pattern: &[char], text: &[u8]) -> Option<usize> {
     // A character can have several forms, of which only a later one shows which is meant.
     let (mut ends, mut next) = (vec![0], Vec::new());
     for (matched, wanted) in pattern.iter().enumerate() {
@@ -292,7 +331,7 @@ fn length(pattern: &[char], text: &[u8], is_json: bool) -> Option<usize> {
         std::mem::swap(&mut ends, &mut next);
         next.clear();
     }
-    ends.into_iter().rfind(|end| !is_json || is_part_of_string(&text[..*end]))
+    ends.pop()
 }
 
 /// Adds the ends of all texts at a position that stand for a character.
@@ -402,7 +441,7 @@ mod tests {
     #[test]
     fn files_of_users_lose_secrets_anywhere_and_keep_their_mode() {
         use std::os::unix::fs::PermissionsExt;
-        for file in ["nodes/n1/conf/data/a", "nodes/n1/disk/a", "nodes/n1/a.json", "target/data/a"] {
+        for file in ["nodes/n1/conf/data/a", "nodes/n1/disk/a", "nodes/n1/a.json"] {
             let dir = tempfile::tempdir().unwrap();
             let path = dir.path().join(file);
             files::write(&path, r#"{"pin": 4815}"#).unwrap();
@@ -435,13 +474,16 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_the_ends_of_texts_stay_in_json() {
-        let json = r#"{"time":12800100,"port":8001,"value":["8001","abc","xabc\""]}"#;
-        let cleaned = Patterns::of(&["8001", "abc\""]).clean(json.as_bytes(), true).unwrap();
-        let expected = r#"{"time":12800100,"port":8001,"value":["[removed]","abc","x[removed]"]}"#;
-        assert_eq!(String::from_utf8(cleaned).unwrap(), expected);
-        let outcomes = vec!["valid".to_owned(), "token abcd".to_owned()];
-        assert_eq!(super::value(outcomes, &["abcd"]), ["valid", "token [removed]"]);
+    fn programs_of_the_user_and_formats_keep_ordinary_words() {
+        let dir = tempfile::tempdir().unwrap();
+        let text = "if kind == 'info': login('t0ken-1234')\n";
+        let files = ["target/check.py", "nodes/n1/trace.jsonl", "nodes/n1/stderr.log"];
+        files.iter().for_each(|file| files::write(&dir.path().join(file), text).unwrap());
+
+        directory(dir.path(), &["info", "t0ken-1234"]).unwrap();
+        let without_token = text.replace("t0ken-1234", "[removed]");
+        let expected = [without_token.clone(), text.to_owned(), without_token.replace("info", "[removed]")];
+        assert_eq!(files.map(|file| fs::read_to_string(dir.path().join(file)).unwrap()), expected);
     }
 
     #[test]
@@ -478,19 +520,6 @@ mod tests {
         ) {
             let text = secret.chars().zip(notations).map(|(c, notation)| written(c, notation)).collect::<String>();
             prop_assert_eq!(super::text(&format!("<{text}>"), &[&secret]), "<[removed]>");
-        }
-
-        #[test]
-        fn json_stays_json(
-            before in "[n\"\\\\\n]{0,2}",
-            secret in "[a-c0-9%\"\\\\ é😀]{4,8}",
-            after in "[n\"\\\\\n]{0,2}",
-        ) {
-            let nested = serde_json::to_string(&secret).unwrap();
-            let json = serde_json::to_vec(&[format!("{before}{secret}{after}"), nested]).unwrap();
-            let cleaned = Patterns::of(&[&secret]).clean(&json, true).unwrap();
-            let texts: Vec<String> = serde_json::from_slice(&cleaned).unwrap();
-            prop_assert!(!texts.concat().contains(&secret), "{:?}", texts);
         }
 
         #[test]
