@@ -1,7 +1,8 @@
 //! The files of a system that is described by a file: a run keeps them, so that it can be repeated when they have changed.
 //!
 //! Small files are copied to `target/` in the run directory. Larger ones and folders, such as a server or `node_modules`, become
-//! links to the originals. A file with a private key is left out: tools that upload a run follow links.
+//! links to the originals. A file with a [private key](super::private_keys) is left out, and a folder with one is kept entry by
+//! entry.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,16 +10,14 @@ use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
-use internal::pem::private_keys;
 
-use crate::digest;
+use super::private_keys;
+use crate::{digest, files};
 
 /// The folder in the run directory.
 const FOLDER: &str = "target";
 /// The most bytes of a file that is copied.
 const COPIED_BYTES: u64 = 4 << 20;
-/// The endings of files that have private keys in another format than PEM.
-const KEY_STORES: [&str; 5] = ["key", "p12", "pfx", "jks", "keystore"];
 
 /// The files of a system, as `run.json` names them.
 #[derive(Debug, Clone, PartialEq)]
@@ -49,18 +48,8 @@ impl SystemFiles {
         names.sort_by_cached_key(|name| here.join(name).canonicalize().ok());
         for name in names {
             let (from, to) = (here.join(name), copies.join(name));
-            let copy = || {
-                fs::create_dir_all(to.parent().unwrap_or(run))?;
-                let metadata = fs::metadata(&from)?;
-                match metadata.is_file() && metadata.len() <= COPIED_BYTES {
-                    // Behind a link it is the original, which a copy onto itself would empty.
-                    _ if to.exists() => Ok(()),
-                    true if has_private_key(&from)? => Ok(()),
-                    true => fs::copy(&from, &to).map(|_| ()),
-                    false => symlink(&from, &to),
-                }
-            };
-            copy().with_context(|| format!("cannot keep {} in the run directory", from.display()))?;
+            keep(&from, &to, &mut Vec::new())
+                .with_context(|| format!("cannot keep {} in the run directory", from.display()))?;
         }
         Ok(())
     }
@@ -90,7 +79,8 @@ impl SystemFiles {
 
         // The copy is of no use without its private key.
         let is_withheld = |name: &PathBuf| {
-            !folder.join(name).exists() && has_private_key(&self.here().join(name)).unwrap_or(false)
+            let original = self.here().join(name);
+            (original.is_dir() || !folder.join(name).exists()) && private_keys::is_reachable(&original)
         };
         if self.target_file.is_file() && self.target_files.keys().any(is_withheld) {
             return self.target_file.clone();
@@ -104,9 +94,29 @@ impl SystemFiles {
     }
 }
 
-fn has_private_key(file: &Path) -> std::io::Result<bool> {
-    let is_key_store = file.extension().is_some_and(|end| KEY_STORES.iter().any(|known| end == *known));
-    Ok(is_key_store || private_keys(&String::from_utf8_lossy(&fs::read(file)?)).next().is_some())
+/// `outer` are the folders that are being kept entry by entry, to which a link may lead back.
+fn keep(from: &Path, to: &Path, outer: &mut Vec<PathBuf>) -> std::io::Result<()> {
+    let metadata = fs::metadata(from)?;
+    to.parent().map_or(Ok(()), fs::create_dir_all)?;
+
+    // Behind a link it is the original, which a copy onto itself would empty.
+    if to.exists() {
+        return Ok(());
+    }
+    if !private_keys::is_reachable(from) {
+        let is_small = metadata.is_file() && metadata.len() <= COPIED_BYTES;
+        return if is_small { fs::copy(from, to).map(drop) } else { symlink(from, to) };
+    }
+
+    let folder = from.canonicalize()?;
+    if metadata.is_dir() && !outer.contains(&folder) {
+        outer.push(folder);
+        for entry in files::entries(from).into_iter().filter(|entry| entry.exists()) {
+            keep(&entry, &to.join(entry.file_name().unwrap_or_default()), outer)?;
+        }
+        outer.pop();
+    }
+    Ok(())
 }
 
 fn digests(here: &Path, names: impl Iterator<Item = PathBuf>) -> anyhow::Result<BTreeMap<PathBuf, String>> {
