@@ -32,6 +32,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, Session, SessionACL};
 use regex_lite::Regex;
@@ -49,6 +50,9 @@ pub use image::Loss;
 pub(crate) use inodes::Inodes;
 pub use unsupported::UNSUPPORTED_CALLS;
 pub use usage::{FileUse, Usage};
+
+/// The time limit for the kernel to release a disk.
+const UNMOUNT_LIMIT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -191,7 +195,17 @@ impl Disk {
         }
         let Some(Mounted { inodes, session, .. }) = mounted.take() else { return Ok(None) };
 
-        blocking(move || ended_by_unmount(session.join())).await.map_err(|source| self.io(source))?;
+        // The kernel ends the session when the last copy of the mount is gone.
+        let ended =
+            tokio::time::timeout(UNMOUNT_LIMIT, blocking(move || ended_by_unmount(session.join()))).await;
+        let ended = ended.unwrap_or_else(|_| {
+            Err(io::Error::other(format!(
+                "it is still in use {} s after its unmount. A node with a mount namespace of its own keeps the disks \
+                 of the others mounted; start the nodes without one, or leave out disk faults",
+                UNMOUNT_LIMIT.as_secs()
+            )))
+        });
+        ended.map_err(|source| self.io(source))?;
         Ok(Some(inodes))
     }
 
