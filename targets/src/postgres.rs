@@ -290,6 +290,9 @@ struct PostgresClient {
 impl PostgresClient {
     /// Executes a request in a transaction. After an error its session may be in any state, so the next request opens another.
     async fn execute(&mut self, request: &Request) -> Result<Value, (Stage, SessionError)> {
+        let handshake =
+            if self.session.is_none() { self.destination.handshake_limit() } else { Duration::ZERO };
+        let limit = self.timeout + handshake;
         let open = async {
             let session = match self.session.take() {
                 Some(session) => session,
@@ -304,7 +307,7 @@ impl PostgresClient {
             session.batch_execute(&self.begin).await?;
             Ok((observe(&session, request).await?, session))
         };
-        let (observed, session) = in_time(self.timeout, open).await.map_err(|error| (Stage::Open, error))?;
+        let (observed, session) = in_time(limit, open).await.map_err(|error| (Stage::Open, error))?;
         let commit = async { Ok(session.batch_execute("commit").await?) };
         in_time(self.timeout, commit).await.map_err(|error| (Stage::Committing, error))?;
         self.session = Some(session);

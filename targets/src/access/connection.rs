@@ -20,6 +20,8 @@ use tokio_rustls::TlsConnector;
 use super::{Access, Host, Hosts, Login};
 use crate::http;
 
+const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+
 /// A connection with or without TLS. Writes have to be flushed.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
 
@@ -169,13 +171,19 @@ impl Destination {
         self.host.is_none() && !self.uses_tls
     }
 
-    fn http_client(&self, timeout: Duration) -> reqwest::Client {
+    /// The time that a client with a new connection gets in addition to the limit of its request. On a busy machine
+    /// many handshakes at once take longer than that limit, and clients that gave up together would begin again together.
+    pub(crate) fn handshake_limit(&self) -> Duration {
+        if self.uses_tls { HANDSHAKE_LIMIT } else { Duration::ZERO }
+    }
+
+    fn http_client(&self, timeout: Duration, handshake: Duration) -> reqwest::Client {
         if self.is_plain() {
             return http::client(timeout);
         }
 
         // A handshake that hangs must end before the request does, or its outcome would count as unknown.
-        let mut builder = http::builder(timeout).connect_timeout(timeout * 3 / 4);
+        let mut builder = http::builder(timeout).connect_timeout(handshake + timeout * 3 / 4);
         if self.uses_tls {
             builder = builder.tls_backend_preconfigured(self.tls_config());
         }
@@ -189,7 +197,9 @@ impl Destination {
     }
 
     pub(crate) fn http(&self, timeout: Duration) -> HttpServer {
-        self.served_by(self.http_client(timeout))
+        let handshake = self.handshake_limit();
+        let first_limit = Arc::new(Mutex::new(self.uses_tls.then_some(timeout + handshake)));
+        HttpServer { first_limit, ..self.served_by(self.http_client(timeout, handshake)) }
     }
 
     fn served_by(&self, client: reqwest::Client) -> HttpServer {
@@ -200,7 +210,8 @@ impl Destination {
 
         // A password for connections with TLS does not go to a status port without it.
         let is_safe = self.uses_tls || !self.access.clients_use_tls;
-        HttpServer { client, base, login: if is_safe { self.login().clone() } else { Login::default() } }
+        let login = if is_safe { self.login().clone() } else { Login::default() };
+        HttpServer { client, base, login, first_limit: Arc::default() }
     }
 }
 
@@ -216,12 +227,17 @@ pub(crate) struct HttpServer {
     /// The URL up to the path of a request.
     pub(crate) base: String,
     pub(crate) login: Login,
+    /// The time limit of the request that opens the connection, until that was sent.
+    first_limit: Arc<Mutex<Option<Duration>>>,
 }
 
 impl HttpServer {
     /// A request with basic authentication, if there is a login. The path begins with a slash.
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        let request = self.client.request(method, format!("{}{path}", self.base));
+        let mut request = self.client.request(method, format!("{}{path}", self.base));
+        if let Some(limit) = self.first_limit.lock().take() {
+            request = request.timeout(limit);
+        }
         match &self.login {
             Login { user: None, password: None, .. } => request,
             Login { user, password, .. } => {
@@ -288,6 +304,8 @@ impl HttpPool {
     fn server(&self, to: &Destination) -> HttpServer {
         let key = (!to.is_plain()).then(|| (to.address, to.authority(), to.uses_tls));
         let mut clients = self.clients.lock();
-        to.served_by(clients.entry(key).or_insert_with(|| to.http_client(self.timeout)).clone())
+        to.served_by(
+            clients.entry(key).or_insert_with(|| to.http_client(self.timeout, Duration::ZERO)).clone(),
+        )
     }
 }

@@ -125,7 +125,10 @@ impl Tls {
 }
 
 fn read(path: &str) -> Result<Vec<u8>, String> {
-    std::fs::read(path).map_err(|error| format!("cannot read {path}: {error}"))
+    /// Ten times the certificates of all public authorities.
+    const LIMIT_MIB: u64 = 4;
+
+    internal::files::read(path.as_ref(), LIMIT_MIB).map_err(|error| format!("cannot read {path}: {error}"))
 }
 
 fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
