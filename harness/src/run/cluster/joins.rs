@@ -94,14 +94,27 @@ impl RunCluster {
         if !self.is_ready(newest).await {
             return false;
         }
-        if self.control_of(newest).reports().leader {
-            return !self.leaders_among(started).await.is_empty() && self.not_joined(started).await.is_none();
+        let has_status = self.control_of(newest).reports().leader;
+        if has_status
+            && (self.leaders_among(started).await.is_empty() || self.not_joined(started).await.is_some())
+        {
+            return false;
         }
 
-        // Without a status only a write shows that the first node leads. Before `init` none can succeed.
+        // Before `init` no write can succeed.
         let init = self.server(newest).and_then(|server| server.initialization(&self.launches[newest]));
         let can_write = self.role_of(newest).serves_clients && init.is_none();
-        started.len() > 1 || !can_write || self.write_through(newest).await.is_ok()
+        if !can_write || has_status && started.len() == 1 {
+            return true;
+        }
+
+        // Only a write shows that the members can commit, as they have to for the next join.
+        for node in started {
+            if self.write_through(node).await.is_ok() {
+                return true;
+            }
+        }
+        false
     }
 
     /// Those that say that they lead, that of the highest term last.
