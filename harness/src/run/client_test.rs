@@ -93,7 +93,7 @@ async fn with_cluster(
         biased;
         _ = interrupted.wait_for(|is_interrupted| *is_interrupted) => Ok(exit::INTERRUPTED),
         result = Box::pin(test(plan, target, &cluster, &output)) => match result {
-            Ok(untested) => Ok(conclude(target, untested, &output)),
+            Ok(tested) => Ok(conclude(target, &tested, &output)),
             Err(error) => Err(anyhow!(output.without_secrets(&print::with_causes(&error)))),
         },
     };
@@ -101,16 +101,24 @@ async fn with_cluster(
     result.and_then(|code| stopped.map(|_| code))
 }
 
-/// Returns the number of faults that showed nothing.
+/// Which faults the client was tested with.
+enum Tested {
+    /// All but so many, which showed nothing.
+    AllBut(usize),
+    /// Only a hanging connection.
+    Hanging,
+    None,
+}
+
 async fn test(
     plan: &Plan,
     target: &dyn Target,
     cluster: &RunCluster,
     output: &Output<'_>,
-) -> anyhow::Result<usize> {
+) -> anyhow::Result<Tested> {
     let offered = target.offers();
     let Some(object) = Object::all_of(offered).next() else {
-        return without_faults(target, cluster, output).await.map(|()| 0);
+        return only_own_functions(target, cluster, output).await;
     };
     let deadline = cluster.initialize().await?;
 
@@ -132,7 +140,7 @@ async fn test(
         output.line(word, &format!("{functions} (needed by {})", workloads.join(", ")));
     }
     if output.bugs.get() > 0 {
-        return Ok(Fault::VARIANTS.len());
+        return Ok(Tested::None);
     }
     if !clients.uses_links() {
         let what = "the client does not use {ip}:{port}: its requests succeeded without a \
@@ -140,21 +148,23 @@ async fn test(
         let advice = "pass {ip} and {port} in `client` and connect to them, so that faults reach the \
                       client and each operation goes to the node that the history names";
         output.report("Address", what, advice);
-        return Ok(Fault::VARIANTS.len());
+        return Ok(Tested::None);
     }
+    own_functions::hang_each(cluster, &mut clients.tested, output).await;
 
     let home = clients.home();
     clients.observers.retain_readable(&home).await;
     while !clients.observers.can_read() && clients.follow_leader().await? {}
-    faults(Testbed::new(clients, object), output).await
+    let untested = faults(Testbed::new(clients, object), output).await?;
+    Ok(if untested < Fault::VARIANTS.len() { Tested::AllBut(untested) } else { Tested::None })
 }
 
 /// Tests a client that has only functions of workloads in the description.
-async fn without_faults(
+async fn only_own_functions(
     target: &dyn Target,
     cluster: &RunCluster,
     output: &Output<'_>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Tested> {
     ensure!(
         !target.offers().is_empty(),
         "the client offers too little for any workload; it needs at least `read` and `write`, or the functions of a workload in the \
@@ -174,8 +184,14 @@ async fn without_faults(
     functions::call_own(target, &mut tested, output).await;
     own_functions::call_each(cluster, output).await?;
     further(target, cluster, output).await;
-    output.line("Not tested", "faults: they need `read` and `write`, which show what an operation did");
-    Ok(())
+    if output.bugs.get() > 0 || own_functions::hang_each(cluster, &mut tested, output).await == 0 {
+        return Ok(Tested::None);
+    }
+    output.line(
+        "Not tested",
+        "lost replies and requests: they need `read` and `write`, which show what an operation did",
+    );
+    Ok(Tested::Hanging)
 }
 
 /// Call it after a write of the harness, which separate clusters do not share.
@@ -206,13 +222,20 @@ async fn further(target: &dyn Target, cluster: &RunCluster, output: &Output<'_>)
 }
 
 /// Prints the result; returns the exit code.
-fn conclude(target: &dyn Target, untested: usize, output: &Output<'_>) -> u8 {
+fn conclude(target: &dyn Target, tested: &Tested, output: &Output<'_>) -> u8 {
     let has_model = !target.configuration().own_workloads().is_empty();
     let place = if has_model { "the client, or the model or check" } else { "the client" };
-    let (word, text) = match (output.bugs.get(), untested) {
-        (0, 0) => ("Passed", "no bug in the client was found".to_owned()),
-        (0, 1) => ("Passed", "no bug in the client was found, but one fault showed nothing".to_owned()),
-        (0, n) => ("Passed", format!("no bug in the client was found, but {n} faults showed nothing")),
+    let (word, text) = match (output.bugs.get(), tested) {
+        (0, Tested::AllBut(0)) => ("Passed", "no bug in the client was found".to_owned()),
+        (0, Tested::AllBut(n)) => {
+            ("Passed", format!("the other tests; {} showed nothing", count(*n, "fault")))
+        }
+        (0, Tested::Hanging) => {
+            ("Passed", "the functions, and their time limits; other faults were not tested".to_owned())
+        }
+        (0, Tested::None) => {
+            ("Incomplete", "the functions work, but the client was tested with no fault".to_owned())
+        }
         (1, _) => ("Found", format!("a bug in {place}, which can lead to wrong results of `run`")),
         (n, _) => ("Found", format!("{n} bugs in {place}, which can lead to wrong results of `run`")),
     };

@@ -7,14 +7,15 @@ use std::time::{Duration, Instant};
 
 use nemesis::links::{FaultId, LinkStats, Rule};
 use nemesis::{Endpoint, Link, Links};
-use workloads::Completion;
+use workloads::{Completion, Request};
 
 use super::object::Object;
 use super::observers::Effects;
 use super::output::Bug;
 use super::serving::Clients;
 use super::{FIRST_NUMBER, holds_by};
-use crate::run::cluster::node_client::{Exchange, PAUSE};
+use crate::run::cluster::RunCluster;
+use crate::run::cluster::node_client::{Exchange, NodeClient, PAUSE};
 
 /// Longer than any client waits.
 const FOREVER: Duration = Duration::from_secs(3600);
@@ -291,6 +292,17 @@ impl<'a> Testbed<'a> {
         };
         WriteResult::Bug(bug, exchange, seen)
     }
+}
+
+/// Sends a request while nothing arrives and the connection stays open. This needs no other client.
+pub(super) async fn hanging(cluster: &RunCluster, tested: &mut NodeClient, request: &Request) -> Exchange {
+    let requests = Link::new(Endpoint::Clients, tested.options.home.clone());
+    let link = ClientLink { links: cluster.links.clone(), requests };
+
+    link.links.impose(HOLDS, &link.requests, Rule::HOLD);
+    let exchange = tested.invoke(request).await;
+    link.restore().await;
+    exchange
 }
 
 struct ClientLink {

@@ -42,7 +42,8 @@ pub(super) async fn call_all(
 ) -> anyhow::Result<()> {
     for feature in offered {
         for (request, expected) in calls(*feature, offered) {
-            let function = request.function();
+            let function =
+                if matches!(request, Request::Create { .. }) { "create" } else { request.function() };
             let Some(exchange) = call_until_expected(&request, &expected, clients).await? else {
                 // The other requests of the feature depend on this one.
                 output.line(function, "not tested: the node stopped accepting writes during the request");

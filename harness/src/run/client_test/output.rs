@@ -37,6 +37,10 @@ impl Bug {
         advice: "set the time limits of the driver, for connections and for replies, to `timeout_ms`. A run kills a client that \
                  takes twice as long",
     };
+    pub(super) const OK_WITHOUT_SERVER: Self = Self {
+        summary: "answered `ok`, although nothing reached {ip}:{port}",
+        advice: "connect to the {ip} and {port} of `client`, and answer `ok` only when the system has confirmed the request",
+    };
     pub(super) const NOT_RECOVERED: Self = Self {
         summary: "did not succeed any more after the link was restored",
         advice: "close the connection after an error, and open a new one for the next operation",
