@@ -11,5 +11,6 @@ pub mod lists;
 pub mod output;
 pub mod pem;
 pub mod situations;
+pub mod skip;
 pub mod spelling;
 pub mod text;

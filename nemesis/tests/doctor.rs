@@ -41,7 +41,7 @@ fn confined_guardian() -> Option<Command> {
         command
     };
     if !confined().arg("true").status().is_ok_and(|status| status.success()) {
-        println!("skipped: no user namespaces here");
+        internal::skip::report("no user namespaces here");
         return None;
     }
     Some(guardian_behind(confined()))

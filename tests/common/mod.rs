@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use checker::{RunOutcome, Verdict};
 use history::{History, RunEvent, RunInfo, RunPaths, ScheduledFault};
+pub(crate) use internal::skip::is_available;
 use rustix::process::{Pid, Signal, kill_process};
 
 pub(crate) const SHAKEDOWN: &str = env!("CARGO_BIN_EXE_shakedown");
@@ -72,16 +73,6 @@ pub(crate) fn has_server(name: &str, package: &str) -> bool {
     let mut folders = std::env::split_paths(&path).chain(versions.map(|version| version.path().join("bin")));
     let found = folders.any(|folder| folder.join(name).is_file());
     is_available(found, &format!("{name} not found (install {package})"))
-}
-
-/// Reports a missing server or mechanism, which is a failure on continuous integration.
-pub(crate) fn is_available(found: bool, missing: &str) -> bool {
-    if !found {
-        let is_required = std::env::var_os("SHAKEDOWN_REQUIRE_TARGETS").is_some_and(|value| value == "1");
-        assert!(!is_required, "{missing}, and SHAKEDOWN_REQUIRE_TARGETS=1");
-        println!("skipped: {missing}");
-    }
-    found
 }
 
 /// Whether a mechanism of `shakedown doctor` is available. Without it the test is skipped; where it is required, it fails.
@@ -216,6 +207,12 @@ impl Folder {
     /// The newest run, whose files the following functions read.
     pub(crate) fn latest(&self) -> RunPaths {
         RunPaths::new(self.join("store/latest").canonicalize().expect("a run was stored"))
+    }
+
+    /// A run that has not ended, or was killed.
+    pub(crate) fn partial_run(&self) -> Option<RunPaths> {
+        let mut runs = fs::read_dir(self.join("store")).ok()?.flatten().map(|entry| entry.path());
+        runs.find(|run| run.extension().is_some_and(|end| end == "partial")).map(RunPaths::new)
     }
 
     pub(crate) fn verdict(&self) -> Verdict {

@@ -258,7 +258,7 @@ fn what_a_client_cannot_do_on_an_existing_cluster_is_refused() {
 fn node_is_reached_over_ipv6() {
     let Some(mut site) = site_with("python3", "python3") else { return };
     if TcpListener::bind("[::1]:0").is_err() {
-        return println!("skipped: this machine has no IPv6");
+        return internal::skip::report("this machine has no IPv6");
     }
     let port = free_port();
     site.serve(

@@ -31,7 +31,7 @@ impl Journal {
     }
 
     fn with_rights(rights: Rights, switches: &str, keys: &[&str]) -> Option<Self> {
-        let journal = rights.are_available().then(|| Self(Machine::without_server(rights)))?;
+        let journal = rights.are_available_with_disks().then(|| Self(Machine::without_server(rights)))?;
         journal.0.dir.write("journal.py", include_str!("journal.py"));
         journal.build("server", "", switches);
         journal.describe(keys);

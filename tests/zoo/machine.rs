@@ -1,13 +1,15 @@
 //! A folder with a description of `store.py`, in which commands run with the rights of some machine.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use crate::common::{Folder, SHAKEDOWN, ended, has};
+use crate::common::{Folder, SHAKEDOWN, ended, has, is_available};
 
 /// An account that owns nothing.
 const ACCOUNT: u32 = 65_534;
@@ -39,10 +41,50 @@ impl Rights {
         matches!(self, Self::Container | Self::OwnContainer)
     }
 
-    /// Whether this machine grants them.
+    /// Whether commands run as another account than the tests.
+    fn is_other_account(self) -> bool {
+        matches!(self, Self::User | Self::Container) && rustix::process::geteuid().is_root()
+    }
+
+    /// Whether this machine grants them, apart from simulated disks. Otherwise the test is reported as skipped.
     pub(crate) fn are_available(self) -> bool {
-        let mechanisms = ["network namespaces", "user namespaces", "disks (FUSE)"];
-        has("clock") && (self.is_confined() || mechanisms.into_iter().all(has))
+        let namespaces = ["network namespaces", "user namespaces"];
+        self.has("clock")
+            && (self.is_confined() || namespaces.into_iter().all(|mechanism| self.has(mechanism)))
+            && self.have_python()
+    }
+
+    /// The same for tests that need simulated disks, or show what happens without them in a container.
+    pub(crate) fn are_available_with_disks(self) -> bool {
+        self.are_available() && (self.is_confined() || self.has("disks (FUSE)"))
+    }
+
+    /// What root may use says nothing about another account: `/dev/fuse` has mode 600 on machines without udev.
+    fn has(self, mechanism: &str) -> bool {
+        static FINDINGS: LazyLock<String> = LazyLock::new(|| {
+            let machine = Machine::without_server(Rights::User);
+            let output = machine.command(machine.programs.join("shakedown")).arg("doctor").output().unwrap();
+            String::from_utf8_lossy(&output.stdout).into_owned()
+        });
+
+        if !self.is_other_account() {
+            return has(mechanism);
+        }
+        let found = FINDINGS.contains(&format!("yes  {mechanism}"));
+        is_available(found, &format!("`shakedown doctor` finds no {mechanism} for an ordinary user"))
+    }
+
+    /// Another account cannot reach a Python in the home of root.
+    fn have_python(self) -> bool {
+        static IS_INSTALLED: LazyLock<bool> = LazyLock::new(|| {
+            let machine = Machine::without_server(Rights::User);
+            let is_recent = "import sys; sys.exit(sys.version_info < (3, 11))";
+            let output = machine.command("python3").args(["-c", is_recent]).output().unwrap();
+            output.status.success()
+        });
+
+        let missing = "an ordinary user finds no Python 3.11 in /usr/bin (install python3)";
+        !self.is_other_account() || is_available(*IS_INSTALLED, missing)
     }
 }
 
@@ -73,6 +115,26 @@ impl Machine {
         machine
     }
 
+    /// The same for a single node of `journal.py`, with the rights of the tests.
+    pub(crate) fn with_journal(switches: &str, keys: &str) -> Self {
+        let switches: String = switches.split_whitespace().map(|switch| format!(", '{switch}'")).collect();
+        let client = if keys.contains("client") { "" } else { CLIENT };
+        let description = format!(
+            "name = 'zoo'
+             command = ['python3', '-S', 'journal.py', '{{ip}}', '{{data}}'{switches}]
+             path = ['/usr/bin']
+             port = 8001
+             nodes = 1
+             election_timeout = '300ms'
+             {keys}{client}"
+        );
+
+        let machine = Self::without_server(Rights::Own);
+        machine.dir.write("store.toml", &description);
+        machine.dir.write("journal.py", include_str!("journal.py"));
+        machine
+    }
+
     pub(crate) fn without_server(rights: Rights) -> Self {
         let dir = Folder::in_memory();
         dir.write("container.py", include_str!("container.py"));
@@ -85,23 +147,27 @@ impl Machine {
         Self { dir, programs, rights }
     }
 
-    /// Runs shakedown, which must end with one of these codes. Returns what it printed.
-    #[track_caller]
-    pub(crate) fn run(&self, codes: &[i32], line: &str) -> String {
+    /// A command that runs a program in the folder, with the rights of this machine.
+    fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("env");
         if self.rights.is_confined() {
             command.args(["python3", "container.py"]);
         }
-        command
-            .arg(self.programs.join("shakedown"))
-            .args(line.split_whitespace())
-            .current_dir(self.dir.path());
+        command.arg(program).current_dir(self.dir.path());
 
-        if matches!(self.rights, Rights::User | Rights::Container) && rustix::process::geteuid().is_root() {
+        if self.rights.is_other_account() {
             chown(self.dir.path(), Some(ACCOUNT), Some(ACCOUNT)).unwrap();
             command.uid(ACCOUNT).gid(ACCOUNT);
             command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path());
         }
+        command
+    }
+
+    /// Runs shakedown, which must end with one of these codes. Returns what it printed.
+    #[track_caller]
+    pub(crate) fn run(&self, codes: &[i32], line: &str) -> String {
+        let mut command = self.command(self.programs.join("shakedown"));
+        command.args(line.split_whitespace());
 
         println!("{:?} $ {line}", self.rights);
         let output = command.output().unwrap();

@@ -3,13 +3,13 @@
 use crate::common::{assert_has, has_server};
 use crate::machine::{Machine, PROXIES, RUN, Rights};
 
-fn container(keys: &str) -> Machine {
-    Machine::new(Rights::Container, "", keys)
+fn container(keys: &str) -> Option<Machine> {
+    Rights::Container.are_available().then(|| Machine::new(Rights::Container, "", keys))
 }
 
 #[test]
 fn typed_fault_is_refused_before_anything_starts() {
-    let machine = container("");
+    let Some(machine) = container("") else { return };
     machine.dir.write("outage.scenario", "pick follower as F\npower F\nstart F\n");
     for (code, line) in [
         (2, "run store.toml --nemesis kill,partition"),
@@ -28,7 +28,7 @@ fn typed_fault_is_refused_before_anything_starts() {
 
 #[test]
 fn default_fault_that_is_left_out_is_named_in_every_file() {
-    let machine = container("");
+    let Some(machine) = container("") else { return };
     machine.run(&[0], "run --nodes 3 --workload register --time-limit 5s --extend 90s");
     assert_eq!(machine.missing_faults(), ["power@acked"]);
 
@@ -45,7 +45,7 @@ fn default_fault_that_is_left_out_is_named_in_every_file() {
 
 #[test]
 fn cluster_without_network_faults_is_unknown_also_when_it_is_checked_or_run_again() {
-    let machine = container("");
+    let Some(machine) = container("") else { return };
     for line in [RUN, "check store/latest", "rerun store/latest"] {
         assert_has(
             &machine.run(&[3], line),
@@ -74,14 +74,15 @@ fn doctor_judges_the_plan_of_the_run() {
         (in_options, "", 5, "at best unknown"),
         ("faults = []", "", 0, "without faults"),
     ] {
-        assert_has(&container(keys).run(&[code], &format!("doctor store.toml {arguments}")), &[fragment]);
+        let Some(machine) = container(keys) else { return };
+        assert_has(&machine.run(&[code], &format!("doctor store.toml {arguments}")), &[fragment]);
     }
 }
 
 #[test]
 fn shipped_system_can_be_valid_unless_no_fault_is_left() {
     if has_server("redis-server", "redis-server") {
-        let machine = container("");
+        let Some(machine) = container("") else { return };
         assert_has(&machine.run(&[0], "doctor redis"), &["yes  kill", "no   power"]);
         assert_has(&machine.run(&[5], "doctor redis -- --setting everysec"), &["at best unknown"]);
     }
@@ -90,7 +91,7 @@ fn shipped_system_can_be_valid_unless_no_fault_is_left() {
 #[test]
 fn campaign_begins_with_the_faults_that_it_lacks() {
     let options = "options = ['--rate', '250', '--extend', '90s']";
-    let machine = container(&format!("faults = ['kill', 'partition']\n{options}"));
+    let Some(machine) = container(&format!("faults = ['kill', 'partition']\n{options}")) else { return };
     for (out, arguments, code) in [("accepted", "--accept-missing partition", 0), ("all", "--nemesis all", 3)]
     {
         let text = machine

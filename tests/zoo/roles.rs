@@ -47,7 +47,9 @@ fn worker_finds_the_schema_and_the_results_of_every_init_also_without_namespaces
     let schema =
         "create user shop; create database shop owner shop;\n\\c shop shop\ncreate table members (id int);";
 
-    for rights in [Rights::User, Rights::OwnContainer].into_iter().filter(|rights| rights.are_available()) {
+    for rights in
+        [Rights::User, Rights::OwnContainer].into_iter().filter(|rights| rights.are_available_with_disks())
+    {
         let machine = machine(rights, keys);
         machine.dir.write("schema.sql", schema);
 
@@ -65,7 +67,7 @@ fn worker_that_cannot_start_is_not_a_violation() {
 
 #[test]
 fn role_with_its_data_elsewhere_does_not_hide_behind_one_that_uses_its_disk() {
-    if !Rights::Own.are_available() {
+    if !Rights::Own.are_available_with_disks() {
         return;
     }
     let keys = "

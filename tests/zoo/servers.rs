@@ -40,6 +40,9 @@ fn always_status_200(rights: Rights) {
 }
 
 fn data_in_working_directory(rights: Rights) {
+    if !rights.are_available_with_disks() {
+        return;
+    }
     let machine = Machine::new(rights, "--data=.", "faults = ['kill', 'power']");
     machine.run(&[0], &format!("{RUN} --accept-missing power"));
     assert_eq!(machine.missing_faults(), ["power"]);

@@ -6,7 +6,7 @@ use crate::machine::{Machine, PROXIES, Rights};
 
 #[test]
 fn container_reaches_the_situations_that_need_no_leader() {
-    if !Rights::Container.are_available() {
+    if !Rights::Container.are_available_with_disks() {
         return;
     }
     let machine = Machine::new(Rights::Container, "", PROXIES);

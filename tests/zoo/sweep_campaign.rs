@@ -23,7 +23,7 @@ fn summary(machine: &Machine, campaign: &str) -> Summary {
 
 #[test]
 fn sweep_fails_a_campaign_until_it_is_known_and_its_finding_stays_complete() {
-    if !Rights::User.are_available() {
+    if !Rights::User.are_available_with_disks() {
         return;
     }
     let machine = Machine::new(Rights::User, "--bug=no-fsync", "");
@@ -63,7 +63,7 @@ fn sweep_fails_a_campaign_until_it_is_known_and_its_finding_stays_complete() {
 
 #[test]
 fn sweep_without_fuse_is_planned_but_left_out_only_on_request() {
-    if !Rights::Container.are_available() {
+    if !Rights::Container.are_available_with_disks() {
         return;
     }
     let machine = Machine::new(Rights::Container, "", "");

@@ -20,7 +20,7 @@ fn store_that_never_returns_a_value_is_not_valid() {
 
 #[test]
 fn fault_whose_event_never_comes_is_named() {
-    if Rights::Own.are_available() {
+    if Rights::Own.are_available_with_disks() {
         let machine = Machine::new(Rights::Own, "", "faults = ['pause', 'kill@names']");
         assert_has(&machine.run(&[0], RUN), &["`kill@names` never took effect"]);
     }
@@ -28,7 +28,7 @@ fn fault_whose_event_never_comes_is_named() {
 
 #[test]
 fn run_in_which_no_file_is_replaced_says_so() {
-    if !Rights::Own.are_available() {
+    if !Rights::Own.are_available_with_disks() {
         return;
     }
     let machine = Machine::new(Rights::Own, "", "operations.compact = 'GET /compact'");

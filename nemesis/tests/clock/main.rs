@@ -272,7 +272,7 @@ const UNPRIVILEGED: u32 = 65534;
 #[tokio::test]
 async fn clocks_work_without_privileges() {
     let Some(setpriv) = programs::find("setpriv").filter(|_| rustix::process::getuid().is_root()) else {
-        eprintln!("skipped: only root can give up its privileges, with setpriv");
+        internal::skip::report("only root can give up its privileges, with setpriv");
         return;
     };
     let mut command = Command::new(setpriv);
@@ -293,7 +293,7 @@ async fn clocks_work_without_privileges() {
 #[tokio::test]
 async fn node_that_refuses_root_can_have_a_wrong_clock() {
     if !nemesis::doctor::examine(&guardian_command).await.iter().any(|probe| probe.hides_root()) {
-        eprintln!("skipped: no user namespaces here");
+        internal::skip::report("no user namespaces here");
         return;
     }
     let host = TestHost::new();

@@ -77,14 +77,7 @@ class Clock {
 
 /// Whether a compiler is installed. If not, the test is skipped with a message, or fails if the compiler is required.
 fn has(program: &str, package: &str) -> bool {
-    let found = find(program).is_some();
-    let required = std::env::var_os("SHAKEDOWN_REQUIRE_TARGETS").is_some_and(|value| value == "1");
-    assert!(found || !required, "{program} not found, and SHAKEDOWN_REQUIRE_TARGETS=1 (install {package})");
-    if !found {
-        println!("skipped: {program} not found (install {package})");
-        eprintln!("skipped: {program} not found (install {package})");
-    }
-    found
+    internal::skip::is_available(find(program).is_some(), &format!("{program} not found (install {package})"))
 }
 
 pub(crate) fn find(program: &str) -> Option<PathBuf> {

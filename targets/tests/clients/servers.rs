@@ -107,9 +107,7 @@ pub(crate) fn free() -> SocketAddr {
 
 /// Prints why a test is skipped. Fails if all servers are required.
 pub(crate) fn skip<T>(program: &str, package: &str) -> Option<T> {
-    let required = std::env::var_os("SHAKEDOWN_REQUIRE_TARGETS").is_some_and(|value| value == "1");
-    assert!(!required, "{program} not found, and SHAKEDOWN_REQUIRE_TARGETS=1 (install {package})");
-    println!("skipped: {program} not found (install {package})");
+    internal::skip::is_available(false, &format!("{program} not found (install {package})"));
     None
 }
 
