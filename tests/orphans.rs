@@ -30,7 +30,8 @@ fn write_messy_server(dir: &Folder) {
     dir.write("messy", &text);
 }
 
-/// Every second run uses a switch.
+/// Every second run uses a switch. Only the first one is not awaited: on a busy machine the digest of the program takes longer
+/// than most moments, and the run has no process until then.
 fn start(dir: &Folder, i: u32) -> Child {
     write_messy_server(dir);
     let disks = if has("disks (FUSE)") { ",power,slow-disk" } else { "" };
@@ -40,7 +41,13 @@ fn start(dir: &Folder, i: u32) -> Child {
     };
     let nemesis = format!("pause,kill,partition{disks}{packets}");
     let mut run = dir.command(&format!("run --nodes 3 --time-limit 30s --net {net} --nemesis {nemesis}"));
-    run.arg("--binary").arg(dir.join("messy")).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+    run.arg("--binary").arg(dir.join("messy")).stdout(Stdio::null()).stderr(Stdio::null());
+
+    let stored = || fs::read_dir(dir.join("store")).map_or(0, Iterator::count);
+    let before = stored();
+    let run = run.spawn().unwrap();
+    wait_for("the directory of the run", || (i == 0 || stored() > before).then_some(()));
+    run
 }
 
 /// Processes whose environment or arguments name the directory of the test.

@@ -53,9 +53,17 @@ fn killed_campaign_goes_on_and_every_run_has_one_result() {
     let dir = planned("2026-12-20");
     let run = "campaign run plan.jsonl --out night";
     for ended in 1..=3 {
-        let campaign = Running(dir.command(run).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
-        wait_for("the end of a run", || (results(&dir).len() >= ended).then_some(()));
+        let mut campaign = Running(dir.command(run).stdout(Stdio::null()).spawn().unwrap());
+        wait_for("the end of a run", || {
+            if campaign.0.try_wait().unwrap().is_some_and(|status| !status.success()) {
+                panic!("{}", std::io::read_to_string(campaign.0.stderr.take().unwrap()).unwrap());
+            }
+            (results(&dir).len() >= ended).then_some(())
+        });
         drop(campaign);
+
+        // The next run was just being started, and shares the campaign's lock until it has executed its program.
+        fs::File::open(dir.join("night/results.jsonl")).unwrap().lock().unwrap();
     }
     // A line that was being written when the machine failed.
     dir.write("night/results.jsonl", &(dir.read("night/results.jsonl") + "{\"run\":"));
