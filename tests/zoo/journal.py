@@ -25,6 +25,7 @@ BLOCK_BYTES = 3 << 19
 LATE_S = 0.02
 # More than a sweep allows a start at first.
 SLOW_START_S = 3
+WARM_UP_S = 4
 
 HABITS = {
     "rolls-back": "saves every third write, takes it back, and reports that it failed",
@@ -42,6 +43,9 @@ HABITS = {
     "data-beside": "keeps all files in its working directory",
     "bypass": "writes to the folder behind the simulated disk",
     "flood": "writes 600 MiB in a compaction",
+    "warms-up": "accepts one write, and then none for a while",
+    "sold-out": "refuses every write after a crash with the status 409",
+    "aborts-worker": "ends a worker with SIGABRT at each start, as a manager does with a late one",
 }
 BUGS = {
     "late-write": "acknowledges a write before it is in the journal",
@@ -54,6 +58,10 @@ BUGS = {
     "fragile-format": "writes the file `format` in place at its first start",
     "drops-table": "removes its table during a compaction",
     "third-start": "ignores its journal after two orderly stops",
+    "segv-in-recovery": "dies of SIGSEGV at the first start after a crash",
+    "segv-in-worker": "loses a worker by SIGSEGV after a crash, and serves on",
+    "read-only": "fails every write after a crash",
+    "prints-error": "prints an error after a crash, and does not flush it",
 }
 
 
@@ -116,6 +124,33 @@ def check_identity(ip: str) -> None:
         sys.exit(f"error: the identity has changed to {describe('identity')!r}")
 
 
+def end_worker(number: signal.Signals) -> None:
+    """Logs it in the words of gunicorn."""
+    worker = os.fork()
+    if worker == 0:
+        os.kill(os.getpid(), number)
+    status = os.waitpid(worker, 0)[1]
+    print(f"Worker (pid:{worker}) was sent {signal.Signals(os.WTERMSIG(status)).name}!", file=sys.stderr)
+
+
+def misbehave_after_crash(switches: set[str]) -> bool:
+    """Returns whether the last process ended without an orderly stop. Only these bugs need to know."""
+    if not switches & {"segv-in-recovery", "segv-in-worker", "read-only", "sold-out", "prints-error"}:
+        return False
+
+    has_crashed = os.path.exists("running")
+    if has_crashed and "segv-in-recovery" in switches:
+        os.remove("running")
+        os.kill(os.getpid(), signal.SIGSEGV)
+    if has_crashed and "segv-in-worker" in switches:
+        end_worker(signal.SIGSEGV)
+    if has_crashed and "prints-error" in switches:
+        print("ERROR the index is damaged")
+
+    save("running", b"")
+    return has_crashed
+
+
 class Store:
     """Its files are in the current directory. `home` is the working directory of the node."""
 
@@ -133,6 +168,10 @@ class Store:
         if os.path.exists("journal"):
             self.switches -= {"late-write", "late-fsync", "dirty-read"}
 
+        is_cold = "warms-up" in switches and not os.path.exists("journal")
+        self.warm_at = time.monotonic() + WARM_UP_S * is_cold
+
+        self.has_crashed = misbehave_after_crash(switches)
         self.check_files()
         self.journal = os.open("journal", os.O_RDWR | os.O_CREAT, 0o600)
         self.recover()
@@ -206,6 +245,13 @@ class Store:
             save(f"{self.home}/counter", self.writes.to_bytes(8))
 
     def write(self, key: str, value: str) -> int:
+        if self.has_crashed and "read-only" in self.switches:
+            return 500
+        if self.has_crashed and "sold-out" in self.switches:
+            return 409
+        if self.writes and time.monotonic() < self.warm_at:
+            return 503
+
         self.count_write()
         self.unwritten += record(key, value)
 
@@ -265,6 +311,8 @@ class Store:
 
     def stop(self) -> None:
         self.commit()
+        if os.path.exists("running"):
+            os.remove("running")
         if "third-start" in self.switches:
             save("stops", b"x", os.O_APPEND)
         if "bypass" in self.switches:
@@ -296,7 +344,7 @@ def serve(store: Store, ip: str) -> None:
 
     listener = socket.create_server((ip, PORT))
     sockets = [stopped, listener]
-    print("serving", flush=True)
+    print("serving")
 
     while stopped not in (readable := select.select(sockets, [], [])[0]):
         for ready in readable:
@@ -321,6 +369,8 @@ def main() -> None:
     os.chdir(home if "data-beside" in switches else data)
     if "single-instance" in switches:
         fcntl.flock(os.open(__file__, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    if "aborts-worker" in switches:
+        end_worker(signal.SIGABRT)
     if "identity" in switches:
         check_identity(ip)
     serve(Store(set(switches), home), ip)

@@ -6,9 +6,12 @@ mod common;
 
 mod crashes;
 mod endings;
+mod evidence;
+mod harm;
 mod joins;
 mod latency;
 mod machine;
+mod matrix;
 mod missing_faults;
 mod quorums;
 mod roles;

@@ -8,9 +8,11 @@ decides who serves clients. It is the node with the lowest number that was heard
 import argparse
 import asyncio
 import contextlib
+import faulthandler
 import json
 import os
 import random
+import signal
 import subprocess
 import sys
 import time
@@ -35,7 +37,7 @@ BUGS = {
     "no-fsync": "never syncs its journal",
     "error-line": "logs an error, but only before its first restart",
     "broken-follower": "as a follower, returns only errors after a restart",
-    "hung-follower": "as a follower, stops responding to clients after some requests",
+    "hung-follower": "as a follower, stops responding to clients after some requests, or a restart",
     "stores-nothing": "acknowledges writes, and never returns a value",
     "slow-replay": "finds no key for the first reads after a restart",
 }
@@ -151,7 +153,7 @@ class Node:
             return (200 if value else 404), ""
         if self.bug == "slow-replay" and self.was_restarted and self.requests < 30:
             return (500, "replaying") if value else (404, "")
-        if self.bug == "hung-follower" and is_follower and self.requests > 20:
+        if self.bug == "hung-follower" and is_follower and (self.requests > 20 or self.was_restarted):
             await asyncio.sleep(3600)
         if self.bug == "broken-follower" and is_follower and self.was_restarted:
             return 503, "cannot open the store"
@@ -229,6 +231,7 @@ def main() -> None:
 
     if options.start == "supervised":
         supervise()
+    faulthandler.register(signal.SIGUSR1)
     asyncio.run(serve(options))
 
 

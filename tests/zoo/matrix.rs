@@ -1,0 +1,216 @@
+//! A verdict depends on the server alone: not on how it is started, nor on the command that judges it.
+//!
+//! The tests that always run cover each pair of a server, a start and a mode. `cargo xtask nightly` runs the ignored
+//! ones too, which have the remaining combinations.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use checker::RunOutcome;
+
+use crate::common::{Running, assert_has, wait_for};
+use crate::machine::{CLIENT, Machine, Rights};
+
+const JOURNAL: &str = "
+    command = [START 'python3', '-S', 'journal.py', '{ip}', '{data}' SWITCHES]
+    nodes = 1
+    ready = 'log: serving'
+    forbidden_log = ['ERROR', 'Traceback']";
+const STORE: &str = "
+    command = [START 'python3', 'store.py', '{index}', '{ip}', '{peers}', '--data={data}' SWITCHES]
+    peers.each = '{peer.ip}'
+    start_timeout = '30s'";
+
+/// Its check accepts any history, so only shakedown's own checks can object.
+const OWN_WORKLOAD: &str = r#"
+    [workload.own]
+    about = 'anything goes'
+    check = ['sh', '-c', 'echo "{\"checked\": $(wc -l)}"']
+    keys = 3
+    operations = [{ f = 'write', value = '{unique}' }, { f = 'read', final = true }]"#;
+
+#[derive(Debug, Clone, Copy)]
+struct Server {
+    description: &'static str,
+    switches: &'static str,
+    has_own_workload: bool,
+    /// A part of the output that shows its bug.
+    bug: Option<&'static str>,
+}
+
+impl Server {
+    const fn journal(switches: &'static str, bug: Option<&'static str>) -> Self {
+        Self { description: JOURNAL, switches, has_own_workload: false, bug }
+    }
+
+    const fn store(switches: &'static str, bug: Option<&'static str>) -> Self {
+        Self { description: STORE, ..Self::journal(switches, bug) }
+    }
+
+    const fn with_own_workload(self) -> Self {
+        Self { has_own_workload: true, ..self }
+    }
+
+    /// The bug, if the mode can see it. A sweep has a single node, and so no followers.
+    fn visible_bug(self, mode: Mode) -> Option<&'static str> {
+        self.bug.filter(|_| mode != Mode::Crashes || !self.switches.contains("follower"))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Start {
+    Direct,
+    /// A shell stays the parent of the server.
+    Script,
+    Manager,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Mode {
+    Run,
+    Crashes,
+    FailFast,
+    /// `check` of a run that was killed while a node was down.
+    Killed,
+}
+
+const STARTS: [Start; 3] = [Start::Direct, Start::Script, Start::Manager];
+const MODES: [Mode; 4] = [Mode::Run, Mode::Crashes, Mode::FailFast, Mode::Killed];
+
+/// The start with which a server and a mode are always tested.
+fn usual_start(server: usize, mode: Mode) -> Start {
+    STARTS[(server + mode as usize) % STARTS.len()]
+}
+
+fn machine(server: Server, start: Start) -> Machine {
+    let start = match start {
+        Start::Direct => "",
+        Start::Script => "'bash', 'start.sh',",
+        Start::Manager => "'python3', '-S', 'manager.py',",
+    };
+    let switches: String = server.switches.split_whitespace().map(|switch| format!(", '{switch}'")).collect();
+    let keys = server.description.replace("START", start).replace("SWITCHES", &switches);
+    let workload = if server.has_own_workload { OWN_WORKLOAD } else { "" };
+    let description = format!(
+        "name = 'zoo'
+         path = ['/usr/bin']
+         port = 8001
+         election_timeout = '300ms'
+         faults = ['kill']{keys}{CLIENT}{workload}"
+    );
+
+    let machine = Machine::without_server(Rights::Own);
+    machine.dir.write("zoo.toml", &description);
+    machine.dir.write("journal.py", include_str!("journal.py"));
+    machine.dir.write("store.py", include_str!("store.py"));
+    machine.dir.write("manager.py", include_str!("manager.py"));
+    machine.dir.write("start.sh", "\"$@\"\nexit $?\n");
+    machine
+}
+
+/// Kills a run after a restart, when the next fault has begun or a node has crashed, and returns its directory.
+fn kill_run(machine: &Machine) -> PathBuf {
+    let mut command = machine.dir.command("run zoo.toml --time-limit 10m --rate 200 --seed 1");
+    let _killed = Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+
+    wait_for("the second fault", || {
+        let run = machine.dir.partial_run()?;
+        let events = fs::read_to_string(run.nemesis()).ok()?;
+        let faults = events.matches(r#""phase":"injected""#).count();
+        (faults >= 2 || events.contains(r#""licensed":false"#)).then_some(run.dir)
+    })
+}
+
+fn test(server: Server, start: Start, mode: Mode) {
+    if mode == Mode::Crashes && !Rights::Own.are_available_with_disks() {
+        return;
+    }
+    println!("{server:?}, {start:?}, {mode:?}");
+    let machine = machine(server, start);
+    let bug = server.visible_bug(mode);
+
+    // A load that lacks coverage is extended, and that of a broken server always does.
+    let extension = if bug.is_some() { "10s" } else { "90s" };
+    let run = format!("run zoo.toml --time-limit 5s --extend {extension} --rate 250 --seed 1");
+    let sweep = "crashes zoo.toml --time-limit 500ms --budget 10m --seed 1 --jobs 1 --states 18 --fail-fast";
+    let line = match mode {
+        Mode::Run => run,
+        Mode::FailFast => format!("{run} --fail-fast"),
+        Mode::Crashes => sweep.to_owned(),
+        Mode::Killed => {
+            let check = format!("check {}", kill_run(&machine).display());
+            machine.run(if bug.is_some() { &[3, 1] } else { &[3] }, &check);
+            return;
+        }
+    };
+
+    let output = machine.run(&[i32::from(bug.is_some())], &line);
+    assert_has(&output, bug.as_slice());
+    let expected = if bug.is_some() { RunOutcome::Violation } else { RunOutcome::Valid };
+    assert_eq!(machine.dir.verdict().outcome, expected);
+
+    if mode != Mode::Crashes {
+        assert_has(&machine.run(&[i32::from(bug.is_some())], "check store/latest"), bug.as_slice());
+    }
+}
+
+/// One test for each server and mode, so that they run in parallel and fail one by one.
+macro_rules! matrix {
+    ($($name:ident: $server:expr,)*) => {
+        const NAMES: &[&str] = &[$(stringify!($name)),*];
+        $(mod $name {
+            use super::*;
+
+            fn usual(mode: Mode) -> Start {
+                usual_start(NAMES.iter().position(|name| *name == stringify!($name)).unwrap(), mode)
+            }
+
+            matrix!($server; run Run, crashes Crashes, fail_fast FailFast, killed Killed);
+
+            #[test]
+            #[ignore = "part of `cargo xtask nightly`"]
+            fn other_starts() {
+                for mode in MODES {
+                    for start in STARTS.into_iter().filter(|start| *start != usual(mode)) {
+                        test($server, start, mode);
+                    }
+                }
+            }
+        })*
+    };
+    ($server:expr; $($test:ident $mode:ident),*) => {$(
+        #[test]
+        fn $test() {
+            test($server, usual(Mode::$mode), Mode::$mode);
+        }
+    )*};
+}
+
+matrix! {
+    correct_node: Server::journal("", None),
+    correct_cluster: Server::store("", None),
+    correct_in_own_workload: Server::journal("", None).with_own_workload(),
+    aborted_worker: Server::journal("aborts-worker", None),
+    lost_writes: Server::journal("buffered", Some("nonlinearizable")),
+    amnesia: Server::store("--bug=amnesia", Some("nonlinearizable")),
+    segv_in_recovery: Server::journal("segv-in-recovery", Some("crash")),
+    segv_in_worker: Server::journal("segv-in-worker", Some("was sent SIGSEGV")),
+    unflushed_error: Server::journal("prints-error", Some("ERROR the index is damaged")),
+    read_only: Server::journal("read-only", Some("not-recovered")),
+    read_only_in_own_workload: Server::journal("read-only", Some("not-recovered")).with_own_workload(),
+    hung_follower: Server::store("--bug=hung-follower", Some("unresponsive")),
+}
+
+#[test]
+fn usual_starts_cover_each_pair() {
+    let cases = Vec::from_iter((0..NAMES.len()).flat_map(|server| MODES.map(|mode| (server, mode))));
+    let with_servers =
+        BTreeSet::from_iter(cases.iter().map(|&(server, mode)| (server, usual_start(server, mode))));
+    let with_modes =
+        BTreeSet::from_iter(cases.iter().map(|&(server, mode)| (mode, usual_start(server, mode))));
+
+    assert_eq!(with_servers.len(), NAMES.len() * STARTS.len());
+    assert_eq!(with_modes.len(), MODES.len() * STARTS.len());
+}
