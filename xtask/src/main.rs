@@ -21,6 +21,7 @@ mod steps;
 mod systems;
 mod tidy;
 mod time;
+mod unprepared;
 mod unprivileged;
 
 use std::io::{stdin, stdout};
@@ -47,6 +48,8 @@ enum Task {
     Examples,
     /// The tests of the faults as an account without privileges
     Unprivileged,
+    /// The commands of the README as root and as an ordinary user, without what `.ci/run` installs or changes
+    Unprepared(unprepared::Options),
     /// All acceptance runs
     Acceptance,
     /// The systems that come with shakedown, with their known-bad settings; writes docs/systems.md
@@ -60,6 +63,9 @@ enum Task {
     /// Measures and writes the tables in `bench/`, see `bench/README.md`
     #[command(subcommand)]
     Bench(Benchmark),
+    /// The task `unprepared`, in a mount namespace of its own
+    #[command(name = unprepared::INSIDE, hide = true)]
+    UnpreparedInside(unprepared::Inside),
     /// A client program that answers at once
     #[command(name = recorder::READY, hide = true)]
     ReadyClient {
@@ -119,6 +125,8 @@ fn main() -> ExitCode {
         Task::Tidy => tidy::check(root()),
         Task::Examples => examples::check_python(root()).and_then(|()| examples::check_go(root())),
         Task::Unprivileged => unprivileged::run(),
+        Task::Unprepared(options) => unprepared::run(&options),
+        Task::UnpreparedInside(inside) => unprepared::inside(root(), &inside),
         Task::Acceptance => acceptance::run(root()),
         Task::Systems(options) => systems::run(root(), &options),
         Task::Bugs(options) => bugs::run(root(), &options),

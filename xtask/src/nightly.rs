@@ -1,8 +1,8 @@
-//! What takes longer than continuous integration may: the tests without mutants and without privileges, those of the load
-//! generator, a million random histories for each comparison of a checker with an oracle, larger scopes of the model checker, all
-//! acceptance runs, all systems, runs of servers without a bug, documented bugs of released servers, a campaign on Slurm, every
-//! scenario, and then pairs of a workload and a fault on our Raft server until the time is used up. The seed draws their order,
-//! and is the day unless it is given, so every night has other pairs.
+//! What takes longer than continuous integration may: the tests without mutants, without privileges and on an unprepared
+//! machine, the whole matrix of the zoo, the tests of the load generator, a million random histories for each comparison of a
+//! checker with an oracle, larger scopes of the model checker, all acceptance runs, all systems, runs of servers without a bug,
+//! documented bugs of released servers, a campaign on Slurm, every scenario, and then pairs of a workload and a fault on our Raft
+//! server until the time is used up. The seed draws their order, and is the day unless it is given, so every night has other pairs.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,7 +12,7 @@ use anyhow::ensure;
 
 use crate::steps::step;
 use crate::time::minutes;
-use crate::{acceptance, bench, bugs, campaigns, cargo, slurm, systems, unprivileged};
+use crate::{acceptance, bench, bugs, campaigns, cargo, slurm, systems, unprepared, unprivileged};
 
 /// How many random histories each comparison has.
 const HISTORIES: &str = "1000000";
@@ -38,6 +38,10 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     println!("== budget {} min, --seed {seed}", budget.as_secs() / 60);
     step("tests of a build without mutants", || cargo::run("test --workspace --release"))?;
     step("tests without privileges", unprivileged::run)?;
+    step("an unprepared machine", || unprepared::run(&unprepared::Options { account: None }))?;
+    step("the rest of the matrix of servers, starts and modes", || {
+        cargo::run("test --workspace --release --test zoo -- --ignored")
+    })?;
     step("load generator of the benchmarks", bench::node::test_generator)?;
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("larger scopes of the model checker", || {

@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 
 /// An account that owns nothing (`nobody`).
-const ACCOUNT: u32 = 65_534;
+pub(crate) const ACCOUNT: u32 = 65_534;
 
 /// Runs the tests of the nemesis without privileges; as an ordinary user there is nothing to do.
 pub(crate) fn run() -> anyhow::Result<()> {
