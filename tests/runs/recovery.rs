@@ -3,7 +3,7 @@
 use checker::RunOutcome;
 use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
 
-use crate::common::{Folder, assert_has};
+use crate::common::{Folder, assert_has, has_server};
 
 const RUN: &str = "run store.toml --workload register --nemesis none";
 
@@ -144,4 +144,23 @@ fn load_without_extension_ends_in_time_with_advice() {
     assert!(dir.info().load_ms.unwrap() <= 1000);
     let reason = dir.verdict().reason;
     assert!(reason.ends_with("Use a longer --time-limit or a higher --rate."), "{reason}");
+}
+
+#[test]
+fn new_member_that_exits_and_then_hangs_is_added_once_more() {
+    if !has_server("etcd", "etcd-server") {
+        return;
+    }
+    // What etcd does when it has taken the identity of the removed member.
+    let server = r#"#!/bin/sh
+        for word; do case $word in --data-dir=*) data=${word#*=};; esac; done
+        [ ! -e "$data/wrong-identity" ] || exec sleep 600
+        case $* in *state=existing*) mkdir "FOLDER/once" 2>/dev/null && exec touch "$data/wrong-identity";; esac
+        exec etcd "$@""#;
+
+    let dir = Folder::in_memory();
+    dir.write("server", &server.replace("FOLDER", dir.path().to_str().unwrap()));
+    let load = "--nemesis membership --workload register --time-limit 8s --seed 1";
+    dir.run(0, &format!("run etcd --nodes 3 --binary {} {load}", dir.join("server").display()));
+    assert_has(&dir.read("store/latest/nemesis.jsonl"), &["it was added twice"]);
 }

@@ -113,8 +113,8 @@ impl Member<'_> {
         let processes = cluster.processes();
 
         self.admit(at).await?;
-        self.start().await?;
-        let listed = self.catch_up_with_restarts().await?;
+        let remark = self.start_first(at).await?;
+        let listed = self.catch_up_with_restarts().await? + remark;
 
         processes.stop_tolerating_failures(node);
         processes.set_place(node, Place::Settled);
@@ -139,6 +139,27 @@ impl Member<'_> {
             processes.set_place(node, Place::Joining);
         }
         Ok(())
+    }
+
+    /// A new member of etcd asks any node for its identity. From one that lags behind it gets that of the removed member,
+    /// exits, and hangs at every further start. So one that hangs after an exit is replaced once, as an operator would do.
+    /// Returns a remark for the evidence.
+    async fn start_first(self, at: Option<&NodeId>) -> Result<&'static str, FaultError> {
+        let processes = self.cluster.processes();
+        let last_exit = || processes.last_end(self.node).map(|(process, _)| process);
+        let earlier_exit = last_exit();
+
+        match self.start().await {
+            Err(FaultError::NotReady(..))
+                if last_exit() != earlier_exit && processes.is_running(self.node) =>
+            {
+                self.may_leave();
+                self.admit(at).await?;
+                self.start().await?;
+                Ok("; it was added twice, because the first new member exited and then hung")
+            }
+            started => started.map(|()| ""),
+        }
     }
 
     async fn start(self) -> Result<(), FaultError> {
