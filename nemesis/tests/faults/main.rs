@@ -192,15 +192,15 @@ async fn stopping_the_run_heals_and_skips_the_rest() {
 #[tokio::test]
 async fn overlapping_fault_that_breaks_the_quorum_is_skipped_with_quorum_never() {
     let mut scene = Scene::new().await;
-    let faults = [
-        for_ever(Kind::Pause, "nodes n1"),
-        at_once(Kind::Kill, "nodes n2"),
-        for_ever(Kind::Kill, "nodes n1"),
-    ];
+    let faults = [for_ever(Kind::Pause, "nodes n1"), at_once(Kind::Kill, "nodes n2")];
     let handle = scene.run_with(&faults, nemesis::runner::Rules { has_quiet_times: true, ..KEEP_QUORUM });
-    scene.phase(2, Verified).await;
     scene.reports(1, Skipped, "no majority would be left beside nodes n2").await;
     assert!(scene.processes.is_active(&n(2)));
+    scene.end(handle).await;
+
+    let faults = [for_ever(Kind::Pause, "nodes n1"), for_ever(Kind::Kill, "nodes n1")];
+    let handle = scene.run_with(&faults, KEEP_QUORUM);
+    scene.phase(1, Verified).await;
     scene.end(handle).await;
 }
 
