@@ -3,7 +3,7 @@
 //! Other faults can meet the requirement of operations under faults, so the verdict names these. They are no
 //! violation unless the run has promised an availability.
 
-use history::{FaultPhase, Nanos, Operations, Outcome, RunEvent, RunInfo};
+use history::{FaultPhase, Nanos, Operations, Outcome, RunEvent, RunInfo, RunPhase};
 
 use super::{Window, does, windows};
 use crate::events::{fault_events, stalled, stalls};
@@ -27,7 +27,11 @@ pub fn faults_without_writes(
         Vec::from_iter(writes.map(|write| (write.call, write.ret.filter(|_| write.outcome == Outcome::Ok))));
     writes.sort_unstable();
 
-    let all = windows(operations, events);
+    // Healing can last long after the load, when no client writes any more.
+    let load_end = RunPhase::Heal.began(events).unwrap_or(Nanos(u64::MAX));
+    let mut all = windows(operations, events);
+    all.iter_mut().for_each(|window| window.to = window.to.min(load_end));
+
     let stalls = stalls(events);
     let outage = |kind: &String| {
         let injected =

@@ -300,3 +300,16 @@ fn fault_that_left_a_quorum_and_stopped_all_writes_is_named() {
     assert!(remark(Outcome::Fail).unwrap().contains("during `pause`, although a quorum was left"));
     assert_eq!(remark(Outcome::Ok), None);
 }
+
+#[test]
+fn healing_after_the_load_is_no_time_without_writes() {
+    let mut events = faults("pause", &[(0, FaultPhase::Injected), (HEALED_MS, FaultPhase::Healed)]);
+    let writes = [operation(0, "write", 1, 2)].into_iter().collect();
+    let remark = |events: &[RunEvent]| {
+        faults_without_writes(&info(&["pause"], 0.0), &writes, events, &["write"], Nanos::from_millis(1000))
+    };
+    assert!(remark(&events).is_some());
+
+    events.insert(1, RunPhase::Heal.event(Nanos::from_millis(100)));
+    assert_eq!(remark(&events), None);
+}
