@@ -53,8 +53,14 @@ pub(super) fn leave_out(plan: &mut Plan, origin: Origin) -> anyhow::Result<()> {
     }
 
     plan.left_out = left_out.into_iter().map(|(_, missing, _)| missing).collect();
+    let needed_disks = plan.needs_disks();
     plan.nemesis = kept;
+
+    // An option that no fault had a use for stays, so that it is refused as on any other machine.
+    let Plan { upgrade_to, options, .. } = plan.clone();
     plan.forget_unused_options();
+    plan.upgrade_to = upgrade_to;
+    plan.options.disk = plan.options.disk.take().or(options.disk.filter(|_| !needed_disks));
     Ok(())
 }
 
