@@ -28,7 +28,11 @@ pub enum Crash {
     Lost,
     Reordered,
     Torn,
+    Zeros,
     Scattered,
+    /// This one and the next undo changes of the journal.
+    Names,
+    SomeNames,
     /// This one and the next two need `--disk strict`.
     StrictData,
     StrictNames,
@@ -44,6 +48,11 @@ impl Crash {
         self >= Self::StrictData
     }
 
+    /// Whether a seed selects what survives.
+    pub fn is_drawn(self) -> bool {
+        matches!(self, Self::Torn | Self::Scattered | Self::SomeNames | Self::StrictSomeNames)
+    }
+
     /// A noun with its article.
     pub fn description(self) -> &'static str {
         match self {
@@ -52,10 +61,15 @@ impl Crash {
             Self::Lost => "a power failure that loses unsynced data",
             Self::Reordered => "a power failure that keeps unsynced data only in the file written last",
             Self::Torn => "a power failure that keeps the first sectors of unsynced data",
+            Self::Zeros => "a power failure that leaves zeros in place of unsynced appends",
             Self::Scattered => "a power failure that keeps some pages of unsynced data",
-            Self::StrictData => "a power failure that loses unsynced data of renamed and resized files too",
-            Self::StrictNames => "a power failure that loses unsynced data and names",
-            Self::StrictSomeNames => "a power failure that loses unsynced data and the last unsynced names",
+            Self::Names => "a power failure that loses unsynced data and names",
+            Self::SomeNames => "a power failure that loses unsynced data and the last unsynced names",
+            Self::StrictData => "a power failure of a strict disk that loses unsynced data",
+            Self::StrictNames => "a power failure of a strict disk that loses unsynced data and names",
+            Self::StrictSomeNames => {
+                "a power failure of a strict disk that loses unsynced data and some names"
+            }
         }
     }
 }

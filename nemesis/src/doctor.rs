@@ -334,9 +334,9 @@ async fn try_disk(guardian: Command) -> ProbeResult {
     while !matches!(events.recv().await, Some(GuardianEvent::Exited(..)) | None) {}
     let seen = fs::read_to_string(backing.join("file")).unwrap_or_default() == "seen\n";
     let by = disk.mounter().await;
-    let loss = disk.offline(&guardian, |inodes| cut_files(inodes, Some(0))).await?;
+    let loss = disk.offline(&guardian, |inodes| cut_files(inodes, None)).await?;
     guardian.shutdown().await?;
-    if seen && loss.pages + loss.kept == 1 {
+    if seen && !loss.is_none() {
         let how = if by == Some(Mounter::Helper) { "by fusermount3" } else { "in a namespace of its own" };
         Ok(format!("mounted a disk {how}, and found the unsaved data of a process on it"))
     } else {

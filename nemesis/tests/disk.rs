@@ -38,6 +38,7 @@ fn writer_process() {
     dsync.write_all_at(lines("dsync").as_bytes(), 0).unwrap();
     fs::write(directory.join("new"), lines("replaced")).unwrap();
     fs::rename(directory.join("new"), directory.join("replaced")).unwrap();
+    fs::File::open(directory).unwrap().sync_all().unwrap();
     let unsaved = open().open(directory.join("unsaved")).unwrap();
     unsaved.set_len(0).unwrap();
     unsaved.sync_data().unwrap();
@@ -103,7 +104,7 @@ async fn power_failure_loses_only_unsynced_data() {
     // ext4 promises to write a file before it replaces another.
     fs::write(scene.backing.join("replaced"), "old").unwrap();
     let mut left = BTreeSet::new();
-    for seed in 0..12 {
+    for seed in 0..24 {
         scene.start_until("written").await;
         let loss = scene.fail_power(seed).await;
         for name in ["saved", "dsync", "replaced"] {
@@ -174,8 +175,8 @@ const RENAMES: &str = "
     if [ -e saved ]; then echo again; sleep 3600; fi
     echo old > moved; echo old > saved; echo one > gone; echo one > removed; echo long > cut; echo long > shortened
     mkdir directory; echo inside > directory/file; sync moved saved gone removed cut shortened directory/file .
-    rm removed; truncate -s 2 shortened; echo new > new; sync new; mv new saved; sync -d .
-    echo new > next; sync next; truncate -s 2 cut; mv next moved; rm gone; mv directory elsewhere; echo x > created; mkdir made
+    rm removed; truncate -s 2 shortened; echo new > new; sync shortened new; mv new saved; sync -d .
+    echo new > next; sync next; truncate -s 0 cut; mv next moved; rm gone; mv directory elsewhere; echo x > created; mkdir made
     echo changed; sleep 3600
 ";
 
@@ -190,37 +191,36 @@ fn names(scene: &Scene) -> BTreeMap<String, String> {
 const CHANGES: u64 = 6;
 
 #[tokio::test]
-async fn unsynced_names_are_lost_in_strict_mode() {
-    let mut lost = BTreeSet::new();
-    for seed in 0..16 {
-        let Some(scene) = Scene::with_shell(Promises::Strict, RENAMES).await else { return };
-        scene.start_until("changed").await;
-        let loss = scene.fail_power(seed).await;
-        let names = names(&scene);
-        assert_eq!([&names["saved"], &names["shortened"]], ["new\n", "lo"], "seed {seed}");
-        if loss.names == CHANGES {
-            // The name `next` was saved by the fsync of its file.
-            expect![[r#"{"cut": "long\n", "directory": "a directory", "gone": "one\n", "moved": "old\n", "next": "new\n", "saved": "new\n", "shortened": "lo"}"#]]
-                .assert_eq(&format!("{names:?}"));
+async fn unsynced_names_are_lost() {
+    for &promises in Promises::VARIANTS {
+        let mut lost = BTreeSet::new();
+        for seed in 0..12 {
+            let Some(scene) = Scene::with_shell(promises, RENAMES).await else { return };
+            scene.start_until("changed").await;
+            let loss = scene.fail_power(seed).await;
+            let names = names(&scene);
+
+            assert_eq!([&names["saved"], &names["shortened"]], ["new\n", "lo"], "{promises}, seed {seed}");
+            if loss.names == CHANGES {
+                // The name `next` was saved by the fsync of its file.
+                expect![[r#"{"cut": "long\n", "directory": "a directory", "gone": "one\n", "moved": "old\n", "next": "new\n", "saved": "new\n", "shortened": "lo"}"#]]
+                    .assert_eq(&format!("{names:?}"));
+            }
+            lost.insert(loss.names);
+            scene.start_until("again").await;
         }
-        assert_eq!(loss.names == 0, names.contains_key("made"), "seed {seed}: the last change is lost first");
-        lost.insert(loss.names);
-        scene.start_until("again").await;
+        assert!(lost.contains(&CHANGES) && lost.len() > 2, "any number of changes is lost: {lost:?}");
     }
-    assert!(lost.contains(&CHANGES) && lost.len() > 2, "any number of changes is lost: {lost:?}");
 }
 
+/// The shell closes a copy of the descriptor before it writes.
 #[tokio::test]
-async fn names_are_never_lost_in_ordered_mode() {
-    for seed in 0..4 {
-        let Some(scene) = Scene::with_shell(Promises::Ordered, RENAMES).await else { return };
-        scene.start_until("changed").await;
-        assert_eq!(scene.fail_power(seed).await.names, 0);
-        let mut names = names(&scene);
-        assert!(names.remove("created").is_some(), "its content was not saved");
-        expect![[r#"{"cut": "lo", "elsewhere": "a directory", "made": "a directory", "moved": "new\n", "saved": "new\n", "shortened": "lo"}"#]]
-            .assert_eq(&format!("{names:?}"));
-    }
+async fn file_that_a_shell_has_rewritten_is_saved_with_the_next_commit() {
+    let script = "echo old > file; sync file; echo new > file; sync .; echo changed; sleep 3600";
+    let Some(scene) = Scene::with_shell(Promises::Ordered, script).await else { return };
+    scene.start_until("changed").await;
+    assert!(scene.fail_power(1).await.to_string().contains("no unsaved data"));
+    assert_eq!(scene.read("file"), "new\n");
 }
 
 #[tokio::test]
@@ -265,7 +265,7 @@ const HELPED: &str = "[ -e saved ] || { echo saved > saved; sync saved; echo at 
 async fn disk_that_the_helper_mounted_loses_power_and_is_unmounted_at_the_end() {
     let Some(scene) = with_helper().await else { return };
     let loss = scene.fail_power(1).await;
-    assert_eq!(loss.pages + loss.kept, 1, "{loss}");
+    assert!(loss.pages + loss.kept + loss.names > 0, "{loss}");
     scene.start_until("ready").await;
     scene.host.processes.shutdown().await.unwrap();
     assert!(!is_mounted("self", &scene.mount_point));

@@ -1,7 +1,8 @@
 //! What takes longer than continuous integration may: the tests without mutants, without privileges and on an unprepared
 //! machine, the whole matrix of the zoo, the tests of the load generator, a million random histories for each comparison of a
-//! checker with an oracle, larger scopes of the model checker, all acceptance runs, all systems, runs of servers without a bug,
-//! documented bugs of released servers, a campaign on Slurm, every scenario, and then pairs of a workload and a fault on our Raft
+//! checker with an oracle, the simulated disks beside real file systems, larger scopes of the model checker, all acceptance runs,
+//! all systems, runs of servers without a bug, documented bugs of released servers,
+//! a campaign on Slurm, every scenario, and then pairs of a workload and a fault on our Raft
 //! server until the time is used up. The seed draws their order, and is the day unless it is given, so every night has other pairs.
 
 use std::path::Path;
@@ -44,6 +45,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     })?;
     step("load generator of the benchmarks", bench::node::test_generator)?;
     step("checkers and oracles", || compare_checkers(root, seed))?;
+    step("simulated disks and real file systems", || compare_disks(root, seed))?;
     step("larger scopes of the model checker", || {
         cargo::run("test --workspace --release --test model -- --ignored")
     })?;
@@ -94,6 +96,19 @@ fn compare_checkers(root: &Path, seed: u64) -> anyhow::Result<()> {
             "a checker and its oracle disagree; `PROPTEST_RNG_SEED={seed} SHAKEDOWN_CASES={HISTORIES} cargo test --release -p \
              checker --lib -- {}` repeats it",
             COMPARISONS.join(" ")
+        );
+    }
+    Ok(())
+}
+
+fn compare_disks(root: &Path, seed: u64) -> anyhow::Result<()> {
+    for test in crate::cargo::programs("nemesis", "test --package nemesis --lib --no-run")? {
+        let mut command = Command::new(test);
+        command.args(["--ignored", "kernel"]).current_dir(root.join("nemesis"));
+        ensure!(
+            command.env("PROPTEST_RNG_SEED", seed.to_string()).status()?.success(),
+            "a simulated disk and the kernel disagree; `PROPTEST_RNG_SEED={seed} cargo test --release -p nemesis --lib -- \
+             --ignored kernel` repeats it"
         );
     }
     Ok(())

@@ -69,7 +69,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(..=90))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) situations: Option<u32>,
-    /// What survives a power failure besides fsynced data: `ordered` (file names and replaced files, as with ext4) or `strict`
+    /// What survives a power failure besides fsynced data: `ordered` (all earlier changes of names, as with ext4) or `strict`
     /// (nothing) [default: ordered]
     #[arg(long, value_name = "GUARANTEES")]
     pub(crate) disk: Option<Named<Promises>>,

@@ -191,7 +191,7 @@ impl Plan {
         match self.options.disk.as_deref() {
             _ if !self.has_faults(|kind| kind == Kind::Power) => Crash::Kill,
             Some(Promises::Strict) => Crash::StrictSomeNames,
-            _ => Crash::Scattered,
+            _ => Crash::SomeNames,
         }
     }
 
@@ -226,8 +226,8 @@ mod tests {
         for (keys, options, expected) in [
             ("", "", Some(Crash::Kill)),
             ("", "--nemesis=power --disk=strict", Some(Crash::StrictSomeNames)),
-            (setting, "--setting=s", Some(Crash::Scattered)),
-            ("faults = ['pause', 'power@acked']", "", Some(Crash::Scattered)),
+            (setting, "--setting=s", Some(Crash::SomeNames)),
+            ("faults = ['pause', 'power@acked']", "", Some(Crash::SomeNames)),
             ("faults = ['kill', 'power']", "--nemesis=kill", Some(Crash::Kill)),
             ("faults = ['pause']", "", None),
             ("faults = ['kill n2']", "--nodes=3", None),

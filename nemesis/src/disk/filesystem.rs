@@ -9,21 +9,21 @@
 //! nothing; `fuser` does not pass on `O_TMPFILE`; the backing directory must be on one file system.
 
 mod metadata;
+mod names;
 mod requests;
 mod sync_threads;
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Instant;
 
 use fuser::{FileAttr, INodeNo};
 use parking_lot::Mutex;
-use rustix::fs::{AtFlags, DirEntry, FallocateFlags, Mode, OFlags, RenameFlags};
+use rustix::fs::{AtFlags, DirEntry, FallocateFlags, FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 pub(super) use self::metadata::{Attributes, NewEntry, Owner};
@@ -31,7 +31,7 @@ use self::sync_threads::SyncThreads;
 use super::failure::{Failures, Operation, PROBE_FILE, Subject};
 use super::image;
 use super::inodes::{Inode, Inodes};
-use super::journal::{Journal, Mark, Place};
+use super::journal::{Change, Mark, Place};
 use super::recording::DiskLog;
 use super::usage::Access;
 
@@ -68,10 +68,10 @@ impl DiskFilesystem {
     }
 
     pub(super) fn place(&self, parent: INodeNo, name: &OsStr) -> io::Result<Place> {
-        Ok(Place { directory: self.inodes.get(parent.0)?, name: name.to_owned() })
+        Ok(Place { parent: parent.0, directory: self.inodes.get(parent.0)?, name: name.to_owned() })
     }
 
-    fn look_up(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
+    pub(super) fn look_up(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
         let stat = self.inodes.look_up(&*self.inodes.get(parent.0)?, name)?;
         Ok(self.inodes.attributes(stat.st_ino, &stat))
     }
@@ -106,9 +106,11 @@ impl DiskFilesystem {
 
         self.inodes.usage.names_changed();
         self.inodes.record(made.ino.0, &inode, Access::Write);
-        if let Some(journal) = &self.inodes.journal {
-            journal.named(self.place(parent, name)?, is_new)?;
-        }
+        self.inodes.journal.add([Change::Named {
+            place: self.place(parent, name)?,
+            inode: made.ino.0,
+            is_new,
+        }]);
         // Another name creates no file, so triggers do not see it.
         if is_new {
             self.failures.renames();
@@ -116,27 +118,26 @@ impl DiskFilesystem {
         Ok(made)
     }
 
-    pub(super) fn resize(&self, inode: &Arc<Inode>, length: u64) -> io::Result<()> {
-        let file = inode.file()?;
-        let mut image = inode.image();
-        let size = file.metadata()?.len();
+    pub(super) fn resize(&self, inode: &Inode, length: u64) -> io::Result<()> {
+        let size = inode.file()?.metadata()?.len();
         if length > size && self.failures.is_full() {
             return Err(Errno::NOSPC.into());
         }
-        match &self.inodes.journal {
-            Some(journal) if length < size => {
-                let truncation = image.truncated(file, size, length)?;
-                journal.truncated(inode, truncation)?;
-            }
-            Some(_) => image.grown(size),
-            None if length < size => image.shrunk(length),
-            None => image.extended(length),
-        }
-        file.set_len(length)?;
-        drop(image);
+
+        self.change_size(inode, size, length)?;
         if length < size {
             self.failures.renames();
         }
+        Ok(())
+    }
+
+    fn change_size(&self, inode: &Inode, size: u64, length: u64) -> io::Result<()> {
+        let number = inode.stat()?.st_ino;
+        let resize = inode.image().resize(inode.file()?, size, length)?;
+
+        let change =
+            resize.map(|resize| Change::Resized { inode: number, image: inode.shared_image(), resize });
+        self.inodes.journal.add(change);
         Ok(())
     }
 
@@ -153,6 +154,7 @@ impl DiskFilesystem {
         let subject = Subject { number: number.0, path: &path };
         self.inodes.record(number.0, &inode, if may_be_short { Access::Write } else { Access::WriteBack });
         let file = inode.file()?;
+        let now = self.inodes.journal.now();
         let mut image = inode.image();
         let size = file.metadata()?.len();
         if self.failures.fails(Operation::Write, &subject) {
@@ -172,7 +174,7 @@ impl DiskFilesystem {
         if may_be_short {
             data = &data[..self.failures.shortened(data.len(), &subject)];
         }
-        image.before_change(file, size, offset, data.len() as u64)?;
+        image.before_change(file, size, offset..offset + data.len() as u64, now)?;
         file.write_all_at(data, offset)?;
         self.failures.written(number.0);
         Ok(data.len())
@@ -185,87 +187,35 @@ impl DiskFilesystem {
         if self.failures.is_full() && !flags.contains(FallocateFlags::PUNCH_HOLE) {
             return Err(Errno::NOSPC.into());
         }
+
         let file = inode.file()?;
-        let mut image = inode.image();
         let size = file.metadata()?.len();
+        let end = offset.saturating_add(length);
+        let now = self.inodes.journal.now();
         if flags.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE) && offset < size {
-            image.before_change(file, size, offset, length.min(size - offset))?;
+            inode.image().before_change(file, size, offset..end.min(size), now)?;
         }
-        if self.inodes.journal.is_some() {
-            image.grown(size);
-        }
+
         rustix::fs::fallocate(file, flags, offset, length)?;
-        if self.inodes.journal.is_none() {
-            image.extended(file.metadata()?.len());
+        if !flags.contains(FallocateFlags::PUNCH_HOLE) {
+            inode.image().preallocated(offset..end);
+        }
+        if end > size && !flags.contains(FallocateFlags::KEEP_SIZE) {
+            self.change_size(inode, size, end)?;
         }
         Ok(())
     }
 
-    /// Opens the inode of a name that is about to change: a closed one would not be found afterwards.
-    fn keep_open(&self, place: &Place) -> io::Result<Option<Arc<Inode>>> {
-        place.stat().map_or(Ok(None), |stat| self.inodes.existing(stat.st_ino))
-    }
+    /// The last descriptor of an open file was closed.
+    pub(super) fn close(&self, number: INodeNo) -> io::Result<()> {
+        let inode = self.inodes.get(number.0)?;
+        let was_emptied = inode.image().take_emptied();
 
-    pub(super) fn remove(&self, parent: INodeNo, name: &OsStr, flags: AtFlags) -> io::Result<()> {
-        let _removed = self.keep_open(&self.place(parent, name)?)?;
-        match &self.inodes.journal {
-            Some(journal) => journal.remove(self.place(parent, name)?, flags)?,
-            None => self.place(parent, name)?.unlink(flags)?,
-        }
-        self.inodes.usage.name_dropped(name);
-        self.failures.renames();
-        Ok(())
-    }
-
-    pub(super) fn rename_file(&self, from: Place, to: Place, flags: RenameFlags) -> io::Result<()> {
-        let moved = [self.keep_open(&from)?, self.keep_open(&to)?];
-        let old_name = from.name.clone();
-        if let Some(journal) = &self.inodes.journal {
-            journal.rename(from, to, flags)?;
-        } else {
-            let replaces = to.stat().is_ok();
-            from.rename(&to, flags)?;
-            // ext4 writes a file before the file replaces another.
-            if replaces && let Ok(inode) = to.stat().and_then(|stat| self.inodes.get(stat.st_ino)) {
-                inode.image().settle();
-            }
-        }
-
-        self.inodes.usage.names_changed();
-        self.inodes.usage.name_dropped(&old_name);
-        for inode in moved.iter().flatten() {
-            let stat = inode.stat()?;
-            self.inodes.record(stat.st_ino, inode, Access::Write);
-            inode.image().renamed();
-            if rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir()
-                && let Some(path) = self.inodes.path(inode)
-            {
-                self.inodes.relocate(&path)?;
-                self.seal_files_in(&path);
-            }
-        }
-        self.failures.renames();
-        Ok(())
-    }
-
-    /// Some servers complete a snapshot by renaming its directory.
-    fn seal_files_in(&self, directory: &Path) {
-        // The rename has succeeded, so a file that cannot be reached is only spared.
-        let entries =
-            std::fs::read_dir(self.inodes.directory.join(directory)).into_iter().flatten().flatten();
-        for file in entries.filter_map(|entry| self.inodes.get(entry.metadata().ok()?.ino()).ok()) {
-            file.image().renamed();
-        }
-    }
-
-    pub(super) fn close(&self, number: INodeNo) {
         // Killed processes close their files too, but then nothing is written.
-        if let Ok(inode) = self.inodes.get(number.0)
-            && self.failures.has_power()
-            && self.inodes.journal.is_none()
-        {
-            inode.image().closed();
+        if was_emptied && self.failures.has_power() {
+            self.inodes.journal.add(flushed(&inode)?);
         }
+        Ok(())
     }
 
     /// Begins an fsync, which saves what was changed until now.
@@ -273,9 +223,19 @@ impl DiskFilesystem {
         let inode = self.inodes.get(number.0)?;
         self.inodes.record(number.0, &inode, Access::Sync);
 
+        let journal = &self.inodes.journal;
+        let now = journal.now();
+        let stat = inode.stat()?;
+        let written = match FileType::from_raw_mode(stat.st_mode) {
+            FileType::RegularFile => inode.image().metadata_written(size_of_file(&stat), data_only, now),
+            // For a directory ext4 always commits.
+            _ => Some(now),
+        };
+
+        let until = journal.begin_sync(number.0, data_only, written);
         let layers = inode.image().begin_sync();
-        let mark = self.inodes.journal.as_ref().map(Journal::mark);
-        Ok(PendingSync { inode, layers, mark, data_only })
+        inode.image().has_synced = true;
+        Ok(PendingSync { number: number.0, inode, layers, until, data_only })
     }
 
     /// The same with its simulated duration and faults; the returned function waits for its end.
@@ -310,30 +270,37 @@ impl DiskFilesystem {
     }
 }
 
+/// Programs replace files by a rename, or by a truncation to zero, and forget the fsync. So ext4 begins to write such a file
+/// at the rename or when it is closed (`auto_da_alloc`).
+fn flushed(inode: &Inode) -> io::Result<Option<Change>> {
+    let stat = inode.stat()?;
+    let flush = inode.image().flush(size_of_file(&stat));
+    Ok(flush.map(|flush| Change::Flushed { inode: stat.st_ino, image: inode.shared_image(), flush }))
+}
+
+fn size_of_file(stat: &Stat) -> u64 {
+    u64::try_from(stat.st_size).unwrap_or_default()
+}
+
 /// An fsync that has begun.
 pub(super) struct PendingSync {
+    number: u64,
     inode: Arc<Inode>,
     layers: image::Sync,
-    mark: Option<Mark>,
+    until: Mark,
     data_only: bool,
 }
 
 impl PendingSync {
     /// Fails with `EIO` unless it goes `well`.
     pub(super) fn end(self, inodes: &Inodes, well: bool) -> io::Result<()> {
-        let stat = self.inode.stat()?;
-        self.inode.image().end_sync(self.layers, well, u64::try_from(stat.st_size).unwrap_or_default());
-        if !well {
-            return Err(Errno::IO.into());
+        if well {
+            inodes.journal.end_sync(self.number, self.data_only, self.until);
         }
 
-        if let (Some(journal), Some(mark)) = (&inodes.journal, self.mark) {
-            // Only now a removed file has lost its last name, in the trash directory.
-            for number in journal.save(stat.st_ino, mark, self.data_only) {
-                inodes.forget(number, 0);
-            }
-        }
-        Ok(())
+        let size = size_of_file(&self.inode.stat()?);
+        self.inode.image().end_sync(self.layers, well, size);
+        if well { Ok(()) } else { Err(Errno::IO.into()) }
     }
 }
 

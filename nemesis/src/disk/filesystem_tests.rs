@@ -2,22 +2,29 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::time::Duration;
+
+use rustix::fs::RenameFlags;
 
 use super::*;
 use crate::disk::inodes::ROOT;
-use crate::disk::{Corruption, Failure, Files, Form, Pace, cut_files};
+use crate::disk::{Corruption, Failure, Files, Form, Pace, Promises, cut_files, cut_journal};
 use crate::links::FaultId;
 use crate::rng::SeededRng;
 
-/// A strict disk with some saved files, each of which contains its path.
 fn disk() -> (tempfile::TempDir, DiskFilesystem) {
+    disk_with(Promises::Strict)
+}
+
+/// A disk with some saved files, each of which contains its path.
+fn disk_with(promises: Promises) -> (tempfile::TempDir, DiskFilesystem) {
     let directory = tempfile::tempdir().unwrap();
-    let [backing, trash] = ["disk", "trash"].map(|name| directory.path().join(name));
+    let backing = directory.path().join("disk");
     for path in ["a/old", "b/new", "c/other"] {
         fs::create_dir_all(backing.join(&path[..1])).unwrap();
         fs::write(backing.join(path), path).unwrap();
     }
-    let mut inodes = Inodes::open(&backing, Some(&trash)).unwrap();
+    let mut inodes = Inodes::open(&backing, promises).unwrap();
     // Every test also shows that closing idle inodes changes nothing.
     inodes.open_limit = 0;
     (directory, DiskFilesystem::new(Arc::new(inodes), Arc::default()))
@@ -45,13 +52,13 @@ impl DiskFilesystem {
 #[test]
 fn change_is_saved_by_a_later_fsync_of_what_it_concerns() {
     type Change = fn(&DiskFilesystem) -> io::Result<()>;
-    let rename: Change = |disk| disk.rename_file(disk.at("a/old"), disk.at("b/new"), RenameFlags::empty());
+    let rename: Change = |disk| disk.rename_file(disk.at("a/old"), disk.at("a/moved"), RenameFlags::empty());
     let exchange: Change = |disk| disk.rename_file(disk.at("a/old"), disk.at("b/new"), RenameFlags::EXCHANGE);
     let remove: Change = |disk| disk.remove(disk.number("a"), "old".as_ref(), AtFlags::empty());
     let truncate: Change = |disk| disk.resize(&disk.inode("a/old"), 1);
     let paths = ["a", "a/old", "b", "b/new", "c", "c/other"];
     for (change, after, concerned, is_data) in [
-        (rename, ["", "a/old"], &paths[..4], false),
+        (rename, ["", "b/new"], &paths[..2], false),
         (exchange, ["b/new", "a/old"], &paths[..4], false),
         (remove, ["", "b/new"], &paths[..2], false),
         (truncate, ["a", "b/new"], &paths[1..2], true),
@@ -59,11 +66,11 @@ fn change_is_saved_by_a_later_fsync_of_what_it_concerns() {
         for (call, saves) in [("fsync", true), ("fdatasync", is_data), ("earlier fsync", false)] {
             for path in paths {
                 let (_directory, disk) = disk();
-                let journal = disk.inodes.journal.as_ref().unwrap();
-                let (synced, earlier) = (disk.number(path), journal.mark());
+                let synced = disk.number(path);
+                let begin = || disk.begin_sync(synced, call == "fdatasync").unwrap();
+                let earlier = (call == "earlier fsync").then(begin);
                 change(&disk).unwrap();
-                let mark = if call == "earlier fsync" { earlier } else { journal.mark() };
-                journal.save(synced.0, mark, call == "fdatasync");
+                earlier.unwrap_or_else(begin).end(&disk.inodes, true).unwrap();
                 cut_files(&disk.inodes, None).unwrap();
                 let expected = if saves && concerned.contains(&path) { after } else { ["a/old", "b/new"] };
                 assert_eq!([disk.text("a/old"), disk.text("b/new")], expected, "{call} of {path}");
@@ -138,11 +145,13 @@ fn settled_page_is_corrupted_and_repaired_unless_it_was_written_since() {
         }
         assert!(!corruption.repair(&disk.inodes).unwrap(), "it was written since this mount");
         assert_eq!(stored() == b"saved", form == Form::Read);
-        assert!(corruption.repair(&Inodes::open(&disk.inodes.directory, None).unwrap()).unwrap());
+        assert!(corruption.repair(&Inodes::open(&disk.inodes.directory, Promises::Strict).unwrap()).unwrap());
         assert_eq!(stored(), b"saved");
         corruption.store(&disk.inodes).unwrap();
         disk.resize(&file, 0).unwrap();
-        assert!(!corruption.repair(&Inodes::open(&disk.inodes.directory, None).unwrap()).unwrap());
+        assert!(
+            !corruption.repair(&Inodes::open(&disk.inodes.directory, Promises::Strict).unwrap()).unwrap()
+        );
         assert_eq!(disk.text("a/old"), "", "what the server has cut off does not return");
     }
 }
@@ -193,8 +202,9 @@ fn hole_that_was_not_saved_is_lost_with_the_power() {
 /// Inodes are known by their numbers, which another file system uses too.
 #[test]
 fn mount_below_the_backing_directory_is_refused() {
-    let inodes = Inodes::open("/".as_ref(), None).unwrap();
-    let error = inodes.look_up(&inodes.get(ROOT).unwrap(), "proc".as_ref()).unwrap_err();
+    let (directory, disk) = disk();
+    std::os::unix::fs::symlink("/proc", directory.path().join("disk/mount")).unwrap();
+    let error = disk.look_up(INodeNo(ROOT), "mount/.".as_ref()).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::CrossesDevices);
 }
 
@@ -211,15 +221,45 @@ fn removed_directory_returns_with_its_files() {
 }
 
 #[test]
-fn removed_file_is_closed_when_its_removal_is_saved() {
+fn removed_file_is_closed_and_returns_without_its_unsaved_data() {
     let (_directory, disk) = disk();
     let file = disk.number("a/old");
     disk.write_file(file, 0, b"new", true).unwrap();
     disk.remove(disk.number("a"), "old".as_ref(), AtFlags::empty()).unwrap();
     disk.inodes.forget(file.0, 1);
-    assert!(disk.inodes.get(file.0).is_ok(), "it may return");
-    disk.begin_save(disk.number("a"), false).unwrap()().unwrap();
     assert!(disk.inodes.get(file.0).is_err());
+
+    cut_files(&disk.inodes, None).unwrap();
+    assert_eq!(disk.text("a/old"), "a/old");
+}
+
+#[test]
+fn ordered_disk_commits_a_change_after_five_seconds() {
+    for (promises, seconds, left) in
+        [(Promises::Ordered, 4, "a/old"), (Promises::Ordered, 5, ""), (Promises::Strict, 5, "a/old")]
+    {
+        let (_directory, disk) = disk_with(promises);
+        let begin = Instant::now();
+        disk.inodes.journal.replay_time(begin);
+        disk.remove(disk.number("a"), "old".as_ref(), AtFlags::empty()).unwrap();
+
+        disk.inodes.journal.replay_time(begin + Duration::from_secs(seconds));
+        cut_files(&disk.inodes, None).unwrap();
+        assert_eq!(disk.text("a/old"), left, "{promises} after {seconds} s");
+    }
+}
+
+#[test]
+fn truncation_of_a_huge_sparse_file_is_undone() {
+    let (_directory, disk) = disk_with(Promises::Ordered);
+    let file = disk.inode("a/old");
+    file.file().unwrap().set_len(1 << 40).unwrap();
+
+    disk.resize(&file, 0).unwrap();
+    cut_files(&disk.inodes, None).unwrap();
+    let mut start = [0; 6];
+    file.file().unwrap().read_exact_at(&mut start, 0).unwrap();
+    assert_eq!((file.stat().unwrap().st_size, &start), (1 << 40, b"a/old\0"));
 }
 
 #[test]
@@ -251,7 +291,7 @@ fn closed_file_is_found_after_its_directory_was_moved_and_loses_unsaved_data() {
         assert_eq!(disk.attributes_of(removed).unwrap().nlink, 0);
 
         disk.inode("c/other");
-        disk.inodes.journal.as_ref().unwrap().cut(&mut SeededRng::new(seed)).unwrap();
+        cut_journal(&disk.inodes, Some(&mut SeededRng::new(seed))).unwrap();
         cut_files(&disk.inodes, None).unwrap();
         assert_eq!(disk.text("a/old") + &disk.text("c/moved/old"), "a/old");
     }

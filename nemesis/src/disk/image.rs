@@ -1,9 +1,8 @@
 //! Tracks which contents of a file are on the disk, while its backing file has what processes see.
 //!
-//! Pages that were written since the last fsync are kept as they were before, in *layers*: one for each time between
-//! the starts of two fsyncs, the oldest first. A successful fsync drops the layers that existed at its start. A power
-//! failure gives each page one of the contents that it had since, whole or mixed by sectors, because a kernel writes
-//! dirty pages at any time, with their contents of that moment.
+//! Pages that were written since the last fsync are kept as they were before, in *layers*, the oldest first. A layer ends when an
+//! fsync starts, the file is flushed, or its size is set. A successful fsync drops the layers that existed at its start.
+//! `power_failure` turns the others into what a disk could have.
 //!
 //! A failed fsync leaves its pages unsaved: the kernel treats them as clean, so the next fsync of the same process does
 //! not write them, unless they are written again. Zero pages, and pages after the end, cost no memory.
@@ -12,17 +11,21 @@
 //! apart. So only *settled* pages are ever corrupted: later fsyncs of the same file saved other pages and not these.
 //! A snapshot gets only one fsync. It is *sealed* instead: saved as a whole, renamed, and not written since.
 
+mod power_failure;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use internal::text::count;
+use rustix::fs::{SeekFrom, seek};
+use rustix::io::Errno;
 
-use crate::rng::SeededRng;
+pub use self::power_failure::Loss;
+use super::Promises;
+use super::journal::Mark;
 
 /// The unit in which a kernel writes.
 pub(super) const PAGE_BYTES: u64 = 4096;
@@ -52,6 +55,17 @@ struct Layer {
     pages: BTreeMap<u64, Page>,
     /// Whether the fsync that ended it failed.
     lost: bool,
+    /// Whether it stands for a change of the size that the journal has not saved. Its pages are those that were cut off.
+    is_resize: bool,
+    /// The writes in it that made the file longer.
+    growths: Vec<Growth>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Growth {
+    /// The size before it.
+    from: u64,
+    at: Mark,
 }
 
 /// The parts of a file that a power failure can lose.
@@ -62,6 +76,13 @@ pub(super) struct Image {
     number: u64,
     /// The file was truncated to zero and not closed since.
     emptied: bool,
+    /// The number of the first layer after the last flush.
+    unflushed: u64,
+    /// The pages that got their blocks from `fallocate`.
+    preallocated: Range<u64>,
+    written_at: Option<Mark>,
+    /// Whether it has had an fsync since the disk was mounted.
+    pub(super) has_synced: bool,
     /// The value of `saves` when the file was last renamed without unsaved data.
     sealed_at: Option<u64>,
     /// The number of fsyncs that saved something since the disk was mounted.
@@ -72,9 +93,9 @@ pub(super) struct Image {
     before: BTreeMap<u64, Page>,
 }
 
-/// The layer that starts with a truncation, and the new length.
+/// The layer that stands for a change of the size, and the new length.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Truncation {
+pub(super) struct Resize {
     number: u64,
     length: u64,
 }
@@ -83,64 +104,44 @@ pub(super) struct Truncation {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sync(u64);
 
-/// The losses of a power failure, and what survived by chance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::AddAssign)]
-pub struct Loss {
-    /// Changed files.
-    pub files: u64,
-    /// Pages that lost their last write.
-    pub pages: u64,
-    /// Pages that were not saved by an fsync and survived.
-    pub kept: u64,
-    /// The lost length of files.
-    pub bytes: u64,
-    /// Files that have kept a part of their unsaved data.
-    pub torn: u64,
-    /// Undone changes of names, and undone truncations.
-    pub names: u64,
-}
-
-impl Loss {
-    pub fn is_none(&self) -> bool {
-        self.pages + self.bytes + self.names == 0
-    }
-}
-
-impl fmt::Display for Loss {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { files, pages, kept, bytes, names, .. } = self;
-        if self.is_none() && *kept == 0 {
-            return f.write_str("there was no unsaved data");
-        }
-        let lost = count(*pages as usize, "unsaved page");
-        write!(f, "{lost} of {} lost and {kept} kept", count(*files as usize, "file"))?;
-        if *bytes > 0 {
-            write!(f, ", {bytes} bytes shorter")?;
-        }
-        if *names > 0 {
-            write!(f, ", {names} changes of names and lengths were undone")?;
-        }
-        Ok(())
-    }
-}
-
-/// How far the kernel had written the pages of a file at the power failure.
+/// The layers that the kernel has begun to write, and the size of the file then.
 #[derive(Debug, Clone, Copy)]
-enum Progress {
-    /// No page was written.
-    Nothing,
-    /// The pages before this one were written, and this one partly.
-    UpTo(u64),
-    /// The sectors before this offset were written.
-    Before(u64),
-    /// Every page can have any state.
-    Scattered,
-}
+pub(super) struct Flush(Sync, u64);
 
 impl Image {
     /// Whether a power failure would leave the file unchanged.
     pub(super) fn is_clean(&self) -> bool {
         self.layers.is_empty()
+    }
+
+    /// Whether a power failure that keeps the journal can lose a write.
+    pub(super) fn has_unflushed_writes(&self) -> bool {
+        self.unflushed_layers().next().is_some()
+    }
+
+    /// Whether one of these writes has made the file longer.
+    pub(super) fn has_unflushed_growth(&self) -> bool {
+        self.unflushed_layers().any(|layer| !layer.growths.is_empty())
+    }
+
+    fn unflushed_layers(&self) -> impl Iterator<Item = &Layer> {
+        self.layers.iter().filter(|layer| layer.number >= self.unflushed && !layer.is_resize)
+    }
+
+    /// The pages for which ext4 has to change the map of blocks. Zeros are taken for a hole.
+    fn new_pages(&self, size: u64) -> impl Iterator<Item = u64> {
+        let pages =
+            self.unflushed_layers().flat_map(move |layer| layer.pages.range(..size.div_ceil(PAGE_BYTES)));
+        pages.filter(|(_, before)| **before == Page::Zero).map(|(page, _)| *page)
+    }
+
+    /// When the writes that an fsync saves have last changed the metadata of the file. An `fdatasync` ignores its times.
+    pub(super) fn metadata_written(&self, size: u64, data_only: bool, now: Mark) -> Option<Mark> {
+        if self.new_pages(size).next().is_some() {
+            return Some(now);
+        }
+        let last_growth = || self.layers.iter().rev().find_map(|layer| Some(layer.growths.last()?.at));
+        if data_only { last_growth() } else { self.written_at }
     }
 
     /// Whether the backing file has all information.
@@ -181,17 +182,21 @@ impl Image {
         self.layers.iter().any(|layer| layer.pages.contains_key(&page))
     }
 
-    /// Must be called before `length` bytes at `offset` change, with the current size of the file.
+    /// Must be called before some bytes change, with the current size of the file.
     pub(super) fn before_change(
         &mut self,
         file: &File,
         size: u64,
-        offset: u64,
-        length: u64,
+        bytes: Range<u64>,
+        now: Mark,
     ) -> io::Result<()> {
+        self.written_at = Some(now);
         let layer = self.present_layer(size);
-        let end = offset.saturating_add(length).div_ceil(PAGE_BYTES);
-        for page in offset / PAGE_BYTES..end {
+        if bytes.end > size {
+            layer.growths.push(Growth { from: size, at: now });
+        }
+
+        for page in pages_of(bytes) {
             if let Entry::Vacant(first) = layer.pages.entry(page) {
                 first.insert(Page::read(file, size, page)?);
             }
@@ -199,60 +204,67 @@ impl Image {
         Ok(())
     }
 
-    /// Must be called before a truncation to `length` that is saved at once, as on ext4.
-    pub(super) fn shrunk(&mut self, length: u64) {
+    /// Changes the size of the file to `length`. Returns what the journal has to save, if anything.
+    pub(super) fn resize(&mut self, file: &File, size: u64, length: u64) -> io::Result<Option<Resize>> {
+        let pages = pages_with_data(file, length..size)?;
+        file.set_len(length)?;
         self.emptied |= length == 0;
-        self.layers.iter_mut().for_each(|layer| _ = layer.shrink(length));
+        if length == size && !self.has_unflushed_growth() {
+            return Ok(None);
+        }
+
+        let number = self.number + 1;
+        self.number = number + 1;
+        self.layers.push(Layer { pages, is_resize: true, ..Layer::new(number, size) });
+        self.preallocated.end = self.preallocated.end.min(length.div_ceil(PAGE_BYTES));
         self.forget_from(length / PAGE_BYTES);
+        Ok(Some(Resize { number, length }))
     }
 
-    /// Must be called after an extension without a write that is saved at once, as on ext4.
-    pub(super) fn extended(&mut self, length: u64) {
-        self.layers.iter_mut().for_each(|layer| layer.size = layer.size.max(length));
-    }
-
-    /// Must be called before a truncation to `length` that only an fsync saves. The truncation must not lose data that
-    /// an earlier power failure could not lose.
-    pub(super) fn truncated(&mut self, file: &File, size: u64, length: u64) -> io::Result<Truncation> {
-        self.number += 1;
-        self.before_change(file, size, length, size - length)?;
-        self.forget_from(length / PAGE_BYTES);
-        Ok(Truncation { number: self.number, length })
-    }
-
-    /// Must be called before an extension without a write that only an fsync saves.
-    pub(super) fn grown(&mut self, size: u64) {
-        self.present_layer(size);
-    }
-
-    pub(super) fn keep_truncation(&mut self, truncation: Truncation) {
-        let Truncation { number, length } = truncation;
-        for layer in self.layers.iter_mut().filter(|layer| layer.number <= number) {
-            let beyond = layer.shrink(length);
-            if layer.number == number {
-                // Everything that was written there since replaced zeros.
-                layer.pages.extend(beyond.into_keys().map(|page| (page, Page::Zero)));
+    /// The journal has saved the size. Unsaved pages before it stay unsaved, so they may be left as zeros.
+    ///
+    /// ext4 also writes the zeros after a new end within a page. XFS does not, so old bytes return if the file grows again.
+    pub(super) fn keep_resize(&mut self, Resize { number, length }: Resize, promises: Promises) {
+        self.layers.retain_mut(|layer| {
+            if layer.number > number {
+                return true;
             }
-        }
-    }
 
-    /// The truncation was lost, with everything that was written since.
-    pub(super) fn undo_truncation(&mut self, file: &File, truncation: Truncation) -> io::Result<()> {
-        let since = self.layers.partition_point(|layer| layer.number < truncation.number);
-        for layer in self.layers.drain(since..).rev() {
-            for (page, before) in &layer.pages {
-                file.write_all_at(&before.bytes(), page * PAGE_BYTES)?;
+            match promises {
+                Promises::Ordered if layer.is_resize => layer.pages.clear(),
+                Promises::Ordered => layer.cut_off(length),
+                Promises::Strict => _ = layer.pages.split_off(&length.div_ceil(PAGE_BYTES)),
             }
-            file.set_len(layer.size)?;
-        }
-        Ok(())
+            layer.size = length;
+            layer.is_resize = false;
+            layer.growths.clear();
+            !layer.pages.is_empty()
+        });
     }
 
-    /// The file was closed. ext4 writes a truncated file when it is closed, for programs that replace files like this.
-    pub(super) fn closed(&mut self) {
-        if std::mem::take(&mut self.emptied) {
-            self.settle();
-        }
+    pub(super) fn preallocated(&mut self, bytes: Range<u64>) {
+        let new = pages_of(bytes);
+        let old = if self.preallocated.is_empty() { &new } else { &self.preallocated };
+        self.preallocated = old.start.min(new.start)..old.end.max(new.end);
+    }
+
+    /// Whether the file was truncated to zero since this was last asked.
+    pub(super) fn take_emptied(&mut self) -> bool {
+        std::mem::take(&mut self.emptied)
+    }
+
+    /// Begins to write the file. ext4 does so only if a page has no block yet (`ext4_alloc_da_blocks`).
+    pub(super) fn flush(&mut self, size: u64) -> Option<Flush> {
+        let needs_blocks = self.new_pages(size).any(|page| !self.preallocated.contains(&page));
+        let layers = self.begin_sync();
+        needs_blocks.then(|| {
+            self.unflushed = layers.0;
+            Flush(layers, size)
+        })
+    }
+
+    pub(super) fn keep_flush(&mut self, Flush(layers, size): Flush) {
+        self.end_sync(layers, true, size);
     }
 
     /// Everything was saved.
@@ -287,6 +299,7 @@ impl Image {
             if layer.lost {
                 layer.pages.retain(|page, _| !written.contains(page));
                 layer.size = size;
+                layer.growths.clear();
             } else {
                 written.extend(layer.pages.keys().copied());
             }
@@ -296,27 +309,11 @@ impl Image {
         self.layers.splice(..0, lost.into_iter().filter(|layer| !layer.pages.is_empty()));
     }
 
-    /// Applies a power failure: gives the backing file one of its possible contents, or that of the last fsync without a
-    /// generator.
-    pub(super) fn cut(&mut self, file: &File, rng: Option<&mut SeededRng>) -> io::Result<Loss> {
-        match rng.filter(|_| !self.is_clean()) {
-            Some(rng) => self.cut_at(file, Progress::draw(&self.unsaved_pages(0..u64::MAX), rng), rng),
-            None => self.cut_at(file, Progress::Nothing, &mut SeededRng::default()),
-        }
-    }
-
-    /// Applies a power failure that keeps the first changed sectors, but not all of them.
-    pub(super) fn tear(&mut self, file: &File, rng: &mut SeededRng) -> io::Result<Loss> {
-        let changed = self.changed_sectors(file, 0..u64::MAX)?;
-        let first_lost = rng.pick(changed.get(1..).unwrap_or_default());
-        self.cut_at(file, first_lost.copied().map_or(Progress::Nothing, Progress::Before), rng)
-    }
-
     /// The offsets of the sectors that differ from what is saved, in the pages of these bytes.
     pub(super) fn changed_sectors(&self, file: &File, bytes: Range<u64>) -> io::Result<Vec<u64>> {
         let size = file.metadata()?.len();
         let mut changed = Vec::new();
-        for page in self.unsaved_pages(bytes.start / PAGE_BYTES..bytes.end.div_ceil(PAGE_BYTES)) {
+        for page in self.unsaved_pages(pages_of(bytes)) {
             let oldest = self.layers.iter().find_map(|layer| layer.pages.get(&page));
             let saved = oldest.expect("invariant: a layer has the page").bytes();
             let present = Page::read(file, size, page)?.bytes();
@@ -335,41 +332,6 @@ impl Image {
 
     fn unsaved_pages(&self, among: Range<u64>) -> BTreeSet<u64> {
         self.layers.iter().flat_map(|layer| layer.pages.range(among.clone()).map(|(page, _)| *page)).collect()
-    }
-
-    fn cut_at(&mut self, file: &File, progress: Progress, rng: &mut SeededRng) -> io::Result<Loss> {
-        let pages = self.unsaved_pages(0..u64::MAX);
-        let layers = std::mem::take(&mut self.layers);
-        let Some(oldest) = layers.first() else { return Ok(Loss::default()) };
-        let before = file.metadata()?.len();
-        let mut keeps_some = false;
-        let mut loss = Loss::default();
-        let mut size = oldest.size;
-        for page in pages {
-            let present = Page::read(file, before, page)?;
-            let lost = layers.iter().any(|layer| layer.lost && layer.pages.contains_key(&page));
-            let versions: Vec<&Page> =
-                layers.iter().filter_map(|layer| layer.pages.get(&page)).chain([&present]).collect();
-            if versions.iter().all(|version| **version == present) {
-                continue;
-            }
-            let left = if lost { versions[0].clone() } else { progress.left(page, &versions, rng) };
-            if left != *versions[0] {
-                keeps_some = true;
-                size = size.max(before.min((page + 1) * PAGE_BYTES));
-            }
-            if left == present {
-                loss.kept += 1;
-            } else {
-                loss.pages += 1;
-                file.write_all_at(&left.bytes(), page * PAGE_BYTES)?;
-            }
-        }
-        file.set_len(size)?;
-        loss.bytes = before.saturating_sub(size);
-        loss.files = u64::from(loss.pages > 0 || size != before);
-        loss.torn = u64::from(loss.pages > 0 && keeps_some);
-        Ok(loss)
     }
 
     /// Records the pages of layers as saved, with their previous contents.
@@ -393,21 +355,25 @@ impl Image {
     fn present_layer(&mut self, size: u64) -> &mut Layer {
         let number = self.number;
         if self.layers.last().is_none_or(|layer| layer.number < number || layer.lost) {
-            self.layers.push(Layer { number, size, pages: BTreeMap::new(), lost: false });
+            self.layers.push(Layer::new(number, size));
         }
         self.layers.last_mut().expect("invariant: a layer was pushed if there was none")
     }
 }
 
 impl Layer {
-    /// Sets the maximum size of the file at the start of the layer. Returns the pages after it.
-    fn shrink(&mut self, length: u64) -> BTreeMap<u64, Page> {
-        self.size = self.size.min(length);
-        let beyond = self.pages.split_off(&length.div_ceil(PAGE_BYTES));
-        if let Some(Page::Bytes(bytes)) = self.pages.get_mut(&(length / PAGE_BYTES)) {
+    fn new(number: u64, size: u64) -> Self {
+        Self { number, size, pages: BTreeMap::new(), lost: false, is_resize: false, growths: Vec::new() }
+    }
+
+    /// Forgets the previous contents from an offset on.
+    fn cut_off(&mut self, length: u64) {
+        self.pages.split_off(&length.div_ceil(PAGE_BYTES));
+        if let Some(page) = self.pages.get_mut(&(length / PAGE_BYTES)) {
+            let mut bytes = page.bytes();
             bytes[(length % PAGE_BYTES) as usize..].fill(0);
+            *page = Page::of(bytes);
         }
-        beyond
     }
 }
 
@@ -434,45 +400,29 @@ impl Page {
             Self::Bytes(bytes) => bytes.to_vec(),
         }
     }
-
-    /// The first sectors of one version and the rest of another.
-    fn torn(newer: &Self, older: &Self, sectors: usize) -> Self {
-        let (mut bytes, newer) = (older.bytes(), newer.bytes());
-        let cut = sectors * SECTOR_BYTES;
-        bytes[..cut].copy_from_slice(&newer[..cut]);
-        Self::of(bytes)
-    }
 }
 
-impl Progress {
-    fn draw(pages: &BTreeSet<u64>, rng: &mut SeededRng) -> Self {
-        let any = pages.iter().nth(rng.below(pages.len().max(1)));
-        match (rng.below(3), any) {
-            (0, Some(page)) => Self::UpTo(*page),
-            (1, Some(_)) => Self::Scattered,
-            _ => Self::Nothing,
-        }
-    }
+fn pages_of(bytes: Range<u64>) -> Range<u64> {
+    bytes.start / PAGE_BYTES..bytes.end.div_ceil(PAGE_BYTES)
+}
 
-    /// The contents of a page after a power failure, given its possible versions, the oldest first.
-    fn left(self, page: u64, versions: &[&Page], rng: &mut SeededRng) -> Page {
-        let (oldest, newest) = (versions[0], versions[versions.len() - 1]);
-        let sectors = PAGE_LENGTH / SECTOR_BYTES;
-        match self {
-            Self::UpTo(limit) if page < limit => newest.clone(),
-            Self::UpTo(limit) if page == limit => Page::torn(newest, oldest, rng.below(sectors + 1)),
-            Self::Nothing | Self::UpTo(_) => oldest.clone(),
-            Self::Before(offset) => {
-                let written = offset.saturating_sub(page * PAGE_BYTES).min(PAGE_BYTES);
-                Page::torn(newest, oldest, written as usize / SECTOR_BYTES)
-            }
-            Self::Scattered => {
-                let version = versions[rng.below(versions.len())];
-                let written = if rng.one_in(4) { rng.below(sectors + 1) } else { sectors };
-                Page::torn(version, oldest, written)
-            }
+/// The pages at the end of a file that are not all zeros. Holes cost no time.
+fn pages_with_data(file: &File, end: Range<u64>) -> io::Result<BTreeMap<u64, Page>> {
+    let mut pages = BTreeMap::new();
+    let mut offset = end.start;
+    while offset < end.end {
+        let page = match seek(file, SeekFrom::Data(offset)) {
+            Err(Errno::NXIO) => break,
+            data => data? / PAGE_BYTES,
+        };
+
+        let contents = Page::read(file, end.end, page)?;
+        if contents != Page::Zero {
+            pages.insert(page, contents);
         }
+        offset = (page + 1) * PAGE_BYTES;
     }
+    Ok(pages)
 }
 
 /// Fills a buffer, unless the file ends before. Returns the number of bytes that were read.

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
-use super::{Image, Loss, PAGE_BYTES, SECTOR_BYTES, Sync, Truncation};
+use super::{Image, Loss, PAGE_BYTES, Resize, SECTOR_BYTES, Sync};
+use crate::disk::Promises;
+use crate::disk::journal::Mark;
 use crate::rng::SeededRng;
 
 const PAGE: usize = PAGE_BYTES as usize;
@@ -41,8 +43,8 @@ impl Written {
     }
 
     fn write(&mut self, offset: usize, bytes: &[u8]) {
-        let (size, length) = (self.size(), bytes.len() as u64);
-        self.image.before_change(&self.file, size, offset as u64, length).unwrap();
+        let range = offset as u64..(offset + bytes.len()) as u64;
+        self.image.before_change(&self.file, self.size(), range, Mark::default()).unwrap();
         self.file.write_all_at(bytes, offset as u64).unwrap();
         let mut state = self.present();
         state.resize(state.len().max(offset + bytes.len()), 0);
@@ -50,24 +52,16 @@ impl Written {
         self.states.push(state);
     }
 
+    /// Changes the size, and saves that: every state gets this size, and the truncated part is zero.
     fn resize(&mut self, length: usize) {
-        let shorter = (length as u64) < self.size();
-        self.file.set_len(length as u64).unwrap();
-        // ext4 saves sizes at once: every state gets this size, and the truncated part is zero.
-        if shorter {
-            self.image.shrunk(length as u64);
-            self.states.iter_mut().for_each(|state| state.truncate(length));
-        } else {
-            self.image.extended(length as u64);
+        if let Some(resize) = self.truncate(length as u64) {
+            self.image.keep_resize(resize, Promises::Ordered);
             self.states.iter_mut().for_each(|state| state.resize(length, 0));
         }
     }
 
-    /// Truncates the file in a way that only an fsync saves.
-    fn truncate(&mut self, length: u64) -> Truncation {
-        let truncation = self.image.truncated(&self.file, self.size(), length).unwrap();
-        self.file.set_len(length).unwrap();
-        truncation
+    fn truncate(&mut self, length: u64) -> Option<Resize> {
+        self.image.resize(&self.file, self.size(), length).unwrap()
     }
 
     fn bytes(&self) -> Vec<u8> {
@@ -181,16 +175,6 @@ fn data_of_a_failed_fsync_is_saved_after_an_exit_or_when_it_is_written_again() {
 }
 
 #[test]
-fn file_that_is_emptied_and_closed_is_written() {
-    let mut written = Written::new();
-    written.save(0, b"old");
-    written.resize(0);
-    written.write(0, b"new content");
-    written.image.closed();
-    assert_eq!(written.cut(1), (Loss::default(), b"new content".to_vec()));
-}
-
-#[test]
 fn zero_pages_cost_no_memory() {
     let mut written = Written::new();
     written.resize(64 << 20);
@@ -203,33 +187,31 @@ fn zero_pages_cost_no_memory() {
 
 /// A file of three pages whose second page was written since the last fsync. It was then truncated to a few bytes, and
 /// written again.
-fn truncated() -> (Written, Truncation, Vec<u8>) {
+fn truncated() -> (Written, Resize, Vec<u8>) {
     let mut written = Written::new();
     written.save(0, &vec![1; 3 * PAGE]);
     written.write(PAGE, &vec![2; PAGE]);
     let before = written.bytes();
-    let truncation = written.truncate(100);
+    let truncation = written.truncate(100).unwrap();
     written.write(50, &vec![3; 2 * PAGE]);
     (written, truncation, before)
 }
 
 #[test]
 fn undone_truncation_restores_all_data() {
-    let (mut written, truncation, before) = truncated();
-    written.image.undo_truncation(&written.file, truncation).unwrap();
-    assert_eq!(written.bytes(), before);
-    for seed in 0..20 {
-        let (_, left) = written.cut(seed);
-        assert_eq!(left.len(), before.len());
-        assert!(left.iter().zip(&before).all(|(left, before)| left == before || (*left, *before) == (1, 2)));
-    }
+    let (mut written, _, before) = truncated();
+    written.image.undo_sizes(&written.file, None).unwrap();
+    assert_eq!(written.bytes()[PAGE..], before[PAGE..], "only the first page can be written in place");
+
+    written.image.cut(&written.file, None).unwrap();
+    assert_eq!(written.bytes(), vec![1; 3 * PAGE]);
 }
 
 #[test]
 fn durable_truncation_leaves_no_old_data() {
     for seed in 0..50 {
         let (mut written, truncation, _) = truncated();
-        written.image.keep_truncation(truncation);
+        written.image.keep_resize(truncation, Promises::Ordered);
         let (_, left) = written.cut(seed);
         assert!(left.len() >= 100, "seed {seed}");
         assert_eq!(left[..50], [1; 50], "seed {seed}");

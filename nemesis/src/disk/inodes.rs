@@ -19,6 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{AtFlags, Mode, OFlags, Stat, Timespec};
 use rustix::process::{Resource, getrlimit};
 
+use super::Promises;
 use super::image::Image;
 use super::journal::Journal;
 use super::usage::{Access, Usage};
@@ -30,7 +31,7 @@ const DESCRIPTORS_PER_OPEN_INODE: u64 = 64;
 /// How many inodes are tried to be closed when one is opened. Some are in use, or have no path.
 const CLOSE_ATTEMPTS: usize = 4;
 
-type SharedImage = Arc<Mutex<Image>>;
+pub(super) type SharedImage = Arc<Mutex<Image>>;
 
 /// A file, a directory, or any other inode.
 #[derive(Debug)]
@@ -43,12 +44,12 @@ pub(super) struct Inode {
 }
 
 impl Inode {
-    fn new(handle: OwnedFd) -> Arc<Self> {
-        Arc::new(Self { handle, file: OnceLock::new(), image: Arc::default() })
+    fn new(handle: OwnedFd, image: SharedImage) -> Arc<Self> {
+        Arc::new(Self { handle, file: OnceLock::new(), image })
     }
 
-    pub(super) fn child(&self, name: &OsStr) -> io::Result<Arc<Self>> {
-        self.handle_of(name.as_ref()).map(Self::new)
+    pub(super) fn child(&self, name: &OsStr, image: SharedImage) -> io::Result<Arc<Self>> {
+        Ok(Self::new(self.handle_of(name.as_ref())?, image))
     }
 
     fn handle_of(&self, path: &Path) -> io::Result<OwnedFd> {
@@ -98,6 +99,10 @@ impl Inode {
     pub(super) fn image(&self) -> MutexGuard<'_, Image> {
         self.image.lock()
     }
+
+    pub(super) fn shared_image(&self) -> SharedImage {
+        Arc::clone(&self.image)
+    }
 }
 
 impl AsFd for Inode {
@@ -141,17 +146,20 @@ pub(crate) struct Inodes {
     /// The number of idle inodes that stay open.
     pub(super) open_limit: usize,
     pub(super) usage: Arc<Usage>,
-    /// In strict mode: changes that only an fsync of a directory saves.
-    pub(super) journal: Option<Journal>,
+    pub(super) journal: Journal,
 }
 
 impl Inodes {
-    /// `trash` is the directory for removed files in strict mode.
-    pub(super) fn open(directory: &Path, trash: Option<&Path>) -> io::Result<Self> {
+    /// The directory beside a backing directory that keeps its removed files.
+    pub(super) fn trash_of(directory: &Path) -> PathBuf {
+        directory.with_extension("removed")
+    }
+
+    pub(super) fn open(directory: &Path, promises: Promises) -> io::Result<Self> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let root = Inode::new(rustix::fs::open(directory, flags, Mode::empty())?);
+        let root = Inode::new(rustix::fs::open(directory, flags, Mode::empty())?, SharedImage::default());
         let device = root.stat()?.st_dev;
-        let journal = trash.map(Journal::open).transpose()?;
+        let journal = Journal::open(&Self::trash_of(directory), promises)?;
         let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let open_limit = usize::try_from(descriptors / DESCRIPTORS_PER_OPEN_INODE).unwrap_or(usize::MAX);
         Ok(Self {
@@ -171,8 +179,6 @@ impl Inodes {
             let seconds = u64::try_from(seconds).unwrap_or_default();
             UNIX_EPOCH + Duration::new(seconds, u32::try_from(nanos).unwrap_or_default())
         };
-        // Processes do not see the names in the trash directory.
-        let trashed = self.journal.as_ref().map_or(0, |journal| journal.trashed_links(stat.st_ino));
         FileAttr {
             ino: INodeNo(number),
             size: u64::try_from(stat.st_size).unwrap_or_default(),
@@ -183,14 +189,19 @@ impl Inodes {
             crtime: UNIX_EPOCH,
             kind: kind(rustix::fs::FileType::from_raw_mode(stat.st_mode)),
             perm: u16::try_from(stat.st_mode & 0o7777).unwrap_or_default(),
-            #[allow(clippy::useless_conversion, reason = "the count has 32 bits on arm64")]
-            nlink: u32::try_from(u64::from(stat.st_nlink).saturating_sub(trashed)).unwrap_or(u32::MAX),
+            nlink: u32::try_from(self.links(stat)).unwrap_or(u32::MAX),
             uid: stat.st_uid,
             gid: stat.st_gid,
             rdev: u32::try_from(stat.st_rdev).unwrap_or_default(),
             blksize: u32::try_from(stat.st_blksize).unwrap_or_default(),
             flags: 0,
         }
+    }
+
+    /// The number of names that processes see: those in the trash do not count.
+    #[allow(clippy::useless_conversion, reason = "the count has 32 bits on arm64")]
+    fn links(&self, stat: &Stat) -> u64 {
+        u64::from(stat.st_nlink).saturating_sub(self.journal.trash.links(stat.st_ino))
     }
 
     /// The inode with this number, if the kernel knows it.
@@ -206,7 +217,7 @@ impl Inodes {
             Handle::Closed(path) if self.is_at(number, path) => self.root.handle_of(path)?,
             Handle::Closed(_) => return Err(rustix::io::Errno::STALE.into()),
         };
-        let inode = Arc::new(Inode { handle, file: OnceLock::new(), image: Arc::clone(&known.image) });
+        let inode = Inode::new(handle, Arc::clone(&known.image));
         known.handle = Handle::Open(Arc::clone(&inode));
 
         self.close_idle(&mut table);
@@ -217,7 +228,7 @@ impl Inodes {
     /// The same; `None` if the inode is unknown or was removed.
     pub(super) fn existing(&self, number: u64) -> io::Result<Option<Arc<Inode>>> {
         match self.get(number) {
-            Ok(inode) => Ok((inode.stat()?.st_nlink > 0).then_some(inode)),
+            Ok(inode) => Ok((self.links(&inode.stat()?) > 0).then_some(inode)),
             Err(error) if error.kind() == io::ErrorKind::StaleNetworkFileHandle => Ok(None),
             Err(error) => Err(error),
         }
@@ -264,7 +275,12 @@ impl Inodes {
 
     /// Finds a name in a directory and adds a reference of the kernel.
     pub(super) fn look_up(&self, directory: &Inode, name: &OsStr) -> io::Result<Stat> {
-        let inode = directory.child(name)?;
+        self.find(directory, name, SharedImage::default())
+    }
+
+    /// The same, with the image that the inode gets if it is not known.
+    pub(super) fn find(&self, directory: &Inode, name: &OsStr, image: SharedImage) -> io::Result<Stat> {
+        let inode = directory.child(name, image)?;
         let stat = inode.stat()?;
         if stat.st_dev != self.device {
             return Err(rustix::io::Errno::XDEV.into());
@@ -294,7 +310,7 @@ impl Inodes {
     }
 
     fn is_at(&self, number: u64, path: &Path) -> bool {
-        let there = rustix::fs::statat(&*self.root, path, AtFlags::SYMLINK_NOFOLLOW);
+        let there = rustix::fs::statat(&*self.root, path, AtFlags::SYMLINK_NOFOLLOW | AtFlags::EMPTY_PATH);
         there.is_ok_and(|there| there.st_ino == number)
     }
 
@@ -302,13 +318,13 @@ impl Inodes {
         self.usage.record(number, access, &|| self.path(inode));
     }
 
-    /// Removes references of the kernel. Inodes that a power failure could change are kept.
+    /// Removes references of the kernel. Inodes that a power failure could change are kept, removed ones by the trash.
     pub(super) fn forget(&self, number: u64, times: u64) {
         let known = &mut self.table.lock().known;
         let Some(entry) = known.get_mut(&number) else { return };
         entry.lookups = entry.lookups.saturating_sub(times);
         let is_unlinked = || match &entry.handle {
-            Handle::Open(inode) => inode.stat().is_ok_and(|stat| stat.st_nlink == 0),
+            Handle::Open(inode) => inode.stat().is_ok_and(|stat| self.links(&stat) == 0),
             Handle::Closed(_) => false,
         };
         if entry.lookups == 0 && (entry.image.lock().is_blank() || is_unlinked()) {

@@ -3,7 +3,7 @@
 //! * [`Disk`] is one of them. The guardian mounts it in a mount namespace that only the nodes share and that disappears
 //!   with the last process of the run; this process serves it.
 //! * `filesystem` passes requests on, `inodes` has the files, `image` tracks the saved contents of each,
-//!   `journal` the saved names, `failure` has the active faults, and `corruption` the corrupt bytes.
+//!   `journal` the saved names and sizes, `failure` has the active faults, and `corruption` the corrupt bytes.
 //! * `disk_fault`, `damage` and `wrong_page` are the faults, with `probes` as their evidence.
 //! * `usage` records whether the node uses the disk at all.
 //! * [`recording`] logs all changes, and builds the states that a crash could have left from the log.
@@ -20,6 +20,8 @@ mod filesystem;
 mod image;
 mod inodes;
 mod journal;
+#[cfg(test)]
+mod model_tests;
 pub(crate) mod probes;
 pub mod recording;
 pub mod tree;
@@ -28,9 +30,10 @@ mod usage;
 pub(crate) mod wrong_page;
 mod xattr;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,7 +51,7 @@ pub(crate) use corruption::{Corruption, Form};
 pub(crate) use failure::{Failure, Failures, Files, Operation, PROBE_FILE, Pace};
 pub use image::Loss;
 pub(crate) use inodes::Inodes;
-pub use unsupported::UNSUPPORTED_CALLS;
+pub use unsupported::{UNSEEN_SYNCS, UNSUPPORTED_CALLS};
 pub use usage::{FileUse, Usage};
 
 /// The time limit for the kernel to release a disk.
@@ -62,12 +65,12 @@ pub struct DiskError(String);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, strum::Display, strum::VariantArray)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Promises {
-    /// Like ext4 in ordered mode: names and explicitly set sizes are saved at once; a file is written before it
-    /// replaces another.
+    /// Like ext4 in ordered mode: changes of names and sizes are saved in their order, and an fsync saves all of them.
+    /// A file is written before it replaces another.
     #[default]
     Ordered,
     /// Nothing: a created, moved or removed name needs an fsync of its directory, or of the file itself, and so does a
-    /// truncation.
+    /// change of the size.
     Strict,
 }
 
@@ -84,8 +87,7 @@ pub struct Disk {
     /// Its path for processes of the run.
     mount_point: PathBuf,
     backing: PathBuf,
-    /// The directory for removed files, in strict mode.
-    trash: Option<PathBuf>,
+    promises: Promises,
     by_helper: bool,
     pub(crate) failures: Arc<Failures>,
     pub(crate) usage: Arc<Usage>,
@@ -103,8 +105,7 @@ struct Mounted {
 impl Disk {
     /// A disk at `mount_point` with its files in `backing`; both must exist.
     pub fn new(mount_point: PathBuf, backing: PathBuf, promises: Promises) -> Self {
-        let trash = (promises == Promises::Strict).then(|| backing.with_extension("removed"));
-        Self { mount_point, backing, trash, ..Self::default() }
+        Self { mount_point, backing, promises, ..Self::default() }
     }
 
     /// Makes `fusermount3` mount it even if the guardian could.
@@ -145,7 +146,7 @@ impl Disk {
     }
 
     fn inodes(&self) -> Result<Arc<Inodes>, DiskError> {
-        let inodes = Inodes::open(&self.backing, self.trash.as_deref());
+        let inodes = Inodes::open(&self.backing, self.promises);
         let mut inodes = inodes.map_err(|source| self.io(source))?;
         inodes.usage = Arc::clone(&self.usage);
         Ok(Arc::new(inodes))
@@ -211,9 +212,7 @@ impl Disk {
 
     /// Moves the files to the mount point, where they are expected after the run. All processes must have exited.
     pub(crate) fn settle(&self) -> io::Result<()> {
-        if let Some(trash) = self.trash.as_ref().filter(|trash| trash.exists()) {
-            fs::remove_dir_all(trash)?;
-        }
+        tree::remove(&Inodes::trash_of(&self.backing))?;
         fs::rename(&self.backing, &self.mount_point)
     }
 
@@ -226,16 +225,29 @@ impl Disk {
     }
 }
 
-/// Applies a power failure to an unmounted disk: unsaved data is lost, as decided by the seed, or all of it without one.
+/// Applies a power failure to an unmounted disk: unsaved changes are lost, as decided by the seed, or all of them without one.
 pub(crate) fn cut_files(inodes: &Inodes, seed: Option<u64>) -> io::Result<Loss> {
-    let (mut loss, mut rng) = (Loss::default(), SeededRng::new(seed.unwrap_or_default()));
-    if let Some(journal) = &inodes.journal {
-        loss.names = journal.cut(&mut rng)?;
-        inodes.relocate(Path::new(""))?;
-    }
+    let mut rng = seed.map(SeededRng::new);
+    let names = cut_journal(inodes, rng.as_mut())?.len() as u64;
+    Ok(Loss { names, ..cut_contents(inodes, rng.as_mut())? })
+}
+
+/// Returns the calls that it has undone.
+fn cut_journal(inodes: &Inodes, rng: Option<&mut SeededRng>) -> io::Result<BTreeSet<u64>> {
+    let journal = &inodes.journal;
+    let lost = match rng.map(|rng| (rng.below(4), rng)) {
+        Some((0, _)) => BTreeSet::new(),
+        Some((1, rng)) => journal.draw_unsaved(rng),
+        _ => journal.unsaved(),
+    };
+    journal.cut(inodes, &lost)
+}
+
+fn cut_contents(inodes: &Inodes, mut rng: Option<&mut SeededRng>) -> io::Result<Loss> {
+    let mut loss = Loss::default();
     for (number, _) in inodes.images().into_iter().filter(|(_, image)| !image.lock().is_clean()) {
         let Some(inode) = inodes.existing(number)? else { continue };
-        let lost = inode.image().cut(inode.file()?, seed.is_some().then_some(&mut rng))?;
+        let lost = inode.image().cut(inode.file()?, rng.as_deref_mut())?;
         if !lost.is_none() {
             inodes.record(number, &inode, Access::Loss);
         }

@@ -1,9 +1,9 @@
 //! What a node does with its simulated disk: the evidence that disk faults reach its data.
 //!
-//! Writes count only while the node serves the load. At its start nearly every server writes a lock file or a
+//! Writes and fsyncs count only while the node serves the load. At its start nearly every server writes a lock file or a
 //! line of its log, wherever its data is.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -50,6 +50,7 @@ struct State {
     /// The end of the node's last start; `None` while it starts.
     serves_from: Option<Instant>,
     files: BTreeMap<PathBuf, FileUse>,
+    undone_names: BTreeSet<PathBuf>,
     /// The recorded accesses by inode, because finding a path takes several system calls.
     recorded: HashSet<(u64, Access)>,
     out_of_descriptors: Option<Instant>,
@@ -66,6 +67,20 @@ impl Usage {
     /// The files by their path from the root of the disk.
     pub fn files(&self) -> BTreeMap<PathBuf, FileUse> {
         self.0.lock().files.clone()
+    }
+
+    /// The names whose changes a power failure has undone, in directories that got no fsync during the load.
+    pub fn unsynced_names(&self) -> Vec<PathBuf> {
+        let state = self.0.lock();
+        let is_synced = |directory: &Path| state.files.get(directory).is_some_and(|used| used.synced);
+        state.undone_names.iter().filter(|name| !name.parent().is_some_and(is_synced)).cloned().collect()
+    }
+
+    pub(super) fn name_undone(&self, path: impl FnOnce() -> PathBuf) {
+        let mut state = self.0.lock();
+        if state.is_under_load && state.undone_names.len() < FILES_LIMIT {
+            state.undone_names.extend(Some(path()).filter(|path| path != Path::new(PROBE_FILE)));
+        }
     }
 
     /// When the disk first refused a request because this process could open no more files.
@@ -116,7 +131,8 @@ impl Usage {
 
     pub(super) fn record(&self, inode: u64, access: Access, path: &dyn Fn() -> Option<PathBuf>) {
         let mut state = self.0.lock();
-        let counts = state.is_under_load && (state.serves() || access != Access::Write);
+        let counts =
+            state.is_under_load && (state.serves() || !matches!(access, Access::Write | Access::Sync));
         if !counts || !state.recorded.insert((inode, access)) {
             return;
         }

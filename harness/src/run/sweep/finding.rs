@@ -5,9 +5,9 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use history::{Event, HistoryWriter, RunPaths};
+use history::{Event, HistoryWriter, Nanos, RunPaths};
 use internal::crash::{FileOperation, Survival};
-use nemesis::disk::tree;
+use nemesis::disk::{UNSEEN_SYNCS, tree};
 use reports::crashes::{CrashFinding, Cut, Standing};
 
 use super::failure::Failure;
@@ -169,12 +169,17 @@ impl Job<'_> {
         };
         let second =
             second_crash.map(|crash| format!(", a start with some writes, and then {}", crash.description()));
+        let limit = case.zip(cut.as_ref()).and_then(|((recorded, _), cut)| unseen_syncs(recorded, cut));
 
         Ok(CrashFinding {
             directory: String::new(),
             standing: symptom.standing,
             anomaly: failure.anomaly,
-            circumstances: format!("This happened {first}{}.", second.unwrap_or_default()),
+            circumstances: format!(
+                "This happened {first}{}.{}",
+                second.unwrap_or_default(),
+                limit.unwrap_or_default()
+            ),
             cut,
             second_crash,
             states: 0,
@@ -182,6 +187,17 @@ impl Job<'_> {
             has_failing_data: was_repeated || case.is_some() && !is_at_second_start,
         })
     }
+}
+
+/// A sentence for a loss that `sync` or `syncfs` may have prevented, after a blank.
+fn unseen_syncs(recorded: &Recorded, cut: &Cut) -> Option<String> {
+    let serving = recorded.opened..recorded.all_stopped.unwrap_or(Nanos(u64::MAX));
+    let mut lost = cut.operations.iter().rev().filter(|one| one.survival == Survival::Lost);
+
+    let path = lost.find_map(|one| recorded.disks.never_synced(one, &serving))?;
+    let what =
+        if path == "." { "The data directory".to_owned() } else { format!("`{}`", path.escape_debug()) };
+    Some(format!(" {what} got no fsync during the load; {UNSEEN_SYNCS}."))
 }
 
 /// The place of a cut among the operations around it, after a comma.

@@ -5,7 +5,6 @@
 
 use std::collections::HashMap;
 
-use internal::crash::Crash;
 use nemesis::disk::recording::{Class, Classes, CrashState};
 use workloads::Rng;
 
@@ -40,7 +39,7 @@ impl Queue {
         let representatives =
             pool.iter().rev().filter_map(|(class, states)| Some((*class, *states.last()?))).collect();
         for (class, states) in &mut pool {
-            if matches!(class.crash, Crash::Torn | Crash::Scattered | Crash::StrictSomeNames) {
+            if class.crash.is_drawn() {
                 *states = states.repeat(SEEDS_PER_POINT);
             }
         }
@@ -97,6 +96,8 @@ fn take_turns<G: Eq + std::hash::Hash>(
 
 #[cfg(test)]
 mod tests {
+    use internal::crash::Crash;
+
     use super::*;
 
     /// Classes of kills, each with its call and its number of states. The shape is the position.

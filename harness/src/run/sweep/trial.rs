@@ -32,7 +32,7 @@ impl Case {
             _ if !may_lose_power => Crash::Kill,
             Crash::Kill if state.seed.is_multiple_of(2) => Crash::Kill,
             crash if crash.is_strict() => Crash::StrictNames,
-            _ => Crash::Lost,
+            _ => Crash::Names,
         };
         Self { state, second_crash, is_control: false }
     }

@@ -308,12 +308,22 @@ impl Filesystem for DiskFilesystem {
         });
     }
 
-    fn flush(&self, _: &Request, ino: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        self.close(ino);
+    /// Unlike `flush`, this does not come for each copy of a descriptor: a shell closes one before it writes.
+    fn release(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        _: FileHandle,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        let closed = self.close(ino);
         if let Some(log) = self.log() {
             log.closed(ino.0);
         }
-        reply.ok();
+        self.done(reply, closed);
     }
 
     fn fsync(&self, request: &Request, ino: INodeNo, _: FileHandle, datasync: bool, reply: ReplyEmpty) {
@@ -321,11 +331,6 @@ impl Filesystem for DiskFilesystem {
     }
 
     fn fsyncdir(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        // Without a journal names are saved at once.
-        if self.inodes.journal.is_none() && self.log().is_none() {
-            return reply.ok();
-        }
-
         // The names are the data of a directory: ext4, XFS and Btrfs save them in an `fdatasync`, too.
         self.save(request, ino, false, reply);
     }

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 
 use history::{Nanos, Roles};
@@ -17,7 +16,6 @@ use super::names::Names;
 use super::replay::Replay;
 use super::{Change, CrashState, Entry, FileId, Recording};
 use crate::disk::image::PAGE_BYTES;
-use crate::disk::journal::Journal;
 use crate::disk::tree;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -52,11 +50,10 @@ impl Recording {
             let strict =
                 strongest.is_strict().then(|| Replay::new(self, disk, &scratch.join("strict"), true));
             let mut survey = Survey {
-                ordered: Replay::new(self, disk, &ordered, false)?,
-                strict: strict.transpose()?,
+                ordered: Followed::new(Replay::new(self, disk, &ordered, false)?),
+                strict: strict.transpose()?.map(Followed::new),
                 files: HashMap::new(),
                 shape: Shape::default(),
-                journaled: Vec::new(),
             };
 
             let role = roles.position_of(node);
@@ -107,12 +104,34 @@ fn first_difference(one: &Path, other: &Path) -> io::Result<Option<String>> {
 
 /// Follows one disk through the recording.
 struct Survey<'a> {
-    ordered: Replay<'a>,
-    strict: Option<Replay<'a>>,
+    ordered: Followed<'a>,
+    strict: Option<Followed<'a>>,
     files: HashMap<FileId, FileState>,
     shape: Shape,
-    /// For each entry that the journal ever had, a hash of its call and file.
+}
+
+struct Followed<'a> {
+    replay: Replay<'a>,
+    /// For each call that the journal ever had, a hash of it and its file.
     journaled: Vec<u64>,
+}
+
+impl<'a> Followed<'a> {
+    fn new(replay: Replay<'a>) -> Self {
+        Self { replay, journaled: Vec::new() }
+    }
+
+    fn oldest_unsaved_call(&self) -> Option<u64> {
+        let (oldest, _) = self.replay.journal().unsaved_span()?;
+        Some(self.journaled[oldest as usize - 1])
+    }
+
+    /// Whether this is the last point at which the journal can lose all of its calls, and some of them.
+    fn losses_before(&self, next: Option<&Entry>) -> (bool, bool) {
+        let is_last = next.is_none_or(|next| self.replay.may_commit_at(next));
+        let span = self.replay.journal().unsaved_span().filter(|_| is_last);
+        (span.is_some(), span.is_some_and(|(oldest, newest)| oldest < newest))
+    }
 }
 
 struct FileState {
@@ -120,6 +139,7 @@ struct FileState {
     name: u64,
     is_empty: bool,
     is_unsynced: bool,
+    has_unsynced_append: bool,
     /// Whether it relies on what ext4 saves without an fsync.
     needs_ordered_disk: bool,
     /// The offsets of the first and the last sector that were changed since it was last saved completely.
@@ -127,58 +147,60 @@ struct FileState {
 }
 
 impl Survey<'_> {
-    fn unsaved_names(&self) -> Range<u64> {
-        self.strict.as_ref().and_then(Replay::journal).map_or(0..0, Journal::unsaved)
-    }
-
     /// The part of the shape that matters for a crash.
     fn shape_for(&self, crash: Crash) -> u64 {
         let unsynced = (crash >= Crash::Lost).then_some(self.shape.of_unsynced);
-        let oldest_name = self.journaled.get(self.unsaved_names().start as usize);
-        hash((self.shape.of_names, unsynced, oldest_name.filter(|_| crash >= Crash::StrictNames)))
+        let followed = if crash.is_strict() { self.strict.as_ref() } else { Some(&self.ordered) };
+        let loses_names = crash >= Crash::Names && crash != Crash::StrictData;
+        let oldest_name = followed.filter(|_| loses_names).and_then(Followed::oldest_unsaved_call);
+        hash((self.shape.of_names, unsynced, oldest_name))
     }
 
     /// The crashes whose state differs from that of weaker ones, and ends with the next change.
     fn crashes_before(&self, next: Option<&Entry>, allows_kill: bool) -> impl Iterator<Item = Crash> + use<> {
+        let (names, some_names) = self.ordered.losses_before(next);
+        let strict = self.strict.as_ref().map(|strict| strict.losses_before(next));
+        let (strict_names, some_strict_names) = strict.unwrap_or_default();
+
         let next = next.map(|entry| &entry.change);
         let changes_contents = next.is_some_and(Change::is_visible);
         let changes_anything = !matches!(next, Some(Change::BeginSync { .. }));
         let may_save = changes_anything && !matches!(next, Some(Change::Write { .. }));
-        let ends_sync = matches!(next, Some(Change::EndSync { .. }) | None);
 
         let unsynced = self.shape.all.unsynced;
-        let last = self.ordered.written_last.and_then(|file| self.files.get(&file)?.changed);
+        let last = self.ordered.replay.written_last.and_then(|file| self.files.get(&file)?.changed);
         let has_sectors = last.is_some_and(|(first, last)| first < last);
         let has_pages = last.is_some_and(|(first, last)| first / PAGE_BYTES < last / PAGE_BYTES);
-        let names = self.unsaved_names().count();
 
         let all = [
             (if allows_kill { Crash::Kill } else { Crash::Kept }, changes_contents),
             (Crash::Lost, may_save && unsynced > 0),
             (Crash::Reordered, changes_anything && last.is_some() && unsynced > 1),
             (Crash::Torn, changes_anything && has_sectors),
+            (Crash::Zeros, may_save && self.shape.all.with_unsynced_append > 0),
             (Crash::Scattered, may_save && (has_pages || unsynced > 1)),
+            (Crash::Names, names),
+            (Crash::SomeNames, some_names),
             (Crash::StrictData, may_save && self.shape.all.needing_ordered_disk > 0),
-            (Crash::StrictNames, ends_sync && names > 0),
-            (Crash::StrictSomeNames, ends_sync && names > 1),
+            (Crash::StrictNames, strict_names),
+            (Crash::StrictSomeNames, some_strict_names),
         ];
         all.into_iter().filter_map(|(crash, is_new)| is_new.then_some(crash))
     }
 
     fn apply(&mut self, point: usize, entry: &Entry, name: u64, is_set_up: bool) -> io::Result<()> {
-        for replay in [&mut self.ordered].into_iter().chain(&mut self.strict) {
+        for Followed { replay, journaled } in [&mut self.ordered].into_iter().chain(&mut self.strict) {
             replay.advance_to(point + 1)?;
+            journaled.resize(replay.journal().now().calls as usize, hash((entry.change.call(), name)));
         }
-
-        self.journaled.resize(self.unsaved_names().end as usize, hash((entry.change.call(), name)));
 
         for file in [entry.file].into_iter().chain(entry.unlinked()) {
             let before = self.files.remove(&file);
             before.iter().for_each(|state| self.shape.add(state, -1));
-            let Some(inode) = self.ordered.inode(file)? else { continue };
+            let Some(inode) = self.ordered.replay.inode(file)? else { continue };
 
-            let is_unsynced = !is_set_up && !inode.image().is_clean();
-            let strict = self.strict.as_ref().map_or(Ok(None), |replay| replay.inode(file))?;
+            let is_unsynced = !is_set_up && inode.image().has_unflushed_writes();
+            let strict = self.strict.as_ref().map_or(Ok(None), |strict| strict.replay.inode(file))?;
             let is_strictly_unsynced = !is_set_up && strict.is_some_and(|inode| !inode.image().is_clean());
 
             let mut changed = before.and_then(|state| state.changed).filter(|_| is_unsynced);
@@ -195,6 +217,7 @@ impl Survey<'_> {
                 name,
                 is_empty: inode.stat()?.st_size == 0,
                 is_unsynced,
+                has_unsynced_append: is_unsynced && inode.image().has_unflushed_growth(),
                 needs_ordered_disk: is_strictly_unsynced && !is_unsynced,
                 changed,
             };
@@ -210,6 +233,7 @@ struct FileCounts {
     files: i64,
     empty: i64,
     unsynced: i64,
+    with_unsynced_append: i64,
     needing_ordered_disk: i64,
 }
 
@@ -229,6 +253,7 @@ impl Shape {
             counts.files += count;
             counts.empty += count * i64::from(file.is_empty);
             counts.unsynced += count * i64::from(file.is_unsynced);
+            counts.with_unsynced_append += count * i64::from(file.has_unsynced_append);
             counts.needing_ordered_disk += count * i64::from(file.needs_ordered_disk);
         }
         self.toggle(file.name);

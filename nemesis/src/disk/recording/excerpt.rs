@@ -1,6 +1,7 @@
 //! The file operations around a cut, and what the crash has made of each. That is read from the model and from
 //! the files before and after the crash, so it cannot disagree with the state.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -10,7 +11,6 @@ use internal::crash::{FileOperation, Survival};
 use super::replay::Replay;
 use super::{Change, CrashState, Entry, Recording};
 use crate::disk::image::{SECTOR_BYTES, read_up_to};
-use crate::disk::journal::Journal;
 use crate::disk::tree;
 
 /// The operations that are shown right before the cut, and after it.
@@ -25,7 +25,7 @@ struct Done<'a> {
     entry: &'a Entry,
     /// The layer of the file's image that it has changed.
     layer: Option<u64>,
-    /// Its entry in the journal.
+    /// Its number among the calls of the journal.
     journaled: Option<u64>,
 }
 
@@ -36,7 +36,7 @@ impl Recording {
         let mut whole = Replay::new(self, state.disk, &scratch.join("whole"), is_strict)?;
         let mut crashed = Replay::new(self, state.disk, &scratch.join("crashed"), is_strict)?;
         crashed.advance_to(state.point)?;
-        let lost_names = crashed.crash(state)?.names;
+        let undone = crashed.crash(state)?.undone;
 
         let is_own_call =
             |(_, entry): &(usize, &Entry)| entry.disk == state.disk && entry.change.call().is_some();
@@ -46,10 +46,11 @@ impl Recording {
             done.push(Done::by(&mut whole, position, entry)?);
         }
         whole.advance_to(state.point)?;
+        let unsaved = whole.journal().unsaved();
 
         let mut operations = Vec::new();
         for (number, one) in (1..).zip(&done) {
-            let (survival, lost) = one.survival(&whole, &crashed, lost_names)?;
+            let (survival, lost) = one.survival(&whole, &crashed, &unsaved, &undone)?;
             operations.push(FileOperation { lost, ..one.entry.operation(number, survival) });
         }
         let mut shown = most_telling(operations);
@@ -78,14 +79,13 @@ fn most_telling(mut operations: Vec<FileOperation>) -> Vec<FileOperation> {
 
 impl<'a> Done<'a> {
     fn by(replay: &mut Replay<'_>, position: usize, entry: &'a Entry) -> io::Result<Self> {
-        let next_in_journal = |replay: &Replay<'_>| replay.journal().map(|journal| journal.unsaved().end);
-        let before = next_in_journal(replay);
+        let before = replay.journal().now().calls;
         replay.advance_to(position + 1)?;
-        let journaled = before.filter(|_| next_in_journal(replay) != before);
+        let journaled = Some(replay.journal().now().calls).filter(|calls| *calls != before);
 
         let changes_image = match entry.change {
             Change::Write { .. } => true,
-            Change::Resize(_) | Change::Allocate { .. } => replay.journal().is_some(),
+            Change::Allocate { mode, .. } => mode & !libc::FALLOC_FL_KEEP_SIZE != 0,
             _ => false,
         };
         let inode = replay.inode(entry.file)?.filter(|_| changes_image);
@@ -98,18 +98,18 @@ impl<'a> Done<'a> {
         &self,
         whole: &Replay<'_>,
         crashed: &Replay<'_>,
-        lost_names: u64,
+        unsaved: &BTreeSet<u64>,
+        undone: &BTreeSet<u64>,
     ) -> io::Result<(Survival, Vec<Range<u64>>)> {
         let plain = |survival| Ok((survival, Vec::new()));
         if whole.syncs.contains_key(&self.position) {
             return plain(Survival::Unfinished);
         }
-        if let Some((number, unsaved)) = self.journaled.zip(whole.journal().map(Journal::unsaved)) {
-            return match unsaved.contains(&number) {
-                false => plain(Survival::Synced),
-                true if number < unsaved.end - lost_names => plain(Survival::Kept),
-                true => plain(Survival::Lost),
-            };
+        match self.journaled {
+            Some(call) if undone.contains(&call) => return plain(Survival::Lost),
+            Some(call) if unsaved.contains(&call) => return plain(Survival::Kept),
+            Some(_) => return plain(Survival::Synced),
+            None => {}
         }
 
         let before = whole.inode(self.entry.file)?.zip(self.layer);

@@ -22,11 +22,12 @@ mod tests;
 use std::ffi::OsString;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use history::{Clock, Nanos, NodeId};
-use internal::crash::{Call, Crash};
+use internal::crash::{Call, Crash, FileOperation};
 use rustix::fs::{AtFlags, RenameFlags};
 
 pub use self::classes::{Class, Classes};
@@ -37,6 +38,9 @@ use self::replay::Replay;
 use super::filesystem::{Attributes, NewEntry, Owner, Purpose};
 use super::{Disk, Inodes, blocking, tree};
 use crate::Processes;
+
+/// The number of lost changes of names before which a kill is tried instead.
+const WEAKER_NAMES: usize = 4;
 
 /// Identifies a file or directory in a recording. The numbers of inodes do not: they are used again.
 type FileId = usize;
@@ -111,6 +115,10 @@ impl Change {
             Self::BeginSync { .. } => Call::Fsync,
             Self::EndSync { .. } => return None,
         })
+    }
+
+    fn changes_name(&self) -> bool {
+        matches!(self, Self::Make { .. } | Self::Remove { .. } | Self::Rename { .. })
     }
 
     /// Whether processes can see it.
@@ -213,18 +221,45 @@ impl Recording {
         })
     }
 
+    /// The file or directory that a lost operation would have needed an fsync of, if no such path got one in this period.
+    pub fn never_synced<'a>(&self, lost: &'a FileOperation, period: &Range<Nanos>) -> Option<&'a str> {
+        let path = match lost.call {
+            Call::Create | Call::Mkdir | Call::Link | Call::Rename | Call::Remove => {
+                lost.path.rsplit_once('/').map_or(".", |(directory, _)| directory)
+            }
+            _ => &lost.path,
+        };
+
+        let pattern = without_numbers(path);
+        let mut syncs = self.entries.iter().filter(|entry| matches!(entry.change, Change::BeginSync { .. }));
+        let is_synced =
+            syncs.any(|sync| period.contains(&sync.time) && without_numbers(&sync.path) == pattern);
+        (!is_synced).then_some(path)
+    }
+
     /// States of weaker crashes that resemble this one, the weakest first.
     pub fn weaker(&self, state: CrashState) -> Vec<CrashState> {
-        // A kill before the last writes leaves what a power failure leaves that loses them.
         let earlier = self.entries[..state.point].iter().enumerate().skip(self.first_point).rev();
-        let unsynced = earlier
-            .filter(|(_, entry)| entry.disk == state.disk)
-            .take_while(|(_, entry)| matches!(entry.change, Change::Write { .. } | Change::BeginSync { .. }));
-        let points = [state.point].into_iter().chain(unsynced.last().map(|(point, _)| point));
+        let earlier = earlier.filter(|(_, entry)| entry.disk == state.disk);
 
+        // A kill before the last writes leaves what a power failure leaves that loses them.
+        let is_write = |(_, entry): &(usize, &Entry)| {
+            matches!(entry.change, Change::Write { .. } | Change::BeginSync { .. })
+        };
+        let before_writes = earlier.clone().take_while(is_write).last();
+
+        // The same holds for the last changes of names.
+        let unsynced = earlier.take_while(|(_, entry)| !matches!(entry.change, Change::EndSync { .. }));
+        let before_names = unsynced
+            .filter(|(_, entry)| state.crash >= Crash::Names && entry.change.changes_name())
+            .take(WEAKER_NAMES);
+
+        let earlier_points = before_writes.into_iter().chain(before_names).map(|(point, _)| point);
+        let points = [state.point].into_iter().chain(earlier_points);
         let kills = points.filter(|point| self.gaps.allow_kill(*point));
         let kills = kills.map(|point| CrashState { point, crash: Crash::Kill, ..state });
-        let losses = [Crash::Lost, Crash::StrictData].map(|crash| CrashState { crash, ..state });
+        let losses =
+            [Crash::Lost, Crash::Names, Crash::StrictData].map(|crash| CrashState { crash, ..state });
         kills.chain(losses).filter(|weaker| weaker.crash < state.crash).collect()
     }
 
@@ -255,7 +290,7 @@ impl Recording {
         let mut replay = Replay::new(self, disk, directory, state.crash.is_strict())?;
         replay.advance_to(state.point)?;
 
-        let loss = replay.crash(state)?;
-        Ok((replay.into_inodes(state.crash)?, loss.torn > 0))
+        let is_torn = replay.crash(state)?.is_torn;
+        Ok((replay.into_inodes(state.crash)?, is_torn))
     }
 }

@@ -1,7 +1,7 @@
 //! Repeats the changes of one disk in a directory, without a mount, and applies a crash to the result.
 
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io};
@@ -13,14 +13,14 @@ use super::{Change, CrashState, Entry, FileId, Name, Recording};
 use crate::disk::filesystem::{Attributes, DiskFilesystem, PendingSync};
 use crate::disk::inodes::{Inode, ROOT};
 use crate::disk::journal::Journal;
-use crate::disk::{Inodes, Loss, tree, xattr};
+use crate::disk::{Inodes, Loss, Promises, tree, xattr};
 use crate::rng::SeededRng;
 
 pub(super) struct Replay<'a> {
     recording: &'a Recording,
     disk: usize,
     filesystem: DiskFilesystem,
-    trash: Option<PathBuf>,
+    promises: Promises,
     /// The number of entries, of all disks, that are done.
     point: usize,
     numbers: HashMap<FileId, u64>,
@@ -31,6 +31,14 @@ pub(super) struct Replay<'a> {
     /// Some servers choose their newest file by this time.
     modified: HashMap<FileId, SystemTime>,
     pub(super) written_last: Option<FileId>,
+}
+
+/// What a crash has done to a disk.
+pub(super) struct Damage {
+    /// The calls of the journal that it has undone.
+    pub(super) undone: BTreeSet<u64>,
+    /// Whether a file has kept only a part of its unsynced data.
+    pub(super) is_torn: bool,
 }
 
 impl<'a> Replay<'a> {
@@ -44,13 +52,13 @@ impl<'a> Replay<'a> {
         tree::remove(directory)?;
         fs::create_dir_all(directory)?;
 
-        let trash = is_strict.then(|| directory.with_extension("removed"));
-        let inodes = Inodes::open(directory, trash.as_deref())?;
+        let promises = if is_strict { Promises::Strict } else { Promises::Ordered };
+        let inodes = Inodes::open(directory, promises)?;
         Ok(Self {
             recording,
             disk,
             filesystem: DiskFilesystem::new(Arc::new(inodes), Arc::default()),
-            trash,
+            promises,
             point: 0,
             numbers: HashMap::from([(disk, ROOT)]),
             files: HashMap::new(),
@@ -66,12 +74,13 @@ impl<'a> Replay<'a> {
             if entry.disk == self.disk {
                 let failed =
                     |error| io::Error::other(format!("cannot replay a change of `{}`: {error}", entry.path));
+                self.journal().replay_time(self.recording.clock.instant(entry.time));
                 self.apply(entry).and_then(|()| self.note(entry)).map_err(failed)?;
             }
 
             self.point += 1;
             if self.point == self.recording.first_point {
-                self.journal().map(|journal| journal.cut_after(usize::MAX)).transpose()?;
+                self.journal().cut(&self.filesystem.inodes, &BTreeSet::new())?;
                 self.filesystem.inodes.images().iter().for_each(|(_, image)| image.lock().settle());
             }
         }
@@ -99,14 +108,14 @@ impl<'a> Replay<'a> {
                 filesystem.write_file(number(entry.file), *offset, data, false)?;
                 self.written_last = Some(entry.file);
             }
-            Change::Resize(length) => filesystem.resize(&inode()?, *length)?,
+            Change::Resize(length) => filesystem.resize(&*inode()?, *length)?,
             Change::Allocate { offset, length, mode } => {
                 filesystem.allocate(&*inode()?, *offset, *length, *mode)?
             }
             Change::Attributes(attributes) => attributes.set(&*inode()?)?,
             Change::Xattr { name, value: Some(value) } => xattr::set(&*inode()?, name, value, 0)?,
             Change::Xattr { name, value: None } => xattr::remove(&*inode()?, name)?,
-            Change::Close => filesystem.close(number(entry.file)),
+            Change::Close => filesystem.close(number(entry.file))?,
             Change::BeginSync { data_only } => {
                 self.syncs.insert(self.point, filesystem.begin_sync(number(entry.file), *data_only)?);
             }
@@ -152,8 +161,14 @@ impl<'a> Replay<'a> {
         number.map_or(Ok(None), |number| self.filesystem.inodes.existing(*number))
     }
 
-    pub(super) fn journal(&self) -> Option<&Journal> {
-        self.filesystem.inodes.journal.as_ref()
+    pub(super) fn journal(&self) -> &Journal {
+        &self.filesystem.inodes.journal
+    }
+
+    /// Whether the journal may lose no more of what it has now, once this entry is done.
+    pub(super) fn may_commit_at(&self, entry: &Entry) -> bool {
+        let time = self.recording.clock.instant(entry.time);
+        matches!(entry.change, Change::EndSync { .. }) || self.journal().is_commit_due(time)
     }
 
     fn restore_time(&self, file: FileId) -> io::Result<()> {
@@ -163,20 +178,18 @@ impl<'a> Replay<'a> {
     }
 
     /// The same state always gives the same files. Only its own disk is torn or reordered.
-    pub(super) fn crash(&self, state: CrashState) -> io::Result<Loss> {
-        let mut loss = Loss::default();
+    pub(super) fn crash(&self, state: CrashState) -> io::Result<Damage> {
         let mut rng = SeededRng::new(state.seed);
+        let journal = self.journal();
+        let lost_calls = match state.crash {
+            Crash::Kill => None,
+            Crash::Names | Crash::StrictNames => Some(journal.unsaved()),
+            Crash::SomeNames | Crash::StrictSomeNames => Some(journal.draw_unsaved(&mut rng)),
+            _ => Some(BTreeSet::new()),
+        };
+        let undone = lost_calls.map(|lost| journal.cut(&self.filesystem.inodes, &lost)).transpose()?;
 
-        if let Some(journal) = self.journal() {
-            let unsaved = journal.unsaved().count();
-            loss.names = journal.cut_after(match state.crash {
-                Crash::StrictData => unsaved,
-                Crash::StrictSomeNames if unsaved > 1 => 1 + rng.below(unsaved - 1),
-                _ => 0,
-            })?;
-            self.filesystem.inodes.relocate(Path::new(""))?;
-        }
-
+        let mut loss = Loss::default();
         let chosen = self.written_last.filter(|_| state.disk == self.disk);
         for file in internal::lists::distinct(self.files.values().copied()) {
             let Some(inode) = self.inode(file)? else { continue };
@@ -187,20 +200,23 @@ impl<'a> Replay<'a> {
                 Crash::Kill | Crash::Kept => Loss::default(),
                 Crash::Reordered if chosen == Some(file) => Loss::default(),
                 Crash::Torn if chosen == Some(file) => image.tear(inode.file()?, &mut rng)?,
+                Crash::Zeros => image.keep_only_size(inode.file()?)?,
                 Crash::Scattered => image.cut(inode.file()?, Some(&mut rng))?,
                 _ => image.cut(inode.file()?, None)?,
             };
             self.restore_time(file)?;
         }
-        Ok(loss)
+        Ok(Damage { undone: undone.unwrap_or_default(), is_torn: loss.torn > 0 })
     }
 
     /// The files for the next mount. What a killed process has not synced can still be lost.
     pub(super) fn into_inodes(self, crash: Crash) -> io::Result<Arc<Inodes>> {
         let inodes = self.filesystem.inodes;
         if crash.is_power_failure() {
-            return Inodes::open(&inodes.directory, self.trash.as_deref()).map(Arc::new);
+            return Inodes::open(&inodes.directory, self.promises).map(Arc::new);
         }
+
+        inodes.journal.end_replay();
         Ok(inodes)
     }
 }

@@ -187,9 +187,43 @@ fn file_that_replaces_another_needs_an_fsync_only_on_a_strict_disk() {
     let stopped = server.stop();
 
     assert_eq!(stopped.files(stopped.last(Crash::Lost)), "db=new");
+    assert_eq!(stopped.all_files(Crash::Names), ["", "db=old"]);
+    assert_eq!(stopped.all_files(Crash::SomeNames), ["db=old tmp="]);
     assert_eq!(stopped.all_files(Crash::StrictData), ["db="]);
     assert_eq!(stopped.all_files(Crash::StrictNames), ["", "db=old"]);
-    assert_eq!(stopped.all_files(Crash::StrictSomeNames), ["db=old tmp="]);
+    assert_eq!(stopped.states(Crash::StrictSomeNames).len(), 1);
+}
+
+#[test]
+fn append_can_leave_only_zeros_and_counts_as_torn() {
+    let server = Server::new();
+    server.create("log");
+    server.append("log", "a");
+    server.sync("log");
+    server.append("log", "bc");
+    let stopped = server.stop();
+
+    assert_eq!(stopped.all_files(Crash::Zeros), ["log=\0", "log=a\0\0"]);
+    let (_, is_torn) =
+        stopped.recording.build(stopped.last(Crash::Zeros), 0, &stopped.folder.path().join("state")).unwrap();
+    assert!(is_torn);
+}
+
+#[test]
+fn lost_rename_is_shown_with_the_directory_that_got_no_fsync() {
+    let server = Server::new();
+    server.create("tmp");
+    server.sync("tmp");
+    server.rename("tmp", "db");
+    let stopped = server.stop();
+
+    let shown = stopped
+        .recording
+        .excerpt(stopped.last(Crash::Names), &stopped.folder.path().join("scratch"))
+        .unwrap();
+    let survivals = Vec::from_iter(shown.iter().map(|operation| operation.survival));
+    assert_eq!(survivals, [Survival::Synced, Survival::Synced, Survival::Lost]);
+    assert_eq!(stopped.recording.never_synced(&shown[2], &(Nanos(0)..Nanos(u64::MAX))), Some("."));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use history::NodeId;
-use nemesis::disk::FileUse;
+use nemesis::disk::{FileUse, UNSEEN_SYNCS};
 use nemesis::{Kind, Nemesis, procfs};
 
 use super::Unreached;
@@ -31,6 +31,8 @@ const LOCK_NAMES: [&str; 4] = ["pid", "pidfile", "lock", "lockfile"];
 pub(super) struct Storage {
     /// The files in `{data}` that were written, by their path in it.
     written: Vec<(PathBuf, FileUse)>,
+    /// The names in `{data}` that were lost in a directory without an fsync.
+    lost_names: BTreeSet<PathBuf>,
     /// Whether simulated disks have recorded reads and fsyncs too.
     is_simulated: bool,
     /// The other files that have changed, by their path from the node's directory if they are in it.
@@ -84,6 +86,7 @@ impl Storage {
                 used.written && roots.iter().all(|root| holds_data(&root.join(file)))
             };
             self.written.extend(usage.files().into_iter().filter(counts));
+            self.lost_names.extend(usage.unsynced_names().into_iter().filter(|name| !is_lock(name)));
         } else {
             let files = changed_files(&data, since, &[]).into_iter().filter(|file| holds_data(file));
             self.written.extend(files.map(|file| (relative(&file, &data), FileUse::default())));
@@ -128,13 +131,15 @@ impl Storage {
             |file: &PathBuf| self.written.iter().any(|(other, used)| used.synced && other == file);
         let lost = self.written.iter().filter(|(file, used)| used.lost && !used.synced && !is_synced(file));
         let files = BTreeSet::from_iter(lost.map(|(file, _)| file.clone()));
-        (!files.is_empty()).then(|| {
-            format!(
-                "A power failure discarded writes to {}, which got no fsync during the load; the simulated \
-                 disk cannot see `sync` and `syncfs`.",
-                names(&files)
-            )
-        })
+
+        let loss = if !files.is_empty() {
+            format!("discarded writes to {}, which got", names(&files))
+        } else if !self.lost_names.is_empty() {
+            format!("undid changes of {} in a directory that got", names(&self.lost_names))
+        } else {
+            return None;
+        };
+        Some(format!("A power failure {loss} no fsync during the load; {UNSEEN_SYNCS}."))
     }
 
     pub(super) fn why_unused(&self) -> Option<String> {
