@@ -24,7 +24,7 @@ use super::joins::Workdir;
 use super::operations::Operations;
 use super::roles::RoleContext;
 use super::running::Nodes;
-use super::status_patterns::Pattern;
+use super::status_patterns::{Alternatives, Pattern};
 use super::template::Template;
 use crate::access::TlsOptions;
 use crate::declared::{Protocol, Table};
@@ -245,7 +245,7 @@ pub(super) struct Status {
     /// Whether a term has at most one leader, and a node never forgets its term.
     pub(super) raft_terms: Option<Spanned<bool>>,
     /// The text before the number of the last applied entry.
-    pub(super) applied: Option<Pattern>,
+    pub(super) applied: Option<Alternatives>,
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) timeout: Option<Duration>,
 }

@@ -7,7 +7,8 @@ use std::sync::LazyLock;
 
 use internal::spelling;
 use regex_lite::Regex;
-use serde::Deserialize;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
 
 use super::file::Status;
 use super::template::{Template, Values};
@@ -74,9 +75,35 @@ impl Pattern {
     }
 }
 
+/// One pattern, or a list of which the first with a number counts: a leader may name its number differently.
+#[derive(Debug, Clone)]
+pub(super) struct Alternatives(Vec<Pattern>);
+
+impl<'de> Deserialize<'de> for Alternatives {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(untagged, expecting = "expected a string, or a list of strings")]
+        enum Texts {
+            One(String),
+            Several(Vec<String>),
+        }
+
+        let texts = match Texts::deserialize(from)? {
+            Texts::One(text) => vec![text],
+            Texts::Several(texts) if texts.is_empty() => return Err(D::Error::custom("the list is empty")),
+            Texts::Several(texts) => texts,
+        };
+        texts.into_iter().map(Pattern::try_from).collect::<Result<_, _>>().map(Self).map_err(D::Error::custom)
+    }
+}
+
 impl Status {
+    fn applied_patterns(&self) -> &[Pattern] {
+        self.applied.as_ref().map_or(&[], |patterns| &patterns.0)
+    }
+
     pub(super) fn patterns(&self) -> impl Iterator<Item = &Pattern> {
-        [&self.leader].into_iter().chain(&self.term).chain(&self.applied)
+        [&self.leader].into_iter().chain(&self.term).chain(self.applied_patterns())
     }
 
     pub(super) fn read(&self, response: &str, values: &Values) -> ReportedStatus {
@@ -89,7 +116,7 @@ impl Status {
         ReportedStatus {
             leads: self.leader.occurs_in(&response, values),
             term: self.term.as_ref().and_then(number),
-            applied: self.applied.as_ref().and_then(number),
+            applied: self.applied_patterns().iter().find_map(number),
         }
     }
 
@@ -101,13 +128,16 @@ impl Status {
             false => format!("does not lead (no `{}`)", self.leader.shown(values)),
         }];
 
-        for (key, pattern, number) in
-            [("term", &self.term, status.term), ("applied", &self.applied, status.applied)]
-        {
-            parts.extend(pattern.as_ref().map(|pattern| match number {
-                Some(number) => format!("{key} {number}"),
-                None => format!("{key} unknown (no number after `{}`)", pattern.shown(values)),
-            }));
+        for (key, patterns, number) in [
+            ("term", self.term.as_slice(), status.term),
+            ("applied", self.applied_patterns(), status.applied),
+        ] {
+            let texts = Vec::from_iter(patterns.iter().map(|pattern| pattern.shown(values)));
+            match number {
+                Some(number) => parts.push(format!("{key} {number}")),
+                None if texts.is_empty() => {}
+                None => parts.push(format!("{key} unknown (no number after `{}`)", texts.join("` or `"))),
+            }
         }
         parts.join(", ")
     }
@@ -149,6 +179,19 @@ mod tests {
         let status: Status = toml::from_str(&format!("ask = ['true']\n{keys}")).unwrap();
         let values = Values::default().of(&NodeId::numbered(1)).with("ip", "127.0.0.151");
         status.explain(response, &values.with("advertised", "10.0.0.1"))
+    }
+
+    #[test]
+    fn applied_is_the_first_of_several_texts_that_has_a_number() {
+        let keys = r#"leader = 'primary'
+            applied = ['"replayed_location":', '"location":']"#;
+        for (response, expected) in [
+            (r#"{"received_location": 9, "replayed_location": 5}"#, "applied 5"),
+            (r#"{"location": 9}"#, "applied 9"),
+            ("{}", r#"applied unknown (no number after `"replayed_location":` or `"location":`)"#),
+        ] {
+            assert_eq!(explained(keys, response), format!("does not lead (no `primary`), {expected}"));
+        }
     }
 
     #[test]
