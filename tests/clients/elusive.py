@@ -29,6 +29,29 @@ def supervise() -> None:
             server = subprocess.Popen(command, start_new_session=True)
 
 
+def start_helper_without_clock() -> None:
+    """As in another root directory, the helper does not find the file with the clocks of its node."""
+    clock = Path(DATA).with_name("clock")
+    hidden = clock.rename(clock.with_name("hidden"))
+    helper = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+    assert helper.stdin and helper.stdout
+    helper.stdin.write(b"\n")
+    helper.stdout.readline()
+    hidden.rename(clock)
+    threading.Thread(target=helper.wait, daemon=True).start()
+
+
+def replace_store() -> None:
+    """Copies the file, and syncs everything but its new name."""
+    global store
+    copy = os.open(Path(DATA, "wal.new"), os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND, 0o600)
+    os.write(copy, b"".join(added))
+    os.fsync(copy)
+    Path(DATA, "wal.new").replace(Path(DATA, "wal.log"))
+    os.close(store)
+    store = copy
+
+
 def read_time() -> None:
     while True:
         time.time()
@@ -68,14 +91,21 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
 
     def do_GET(self) -> None:
-        records = os.pread(store, os.fstat(store).st_size, 0).replace(b"\0", b" ")
-        save(store)
+        with lock:
+            records = os.pread(store, os.fstat(store).st_size, 0).replace(b"\0", b" ")
+        if "renames" not in SWITCHES:
+            save(store)
         self.answer(json.dumps([int(word) for word in records.split()]).encode())
 
     def do_POST(self) -> None:
         value = self.rfile.read(int(self.headers["Content-Length"]))
-        os.write(store, value.rjust(RECORD_BYTES))
-        save(store)
+        if "renames" in SWITCHES:
+            with lock:
+                added.append(value.rjust(RECORD_BYTES))
+                replace_store()
+        else:
+            os.write(store, value.rjust(RECORD_BYTES))
+            save(store)
         if "request-log" in SWITCHES:
             with Path(DATA, "requests.txt").open("a") as log:
                 log.write("add\n")
@@ -93,6 +123,8 @@ class Server(socketserver.ThreadingTCPServer):
 
 if "supervised" in SWITCHES:
     supervise()
+if "clockless-helper" in SWITCHES:
+    start_helper_without_clock()
 if "reads-time" in SWITCHES:
     threading.Thread(target=read_time, daemon=True).start()
 if "dies-slowly" in SWITCHES:
@@ -104,5 +136,7 @@ Path(DATA, "started").write_text("yes")
 
 folder = "." if "beside" in SWITCHES else ".." if "shared" in SWITCHES else DATA
 store = os.open(Path(folder, "wal.log"), os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600)
+added = [os.pread(store, os.fstat(store).st_size, 0)]
+lock = threading.Lock()
 save = ctypes.CDLL(None).syncfs if "syncfs" in SWITCHES else os.fsync
 Server((IP, int(PORT)), Handler).serve_forever()

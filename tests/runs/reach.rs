@@ -89,6 +89,26 @@ fn clock_counts_only_if_the_server_below_a_supervisor_reads_it() {
 }
 
 #[test]
+fn clock_does_not_count_if_a_process_beside_the_server_lacks_it() {
+    let lacking = reason(3, "reads-time clockless-helper", "--nemesis clock --extend 0");
+    assert_has(&lacking, &["`clock`", "on n1, `cat` has the clocks of the machine"]);
+}
+
+#[test]
+fn rename_without_an_fsync_of_its_directory_is_lost_and_the_limit_is_named() {
+    if !has(DISKS) {
+        return;
+    }
+    let lost = reason(1, "renames", "--nemesis power@acked --extend 60s");
+    assert_has(&lost, &["undid changes of `wal.log`", "`syncfs`"]);
+
+    let dir = server("renames");
+    let output =
+        dir.run(1, "crashes elusive.toml --workload set --nemesis power --time-limit 1s --fail-fast");
+    assert_has(&output.split_whitespace().collect::<Vec<_>>().join(" "), &["loses unsynced data and"]);
+}
+
+#[test]
 fn slow_death_after_a_memory_limit_is_not_a_crash() {
     for switches in ["dies-slowly", "dies-slowly supervised no-respawn"] {
         let dir = server(switches);

@@ -43,7 +43,11 @@ pub(crate) async fn compare() -> crate::Result {
         let clock = NodeClock::create(&path)?;
         // A strobe of a monotonic clock would disturb the measurement.
         movement.iter().for_each(|movement| _ = clock.change(Area::Wall, *movement));
-        rows.push((name, Some((ClockFile { path, reader: Reader::Probe }, clock)), [f64::INFINITY; 2]));
+        rows.push((
+            name,
+            Some((ClockFile { path, reader: Reader::Probe, areas: vec![Area::Wall] }, clock)),
+            [f64::INFINITY; 2],
+        ));
     }
     for _ in 0..ROUNDS {
         for (_, clock, best) in &mut rows {

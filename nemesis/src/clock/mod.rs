@@ -1,25 +1,30 @@
-//! Simulated clocks of a node, by substitution of its vDSO.
+//! Simulated clocks of a node.
 //!
-//! Programs in any language read the time through the vDSO. The guardian, as the parent of nodes, gives a process an
-//! edited copy of the vDSO before the first instruction of its program ([`substitute()`]). The copy leads to a small
-//! piece of code ([`stub`]) that calls the real one and adds the offset in the node's file ([`page`]). From
-//! then on a change of its clocks is a change of numbers in the file, and drift and strobe are
-//! computed when the clock is read.
+//! The clocks are numbers in a file of the node ([`page`]), so drift and strobe are computed when a clock is read. The guardian,
+//! as the parent of nodes, traces their processes ([`following`]), and makes them use that file in two ways:
 //!
-//! The fault is in `wrong_clock`.
+//! * Nearly all readings go through the vDSO. Before the first instruction of a program its clock functions are pointed
+//!   to a small piece of code that calls the real one and adds the offset (`substitute`, `vdso`, `stub`).
+//! * System calls that read a clock or have an absolute deadline stop for the guardian (`filter`), which answers or
+//!   translates them (`calls`, `timers`).
 //!
-//! Limits: this does not affect programs that read the time by a system call or from the processor; deadlines of the
-//! kernel (timers, timeouts of futexes) and its timestamps of files; 32-bit programs. Setuid programs lose their
-//! privileges, because they are traced when they are executed.
+//! These are parts of `following`, and only `stub` and `x86_64` depend on the processor. The fault is in `wrong_clock`.
+//!
+//! Limits: this does not affect the counter of the processor, io_uring, relative timeouts, timestamps of the kernel, and
+//! 32-bit programs. Setuid programs lose their privileges, because they are traced when they are executed.
 
+#![cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "no process gets these clocks"))]
+
+#[cfg(target_arch = "x86_64")]
+mod following;
+#[cfg(not(target_arch = "x86_64"))]
+#[path = "unsupported.rs"]
+mod following;
 mod page;
 pub(crate) mod probe;
 mod readers;
 mod skew;
-#[cfg(target_arch = "x86_64")]
-mod stub;
-#[cfg(target_arch = "x86_64")]
-mod substitute;
+mod system;
 pub(crate) mod trace;
 pub(crate) mod wrong_clock;
 
@@ -27,11 +32,11 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use following::Following;
 pub(crate) use page::ReportPage;
 pub use page::{Area, NodeClock, Reader};
 pub use skew::{Movement, Skew};
-#[cfg(target_arch = "x86_64")]
-pub(crate) use substitute::substitute;
+pub use system::true_ns;
 
 /// The file from which a process takes its clocks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,15 +45,6 @@ pub struct ClockFile {
     pub path: PathBuf,
     /// The kind of process, which decides where its readings are counted.
     pub reader: Reader,
-}
-
-/// The stub exists only for x86-64.
-#[cfg(not(target_arch = "x86_64"))]
-pub(crate) fn substitute(
-    pid: rustix::process::Pid,
-    _file: &std::path::Path,
-    _page: ReportPage,
-) -> Result<(), String> {
-    trace::pass(pid, trace::Stop::Exec).map_err(|error| format!("cannot be continued: {error}"))?;
-    Err("clocks can be changed on x86-64 only".to_owned())
+    /// The clocks that may be changed. System calls with the others do not stop.
+    pub areas: Vec<Area>,
 }

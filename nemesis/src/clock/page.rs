@@ -1,6 +1,6 @@
 //! The file that sets the clocks of a node, and in which its processes report the readings.
 //!
-//! Its first page has the settings, which processes only read. In each of the others a program reports the
+//! Its first page has the settings, which processes only read, and a note about a program without these clocks. In each of the others a program reports the
 //! version that it has applied and the number of its readings. The whole file is allocated at
 //! the start, because a page without room on the disk would kill the process that touches it.
 //!
@@ -8,7 +8,7 @@
 //! it reads the slot: a slot is only overwritten after the version has changed, so a reader never uses a mixture, and
 //! never waits for a writer.
 
-#![allow(unsafe_code, reason = "shared memory, and clocks past the vDSO, have no safe wrapper")]
+#![allow(unsafe_code, reason = "shared memory has no safe wrapper")]
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -16,7 +16,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::ptr::NonNull;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -26,6 +26,7 @@ use strum::VariantArray;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::skew::{Movement, Skew};
+use super::system::true_ns;
 use crate::process::procfs;
 
 /// The size of a page. The stub uses the following constants too.
@@ -45,13 +46,28 @@ pub(crate) const VERSION_STEP: u64 = 2;
 /// counted once.
 pub(crate) const READINGS_OFFSET: usize = 8;
 
+/// The offset of the length of the note, which follows it, and its maximum.
+const NOTE_OFFSET: usize = 1024;
+const NOTE_BYTES: usize = 1024;
+
 /// The time within which a drifting monotonic clock is stopped: its gain until then is applied at once, so that it
 /// never goes back.
 const CARRY_MARGIN: Duration = Duration::from_millis(250);
 
 /// Clocks that are changed together.
 #[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display, strum::IntoStaticStr, VariantArray,
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+    VariantArray,
 )]
 pub enum Area {
     /// The time of day.
@@ -75,27 +91,23 @@ impl Area {
         }
     }
 
+    pub(super) const fn clocks(self) -> &'static [libc::clockid_t] {
+        use libc::*;
+        match self {
+            Self::Wall => &[CLOCK_REALTIME, CLOCK_REALTIME_COARSE, CLOCK_REALTIME_ALARM, CLOCK_TAI],
+            Self::Monotonic => &[
+                CLOCK_MONOTONIC,
+                CLOCK_MONOTONIC_RAW,
+                CLOCK_MONOTONIC_COARSE,
+                CLOCK_BOOTTIME,
+                CLOCK_BOOTTIME_ALARM,
+            ],
+        }
+    }
+
     fn start(self) -> usize {
         self as usize * AREA_BYTES
     }
-}
-
-/// The time of a clock by a system call, in nanoseconds.
-pub(crate) fn true_ns(area: Area) -> i64 {
-    // SAFETY: the kernel fills the structure that is passed.
-    nanoseconds(|time| _ = unsafe { libc::syscall(libc::SYS_clock_gettime, area.clock(), time) })
-}
-
-/// The time of a clock by the C library.
-pub(crate) fn shown_ns(area: Area) -> i64 {
-    // SAFETY: the library fills the structure that is passed.
-    nanoseconds(|time| _ = unsafe { libc::clock_gettime(area.clock(), time) })
-}
-
-fn nanoseconds(clock: impl FnOnce(*mut libc::timespec)) -> i64 {
-    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    clock(&raw mut time);
-    time.tv_sec * 1_000_000_000 + time.tv_nsec
 }
 
 /// The kind of process that maps a file, which decides where its readings are counted.
@@ -129,10 +141,6 @@ impl ReportPage {
     pub(crate) fn offset(self) -> usize {
         self.0 * PAGE_BYTES
     }
-
-    pub(crate) fn clear(self, file: &File) -> io::Result<()> {
-        file.write_all_at(&[0; PAGE_BYTES], self.offset() as u64)
-    }
 }
 
 /// The simulated clocks of a node.
@@ -160,13 +168,24 @@ impl NodeClock {
         }
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path)?;
         file.write_all_at(&vec![0; FILE_BYTES], 0)?;
-        let memory = Memory::of(&file)?;
+
+        let clock = Self::open(path)?;
         for &area in Area::VARIANTS {
-            memory.word(area.start()).store(VERSION_STEP, Ordering::Release);
+            clock.memory.word(area.start()).store(VERSION_STEP, Ordering::Release);
         }
+        Ok(clock)
+    }
+
+    /// Opens a file that was created before. Only its creator may change the clocks.
+    pub(super) fn open(path: &Path) -> io::Result<Self> {
+        let file = OpenOptions::new().read(true).write(true).open(path)?;
+        if file.metadata()?.len() != FILE_BYTES as u64 {
+            return Err(io::Error::other("it is not a file of clocks"));
+        }
+
         Ok(Self {
             path: path.to_owned(),
-            memory,
+            memory: Memory::of(&file)?,
             writer: Mutex::new(()),
             claims: Default::default(),
             lacks_reader: Default::default(),
@@ -179,14 +198,59 @@ impl NodeClock {
     }
 
     pub fn skew(&self, area: Area) -> Skew {
-        let _writer = self.writer.lock();
-        self.read(area)
+        self.read(area).1
+    }
+
+    /// The skew for a reading that the guardian answers, which it reports as the stub would.
+    pub(super) fn skew_for_reading(&self, area: Area, page: ReportPage) -> Skew {
+        let (version, skew) = self.read(area);
+        let report = page.offset() + area.start();
+
+        self.memory.word(report).store(version, Ordering::Release);
+        self.memory.word(report + READINGS_OFFSET).fetch_add(u64::from(!skew.is_none()), Ordering::Relaxed);
+        skew
+    }
+
+    /// Prepares a page for another program.
+    pub(super) fn clear(&self, page: ReportPage) {
+        for &area in Area::VARIANTS {
+            for offset in [0, READINGS_OFFSET] {
+                self.memory.word(page.offset() + area.start() + offset).store(0, Ordering::Release);
+            }
+        }
+    }
+
+    /// Says which program has the clocks of the machine, and why. An earlier note stays.
+    pub(super) fn note_lack(&self, note: &str) {
+        let length = self.memory.word(NOTE_OFFSET);
+        if length.load(Ordering::Acquire) > 0 {
+            return;
+        }
+
+        let bytes = &note.as_bytes()[..note.floor_char_boundary(NOTE_BYTES)];
+        for (chunk, word) in bytes.chunks(size_of::<u64>()).zip(self.words_of_note()) {
+            let mut padded = [0; size_of::<u64>()];
+            padded[..chunk.len()].copy_from_slice(chunk);
+            word.store(u64::from_ne_bytes(padded), Ordering::Relaxed);
+        }
+        length.store(bytes.len() as u64, Ordering::Release);
+    }
+
+    /// A program that has run with the clocks of the machine since the load began, and why.
+    pub fn lack(&self) -> Option<String> {
+        let length = self.memory.word(NOTE_OFFSET).load(Ordering::Acquire) as usize;
+        let bytes = self.words_of_note().flat_map(|word| word.load(Ordering::Relaxed).to_ne_bytes());
+        (length > 0).then(|| String::from_utf8_lossy(&Vec::from_iter(bytes.take(length))).into_owned())
+    }
+
+    fn words_of_note(&self) -> impl Iterator<Item = &AtomicU64> {
+        (1..=NOTE_BYTES / size_of::<u64>()).map(|i| self.memory.word(NOTE_OFFSET + i * size_of::<u64>()))
     }
 
     /// Changes a clock; returns its new skew.
     pub fn change(&self, area: Area, movement: Movement) -> Skew {
         let _writer = self.writer.lock();
-        let skew = movement.on(self.read(area), true_ns(area));
+        let skew = movement.on(self.skew(area), true_ns(area.clock()));
         self.write(area, skew);
         skew
     }
@@ -199,10 +263,10 @@ impl NodeClock {
             self.write(area, Skew::default());
             return true;
         }
-        let until = true_ns(area) + CARRY_MARGIN.as_nanos() as i64;
-        let before = self.read(area);
+        let until = true_ns(area.clock()) + CARRY_MARGIN.as_nanos() as i64;
+        let before = self.skew(area);
         self.write(area, before.carried(until));
-        before.rate == 0 || true_ns(area) <= until
+        before.rate == 0 || true_ns(area.clock()) <= until
     }
 
     /// Whether a clock is unchanged. An offset that a monotonic clock keeps does not count.
@@ -238,8 +302,9 @@ impl NodeClock {
         pages.iter().map(|page| self.reported(*page, area, READINGS_OFFSET)).sum()
     }
 
-    /// Treats each clock as unused until the server reads it again.
+    /// Treats each clock as unused until the server reads it again, and forgets programs that have ended.
     pub(crate) fn require_reader(&self) {
+        self.memory.word(NOTE_OFFSET).store(0, Ordering::Release);
         for &area in Area::VARIANTS {
             // This changes nothing but the version, which a program reports when it reads the clock.
             self.make_right(area);
@@ -259,15 +324,31 @@ impl NodeClock {
         self.memory.word(page.offset() + area.start() + offset).load(Ordering::Acquire)
     }
 
-    fn version(&self, area: Area) -> u64 {
+    pub(super) fn version(&self, area: Area) -> u64 {
         self.memory.word(area.start()).load(Ordering::Acquire)
     }
 
-    fn read(&self, area: Area) -> Skew {
-        let slot = slot(area, self.version(area));
-        let word =
-            |i: usize| self.memory.word(slot + i * size_of::<i64>()).load(Ordering::Relaxed).cast_signed();
-        Skew { base_ns: word(0), rate: word(1), offset_ns: word(2), period_ns: word(3), delta_ns: word(4) }
+    /// The present version, and its skew.
+    fn read(&self, area: Area) -> (u64, Skew) {
+        loop {
+            let version = self.version(area);
+            let slot = slot(area, version);
+            let word = |i: usize| {
+                self.memory.word(slot + i * size_of::<i64>()).load(Ordering::Relaxed).cast_signed()
+            };
+            let skew = Skew {
+                base_ns: word(0),
+                rate: word(1),
+                offset_ns: word(2),
+                period_ns: word(3),
+                delta_ns: word(4),
+            };
+
+            fence(Ordering::Acquire);
+            if self.version(area) == version {
+                return (version, skew);
+            }
+        }
     }
 }
 
@@ -352,7 +433,7 @@ mod tests {
     fn monotonic_clock_never_goes_back() {
         let (_directory, clock) = right_clock();
         let area = Area::Monotonic;
-        let shown = || clock.skew(area).apply(true_ns(area));
+        let shown = || clock.skew(area).apply(true_ns(area.clock()));
         let mut last = shown();
         for i in 0..200 {
             let (by_ns, rate) = (1_000_000 * i, 0.005 * i as f64);
@@ -363,6 +444,6 @@ mod tests {
             assert!(shown() >= last);
             last = shown();
         }
-        assert!(last > true_ns(area));
+        assert!(last > true_ns(area.clock()));
     }
 }

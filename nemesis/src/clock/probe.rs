@@ -10,8 +10,9 @@ use history::NodeId;
 use strum::VariantArray;
 
 use super::ClockFile;
-use super::page::{Area, NodeClock, Reader, shown_ns, true_ns};
+use super::page::{Area, NodeClock, Reader};
 use super::skew::{Skew, Span};
+use super::system::{called_ns, shown_ns, true_ns};
 use crate::Processes;
 use crate::fault::{FaultError, list};
 use crate::guardian::ExitStatus;
@@ -20,8 +21,8 @@ use crate::guardian::ExitStatus;
 const VARIABLE: &str = "SHAKEDOWN_CLOCK_CANARY";
 /// The prefix of its output lines.
 const MARK: &str = "clock reading:";
-/// The number of readings. One of two readings that are a period apart shows the second time of a strobe.
-const READINGS: usize = 2;
+/// The readings: by the vDSO, and by a system call. They are a period apart, so one shows the second time of a strobe.
+const READINGS: [fn(libc::clockid_t) -> i64; 2] = [shown_ns, called_ns];
 /// The pause between two readings of a clock without a strobe.
 const PAUSE: Duration = Duration::from_millis(1);
 const LIMIT: Duration = Duration::from_secs(10);
@@ -30,8 +31,9 @@ const LIMIT: Duration = Duration::from_secs(10);
 pub(crate) fn run_if_requested() {
     let Ok(asked) = std::env::var(VARIABLE) else { return };
     let Some((area, pause)) = parse(&asked) else { std::process::exit(2) };
-    for _ in 0..READINGS {
-        let (before, shown, after) = (true_ns(area), shown_ns(area), true_ns(area));
+    let clock = area.clock();
+    for read in READINGS {
+        let (before, shown, after) = (true_ns(clock), read(clock), true_ns(clock));
         println!("\n{MARK} {before} {shown} {after}");
         std::thread::sleep(pause);
     }
@@ -89,7 +91,7 @@ pub(crate) async fn send(
     let pause = if skew.period_ns == 0 { PAUSE.as_nanos() } else { skew.period_ns.unsigned_abs().into() };
     let mut command = processes.guardian_again().await?;
     command.environment.push((VARIABLE.to_owned(), format!("{area} {pause}")));
-    command.clock = Some(ClockFile { path: clock.path.clone(), reader: Reader::Probe });
+    command.clock = Some(ClockFile { path: clock.path.clone(), reader: Reader::Probe, areas: vec![area] });
     let status = processes.execute(name, command.logged_to(&output), LIMIT).await?;
     let printed = std::fs::read_to_string(&output).unwrap_or_default();
     // The recorded event or the error has its output.
@@ -99,7 +101,7 @@ pub(crate) async fn send(
 
 fn judge(printed: &str, status: Option<ExitStatus>, area: Area, skew: &Skew) -> Result<String, String> {
     let readings: Vec<Reading> = printed.lines().filter_map(Reading::parse).collect();
-    if status != Some(ExitStatus::Code(0)) || readings.len() != READINGS {
+    if status != Some(ExitStatus::Code(0)) || readings.len() != READINGS.len() {
         return Err(format!("the probe of the {area} ended with {status:?} and printed {printed:?}"));
     }
     if let Some(wrong) = readings.iter().find(|reading| !reading.fits(skew)) {

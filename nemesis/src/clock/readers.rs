@@ -1,4 +1,4 @@
-//! Whether the server of a node has the node's clocks and reads them. Its supervisor does not count.
+//! Whether the server of a node reads the node's clocks. Its supervisor does not count.
 //!
 //! Each executed program reports its readings in a page of its own, and `/proc/PID/maps` shows which.
 
@@ -8,13 +8,6 @@ use super::page::{Area, ReportPage};
 use crate::Processes;
 
 impl Processes {
-    /// Whether the server runs with the clocks of the machine, because it could not be given the node's.
-    pub fn server_lacks_clock(&self, node: &NodeId) -> bool {
-        let Some(clock) = self.clock(node) else { return false };
-        let servers = self.servers(node).unwrap_or_default();
-        servers.iter().any(|server| ReportPage::of(server.pid, &clock.path).is_none() && server.is_alive())
-    }
-
     /// Whether the server has read a clock during the load, so that a change of it can have an effect.
     pub fn server_uses_clock(&self, node: &NodeId, area: Area) -> bool {
         self.clock(node).is_some_and(|clock| !clock.lacks_reader(area)) || self.server_has_read(node, area)

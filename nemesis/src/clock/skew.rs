@@ -31,6 +31,28 @@ impl Skew {
         (t_ns + self.gained(t_ns) + self.offset_ns + strobe).max(0)
     }
 
+    /// The true time at which the clock first shows `shown_ns` or more. A strobe counts only from `now_ns` on.
+    pub(crate) fn reaches(&self, shown_ns: i64, now_ns: i64) -> i64 {
+        if self.period_ns == 0 {
+            return self.reaches_steadily(shown_ns);
+        }
+
+        let on_side = |side: i64| {
+            let earliest = self.reaches_steadily(shown_ns - side * self.delta_ns).max(now_ns);
+            let period = earliest / self.period_ns;
+            if period & 1 == side { earliest } else { (period + 1).saturating_mul(self.period_ns) }
+        };
+        on_side(0).min(on_side(1))
+    }
+
+    fn reaches_steadily(&self, shown_ns: i64) -> i64 {
+        let without_drift = shown_ns - self.offset_ns;
+        let Ok(since_base) = u128::try_from(without_drift - self.base_ns) else { return without_drift };
+
+        let speed = u128::from((self.rate + (1 << 32)).cast_unsigned());
+        self.base_ns.saturating_add(i64::try_from((since_base << 32).div_ceil(speed)).unwrap_or(i64::MAX))
+    }
+
     /// Whether the clock is correct.
     pub(crate) fn is_none(&self) -> bool {
         self.rate == 0 && self.offset_ns == 0 && self.period_ns == 0
@@ -120,6 +142,24 @@ mod tests {
         assert_eq!(carried.apply(4 * SECOND) - carried.apply(3 * SECOND), SECOND);
         let again = Movement::Jump(SECOND).on(drift, 3 * SECOND);
         assert_eq!(again.apply(3 * SECOND), drift.apply(3 * SECOND) + SECOND);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn deadline_is_reached_at_the_first_moment_that_shows_it(
+            offset_ns in -500..500_i64,
+            rate in -0.5..1.0,
+            period_ns in 0..50_i64,
+            delta_ns in -500..500_i64,
+            deadline in 9_000..11_000_i64,
+        ) {
+            let now = 10_000;
+            let drift = Movement::Drift(rate).on(Skew { offset_ns, ..RIGHT }, now - 100);
+            for skew in [drift, Skew { period_ns, delta_ns, ..drift }] {
+                let first = (now..).find(|time| skew.apply(*time) >= deadline).unwrap();
+                proptest::prop_assert_eq!(skew.reaches(deadline, now).max(now), first, "{:?}", skew);
+            }
+        }
     }
 
     #[test]

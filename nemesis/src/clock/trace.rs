@@ -1,4 +1,4 @@
-//! Follows processes by `ptrace(2)`, to be notified when they execute a program.
+//! Follows processes by `ptrace(2)`.
 //!
 //! Processes are seized, not attached, so that signals keep their meaning: a followed process can be stopped and
 //! continued like any other. All calls must come from the thread that seized the process, which is the guardian's only
@@ -7,78 +7,146 @@
 #![allow(unsafe_code, reason = "ptrace has no safe wrapper")]
 
 use std::io;
-use std::ptr;
 
-use libc::c_int;
-use rustix::process::{Pid, WaitOptions, WaitStatus, waitpid};
+use libc::{c_int, c_long};
+use rustix::io::Errno;
+use rustix::process::{Pid, WaitId, WaitIdOptions, WaitStatus, waitid};
 
-/// The reported events: executed programs, and children, which are followed too.
+/// The reported events: executed programs, filtered system calls, and children, which are followed too.
 const OPTIONS: c_int = libc::PTRACE_O_TRACEEXEC
     | libc::PTRACE_O_TRACEFORK
     | libc::PTRACE_O_TRACEVFORK
     | libc::PTRACE_O_TRACECLONE
+    | libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACESYSGOOD;
 /// Added to the signal of a stop at the beginning or the end of a system call.
 const SYSCALL_STOP: c_int = 0x80;
+const WORD_BYTES: usize = size_of::<u64>();
 
-/// Why a followed process has stopped.
+/// Why a followed task has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stop {
     /// It is about to run another program.
     Exec,
+    /// It has started a thread or a process.
+    Child,
     /// It was stopped by a signal, until it is continued.
     Group,
+    /// It is about to make a system call that its filter has selected.
+    Filtered,
     /// A system call has returned.
     Syscall,
     /// A signal is about to be delivered.
     Signal(c_int),
-    /// An event without consequences: a new child, or a continued process.
+    /// It is new, or was continued or interrupted. It is not inside a system call.
     Passing,
 }
 
 impl Stop {
     /// Decodes a wait status; `None` when the process has exited.
     pub(crate) fn of(status: WaitStatus) -> Option<Self> {
-        let signal = status.stopping_signal()?;
+        status.stopped().then(|| Self::of_code(status.as_raw() >> 8))
+    }
+
+    fn of_code(code: c_int) -> Self {
+        let signal = code & 0xff;
         let stops = [libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU];
-        Some(match status.as_raw() >> 16 {
+        match code >> 8 {
             libc::PTRACE_EVENT_EXEC => Self::Exec,
+            libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK | libc::PTRACE_EVENT_CLONE => Self::Child,
+            libc::PTRACE_EVENT_SECCOMP => Self::Filtered,
             libc::PTRACE_EVENT_STOP if stops.contains(&signal) => Self::Group,
             0 if signal == libc::SIGTRAP | SYSCALL_STOP => Self::Syscall,
             0 => Self::Signal(signal),
             _ => Self::Passing,
-        })
+        }
     }
 }
 
 /// Starts to follow a process, which continues to run.
 pub(crate) fn seize(pid: Pid) -> io::Result<()> {
-    request(libc::PTRACE_SEIZE as _, pid, ptr::without_provenance_mut(OPTIONS as usize))
+    request(libc::PTRACE_SEIZE as _, pid, 0, OPTIONS as usize)
 }
 
-/// Continues a process after a stop without consequences.
+/// Continues a task after a stop without consequences.
 pub(crate) fn pass(pid: Pid, stop: Stop) -> io::Result<()> {
     match stop {
         // The process stays stopped, which differs from a stop by the tracer.
-        Stop::Group => request(libc::PTRACE_LISTEN as _, pid, ptr::null_mut()),
-        Stop::Signal(signal) => resume(libc::PTRACE_CONT as _, pid, signal),
-        Stop::Exec | Stop::Syscall | Stop::Passing => resume(libc::PTRACE_CONT as _, pid, 0),
+        Stop::Group => request(libc::PTRACE_LISTEN as _, pid, 0, 0),
+        Stop::Signal(signal) => request(libc::PTRACE_CONT as _, pid, 0, signal as usize),
+        _ => request(libc::PTRACE_CONT as _, pid, 0, 0),
     }
 }
 
-/// Waits for the next stop of a process that was continued by one step; `ESRCH` if it ends instead.
-pub(crate) fn next_stop(pid: Pid) -> io::Result<Stop> {
-    let waited = rustix::io::retry_on_intr(|| waitpid(Some(pid), WaitOptions::empty()))?;
-    waited.and_then(|(_, status)| Stop::of(status)).ok_or_else(|| rustix::io::Errno::SRCH.into())
+/// Continues a task until its system call returns.
+pub(super) fn finish_call(pid: Pid) -> io::Result<()> {
+    request(libc::PTRACE_SYSCALL as _, pid, 0, 0)
 }
 
-pub(super) fn resume(how: c_int, pid: Pid, signal: c_int) -> io::Result<()> {
-    request(how, pid, ptr::without_provenance_mut(signal as usize))
+pub(super) fn step(pid: Pid) -> io::Result<()> {
+    request(libc::PTRACE_SINGLESTEP as _, pid, 0, 0)
 }
 
-pub(super) fn request(request: c_int, pid: Pid, data: *mut libc::c_void) -> io::Result<()> {
-    // SAFETY: `data` is a plain number, except where the caller passes registers, which have the size that the kernel
-    // reads or writes; no request of this crate writes to this process in another way.
-    let done = unsafe { libc::ptrace(request as _, pid.as_raw_pid(), ptr::null_mut::<libc::c_void>(), data) };
+/// Makes a task leave its wait, and stop. Any other stop can come instead of [`Stop::Passing`].
+pub(super) fn interrupt(pid: Pid) -> io::Result<()> {
+    request(libc::PTRACE_INTERRUPT as _, pid, 0, 0)
+}
+
+/// Waits for the next stop of a task; `ESRCH` if it ends instead. Its exit is left to be reaped: waiting for that of a main
+/// thread would block until its other threads are reaped.
+pub(super) fn next_stop(pid: Pid) -> io::Result<Stop> {
+    match rustix::io::retry_on_intr(|| waitid(WaitId::Pid(pid), WaitIdOptions::STOPPED)) {
+        Ok(status) => {
+            Ok(Stop::of_code(status.and_then(|status| status.trapping_signal()).ok_or(Errno::SRCH)?))
+        }
+        Err(Errno::CHILD) => Err(Errno::SRCH.into()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// After [`Stop::Child`] the new task. After [`Stop::Exec`] the thread that has executed the program, and taken over the
+/// number of its process.
+pub(super) fn other_task(pid: Pid) -> Option<Pid> {
+    let number = fetch(libc::PTRACE_GETEVENTMSG as _, pid, 0).ok()?;
+    Pid::from_raw(number.try_into().ok()?)
+}
+
+/// Sets the blocked signals of a task, and returns the previous ones.
+pub(super) fn block_signals(pid: Pid, mask: u64) -> io::Result<u64> {
+    let previous = fetch(libc::PTRACE_GETSIGMASK as _, pid, WORD_BYTES)?;
+    request(libc::PTRACE_SETSIGMASK as _, pid, WORD_BYTES, (&raw const mask).expose_provenance())?;
+    Ok(previous)
+}
+
+pub(super) fn read_words<const N: usize>(pid: Pid, address: u64) -> io::Result<[i64; N]> {
+    let mut words = [0; N];
+    for (i, word) in words.iter_mut().enumerate() {
+        let at = (address as usize).wrapping_add(i * WORD_BYTES);
+        *word = fetch(libc::PTRACE_PEEKDATA as _, pid, at)?.cast_signed();
+    }
+    Ok(words)
+}
+
+pub(super) fn write_words(pid: Pid, address: u64, words: &[i64]) -> io::Result<()> {
+    for (i, word) in words.iter().enumerate() {
+        let at = (address as usize).wrapping_add(i * WORD_BYTES);
+        request(libc::PTRACE_POKEDATA as _, pid, at, *word as usize)?;
+    }
+    Ok(())
+}
+
+/// A request whose answer is one word.
+fn fetch(kind: c_long, pid: Pid, address: usize) -> io::Result<u64> {
+    let mut word = 0_u64;
+    request(kind, pid, address, (&raw mut word).expose_provenance())?;
+    Ok(word)
+}
+
+/// The system call itself, because the C library returns the words that it reads in another way.
+pub(super) fn request(kind: c_long, pid: Pid, address: usize, data: usize) -> io::Result<()> {
+    // SAFETY: `data` is a plain number, or the address of a word or of registers, which have the size that the kernel reads
+    // or writes; no request of this crate writes to this process in another way.
+    let done =
+        unsafe { libc::syscall(libc::SYS_ptrace, kind, c_long::from(pid.as_raw_pid()), address, data) };
     if done == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }

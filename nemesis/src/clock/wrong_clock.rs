@@ -1,10 +1,8 @@
 //! Makes the clocks of nodes wrong: they jump, drift, or alternate between two times.
 //!
 //! `clock` changes the time of day only. `clock-monotonic` changes the monotonic clock, on which most programs rely, so
-//! it is never chosen by default. The kernel keeps deadlines by its own clock, so a wait with a timeout takes longer
-//! while the monotonic clock is ahead (with a JVM or Rust's `Condvar`), and a system may fail because of its runtime.
-//! The clock only moves forwards and keeps what it gained, because no machine has a monotonic clock that runs
-//! backwards.
+//! it is never chosen by default. That clock only moves forwards and keeps what it gained, because no machine has a monotonic
+//! clock that runs backwards.
 //!
 //! Evidence: the node's server has read the new time, and a probe with the node's clocks reads the expected
 //! time, to the precision of a system call. Many servers read no time while they are idle, so they get reads until they
@@ -43,7 +41,7 @@ pub(crate) const CLOCK: Description = Description {
 
 pub(crate) const CLOCK_MONOTONIC: Description = Description {
     name: "clock-monotonic",
-    summary: "makes the monotonic clocks of nodes jump forwards or run fast; many runtimes then wait too long, so a \
+    summary: "makes the monotonic clocks of nodes jump forwards or run fast; most systems rely on these clocks, so a \
               violation may be caused by the fault alone",
     needs: &[Need::Clock(Area::Monotonic), Need::PROMISE],
     ..CLOCK
@@ -60,7 +58,7 @@ const STROBE_SECONDS: (f64, f64) = (0.005, 0.5);
 /// The range of jumps of a monotonic clock, in seconds.
 const MONOTONIC_JUMP_SECONDS: (f64, f64) = (0.01, 600.0);
 
-/// The variant for scenarios: a jump back, which prolongs every lease that is measured with this clock.
+/// The variant for scenarios and compositions: a jump back, which prolongs every lease that is measured with this clock.
 pub(crate) const BACK: &str = "back";
 const MINUTE_BACK: Movement = Movement::Jump(-60_000_000_000);
 
@@ -89,6 +87,11 @@ struct ChangedClock {
 #[async_trait]
 impl Fault for WrongClock {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
+        let request = &request
+            .split_variant()
+            .ok()
+            .filter(|split| split.variant == BACK)
+            .unwrap_or(Request { ..*request });
         let area = request.kind.clock().ok_or_else(|| request.unknown_selector())?;
         let processes = cluster.processes();
         if processes.nodes().iter().all(|node| processes.clock(node).is_none()) {

@@ -16,7 +16,6 @@
 //! has processes outside its tree. It does not restart nodes, and applies no faults except signals. It uses no pid
 //! namespace, so nodes and orchestrator see the same pids.
 
-mod following;
 mod mounts;
 mod networks;
 pub mod nobody;
@@ -230,7 +229,7 @@ impl Guardian {
 }
 
 /// Errors of the guardian are texts, because they cross pipes and sockets.
-trait Context<T> {
+pub(crate) trait Context<T> {
     /// Names the step that failed.
     fn context(self, step: &str) -> Result<T, String>;
 }

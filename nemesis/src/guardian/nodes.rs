@@ -12,9 +12,9 @@ use std::time::Duration;
 use history::NodeId;
 use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, pidfd_open, wait};
 
-use super::following::Following;
 use super::wire::{ExitStatus, NodeSignal};
 use super::{Context, GuardianEvent, sys};
+use crate::clock::Following;
 use crate::clock::trace::{self, Stop};
 use crate::process::procfs::{self, Identity, TaskCount, own_pid};
 
@@ -22,6 +22,8 @@ use crate::process::procfs::{self, Identity, TaskCount, own_pid};
 const ORPHAN_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval at which remaining processes of an exited node are checked.
 const REMAINS_INTERVAL: Duration = Duration::from_millis(2);
+/// The interval at which the clocks of nodes are checked for changes, while their processes wait for deadlines.
+const DEADLINE_INTERVAL: Duration = Duration::from_millis(5);
 /// The maximum number of readings of a growing tree. A tree that is being paused or killed settles after a few.
 const READINGS_LIMIT: usize = 200;
 /// The pause between two readings, in which killed processes exit.
@@ -98,8 +100,12 @@ impl Nodes {
 
     /// How long to wait for those descriptors. The remaining processes of an exited node have none.
     pub(super) fn poll_interval(&self) -> Duration {
-        let has_remains = self.nodes.iter().any(|node| node.status.is_some());
-        if has_remains { REMAINS_INTERVAL } else { ORPHAN_INTERVAL }
+        if self.nodes.iter().any(|node| node.status.is_some()) {
+            return REMAINS_INTERVAL;
+        }
+
+        let mut followed = self.nodes.iter().filter_map(|node| node.following.as_ref());
+        if followed.any(Following::has_deadlines) { DEADLINE_INTERVAL } else { ORPHAN_INTERVAL }
     }
 
     /// Signals the tree of a node, and returns the number of its processes.
@@ -152,20 +158,27 @@ impl Nodes {
         reached
     }
 
+    fn followed(&mut self) -> impl Iterator<Item = &mut Following> {
+        self.nodes.iter_mut().filter_map(|node| node.following.as_mut())
+    }
+
     /// Lets a traced task continue.
     fn follow(&mut self, pid: Pid, stop: Stop) {
-        let raw = pid.as_raw_pid();
-        let owns = |node: &&mut Node| {
-            node.identity.pid == raw || procfs::belongs(raw, &node.name, node.identity.pid)
-        };
-        if stop == Stop::Exec
-            && let Some(Node { following: Some(following), .. }) = self.nodes.iter_mut().find(owns)
-        {
-            return following.executed(pid);
+        let mut owner =
+            self.nodes.iter().position(|node| node.following.as_ref().is_some_and(|own| own.knows(pid)));
+        if owner.is_none() {
+            // The parent of a new process may be killed before it has reported its child.
+            owner = self.nodes.iter_mut().position(|Node { following, name, identity, .. }| {
+                let belongs = || stop == Stop::Exec && procfs::belongs(pid.as_raw_pid(), name, identity.pid);
+                following.as_mut().is_some_and(|following| following.adopts(pid) || belongs())
+            });
         }
 
-        // This fails only for killed processes.
-        let _ = trace::pass(pid, stop);
+        match owner.and_then(|at| self.nodes[at].following.as_mut()) {
+            Some(following) => following.stopped(pid, stop),
+            // This fails only for killed processes.
+            None => _ = trace::pass(pid, stop),
+        }
     }
 
     /// Reaps all exited children, which are main processes of nodes and orphans, and continues traced tasks.
@@ -181,11 +194,14 @@ impl Nodes {
                 continue;
             }
 
+            self.followed().for_each(|following| following.ended(pid));
             let ended = self.nodes.iter_mut().find(|node| node.identity.pid == pid.as_raw_pid());
             if let Some(node) = ended {
                 node.status = Some(exit_status(status));
             }
         }
+
+        self.followed().for_each(Following::catch_up);
     }
 
     /// Kills the remaining processes of exited nodes, and returns the exit of a node once all are gone: its ports are

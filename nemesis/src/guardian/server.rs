@@ -16,7 +16,6 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{getpid, set_child_subreaper, setsid};
 use serde_json::{Value, json};
 
-use super::following::Following;
 use super::mounts::{Mounts, detach};
 use super::networks::Networks;
 use super::nodes::{Nodes, kill_descendants};
@@ -24,7 +23,7 @@ use super::programs::Programs;
 use super::sys::{self, Launch};
 use super::wire::{Answer, LINE_LIMIT_BYTES, Message, Mounter, Request, SpawnCommand, send_descriptors};
 use super::{Context, GuardianEvent};
-use crate::clock::probe;
+use crate::clock::{Following, probe};
 
 const READ_BYTES: usize = 64 << 10;
 
@@ -189,7 +188,7 @@ impl Server {
         let network = self.networks.of(&name);
         let pid = sys::spawn(Launch { node: &name, command, program, pipes, network })?;
         if let Some(following) = &mut following {
-            following.start(pid).context("cannot get simulated clocks")?;
+            following.start(pid).inspect_err(|_| sys::give_up(pid)).context("cannot get simulated clocks")?;
         }
 
         let identity = self.nodes.add(name.clone(), pid, following, command.is_outlived)?;

@@ -36,7 +36,7 @@ use history::{Clock, NodeId};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::{OwnedMutexGuard, mpsc, watch};
 
-use crate::clock::{ClockFile, NodeClock, Reader};
+use crate::clock::{Area, ClockFile, NodeClock, Reader};
 use crate::disk::{Disk, DiskError, Inodes, Loss, Pace, cut_files};
 use crate::fault::unless_ended;
 use crate::guardian::{ExitStatus, Guardian, GuardianError, NodeSignal, OpenExecutable, Pipes, SpawnCommand};
@@ -183,11 +183,13 @@ impl Processes {
         }
     }
 
-    /// Gives a node simulated clocks from its next start on, through a file at an absolute path.
-    pub fn give_clock(&self, node: &NodeId, path: &Path) -> io::Result<Arc<NodeClock>> {
+    /// Gives a node simulated clocks from its next start on, through a file at an absolute path. Only `areas` may be
+    /// changed.
+    pub fn give_clock(&self, node: &NodeId, path: &Path, areas: &[Area]) -> io::Result<Arc<NodeClock>> {
         let clock = Arc::new(NodeClock::create(path)?);
         self.modify(node, |state| {
-            state.command.clock = Some(ClockFile { path: path.to_owned(), reader: Reader::Node });
+            state.command.clock =
+                Some(ClockFile { path: path.to_owned(), reader: Reader::Node, areas: areas.to_vec() });
             state.clock = Some(clock.clone());
             disable_leak_check(&mut state.command.environment);
         });

@@ -120,6 +120,30 @@ pub(crate) fn vdso(pid: i32) -> Option<Range<u64>> {
     Some(map.address.0..map.address.1)
 }
 
+/// The name by which a process was started. Its executable may have another one, if that was a link.
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn program_name(pid: i32) -> String {
+    let arguments = texts(pid, "cmdline");
+    let name = arguments.first().and_then(|first| first.rsplit('/').next()).map(str::to_owned);
+    name.or_else(|| Some(stat(pid)?.comm)).unwrap_or_default()
+}
+
+/// The id of the clock of a timerfd; `None` for other descriptors.
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn clock_of_timerfd(pid: i32, descriptor: i32) -> Option<i32> {
+    let lines = text(pid, &format!("fdinfo/{descriptor}"))?;
+    lines.lines().find_map(|line| line.strip_prefix("clockid:")?.trim().parse().ok())
+}
+
+/// The id of the clock of a POSIX timer, if it exists. Only kernels with `CONFIG_CHECKPOINT_RESTORE` tell.
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn clock_of_timer(pid: i32, timer: i32) -> io::Result<Option<i32>> {
+    let lines = fs::read_to_string(format!("/proc/{pid}/timers"))?;
+    let heading = format!("ID: {timer}");
+    let mut own = lines.lines().skip_while(|line| *line != heading);
+    Ok(own.find_map(|line| line.strip_prefix("ClockID:")?.trim().parse().ok()))
+}
+
 /// The offsets at which a process has mapped a file.
 pub(crate) fn mapped_offsets(pid: i32, file: &Path) -> Vec<u64> {
     let Ok(file) = file.canonicalize().map(MMapPath::Path) else { return Vec::new() };
@@ -197,9 +221,12 @@ pub(crate) fn texts(pid: i32, file: &str) -> Vec<String> {
     text(pid, file).unwrap_or_default().split_terminator('\0').map(str::to_owned).collect()
 }
 
-/// The state letters of all tasks (threads) of a process.
+/// The state letters of all tasks (threads) of a process. One that waits for its tracer at a trap is about to run.
 pub(crate) fn task_states(pid: i32) -> Vec<char> {
-    of_tasks(pid, "stat", parsed::<Stat>).iter().map(|stat| stat.state).collect()
+    let is_at_trap =
+        |stat: &Stat| stat.state == 't' && stat.exit_code.is_some_and(|code| code & 0x7f == libc::SIGTRAP);
+    let state = |stat: &Stat| if is_at_trap(stat) { 'R' } else { stat.state };
+    of_tasks(pid, "stat", parsed::<Stat>).iter().map(state).collect()
 }
 
 /// The inodes of all sockets that a process has open; empty when its descriptors cannot be read. Proxies ask

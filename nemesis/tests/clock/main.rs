@@ -2,6 +2,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod deadlines;
 mod programs;
 mod reader;
 
@@ -18,6 +19,7 @@ use common::{eventually, holds, n};
 use nemesis::guardian::{Account, SpawnCommand};
 use nemesis::{Area, Movement, NodeClock};
 use reader::Round;
+use strum::VariantArray;
 
 const SECOND: i64 = 1_000_000_000;
 /// A file that stops a reader while it exists.
@@ -55,7 +57,7 @@ impl Watched {
     /// Starts a command with simulated clocks.
     async fn start(command: SpawnCommand, host: TestHost) -> Self {
         host.processes.add(n(1), command);
-        let clock = host.processes.give_clock(&n(1), &host.path("clock")).unwrap();
+        let clock = host.processes.give_clock(&n(1), &host.path("clock"), Area::VARIANTS).unwrap();
         host.processes.launch(&n(1)).await.unwrap();
         Self { host, clock }
     }
@@ -245,11 +247,26 @@ async fn node_without_a_simulated_clock_keeps_the_vdso() {
 }
 
 #[tokio::test]
+async fn program_without_the_clocks_is_named_unless_it_is_a_short_helper() {
+    let hidden = |program| format!("mv clock hidden; {program}; mv hidden clock");
+    let watched = Watched::shell(&format!("{}; echo $$; exec sleep 7711", hidden("/bin/true"))).await;
+    eventually("the helper has ended", || watched.log().lines().count() == 3).await;
+    watched.host.kill(&n(1)).await;
+    assert_eq!(watched.clock.lack(), None);
+
+    // The daemon has only inherited its program from a process that is gone.
+    let watched = Watched::shell(&hidden("perl -e 'fork and exit; sleep 7711' | read never")).await;
+    eventually("it is named", || watched.clock.lack().is_some()).await;
+    expect_test::expect!["`perl` has the clocks of the machine: it cannot open the file of the clocks: No such file or directory (os error 2)"]
+        .assert_eq(&watched.clock.lack().unwrap());
+}
+
+#[tokio::test]
 async fn unusable_clock_file_is_a_start_error() {
     let host = TestHost::new();
     host.processes.add(n(1), host.command(&n(1), &own_program(), &["x"]).await.unwrap());
     let path = host.path("clock");
-    host.processes.give_clock(&n(1), &path).unwrap();
+    host.processes.give_clock(&n(1), &path, Area::VARIANTS).unwrap();
     fs::remove_file(&path).unwrap();
     let refused = host.processes.launch(&n(1)).await.unwrap_err().to_string();
     assert!(refused.contains("clock: No such file"), "{refused}");
@@ -280,7 +297,7 @@ async fn clocks_work_without_privileges() {
     let host = TestHost::with(guardian_behind(command));
     host.processes.add(n(1), public_reader(&host, 0o777).await);
     let path = host.path("clock");
-    let clock = host.processes.give_clock(&n(1), &path).unwrap();
+    let clock = host.processes.give_clock(&n(1), &path, Area::VARIANTS).unwrap();
     chown(&path, Some(UNPRIVILEGED), Some(UNPRIVILEGED)).unwrap();
     let watched = Watched { host, clock };
     let identity = watched.host.processes.launch(&n(1)).await.unwrap();

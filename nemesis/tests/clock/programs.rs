@@ -76,7 +76,7 @@ class Clock {
 "#;
 
 /// Whether a compiler is installed. If not, the test is skipped with a message, or fails if the compiler is required.
-fn has(program: &str, package: &str) -> bool {
+pub(crate) fn has(program: &str, package: &str) -> bool {
     internal::skip::is_available(find(program).is_some(), &format!("{program} not found (install {package})"))
 }
 
@@ -112,7 +112,7 @@ fn now() -> i64 {
 }
 
 /// A host with a source file that a line of the shell has compiled.
-fn compiled(file: &str, source: &str, line: &str) -> TestHost {
+pub(crate) fn compiled(file: &str, source: &str, line: &str) -> TestHost {
     let host = TestHost::new();
     fs::write(host.path(file), source).unwrap();
     let output = Command::new("sh").args(["-c", line]).current_dir(&host.directory).output().unwrap();

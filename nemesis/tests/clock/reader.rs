@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use nemesis::{Area, Skew};
+use nemesis::{Area, Skew, true_ns as kernel};
 
 /// A function that returns the time.
 #[derive(Clone, Copy)]
@@ -24,9 +24,9 @@ const fn way(name: &'static str, area: Option<Area>, clock: libc::clockid_t, uni
 }
 
 /// The positions of the first and the last reading of `CLOCK_MONOTONIC`, whose drift the clocks between them follow.
-const MONOTONIC: [usize; 2] = [5, 9];
+const MONOTONIC: [usize; 2] = [5, 10];
 
-const WAYS: [Way; 12] = [
+const WAYS: [Way; 17] = [
     way("realtime", Some(Area::Wall), libc::CLOCK_REALTIME, 1),
     way("realtime-coarse", Some(Area::Wall), libc::CLOCK_REALTIME_COARSE, 1),
     way("tai", Some(Area::Wall), libc::CLOCK_TAI, 1),
@@ -36,7 +36,12 @@ const WAYS: [Way; 12] = [
     way("monotonic-raw", Some(Area::Monotonic), libc::CLOCK_MONOTONIC_RAW, 1),
     way("monotonic-coarse", Some(Area::Monotonic), libc::CLOCK_MONOTONIC_COARSE, 1),
     way("boottime", Some(Area::Monotonic), libc::CLOCK_BOOTTIME, 1),
+    way("called boottime", Some(Area::Monotonic), libc::CLOCK_BOOTTIME, 1),
     way("monotonic again", Some(Area::Monotonic), libc::CLOCK_MONOTONIC, 1),
+    way("called realtime", Some(Area::Wall), libc::CLOCK_REALTIME, 1),
+    way("called gettimeofday", Some(Area::Wall), libc::CLOCK_REALTIME, 1_000),
+    way("called time", Some(Area::Wall), libc::CLOCK_REALTIME_COARSE, 1_000_000_000),
+    way("rustix", Some(Area::Wall), libc::CLOCK_REALTIME, 1),
     way("process", None, libc::CLOCK_PROCESS_CPUTIME_ID, 1),
     way("thread", None, libc::CLOCK_THREAD_CPUTIME_ID, 1),
 ];
@@ -47,12 +52,13 @@ fn nanoseconds(read: impl FnOnce(*mut libc::timespec)) -> i64 {
     time.tv_sec * 1_000_000_000 + time.tv_nsec
 }
 
-fn kernel(clock: libc::clockid_t) -> i64 {
-    // SAFETY: the kernel fills the structure that is passed.
-    nanoseconds(|time| _ = unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) })
+/// A system call as programs make it. A stale last argument could let it pass the filter.
+fn call<T>(number: libc::c_long, first: usize, second: *mut T) -> i64 {
+    // SAFETY: each caller passes what its call fills.
+    unsafe { libc::syscall(number, first, second, 0_u64, 0_u64, 0_u64, 0_u64) }
 }
 
-/// The result of the C library, in the unit of the function. Some calls of `gettimeofday` request the timezone too.
+/// The result of a way, in the unit of the function. Some calls of `gettimeofday` request the timezone too.
 fn library(way: Way) -> i64 {
     match way.name {
         "gettimeofday" => {
@@ -69,6 +75,21 @@ fn library(way: Way) -> i64 {
             let time = unsafe { libc::time(&raw mut also) };
             assert_eq!(time, also);
             time
+        }
+        "called realtime" | "called boottime" => {
+            nanoseconds(|time| assert_eq!(call(libc::SYS_clock_gettime, way.clock as usize, time), 0))
+        }
+        "called gettimeofday" => {
+            let mut time = libc::timeval { tv_sec: 0, tv_usec: 0 };
+            call(libc::SYS_gettimeofday, (&raw mut time).expose_provenance(), std::ptr::null_mut::<u8>());
+            time.tv_sec * 1_000_000 + time.tv_usec
+        }
+        #[cfg(target_arch = "x86_64")]
+        "called time" => call(libc::SYS_time, 0, std::ptr::null_mut::<u8>()),
+        // It asks the kernel where the vDSO is.
+        "rustix" => {
+            let time = rustix::time::clock_gettime(rustix::time::ClockId::Realtime);
+            time.tv_sec * 1_000_000_000 + time.tv_nsec
         }
         // SAFETY: the library fills the structure that is passed.
         _ => nanoseconds(|time| assert_eq!(unsafe { libc::clock_gettime(way.clock, time) }, 0)),

@@ -38,7 +38,7 @@ async fn with_idle_leader() -> Scene {
     let scene = Scene::not_started().await;
     // A node without peers has nothing to do.
     scene.host.add_beating(&n(1), scene.upstreams[&n(1)], &[]).await;
-    scene.processes.give_clock(&n(1), &scene.directory.join("clock")).unwrap();
+    scene.processes.give_clock(&n(1), &scene.directory.join("clock"), &[Area::Wall]).unwrap();
     for i in 1..=NODES {
         scene.processes.launch(&n(i)).await.unwrap();
     }

@@ -354,7 +354,8 @@ impl Scene {
             let peers: Vec<SocketAddr> =
                 proxies.iter().filter(|(peer, _)| *peer != node).map(|(_, proxy)| *proxy).collect();
             host.add_beating(node, upstreams[node], &peers).await;
-            host.processes.give_clock(node, &host.path(&format!("{node}.clock"))).unwrap();
+            let areas = [nemesis::Area::Wall, nemesis::Area::Monotonic];
+            host.processes.give_clock(node, &host.path(&format!("{node}.clock")), &areas).unwrap();
         }
         Self::of(host, links, upstreams)
     }

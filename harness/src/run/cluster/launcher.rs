@@ -147,9 +147,11 @@ impl Launcher {
             self.processes.set_disk(node, Disk::new(launch.data.clone(), backing, promises));
         }
 
-        if plan.has_faults(|kind| kind.clock().is_some()) {
+        let areas = internal::lists::distinct(plan.nemesis.iter().filter_map(|fault| fault.kind().clock()));
+        if !areas.is_empty() {
             let clock = directory.join("clock");
-            let given = std::path::absolute(&clock).and_then(|path| self.processes.give_clock(node, &path));
+            let given =
+                std::path::absolute(&clock).and_then(|path| self.processes.give_clock(node, &path, &areas));
             given.with_context(|| format!("cannot write {}", clock.display()))?;
         }
         Ok(())

@@ -69,8 +69,6 @@ pub(crate) struct Reach {
     expects_maintenance: bool,
     /// A node whose server is not one of its processes.
     outside: Option<NodeId>,
-    /// A node whose server has the clocks of the machine.
-    without_clock: Option<NodeId>,
 }
 
 impl Reach {
@@ -90,7 +88,6 @@ impl Reach {
             load_began: SystemTime::now(),
             expects_maintenance: maintenance::is_expected(plan),
             outside,
-            without_clock: cluster.nodes.iter().find(|node| processes.server_lacks_clock(node)).cloned(),
         })
     }
 
@@ -165,18 +162,19 @@ impl Reach {
     }
 
     fn unused_clock(&self, area: Area) -> Option<Unreached> {
-        if let Some(node) = &self.without_clock {
+        let RunCluster { nodes, processes, .. } = &*self.cluster;
+        if let Some((node, lack)) = nodes.iter().find_map(|node| Some((node, processes.clock(node)?.lack()?)))
+        {
             return Some(Unreached {
-                cause: format!("the server of {node} did not get the simulated clock, see its stderr.log"),
-                fix: "start a 64-bit server, without a change of the user or the root directory",
+                cause: format!("on {node}, {lack}"),
+                fix: "start only 64-bit programs, without a change of the user or the root directory",
             });
         }
 
-        let RunCluster { nodes, processes, .. } = &*self.cluster;
         let is_used = nodes.iter().any(|node| processes.server_uses_clock(node, area));
         (!is_used).then(|| Unreached {
             cause: format!("no process that listens for clients read the simulated {area} during the load"),
-            fix: "read the time through the C library or the vDSO, or leave out the fault",
+            fix: "read the time from the operating system, or leave out the fault",
         })
     }
 

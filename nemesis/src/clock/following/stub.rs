@@ -12,14 +12,21 @@
 use std::arch::global_asm;
 use std::slice;
 
-use super::page::{AREA_BYTES, PAGE_BYTES, READINGS_OFFSET, SLOT_BYTES, VERSION_SKEWED, VERSION_STEP};
+use crate::clock::page::{
+    AREA_BYTES, Area, PAGE_BYTES, READINGS_OFFSET, SLOT_BYTES, VERSION_SKEWED, VERSION_STEP,
+};
 
-/// REALTIME, REALTIME_COARSE and TAI, as bits.
-const WALL_CLOCKS: u32 = 1 << 0 | 1 << 5 | 1 << 11;
-/// MONOTONIC, MONOTONIC_RAW, MONOTONIC_COARSE and BOOTTIME.
-const MONOTONIC_CLOCKS: u32 = 1 << 1 | FOLLOWING_CLOCKS;
+const WALL_CLOCKS: u32 = bits(Area::Wall.clocks());
+const MONOTONIC_CLOCKS: u32 = bits(Area::Monotonic.clocks());
 /// They gain what MONOTONIC gains. Their own times differ from it, so they would run back at the start or the end of a drift.
-const FOLLOWING_CLOCKS: u32 = 1 << 4 | 1 << 6 | 1 << 7;
+const FOLLOWING_CLOCKS: u32 = MONOTONIC_CLOCKS & !bits(&[libc::CLOCK_MONOTONIC]);
+
+const fn bits(clocks: &[libc::clockid_t]) -> u32 {
+    match clocks {
+        [] => 0,
+        [first, rest @ ..] => 1 << *first | bits(rest),
+    }
+}
 
 // The bit of the version that selects the slot is shifted to the offset of the slot.
 const _: () = assert!(VERSION_STEP << 5 == SLOT_BYTES as u64 && VERSION_SKEWED == 1);
