@@ -28,9 +28,9 @@ use crate::access::{AccessOptions, Connector, HttpPool, Wire};
 use crate::existing::{Existing, Shareable};
 use crate::http::{self, Answer};
 use crate::{
-    ClientOptions, Clients, Control, Executable, IsolationLevel, Launch, Leadership, Membership, NodeCommand,
-    Operator, Peer, Peering, Promise, Properties, Provider, Replica, Routes, Server, StatusFields,
-    StatusProbe, Target,
+    ClientOptions, Clients, Control, DefaultFaults, Executable, FaultPolicy, IsolationLevel, Launch,
+    Leadership, Membership, NodeCommand, Operator, Peer, Peering, Promise, Properties, Provider, Replica,
+    Routes, Server, StatusFields, StatusProbe, Target,
 };
 
 /// Timeout of a status request on loopback.
@@ -89,6 +89,10 @@ impl Target for Raft {
 
     fn control(&self) -> &dyn Control {
         self
+    }
+
+    fn faults(&self) -> FaultPolicy {
+        FaultPolicy { defaults: DefaultFaults::WithClocks, ..FaultPolicy::default() }
     }
 
     fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {

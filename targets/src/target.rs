@@ -160,6 +160,8 @@ pub enum DefaultFaults {
     /// Also power failures, and old leaders that return.
     #[default]
     Extended,
+    /// Also wrong wall clocks, which break leases and expiry in many correct systems.
+    WithClocks,
     Only(Vec<String>),
 }
 

@@ -515,9 +515,11 @@ pub(crate) mod tests {
             (1..=20).flat_map(of_seed).collect::<Vec<_>>()
         };
         let (usual, longer) = (added(false), added(true));
-        // Controls stop no node.
+        // Controls and clocks stop no node.
         let removes_two = |fault: &ScheduledFault| {
-            !fault.kind.starts_with("hold") && ["majority", "all"].contains(&fault.selector.as_str())
+            !fault.kind.starts_with("hold")
+                && fault.kind != "clock"
+                && ["majority", "all"].contains(&fault.selector.as_str())
         };
         assert!(usual.iter().any(removes_two) && !longer.iter().any(removes_two));
         let mean = |faults: &[ScheduledFault]| {
@@ -530,11 +532,11 @@ pub(crate) mod tests {
     #[test]
     fn faults_by_default_are_possible_with_any_number_of_nodes() {
         for (arguments, nemesis) in [
-            ("raft --nodes=1", "kill,pause,power@acked"),
-            ("raft --nodes=2", "kill,pause,partition,power@acked"),
-            ("raft --nodes=9", "kill,pause,partition,idle,black-hole,power@acked"),
+            ("raft --nodes=1", "kill,pause,power@acked,clock"),
+            ("raft --nodes=2", "kill,pause,partition,power@acked,clock"),
+            ("raft --nodes=9", "kill,pause,partition,idle,black-hole,power@acked,clock"),
             ("raft --time-limit=5s", "kill,pause,partition,power@acked"),
-            ("raft --quorum=never", "kill,pause,partition,power@acked"),
+            ("raft --quorum=never", "kill,pause,partition,power@acked,clock"),
             ("etcd --nodes=1", "kill,pause,power@acked,operation:compact,operation:defragment"),
             ("postgres --nodes=1", "kill,pause,power@acked,operation:checkpoint,operation:vacuum"),
         ] {

@@ -29,7 +29,7 @@ const BETWEEN_WRITES: &str = "kill@sync";
 const LATE_ACKNOWLEDGEMENTS: &str = "scenario:late-acknowledgements";
 /// The shortest load that has room for that scenario beside all other faults, in election timeouts.
 const LONG_LOAD_UNITS: u32 = 300;
-/// The same for the compositions with `idle` and `black-hole` beside the other default faults.
+/// The same for the compositions with `idle`, `black-hole` and `clock` beside the other default faults.
 const USUAL_LOAD_UNITS: u32 = 50;
 /// The same for the maintenance operations.
 const MAINTAINED_LOAD_UNITS: u32 = 25;
@@ -107,12 +107,15 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     let defaults = plan.target.faults().defaults;
     match &defaults {
         DefaultFaults::Basic => {}
-        DefaultFaults::Extended => {
+        DefaultFaults::Extended | DefaultFaults::WithClocks => {
             // An old leader can return only if a majority has elected another one without it.
             if plan.nodes.len() > 2 && has_room(plan, USUAL_LOAD_UNITS) {
                 names.extend(["idle", "black-hole"]);
             }
             names.push(AT_PROMISE);
+            if defaults == DefaultFaults::WithClocks && has_room(plan, USUAL_LOAD_UNITS) {
+                names.push(Kind::Clock.name());
+            }
         }
         DefaultFaults::Only(own) => names = own.iter().map(String::as_str).collect(),
     }

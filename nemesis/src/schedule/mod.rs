@@ -12,6 +12,7 @@
 //!   over the whole tail within milliseconds, which repairs what a node did wrong with it;
 //! * *lost appends*, with `black-hole` as well: a leader is cut off, and the first message that it gets from its successor is
 //!   not the first that was sent;
+//! * *long lease*, with `clock`: the clock of a leader is set back as it is cut off, so that it outlasts its successor's election;
 //! * *kill during a fault*: the leader dies while another fault slows or changes the cluster, so that the election, the
 //!   first entries of the new leader and its first reads take place under that fault;
 //! * if no fault kills nodes: two kinds at the same time.
@@ -38,6 +39,7 @@ use std::time::Duration;
 
 use history::{Nanos, Roles, ScheduledFault};
 
+use crate::clock::wrong_clock::BACK;
 use crate::faults::description::Removes;
 use crate::faults::scenario::{Script, Scripts};
 use crate::network::partition::ALL_CLIENTS;
@@ -90,6 +92,8 @@ const TAIL_UNITS: f64 = 0.5;
 const DEAD_SUCCESSOR_UNITS: (f64, f64) = (0.5, 2.0);
 /// The time between the return of that leader and the restart of all nodes: an election, and the repair of its log.
 const REPAIR_UNITS: (f64, f64) = (2.5, 3.5);
+/// The time between the step of the clock of a *long lease* and its cut: the lease must not have ended before the step.
+const CLOCK_LEAD_UNITS: f64 = 0.25;
 /// For so many kinds a round after the first one has every composition with a node that returns once.
 const KINDS_PER_COMPOSITION: usize = 4;
 /// The maximum number of faults: enough for a day of a system with an election timeout of 200 ms.
@@ -286,6 +290,7 @@ enum Step {
     UncommittedTail(&'static str),
     IdleSuccessor,
     LostAppends,
+    LongLease,
     KillDuringFault(Nemesis),
     Both(Nemesis, Nemesis),
 }
@@ -322,6 +327,9 @@ impl Draft {
             });
         }
         let has = |kind: Kind| nemeses.contains(&kind.into()) && self.setting.nodes > 2;
+        if has(Kind::Clock) && has(Kind::Partition) && self.setting.has_leader {
+            steps.push(Step::LongLease);
+        }
         if has(Kind::Kill) {
             if self.setting.has_leader {
                 let weakens = |nemesis: &&&Nemesis| !self.weakening(nemesis).is_empty();
@@ -370,6 +378,7 @@ impl Draft {
             Step::UncommittedTail(selector) => self.uncommitted_tail(begin, selector),
             Step::IdleSuccessor => self.idle_successor(begin),
             Step::LostAppends => self.add(begin, COMPOSED_UNITS, Kind::BlackHole.into(), "isolate-leader"),
+            Step::LongLease => self.long_lease(begin),
             Step::KillDuringFault(fault) => self.kill_during_fault(begin, fault),
             Step::Both(first, second) => self.both(begin, first, second),
         };
@@ -438,6 +447,13 @@ impl Draft {
         let (before, down) = DEAD_SUCCESSOR_UNITS;
         self.add(healed - before * unit, once(down), Kind::Kill.into(), "working-leader");
         self.add(restart, once(DURATION_UNITS.0), Kind::Kill.into(), "all")
+    }
+
+    fn long_lease(&mut self, begin: f64) -> f64 {
+        let set_right = self.add(begin, COMPOSED_UNITS, Kind::Clock.into(), &format!("{BACK} leader"));
+        let cut = begin + CLOCK_LEAD_UNITS * self.election_timeout;
+        let units = (set_right - cut) / self.election_timeout;
+        self.add(cut, (units, units), Kind::Partition.into(), "isolate-leader")
     }
 
     fn kill_during_fault(&mut self, begin: f64, fault: Nemesis) -> f64 {

@@ -288,8 +288,8 @@ const DIRECTED: &[Directed] = &[
     },
     Directed {
         mutants: &["C6"],
-        options: "--nemesis scenario:isolated-leader-reads,clock --workload register --nodes 3 --time-limit 60s",
-        situation: "the time of day jumps while a leader that was cut off has a lease; clock faults do not reach this reading",
+        options: "--nemesis clock,partition",
+        situation: "the time of day jumps back while a leader that was cut off has a lease",
     },
     Directed {
         mutants: &["E4"],
