@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-pub(super) use self::change::{Change, Place};
+pub(super) use self::change::{Cause, Change, Place};
 use self::trash::Remade;
 pub(super) use self::trash::{Trash, Trashed};
 use super::usage::Access;

@@ -11,7 +11,7 @@ use rustix::fs::{AtFlags, FileType, RenameFlags};
 
 use super::{DiskFilesystem, flushed};
 use crate::disk::inodes::Inode;
-use crate::disk::journal::{Change, Place, Trashed};
+use crate::disk::journal::{Cause, Change, Place, Trashed};
 use crate::disk::usage::Access;
 
 impl DiskFilesystem {
@@ -30,7 +30,7 @@ impl DiskFilesystem {
     pub(in crate::disk) fn remove(&self, parent: INodeNo, name: &OsStr, flags: AtFlags) -> io::Result<()> {
         let place = self.place(parent, name)?;
         let trashed = self.trash(&place, || place.unlink(flags))?;
-        self.inodes.journal.add([Change::Removed { place, trashed, is_replaced: false }]);
+        self.inodes.journal.add([Change::Removed { place, trashed, cause: Cause::Unlink }]);
 
         self.inodes.usage.name_dropped(name);
         self.failures.renames();
@@ -80,7 +80,7 @@ impl DiskFilesystem {
                 return from.rename(&to, flags);
             }
             let trashed = self.trash(&to, || from.rename(&to, flags))?;
-            let removal = Change::Removed { place: to.clone(), trashed, is_replaced: true };
+            let removal = Change::Removed { place: to.clone(), trashed, cause: Cause::Replacement };
 
             // Btrfs can save the removal alone, unless the file that takes the name had an fsync.
             if self.inodes.journal.is_ordered() || moved.is_some_and(|inode| inode.image().has_synced) {
@@ -94,16 +94,15 @@ impl DiskFilesystem {
 
         let stats = Vec::from_iter([source].into_iter().chain(target));
         let is_directory = stats.iter().any(|stat| FileType::from_raw_mode(stat.st_mode).is_dir());
-        let is_atomic = self.inodes.journal.is_ordered() || from.parent == to.parent || is_directory;
-        if is_atomic || flags.contains(RenameFlags::EXCHANGE) {
+        if self.inodes.journal.is_ordered() || is_directory || flags.contains(RenameFlags::EXCHANGE) {
             rename()?;
             let inodes = stats.iter().map(|stat| stat.st_ino).collect();
             changes.push(Change::Moved { from, to, flags, inodes, is_directory });
         } else {
-            // After an fsync of only the new directory, Btrfs leaves the file in both.
+            // Btrfs can save the new name alone, for example by an fsync of only the new directory.
             let trashed = self.trash(&from, rename)?;
             changes.push(Change::Named { place: to, inode: source.st_ino, is_new: false });
-            changes.push(Change::Removed { place: from, trashed, is_replaced: false });
+            changes.push(Change::Removed { place: from, trashed, cause: Cause::Move });
         }
         Ok(changes)
     }

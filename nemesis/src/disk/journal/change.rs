@@ -38,6 +38,15 @@ impl Place {
     }
 }
 
+/// Why a name was removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::disk) enum Cause {
+    Unlink,
+    Replacement,
+    /// The file has got another name in the same call.
+    Move,
+}
+
 /// A rename can be several of these, with the removal of what it replaces first.
 #[derive(Debug)]
 pub(in crate::disk) enum Change {
@@ -50,7 +59,7 @@ pub(in crate::disk) enum Change {
     Removed {
         place: Place,
         trashed: Trashed,
-        is_replaced: bool,
+        cause: Cause,
     },
     /// `inodes` are those that had the two names.
     Moved {
@@ -82,8 +91,8 @@ impl Change {
             }
             Self::Named { place, inode, .. } => [place.parent, *inode].contains(&synced),
             // That fsync would save the removal without the file that has replaced it.
-            Self::Removed { place, trashed, is_replaced } => {
-                place.parent == synced || trashed.inode == synced && !is_replaced
+            Self::Removed { place, trashed, cause } => {
+                place.parent == synced || trashed.inode == synced && *cause != Cause::Replacement
             }
             Self::Moved { from, to, inodes, .. } => {
                 [from.parent, to.parent].contains(&synced) || inodes.contains(&synced)

@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::ffi::OsStr;
 
-use super::change::{Change, Place};
+use super::change::{Cause, Change, Place};
 
 /// Takes changes in their order, each with whether it was chosen. Returns for each whether it is kept.
 pub(super) fn complete<'a>(changes: impl DoubleEndedIterator<Item = (&'a Change, bool)>) -> Vec<bool> {
@@ -28,7 +28,11 @@ pub(super) fn complete<'a>(changes: impl DoubleEndedIterator<Item = (&'a Change,
 #[derive(Default)]
 struct Later<'a> {
     names: HashSet<(u64, &'a OsStr)>,
+    /// The files and directories that need their earlier names.
     inodes: HashSet<u64>,
+    /// The files that have got a name, each with that directory.
+    named: HashSet<(u64, u64)>,
+    resized: HashSet<u64>,
     removed_directories: HashSet<u64>,
     /// Directories move in order, or one could end up inside itself.
     has_moved_directory: bool,
@@ -41,18 +45,25 @@ impl<'a> Later<'a> {
 
         match change {
             Change::Named { place, inode, .. } => is_touched(place) || self.inodes.contains(inode),
+            Change::Removed { place, trashed, cause: Cause::Move } => {
+                is_touched(place) || self.named.contains(&(trashed.inode, place.parent))
+            }
             Change::Removed { place, trashed, .. } if trashed.is_directory() => is_touched(place),
             Change::Removed { place, .. } => is_emptied(place),
             Change::Moved { from, to, is_directory, .. } => {
                 is_touched(from) || is_touched(to) || *is_directory && self.has_moved_directory
             }
-            Change::Resized { inode, .. } | Change::Flushed { inode, .. } => self.inodes.contains(inode),
+            Change::Resized { inode, .. } | Change::Flushed { inode, .. } => self.resized.contains(inode),
         }
     }
 
     fn keep(&mut self, change: &'a Change) {
         match change {
-            Change::Named { place, .. } => self.touch(place),
+            Change::Named { place, inode, .. } => {
+                self.touch(place);
+                self.inodes.insert(*inode);
+                self.named.insert((*inode, place.parent));
+            }
             Change::Removed { place, trashed, .. } => {
                 self.touch(place);
                 self.inodes.insert(trashed.inode);
@@ -63,7 +74,7 @@ impl<'a> Later<'a> {
                 self.touch(from);
                 self.has_moved_directory |= is_directory;
             }
-            Change::Resized { inode, .. } | Change::Flushed { inode, .. } => _ = self.inodes.insert(*inode),
+            Change::Resized { inode, .. } | Change::Flushed { inode, .. } => _ = self.resized.insert(*inode),
         }
     }
 

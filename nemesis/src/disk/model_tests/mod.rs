@@ -77,6 +77,12 @@ const STRICT_LOSSES: &[(&str, &[Step], &str)] = &[
         &[Rename("a", "b"), Rewrite("a", 2), Fsync("a"), Remove("b"), Commit],
         "a=2B",
     ),
+    (
+        "a move to a name that a later file has taken",
+        &[Rename("a", "b"), Rewrite("d/t", 2), Rename("d/t", "b"), Fsync("b")],
+        "b=2B",
+    ),
+    ("the first of two moves", &[Rename("d/c", "d/t"), Rename("d/t", "t"), Fsync(".")], "t=4096o"),
     ("half of a move", &[Rename("a", "d/t"), Fsync("d")], "d/t=3o"),
     (
         "a removal, but not the next file",
@@ -124,6 +130,15 @@ fn strict_disk_never_loses_a_name_that_a_synced_file_has_taken() {
     for seed in 0..300 {
         let (_, state) = cut(Strict, &steps, seed);
         assert!(state.contains_key("a") && state.contains_key("b"), "seed {seed}: {state:?}");
+    }
+}
+
+#[test]
+fn strict_disk_keeps_a_moved_file_under_exactly_one_name_of_its_directory() {
+    let steps = [Rename("a", "t"), Rewrite("a", 2), Fsync("a"), Rename("t", "u"), Rename("u", "v")];
+    for seed in 0..300 {
+        let (_, state) = cut(Strict, &steps, seed);
+        assert_eq!(state.values().filter(|contents| *contents == "3o").count(), 1, "seed {seed}: {state:?}");
     }
 }
 
