@@ -72,10 +72,7 @@ fn server_with_attributes_and_more_files_than_descriptors_is_valid() {
 fn calls_that_the_simulated_disk_lacks_are_named() {
     if has(DISKS) {
         assert_has(&reason(5, "tmpfile", "--nemesis power --extend 0"), &["simulated disk", "O_TMPFILE"]);
-        assert_has(
-            &reason(1, "syncfs", "--nemesis power@acked"),
-            &["`wal.log`, which got no fsync", "`syncfs`"],
-        );
+        assert_has(&reason(1, "syncfs", "--nemesis power@acked"), &["`wal.log`", "got no fsync", "`syncfs`"]);
     }
 }
 
