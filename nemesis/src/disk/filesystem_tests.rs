@@ -216,7 +216,7 @@ fn removed_directory_returns_with_its_files() {
         disk.remove(disk.number("a"), name.as_ref(), AtFlags::empty()).unwrap();
     }
     disk.remove(INodeNo(ROOT), "a".as_ref(), AtFlags::REMOVEDIR).unwrap();
-    assert_eq!(cut_files(&disk.inodes, None).unwrap().names, 4);
+    assert_eq!(cut_files(&disk.inodes, None).unwrap().names, 5);
     assert_eq!(["a/old", "b/new", "a/new"].map(|path| disk.text(path)), ["a/old", "b/new", ""]);
 }
 

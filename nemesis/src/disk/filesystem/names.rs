@@ -99,9 +99,13 @@ impl DiskFilesystem {
             let inodes = stats.iter().map(|stat| stat.st_ino).collect();
             changes.push(Change::Moved { from, to, flags, inodes, is_directory });
         } else {
-            // Btrfs can save the new name alone, for example by an fsync of only the new directory.
+            // Btrfs can save the new name alone: in another directory, or if a later change takes that name.
             let trashed = self.trash(&from, rename)?;
+            let changes_directory = from.parent != to.parent;
             changes.push(Change::Named { place: to, inode: source.st_ino, is_new: false });
+            if changes_directory {
+                self.inodes.journal.add(std::mem::take(&mut changes));
+            }
             changes.push(Change::Removed { place: from, trashed, cause: Cause::Move });
         }
         Ok(changes)
