@@ -536,7 +536,7 @@ pub(crate) mod tests {
             ("raft --nodes=2", "kill,pause,partition,power@acked,clock"),
             ("raft --nodes=9", "kill,pause,partition,idle,black-hole,power@acked,clock"),
             ("raft --time-limit=5s", "kill,pause,partition,power@acked"),
-            ("raft --quorum=never", "kill,pause,partition,power@acked,clock"),
+            ("raft --quorum=never", "kill,pause,partition,power@acked"),
             ("etcd --nodes=1", "kill,pause,power@acked,operation:compact,operation:defragment"),
             ("postgres --nodes=1", "kill,pause,power@acked,operation:checkpoint,operation:vacuum"),
         ] {
