@@ -517,9 +517,8 @@ pub(crate) mod tests {
         let (usual, longer) = (added(false), added(true));
         // Controls and clocks stop no node.
         let removes_two = |fault: &ScheduledFault| {
-            !fault.kind.starts_with("hold")
-                && fault.kind != "clock"
-                && ["majority", "all"].contains(&fault.selector.as_str())
+            let stops_nodes = !fault.kind.starts_with("hold") && fault.kind != "clock";
+            stops_nodes && ["majority", "all"].contains(&fault.selector.as_str())
         };
         assert!(usual.iter().any(removes_two) && !longer.iter().any(removes_two));
         let mean = |faults: &[ScheduledFault]| {

@@ -8,9 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use history::FaultPhase;
 use history::FaultPhase::*;
-use history::{Framing, NodeId, RunEvent, ScheduledFault};
+use history::{FaultPhase, Framing, NodeId, RunEvent, ScheduledFault};
 use nemesis::links::{ANY_PORT, LinkStats, Unattributed};
 use nemesis::procfs::{Identity, Image, TaskCount};
 use nemesis::runner::{Part, Rules, Summary, run};
