@@ -33,7 +33,9 @@ pub(crate) fn run_if_requested() {
     let Some((area, pause)) = parse(&asked) else { std::process::exit(2) };
     let clock = area.clock();
     for read in READINGS {
-        let (before, shown, after) = (true_ns(clock), read(clock), true_ns(clock));
+        let before = true_ns(clock);
+        let shown = read(clock);
+        let after = true_ns(clock);
         println!("\n{MARK} {before} {shown} {after}");
         std::thread::sleep(pause);
     }

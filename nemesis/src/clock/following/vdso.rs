@@ -110,7 +110,8 @@ fn symbols(image: &[u8]) -> Option<Vec<Symbol>> {
     if image.get(..5)? != b"\x7fELF\x02" {
         return None;
     }
-    let (names, table) = (dynamic(image, DT_STRTAB)?, dynamic(image, DT_SYMTAB)?);
+    let names = dynamic(image, DT_STRTAB)?;
+    let table = dynamic(image, DT_SYMTAB)?;
     // Without the old hash table, which has the number of symbols, the names follow directly after them.
     let count = match dynamic(image, DT_HASH) {
         Some(hash) => number(image, hash + 4, 4)?,

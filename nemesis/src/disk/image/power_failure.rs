@@ -202,7 +202,8 @@ fn sizes(layers: &[Layer], present: u64) -> Vec<u64> {
 impl Page {
     /// The first sectors of one version and the rest of another.
     fn torn(newer: &Self, older: &Self, sectors: usize) -> Self {
-        let (mut bytes, newer) = (older.bytes(), newer.bytes());
+        let mut bytes = older.bytes();
+        let newer = newer.bytes();
         let cut = sectors * SECTOR_BYTES;
         bytes[..cut].copy_from_slice(&newer[..cut]);
         Self::of(bytes)
@@ -231,7 +232,8 @@ impl Progress {
 
     /// The contents of a page after a power failure, given its possible versions, the oldest first.
     fn left(self, page: u64, versions: &[&Page], rng: &mut SeededRng) -> Page {
-        let (oldest, newest) = (versions[0], versions[versions.len() - 1]);
+        let oldest = versions[0];
+        let newest = versions[versions.len() - 1];
         let sectors = PAGE_LENGTH / SECTOR_BYTES;
         match self {
             Self::UpTo(limit) if page < limit => newest.clone(),
