@@ -72,8 +72,12 @@ async fn disk_faults_are_applied_verified_and_healed() {
 
 #[tokio::test]
 async fn power_failure_at_an_fsync_can_tear_the_record() {
+    // About one power failure in eleven tears a record, and which seeds do depends on the record's place in its page.
+    // All of so many miss less often than once in a hundred million runs.
+    const SEEDS: u64 = 200;
+
     let Some(mut scene) = Scene::with_disks().await else { return };
-    for seed in 0..20 {
+    for seed in 0..SEEDS {
         let run = scene.run(&[ScheduledFault { seed, ..for_ever("power@sync n1", "source") }]);
         scene.phase(0, Verified).await;
         let log = std::fs::read(scene.directory.join("n1.disk/file")).unwrap();
