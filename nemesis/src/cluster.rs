@@ -16,6 +16,7 @@ use internal::cluster::Reply;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
+use crate::activity::FaultActivity;
 use crate::guardian::OpenExecutable;
 use crate::process::procfs::Image;
 use crate::trigger::tap::Observation;
@@ -226,15 +227,26 @@ pub struct EventSink {
     events: mpsc::Sender<RunEntry>,
     caveats: Arc<Mutex<Vec<Caveat>>>,
     hits: Hits,
+    activity: FaultActivity,
 }
 
 impl EventSink {
     pub fn new(clock: Clock, events: mpsc::Sender<RunEntry>) -> Self {
-        Self { clock, events, caveats: Arc::default(), hits: Hits::default() }
+        Self {
+            clock,
+            events,
+            caveats: Arc::default(),
+            hits: Hits::default(),
+            activity: FaultActivity::default(),
+        }
     }
 
     pub fn hits(&self) -> &Hits {
         &self.hits
+    }
+
+    pub fn activity(&self) -> &FaultActivity {
+        &self.activity
     }
 
     /// Records something that limits the meaning of the run. Repetitions are dropped.
@@ -259,6 +271,7 @@ impl EventSink {
     }
 
     pub fn record_entry(&self, entry: RunEntry) -> Answer<'_, ()> {
+        self.activity.observe(&entry.event);
         Box::pin(async { _ = self.events.send(entry).await })
     }
 }

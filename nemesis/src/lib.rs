@@ -21,6 +21,7 @@
 //! The crate knows no system by name and makes no verdicts: it records [`history::RunEvent`]s. Start reading at
 //! [`Cluster`], then [`runner`], then a fault such as `process/pause.rs`.
 
+mod activity;
 mod aim;
 mod clock;
 mod cluster;
@@ -43,6 +44,7 @@ mod selection;
 pub mod situations;
 mod trigger;
 
+pub use activity::{FaultActivity, FaultPeriod};
 pub use aim::{Aim, names_in};
 pub use async_trait::async_trait;
 pub use clock::{Area, ClockFile, Movement, NodeClock, Reader, Skew, true_ns};
@@ -57,6 +59,7 @@ pub use links::audit::Bypass;
 pub use links::endpoint::{Endpoint, Link};
 pub use nemesis::{Nemesis, UnknownNemesis};
 pub use network::links;
+pub use process::commands::RunningCommand;
 pub use process::logs::{FindLogs, KeptLog};
 pub use process::on_failure::restart_failed_nodes;
 pub use process::registry::Registry;

@@ -47,6 +47,7 @@ use wire::{Answer, Request};
 
 pub use server::serve;
 pub use supervisor::supervise;
+pub(crate) use wire::commands_host;
 pub use wire::{Account, ExitClass, ExitStatus, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
 
 /// The capacity for requests that wait for the control socket.
@@ -141,6 +142,17 @@ impl Guardian {
     ) -> Result<(Identity, Option<Pipes>), GuardianError> {
         let (identity, pipes) = self.exchange(Request::Spawn { node: node.clone(), command }).await?;
         Ok((serde_json::from_value(identity).expect("invariant: it is an identity"), pipes.try_into().ok()))
+    }
+
+    /// The same for a command with pipes and a [`SpawnCommand::host`]; `None` if that is a node which is not running, or has got
+    /// a signal to stop.
+    pub(crate) async fn spawn_at_host(
+        &self,
+        name: &NodeId,
+        command: SpawnCommand,
+    ) -> Result<Option<Pipes>, GuardianError> {
+        let (_, pipes) = self.exchange(Request::Spawn { node: name.clone(), command }).await?;
+        Ok(pipes.try_into().ok())
     }
 
     /// Signals every process of a node's tree and returns their number. The signals are sent by the parent of the node,

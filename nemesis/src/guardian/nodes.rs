@@ -46,6 +46,8 @@ struct Node {
     stopping: BTreeSet<Identity>,
     following: Option<Following>,
     is_outlived: bool,
+    /// Whether its last signal was one that pauses or ends it.
+    is_signalled: bool,
 }
 
 pub(super) struct Nodes {
@@ -63,6 +65,11 @@ impl Nodes {
     /// The main process of a node whose exit was not reported yet.
     pub(super) fn identity(&self, name: &NodeId) -> Option<Identity> {
         self.nodes.iter().find(|node| node.name == *name).map(|node| node.identity)
+    }
+
+    /// Whether a node runs, and no signal has paused it or is ending it.
+    pub(super) fn is_undisturbed(&self, name: &NodeId) -> bool {
+        self.nodes.iter().any(|node| node.name == *name && node.status.is_none() && !node.is_signalled)
     }
 
     /// Watches a child that was just started.
@@ -87,6 +94,7 @@ impl Nodes {
             stopping: BTreeSet::new(),
             following,
             is_outlived,
+            is_signalled: false,
         };
         self.nodes.insert(at, node);
         Ok(identity)
@@ -116,6 +124,7 @@ impl Nodes {
 
         let node = &mut self.nodes[at];
         let processes = reached.len();
+        node.is_signalled = signal != NodeSignal::Continue;
         match signal {
             NodeSignal::Kill => node.dying.extend(reached),
             NodeSignal::Terminate | NodeSignal::Interrupt | NodeSignal::Quit => node.stopping.extend(reached),

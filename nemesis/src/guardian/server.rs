@@ -22,7 +22,7 @@ use super::nodes::{Nodes, kill_descendants};
 use super::programs::Programs;
 use super::sys::{self, Launch};
 use super::wire::{Answer, LINE_LIMIT_BYTES, Message, Mounter, Request, SpawnCommand, send_descriptors};
-use super::{Context, GuardianEvent};
+use super::{Context, GuardianEvent, commands_host};
 use crate::clock::{Following, probe};
 
 const READ_BYTES: usize = 64 << 10;
@@ -174,6 +174,12 @@ impl Server {
         }
         let program = self.programs.get(command.executable).ok_or("the executable was never opened")?;
 
+        // Only the guardian can rule out that the command misses a signal to its node.
+        let node = command.host.as_ref().filter(|host| **host != commands_host());
+        if node.is_some_and(|node| !self.nodes.is_undisturbed(node)) {
+            return Ok((Value::Null, Vec::new()));
+        }
+
         let (pipes, ends) = if command.is_piped {
             let pipe = || io::pipe().context("cannot open a pipe");
             let (stdin, input) = pipe()?;
@@ -185,7 +191,7 @@ impl Server {
 
         let following = command.clock.clone().map(|clock| Following::new(clock, command.stderr.clone()));
         let mut following = following.transpose()?;
-        let network = self.networks.of(&name);
+        let network = self.networks.of(command.host.as_ref().unwrap_or(&name));
         let pid = sys::spawn(Launch { node: &name, command, program, pipes, network })?;
         if let Some(following) = &mut following {
             following.start(pid).inspect_err(|_| sys::give_up(pid)).context("cannot get simulated clocks")?;

@@ -177,7 +177,8 @@ fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
     rustix::process::setsid().context("cannot create a session")?;
     restore_signals();
     // This fails only below a hard limit; then the session and the environment identify the node's processes.
-    let _ = setrlimit(Resource::Locks, Rlimit { current: Some(mark(node)), ..getrlimit(Resource::Locks) });
+    let mark = mark(command.host.as_ref().unwrap_or(node));
+    let _ = setrlimit(Resource::Locks, Rlimit { current: Some(mark), ..getrlimit(Resource::Locks) });
     rustix::process::chdir(&command.directory).context("cannot enter the working directory")?;
     close_on_exec_from(FIRST_PRIVATE_FD).context("cannot close descriptors (Linux 5.11 is needed)")?;
     if program.is_script {

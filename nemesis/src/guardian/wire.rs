@@ -71,9 +71,19 @@ pub struct SpawnCommand {
     /// Whether its standard input and output are pipes, whose other ends the guardian sends before its answer. Otherwise it has no
     /// input.
     pub is_piped: bool,
+    /// The node, or the host of commands, whose network it uses and whose processes it counts among.
+    pub host: Option<NodeId>,
+}
+
+/// Where commands run that are inside no node. A switch has a port for it, whose links are those of the clients.
+pub(crate) fn commands_host() -> NodeId {
+    NodeId("commands".to_owned())
 }
 
 impl SpawnCommand {
+    /// The path by which standard error goes where standard output goes, also into a pipe.
+    pub(crate) const STDOUT: &str = "/proc/self/fd/1";
+
     /// A command in the root directory with an empty environment, without output.
     pub fn new(executable: OpenExecutable, arguments: Vec<String>) -> Self {
         let [directory, stdout, stderr] = ["/", "/dev/null", "/dev/null"].map(PathBuf::from);

@@ -8,6 +8,7 @@
 //! Readiness and leadership depend on the target and are not known here. The faults of processes are files beside this
 //! one; `restart` makes sure that a node runs and answers again.
 
+pub(crate) mod commands;
 pub(crate) mod excuses;
 pub(crate) mod grace;
 pub(crate) mod kill;

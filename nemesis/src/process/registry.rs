@@ -96,6 +96,7 @@ impl Registry {
         // The guardian runs `init` under the name of the clients, which have no main process.
         let clients = NodeId(Endpoint::Clients.to_string());
         let mut programs = procfs::strays(&clients, NO_PROCESS, self.guardian);
+        programs.extend(procfs::strays(&crate::guardian::commands_host(), NO_PROCESS, self.guardian));
 
         programs.extend(procfs::with_descendants(children));
         programs.iter().any(|program| procfs::sockets(program.pid).contains(&inode))

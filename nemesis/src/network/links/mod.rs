@@ -100,8 +100,19 @@ impl Links {
     /// # Errors
     /// When this machine does not allow it.
     pub async fn switched(processes: &Arc<Processes>, nodes: &[NodeId], seed: u64) -> io::Result<Self> {
+        Self::switched_for(processes, nodes, seed, false).await
+    }
+
+    /// The same, if wanted with a host for the commands of a workload. They reach the nodes at [`Links::address`] too, and the
+    /// rules for the links of clients apply to their packets.
+    pub async fn switched_for(
+        processes: &Arc<Processes>,
+        nodes: &[NodeId],
+        seed: u64,
+        has_commands: bool,
+    ) -> io::Result<Self> {
         let table = Table::default();
-        let switch = Switch::start(Arc::clone(processes), nodes, seed, &table).await?;
+        let switch = Switch::start(Arc::clone(processes), nodes, seed, has_commands, &table).await?;
         Self::with(processes.registry().clone(), table, Some(Arc::new(switch)), None)
     }
 

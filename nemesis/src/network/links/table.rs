@@ -186,6 +186,12 @@ impl Links {
         self.total(&Link::is_between_nodes, traffic) > 0
     }
 
+    /// A number that grows whenever a client connects or sends to a node. Probes do not count.
+    pub fn client_traffic(&self) -> usize {
+        let traffic = |of: &LinkStats| of.connections + of.waited + of.refused + of.bytes_in;
+        self.total(&|link| link.source.node().is_none(), traffic)
+    }
+
     /// Descriptions of the first connections that were refused because their source is unknown.
     pub fn unattributed(&self) -> Vec<String> {
         self.0.table.unattributed.lock().clone()

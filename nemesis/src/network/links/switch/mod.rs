@@ -3,7 +3,8 @@
 //!
 //! The guardian creates the namespaces and returns a packet socket for each cable. A thread (`forward`) forwards the
 //! frames and applies the [`crate::links::Rule`] of each link. Clients and harness share a host of their own, whose
-//! packets are not affected: they connect by sockets that the guardian opens in its namespace.
+//! packets are not affected: they connect by sockets that the guardian opens in its namespace. The commands of a workload have
+//! another host, whose packets obey the rules for the links of clients.
 //!
 //! Guarantees: all packets between nodes pass the switch, for any protocol and port, because a namespace has no other
 //! connection; rules apply at once; the checksums of TCP and UDP detect a corrupted packet, so that it never reaches a
@@ -32,6 +33,7 @@ use tokio::task::JoinSet;
 
 use self::frame::PROBE_PORT;
 use super::table::Table;
+use crate::guardian::commands_host;
 use crate::links::netlink::SockDiag;
 use crate::links::series::{LABEL_BYTES, Receiver, Series, read_label};
 use crate::rng::SeededRng;
@@ -44,6 +46,8 @@ const NETWORK: [u8; 3] = [10, 99, 0];
 const CLIENT_SOCKETS: usize = 32;
 /// The host of the clients.
 const CLIENTS: u8 = 254;
+/// The host of the commands.
+const COMMANDS: u8 = 253;
 /// How often the label is repeated.
 const LABELS: usize = 16;
 const PROBE_BYTES: usize = LABEL_BYTES * LABELS;
@@ -80,6 +84,7 @@ impl Switch {
         processes: Arc<Processes>,
         nodes: &[NodeId],
         seed: u64,
+        has_commands: bool,
         table: &Table,
     ) -> io::Result<Self> {
         let sorted: BTreeSet<NodeId> = nodes.iter().cloned().collect();
@@ -89,7 +94,7 @@ impl Switch {
         let open_series = Arc::<OpenSeries>::default();
         let mut ports = Vec::new();
         for node in &sorted {
-            let host = (1..CLIENTS).zip(nodes).find(|(_, other)| *other == node);
+            let host = (1..COMMANDS).zip(nodes).find(|(_, other)| *other == node);
             let address = address(host.expect("invariant: clusters are small").0);
             let [cable, socket, diag] = guardian.attach(node, address).await?;
             let socket = prepare(socket, address)?;
@@ -103,6 +108,22 @@ impl Switch {
         let [cable, ..] = guardian.attach(&clients(), address(CLIENTS)).await?;
         let no_paths = (0..=nodes.len()).map(|_| None).collect();
         ports.push(Port { address: address(CLIENTS), cable, paths: no_paths });
+
+        if has_commands {
+            let mut path = |link: &Link| Some(Path::new(table.views(link, false), rng.seed()));
+            let mut paths = Vec::new();
+            for (node, port) in sorted.iter().zip(&mut ports) {
+                let link = Link::new(Endpoint::Clients, node);
+                paths.push(path(&link));
+                port.paths.push(path(&link.reversed()));
+            }
+            paths.extend([None, None]);
+            ports[nodes.len()].paths.push(None);
+
+            let [cable, ..] = guardian.attach(&commands_host(), address(COMMANDS)).await?;
+            ports.push(Port { address: address(COMMANDS), cable, paths });
+        }
+
         let forwarding = forward::start(ports)?;
         let unused = AsyncMutex::default();
         Ok(Self {
