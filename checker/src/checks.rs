@@ -5,6 +5,7 @@ pub mod bank;
 pub mod broadcast;
 pub mod causal_reverse;
 pub mod check;
+pub mod commands;
 pub mod delivery_order;
 pub mod durability;
 pub mod echo;

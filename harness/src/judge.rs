@@ -3,9 +3,11 @@
 //! It needs no plan, target or nemesis. The only processes that it starts are users' models and checks.
 
 mod alternatives;
+mod assertions;
 mod assumed_state;
 pub(crate) mod check_progress;
 mod clock_error;
+mod commands;
 mod crashes;
 mod criterion;
 mod damage;
@@ -152,6 +154,9 @@ pub(crate) fn write_verdict(run: &RunPaths, verdict: &Verdict) -> anyhow::Result
 
 /// The workload of a run. Programs of the user start in the folder of the description, or in its copy if a file has changed.
 fn recorded_workload(record: &Record, paths: &RunPaths) -> anyhow::Result<Box<dyn Workload>> {
+    if let Some(commands) = &record.commands {
+        return Ok(commands.workload());
+    }
     let (Some(own), Some(files)) = (&record.own_workload, record.files()) else {
         return workload(&record.info.workload);
     };
@@ -232,6 +237,10 @@ fn load(
     let mut other_findings = Vec::from_iter(check_traces(paths, &record.info, &events)?);
     other_findings.extend(of_terms);
     other_findings.extend(roles::other_replicas(&record.origin.roles, &entries));
+
+    let (of_assertions, about_assertions) = assertions::check(record, paths, &events)?;
+    other_findings.extend(of_assertions);
+    caveats.extend(about_assertions);
 
     let final_state = untested::final_state(&caveats, &events);
     let mut observed = Observed::new(history, events, caveats, final_state);

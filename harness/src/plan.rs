@@ -6,10 +6,11 @@ pub(crate) mod about;
 pub(crate) mod access;
 pub(crate) mod addresses;
 pub(crate) mod aims;
-mod applicable;
+pub(crate) mod applicable;
 pub(crate) mod arguments;
 pub(crate) mod binary;
 pub(crate) mod build_digest;
+pub(crate) mod commands;
 mod failover;
 mod faults;
 mod long_fault;
@@ -37,6 +38,7 @@ use nemesis::{Kind, Nemesis};
 use serde::{Serialize, Serializer};
 use targets::{IsolationLevel, Node, Target, Transport};
 use workloads::Workload;
+use workloads::commands::Commands;
 use workloads::own::Definition;
 
 use self::about::Labels;
@@ -59,6 +61,8 @@ pub(crate) const HERE: &str = "{here}";
 
 /// The length of the digest in the id of a plan.
 pub(crate) const ID_DIGITS: usize = 12;
+/// The time limit for the first acknowledged write after healing.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 /// How long all nodes are down after the load.
 const RESTART_PAUSE: Duration = Duration::from_millis(100);
 
@@ -90,6 +94,9 @@ impl FromStr for Net {
 pub(crate) struct Plan {
     pub(crate) target: Named<dyn Target>,
     pub(crate) workload: Named<dyn Workload>,
+    /// Set if the workload is commands.
+    #[serde(skip)]
+    pub(crate) commands: Option<Commands>,
     #[serde(serialize_with = "faults::serialize")]
     pub(crate) nemesis: Vec<Nemesis>,
     /// The faults that would be in `nemesis` if the machine could apply them.
@@ -156,6 +163,7 @@ impl Plan {
                 applicable::weaker_claim(&*self.target).unwrap_or(Claim::Sessions).name()
             }
             (Some(claim), _) => claim.name(),
+            (None, _) if self.commands.is_some() => checker::commands::NAME,
             (None, _) => self.workload.name(),
         }
     }
@@ -227,7 +235,12 @@ impl Plan {
         self.options.settle.as_deref().map(|time| time.0)
     }
 
-    /// By how much it can be extended.
+    /// How soon the system has to serve after all faults were healed. A server that starts slowly also recovers slowly.
+    pub(crate) fn recovery_limit(&self) -> Duration {
+        RECOVERY_LIMIT.max(self.target.start_timeout() / 2)
+    }
+
+    /// By how much the load can be extended.
     pub(crate) fn extension(&self) -> Duration {
         Duration::from_millis(self.extend_ms.saturating_sub(self.extended_ms))
     }

@@ -12,7 +12,7 @@
 mod client;
 mod login;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use workloads::{Client, Feature};
 
 use self::client::{EtcdClient, encode, range_end};
 use self::login::{EtcdClients, Token};
-use crate::access::{AccessOptions, Connector, HttpPool, Wire};
+use crate::access::{Access, AccessOptions, Connector, HttpPool, Wire};
 use crate::existing::{Existing, Shareable};
 use crate::{
     ClientOptions, Clients, Control, CrashPolicy, Executable, IsolationLevel, Launch, Leadership, Membership,
@@ -104,6 +104,10 @@ impl Target for Etcd {
         self
     }
 
+    fn tool_variables(&self, reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
+        tool_variables(&Vec::from_iter(reached.values().copied()), false)
+    }
+
     fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
         Existing::target(Self, options)
     }
@@ -174,12 +178,35 @@ impl Server for Etcd {
     }
 }
 
+/// The environment by which `etcdctl` finds a cluster.
+pub(crate) fn tool_variables(addresses: &[SocketAddr], uses_tls: bool) -> Vec<(String, String)> {
+    let scheme = if uses_tls { "https" } else { "http" };
+    let urls = Vec::from_iter(addresses.iter().map(|address| format!("{scheme}://{address}")));
+    vec![("ETCDCTL_ENDPOINTS".to_owned(), urls.join(","))]
+}
+
 impl Shareable for Etcd {
     const WIRE: Wire = Wire::Http;
     const PORT: Option<u16> = Some(2379);
 
     fn confined_clients(connector: Connector, prefix: String) -> Arc<dyn Clients> {
         Arc::new(EtcdClients { connector, prefix, ..EtcdClients::default() })
+    }
+
+    fn shared_tool_variables(access: &Access, addresses: &[SocketAddr]) -> Vec<(String, String)> {
+        let tls = &access.tls.options;
+        let login = access.login.user.as_ref().zip(access.login.password.as_ref());
+        let given = [
+            ("ETCDCTL_USER", login.map(|(user, password)| format!("{user}:{password}"))),
+            ("ETCDCTL_CACERT", tls.ca.clone()),
+            ("ETCDCTL_CERT", tls.cert.clone()),
+            ("ETCDCTL_KEY", tls.key.clone()),
+            ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", tls.insecure.then(|| "true".to_owned())),
+        ];
+
+        let mut variables = tool_variables(addresses, access.clients_use_tls);
+        variables.extend(given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
+        variables
     }
 
     fn confined_probe(connector: Connector, prefix: String) -> Box<dyn StatusProbe> {

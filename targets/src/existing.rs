@@ -3,9 +3,12 @@
 //! Its clients keep to the data of their run. It has no operator and no membership client, so that no run can
 //! compact, defragment or reconfigure a cluster of others.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use history::NodeId;
 use workloads::Feature;
 
 use crate::access::{Access, AccessOptions, Connector, Wire};
@@ -27,6 +30,11 @@ pub(crate) trait Shareable: Target + Copy + 'static {
     fn confined_clients(connector: Connector, prefix: String) -> Arc<dyn Clients>;
 
     fn confined_probe(connector: Connector, prefix: String) -> Box<dyn StatusProbe>;
+
+    /// See [`Target::tool_variables`].
+    fn shared_tool_variables(_access: &Access, _addresses: &[SocketAddr]) -> Vec<(String, String)> {
+        Vec::new()
+    }
 }
 
 #[derive(Clone)]
@@ -84,6 +92,10 @@ impl<T: Shareable> Target for Existing<T> {
 
     fn control(&self) -> &dyn Control {
         self
+    }
+
+    fn tool_variables(&self, reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
+        T::shared_tool_variables(&self.access, &Vec::from_iter(reached.values().copied()))
     }
 
     fn configuration(&self) -> &dyn Configuration {

@@ -16,6 +16,7 @@
 //! only if the server reports a rollback. After a closed connection or an internal error of the server the outcome is unknown.
 
 mod connection;
+mod tools;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,7 +24,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::connection::{PostgresClients, Schema, connect};
-use crate::access::{AccessOptions, Connector, Destination, Wire};
+pub(crate) use self::tools::tool_variables;
+use crate::access::{Access, AccessOptions, Connector, Destination, Wire};
 use crate::existing::{Existing, Shareable};
 use crate::{
     ClientOptions, Clients, Control, CrashPolicy, Executable, IsolationLevel, Launch, Leadership,
@@ -32,6 +34,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use checker::Isolation;
+use history::NodeId;
 use internal::cluster::Reply;
 use internal::cluster::RequestError::{Refused, Unanswered};
 use serde_json::{Value, json};
@@ -105,6 +108,10 @@ impl Target for Postgres {
         self
     }
 
+    fn tool_variables(&self, reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
+        reached.values().flat_map(|address| tool_variables(*address, "postgres", "test", None)).collect()
+    }
+
     fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
         Existing::target(Self, options)
     }
@@ -157,7 +164,8 @@ impl Server for Postgres {
         let settings =
             settings.into_iter().flat_map(|(name, value)| ["-c".into(), format!("{name}={value}")]);
         let args = [launch.data.display().to_string()].into_iter().chain(settings).collect();
-        let env = BTreeMap::from([("LOSES_POWER".to_owned(), launch.loses_power.to_string())]);
+        let env = [("LOSES_POWER", launch.loses_power), ("SERVES_COMMANDS", launch.serves_commands)];
+        let env = env.into_iter().map(|(name, value)| (name.to_owned(), value.to_string())).collect();
         NodeCommand { args, env, ..NodeCommand::default() }
     }
 
@@ -182,6 +190,10 @@ impl Shareable for Postgres {
 
     fn confined_clients(connector: Connector, prefix: String) -> Arc<dyn Clients> {
         Arc::new(PostgresClients { connector, schema: Some(Arc::new(Schema::of_prefix(&prefix))) })
+    }
+
+    fn shared_tool_variables(access: &Access, addresses: &[SocketAddr]) -> Vec<(String, String)> {
+        tools::of_existing(access, addresses[0])
     }
 
     fn confined_probe(connector: Connector, _prefix: String) -> Box<dyn StatusProbe> {

@@ -13,12 +13,13 @@ mod nodes;
 mod server;
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use checker::{AvailabilityLimits, Claim, Isolation};
-use history::{Framing, Roles};
+use history::{Framing, NodeId, Roles};
 use serde::Serialize;
 use workloads::{Feature, Workload};
 
@@ -214,6 +215,12 @@ pub trait Target: Send + Sync {
         self.part(role).map_or_else(|| self.control(), Target::control)
     }
 
+    /// The environment variables by which the usual tools of the system find the nodes at these addresses. Of two with the same
+    /// name the later one counts, and an empty one is to be removed.
+    fn tool_variables(&self, _reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
     fn configuration(&self) -> &dyn Configuration {
         &configuration::Empty
     }
@@ -393,10 +400,6 @@ pub fn find(name: &str) -> Option<Box<dyn Target>> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use std::net::SocketAddr;
-
-    use history::NodeId;
-
     use super::*;
 
     /// The second of three nodes.
@@ -415,6 +418,7 @@ pub(crate) mod tests {
             contact: None,
             is_empty: true,
             loses_power: false,
+            serves_commands: false,
         }
     }
 

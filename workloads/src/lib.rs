@@ -13,6 +13,7 @@ mod bank;
 mod calls;
 pub mod client;
 pub mod cold_keys;
+pub mod commands;
 mod counter;
 pub mod durability;
 pub mod evidence;
@@ -46,7 +47,7 @@ mod watch;
 mod workload;
 mod write_skew;
 
-pub use client::{Client, Completion, Reads, Transcript};
+pub use client::{Client, Completion, Pending, Reads, Transcript};
 pub use generator::Rng;
 pub use prefixed::Prefixed;
 pub use request::{Call, Feature, Guard, Request, Shape, Step};

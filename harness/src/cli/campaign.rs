@@ -21,6 +21,7 @@ use crate::campaign::{merge, timing};
 use crate::durations::duration;
 use crate::exit;
 use crate::plan::access::{self, AccessArguments};
+use crate::plan::commands::CommandOptions;
 use crate::plan::{about, separated};
 use crate::print;
 
@@ -90,6 +91,8 @@ struct PlanOptions {
     /// The workloads, separated by commas [default: that of `run`]
     #[arg(long, value_delimiter = ',')]
     workload: Vec<String>,
+    #[command(flatten)]
+    commands: CommandOptions,
     /// The faults, separated by commas. Each has runs of its own; `kill+pause` are two in one run, and `all` is every fault that
     /// the target survives [default: those of `run`, in one run]
     #[arg(long, value_delimiter = ',')]
@@ -286,6 +289,7 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
     for block in &mut campaign.cells {
         block.accept_missing(&separated(&what.accept_missing));
         block.typed = access::words(&what.access.options(), targets::access::AddressList::with_password);
+        block.typed.extend(what.commands.words());
         block.typed.extend(what.yes.then(|| "--yes".to_owned()));
     }
 

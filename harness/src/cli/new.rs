@@ -14,6 +14,8 @@ use crate::{files, print, spelling};
 
 /// The description; `NAME` stands for the name of the system.
 const DESCRIPTION: &str = include_str!("new/system.toml");
+/// The same with a workload of commands; `TEST` stands for its line.
+const WITH_COMMANDS: &str = include_str!("new/commands.toml");
 const CLIENT: &str = include_str!("new/client.py");
 
 #[derive(Debug, clap::Args)]
@@ -24,13 +26,16 @@ pub(super) struct Args {
     /// Copy the files of a system that comes with shakedown, such as `mongodb`, to change them
     #[arg(long, value_name = "SYSTEM")]
     from: Option<String>,
+    /// Write a description without a client, whose workload is this line for `sh -c`, such as 'pytest -q'
+    #[arg(long, value_name = "COMMAND", requires = "name", conflicts_with = "from")]
+    test: Option<String>,
     #[command(flatten)]
     job: job::JobArgs,
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let (mut draft, target) = match args.name.as_ref().or(args.from.as_ref()) {
-        Some(name) => (system(name, args.from.as_deref())?, format!("{name}/{name}.toml")),
+        Some(name) => (system(name, args)?, format!("{name}/{name}.toml")),
         None => (Draft::default(), args.job.target.clone().expect("invariant: clap requires one of them")),
     };
     args.job.add_to(&mut draft, &target)?;
@@ -71,15 +76,22 @@ impl Draft {
     }
 }
 
-fn system(name: &str, from: Option<&str>) -> anyhow::Result<Draft> {
+fn system(name: &str, args: &Args) -> anyhow::Result<Draft> {
     check_name(name).map_err(usage)?;
     let description = format!("{name}/{name}.toml");
     let mut draft = Draft::default();
 
-    if let Some(from) = from {
+    if let Some(from) = &args.from {
         for (file, text) in copied(from, name)? {
             draft.add(&format!("{name}/{file}"), text);
         }
+    } else if let Some(line) = &args.test {
+        draft.add(&description, with_commands(name, line));
+        draft.steps = vec![
+            format!("{description}: change `command` and `port` so that they start a node of your system"),
+            "let your test connect to the addresses in SHAKEDOWN_ADDRESSES".to_owned(),
+            format!("shakedown try {description}: starts the cluster and runs the test once"),
+        ];
     } else {
         draft.add(&description, DESCRIPTION.replace("NAME", name));
         draft.add(&format!("{name}/client.py"), CLIENT);
@@ -93,6 +105,14 @@ fn system(name: &str, from: Option<&str>) -> anyhow::Result<Draft> {
     }
     draft.steps.push(format!("shakedown run {description}: tests your system under faults"));
     Ok(draft)
+}
+
+/// The description of a system that is tested by a line for the shell, as it would run in the current folder.
+fn with_commands(name: &str, line: &str) -> String {
+    // `${HOME}` is no placeholder. A string of JSON is also one of TOML.
+    let variable = regex_lite::Regex::new(r"\$\{([A-Za-z_]\w*)\}").expect("invariant: it is valid");
+    let line = format!("cd .. && {}", variable.replace_all(line, "$${{$1}}"));
+    WITH_COMMANDS.replace("NAME", name).replace("TEST", &serde_json::Value::from(line).to_string())
 }
 
 /// The files of a system that comes with shakedown, under another name.
@@ -137,6 +157,23 @@ mod tests {
         let lines: Vec<&str> = lines.iter().map(String::as_str).filter(is_line).collect();
         std::fs::write(dir.join("demo.toml"), lines.join("\n")).unwrap();
         System::read(&dir.join("demo.toml"), None)
+    }
+
+    #[test]
+    fn line_of_a_test_reaches_the_shell_unchanged() {
+        let dir = tempfile::tempdir().unwrap();
+        let line = r#"NAME="${HOME}" ./test 'a\b' {addresses}"#;
+        let text = with_commands("demo", line);
+        let optional = |line: &'_ str| {
+            line.strip_prefix("# ").filter(|line| line.contains(" = ")).unwrap_or(line).to_owned()
+        };
+        std::fs::write(dir.path().join("demo.toml"), Vec::from_iter(text.lines().map(optional)).join("\n"))
+            .unwrap();
+
+        let system = System::read(&dir.path().join("demo.toml"), None).unwrap();
+        let step = ("suite", workloads::commands::Step::Run);
+        let words = targets::Configuration::step_words(&system, step, &[], &[].into());
+        assert_eq!(words, ["sh", "-c", &format!("cd .. && {line}")]);
     }
 
     #[test]

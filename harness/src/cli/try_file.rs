@@ -1,14 +1,18 @@
 //! `shakedown try`: starts a system that a file describes, shows an exchange for each function, and tests the client.
+//! Of a workload of commands it runs each once.
 
 use checker::Expect;
 use targets::Target;
+use workloads::commands::Commands;
 
-use crate::exit::usage;
+use crate::exit::{self, usage};
+use crate::interrupts;
 use crate::plan::about::Labels;
 use crate::plan::access::AccessArguments;
 use crate::plan::arguments::{draw_seed, network};
+use crate::plan::commands::CommandOptions;
 use crate::plan::node_env::NodeVariable;
-use crate::plan::{Named, Net, Options, Plan, addresses};
+use crate::plan::{Named, Net, Options, Plan, addresses, applicable};
 use crate::run::client_test;
 
 #[derive(Debug, clap::Args)]
@@ -27,6 +31,8 @@ pub(super) struct Args {
     node_env: Vec<NodeVariable>,
     #[command(flatten)]
     access: AccessArguments,
+    #[command(flatten)]
+    commands: CommandOptions,
     /// Use an existing cluster on other machines, as for `run`
     #[arg(long)]
     yes: bool,
@@ -35,7 +41,8 @@ pub(super) struct Args {
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let target = args.target.with_choice(args.setting.as_deref(), None).map_err(usage)?;
     let target = target.reached_by(&args.access).map_err(usage)?;
-    if !target.properties().clients.declares_functions && args.access.at.is_empty() {
+    let shell = args.commands.shell(None)?;
+    if !target.properties().clients.declares_functions && args.access.at.is_empty() && shell.is_none() {
         let advice = "name a file that describes your own system";
         return Err(usage(format!("`{}` is a target of shakedown; {advice}", target.name())));
     }
@@ -49,6 +56,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         left_out: Vec::new(),
         chosen_faults: Vec::new(),
         workload: Named::register(),
+        commands: None,
         nemesis: Vec::new(),
         nodes,
         concurrency: 1,
@@ -68,6 +76,36 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         sought_kind: None,
         labels: Labels::default(),
     };
-    addresses::check(&plan, args.yes)?;
-    client_test::run(plan)
+
+    let plans = each_test(&plan, &args.commands, shell)?;
+    plans.iter().try_for_each(|plan| addresses::check(plan, args.yes))?;
+
+    let interrupted = interrupts::listen(|| {})?;
+    for plan in plans {
+        match client_test::run(plan, interrupted.clone())? {
+            exit::VALID => {}
+            code => return Ok(code),
+        }
+    }
+    Ok(exit::VALID)
+}
+
+/// The plans for the client and for each workload of commands, or that of `--test` alone. Each gets a new cluster.
+fn each_test(base: &Plan, options: &CommandOptions, shell: Option<Commands>) -> anyhow::Result<Vec<Plan>> {
+    let target = &*base.target;
+    let configuration = target.configuration();
+    let has_client = shell.is_none() && !configuration.lacks_client();
+    let workloads = shell.map_or_else(|| configuration.command_workloads(), |shell| vec![shell]);
+    if workloads.is_empty() {
+        applicable::has_client(target)?;
+    }
+
+    let mut plans = Vec::from_iter(has_client.then(|| base.clone()));
+    for commands in workloads {
+        let workload = Named::of_commands(&commands);
+        let commands = options.planned(Some(commands), (target, workload.name()), base.seed)?;
+        let options = Options { commands: options.clone(), ..base.options.clone() };
+        plans.push(Plan { workload, commands, options, ..base.clone() });
+    }
+    Ok(plans)
 }

@@ -10,12 +10,13 @@ use checker::coverage::faults_without_writes;
 use checker::{Budget, CheckError, Claim, Decision, Finding, Requirements, RunOutcome, Verdict};
 use history::{Caveat, History, Nanos, Operation, RunEvent, RunInfo, RunPaths};
 use reports::KnownKinds;
+use workloads::commands::Commands;
 use workloads::outcome::unreadable_reads;
 use workloads::{Promised, Run, Workload};
 
 use super::criterion::Criterion;
 use super::untested::Gaps;
-use super::{failover, hints, journal, recorded_claim, recorded_workload, roles};
+use super::{commands, failover, hints, journal, recorded_claim, recorded_workload, roles};
 use crate::availability::Limits;
 use crate::store::{Evidence, Record};
 
@@ -75,6 +76,7 @@ struct LoadDemands {
     required: Requirements,
     promised: Option<Promised>,
     evidence: Option<Evidence>,
+    commands: Option<Commands>,
     chosen_faults: Vec<String>,
     needs_failover: bool,
     offers_registers: bool,
@@ -97,6 +99,7 @@ impl Judge {
             required,
             promised: promised.map(|limits| limits.0),
             evidence: record.evidence.clone(),
+            commands: record.commands.clone(),
             chosen_faults: record.chosen_faults.clone(),
             needs_failover: record.needs_failover,
             offers_registers: record.offers_registers,
@@ -114,7 +117,7 @@ impl Judge {
 
     fn new(record: &Record, paths: &RunPaths, claim: Option<Claim>) -> anyhow::Result<Self> {
         let workload = recorded_workload(record, paths)?;
-        if let Some(claim) = claim.filter(|_| record.own_workload.is_some()) {
+        if let Some(claim) = claim.filter(|_| record.own_workload.is_some() || record.commands.is_some()) {
             let name = workload.name();
             bail!(
                 "`{name}` has a model or check of its own: it cannot be checked for `{claim}`; leave --consistency out"
@@ -194,7 +197,10 @@ impl Judge {
 
     fn gaps(&self, load: &LoadDemands, run: &Run<'_>) -> Gaps {
         let found = |evidence| Gaps::find(evidence, &*self.workload, run, self.claim);
-        let mut gaps = load.evidence.as_ref().map(found).unwrap_or_default();
+        let mut gaps = match &load.commands {
+            Some(own) => Gaps { remarks: commands::remarks(own, &run.history.operations), ..Gaps::default() },
+            None => load.evidence.as_ref().map(found).unwrap_or_default(),
+        };
 
         if load.needs_failover {
             gaps.caveats.splice(0..0, failover::missing(run.events));

@@ -12,6 +12,10 @@ use crate::store::redact;
 pub(crate) fn check(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
     let listed = plan.nodes.iter().filter_map(Node::fixed_address);
     let remote: Vec<&str> = listed.filter(|address| !is_local(address)).collect();
+    if let Some(addresses) = joined(plan).filter(|_| plan.commands.is_some() && !has_consent) {
+        let why = "shakedown cannot keep commands to the keys of their run";
+        return Err(usage(format!("{why}: add --yes if they may change any data at {addresses}")));
+    }
     if has_consent || remote.is_empty() {
         return Ok(());
     }

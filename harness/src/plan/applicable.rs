@@ -21,6 +21,7 @@ pub(crate) const SHARED_SET: &str =
 /// Checks a plan whose schedule is not made yet.
 pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
     let rules = [
+        super::commands::check,
         external,
         custom_faults,
         clients,
@@ -102,6 +103,7 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
     if missing.is_empty() {
         return Ok(());
     }
+    has_client(target)?;
     if missing == [Feature::Set.name()] && target.properties().clients.shares_set {
         return Err(usage(format!("--workload {}: {SHARED_SET}", workload.name())));
     }
@@ -118,6 +120,13 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
     let needs_run = is_own && target.key_prefix().is_some();
     let shared = if needs_run { " (a request without {key} needs {run})" } else { "" };
     Err(usage(format!("--workload {}: {why}{shared}{possible}", workload.name())))
+}
+
+pub(crate) fn has_client(target: &dyn Target) -> anyhow::Result<()> {
+    let instead = "add it, or test the system with your own commands: --test, or `run` in a workload";
+    let message = format!("{}: the key `client` is missing; {instead}", target.origin());
+    ensure!(!target.configuration().lacks_client(), usage(message));
+    Ok(())
 }
 
 /// The names of the workloads that a target can answer.

@@ -14,6 +14,7 @@ use history::MissingFault;
 use nemesis::Nemesis;
 use targets::{Node, Target};
 use workloads::availability::Availability;
+use workloads::commands::Commands;
 use workloads::register::Register;
 use workloads::sessions::Sessions;
 use workloads::{Promised, Workload};
@@ -25,7 +26,7 @@ use super::missing::{self, Origin};
 use super::nodes::{NodeCounts, client_names};
 use super::sweep::{self, SweepArguments};
 use super::{
-    CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, own_workload,
+    CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, commands, own_workload,
     prefers_switch, separated,
 };
 use crate::availability::Limits;
@@ -121,6 +122,28 @@ impl Arguments {
         target.and_then(|target| target.swept(self.sweep.crashes)).map_err(usage)
     }
 
+    /// The workload, and its commands if it has any.
+    fn workload(&self, seed: u64) -> anyhow::Result<(Named<dyn Workload>, Option<Commands>)> {
+        let target = &*self.target;
+        let shell = self.options.commands.shell(None)?;
+        let workload = match (&shell, self.workload.as_deref()) {
+            (Some(shell), typed) => commands::shell_workload(shell, typed)?,
+            (None, Some(name)) => {
+                Named::of_target(target, name).map_err(|why| usage(format!("--workload: {why}")))?
+            }
+            (None, None) if self.sweep.crashes => sweep::noticing_losses(target, default_workload(target)?),
+            (None, None) => default_workload(target)?,
+        };
+
+        let commands = self.options.commands.planned(shell, (target, workload.name()), seed)?;
+        let why = "a crash state is judged by the operations that were acknowledged before it, and commands do not show \
+                   theirs; use `shakedown run --nemesis kill,power`";
+        ensure!(commands.is_none() || !self.sweep.crashes, usage(format!("`{workload}` is commands: {why}")));
+
+        applicable::features(target, &*workload)?;
+        Ok((workload, commands))
+    }
+
     fn sweep_options(&self) -> anyhow::Result<Option<SweepOptions>> {
         let SweepArguments { crashes, budget, jobs, states, first_start } = self.sweep;
         if !crashes {
@@ -149,6 +172,10 @@ pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arg
 
     let target = args.chosen_target()?;
     let mut words = target.configuration().with_options(typed);
+    if args.options.commands.test.is_some() {
+        let described = &words[..words.len() - typed.len()];
+        words = [&targets::system::without(described, commands::OPTIONS_OF_OPERATIONS), typed].concat();
+    }
     if args.sweep.crashes {
         words = targets::system::over(&sweep::DEFAULTS.map(str::to_owned), &words);
     }
@@ -283,14 +310,8 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
 fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     let sweep = args.sweep_options()?;
     let given = args.target.provider().executable().given();
-    let workload = match args.workload.as_deref() {
-        Some(name) => {
-            Named::of_target(&*args.target, name).map_err(|why| usage(format!("--workload: {why}")))?
-        }
-        None if sweep.is_some() => sweep::noticing_losses(&*args.target, default_workload(&*args.target)?),
-        None => default_workload(&*args.target)?,
-    };
-    applicable::features(&*args.target, &*workload)?;
+    let seed = args.seed.unwrap_or_else(draw_seed);
+    let (workload, commands) = args.workload(seed)?;
 
     let counted = args.nodes.map(|counts| counts.nodes(&*args.target));
     let counted = counted.or_else(|| sweep.map(|_| sweep::fewest_nodes(&*args.target)));
@@ -299,7 +320,11 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
     let clients = client_names(separated(&args.options.clients), &roles).map_err(usage)?;
 
     let serving = roles.serving_nodes().len();
-    let usual_workers = if args.target.is_replicated() { "3n" } else { "15n" };
+    let usual_workers = match &commands {
+        Some(commands) => commands::usual_workers(commands),
+        None if args.target.is_replicated() => "3n",
+        None => "15n",
+    };
     if args.options.net.is_none() {
         args.options.net = network(&nodes)?;
     }
@@ -336,7 +361,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         time_limit_ms: milliseconds("--time-limit", args.time_limit)?,
         extend_ms: milliseconds("--extend", args.extend.unwrap_or(args.time_limit))?,
         extended_ms: 0,
-        seed: args.seed.unwrap_or_else(draw_seed),
+        seed,
         options: Options {
             accept_missing: separated(&args.options.accept_missing),
             keys: separated(&args.options.keys),
@@ -346,6 +371,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         },
         target: args.target,
         workload,
+        commands,
         sweep,
         schedule: Vec::new(),
         binary: args.binary.or(given),

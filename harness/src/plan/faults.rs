@@ -112,7 +112,7 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
             if plan.nodes.len() > 2 && has_room(plan, USUAL_LOAD_UNITS) {
                 names.extend(["idle", "black-hole"]);
             }
-            names.push(AT_PROMISE);
+            names.push(if plan.commands.is_some() { Kind::Power.name() } else { AT_PROMISE });
             if defaults == DefaultFaults::WithClocks && has_room(plan, USUAL_LOAD_UNITS) {
                 names.push(Kind::Clock.name());
             }
@@ -147,7 +147,8 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     let mut operations = parse_nemeses(&operations.collect::<Vec<_>>())?;
     operations.retain(|operation| !candidates.contains(operation));
     candidates.extend(operations);
-    if candidates.contains(&Kind::Power.into()) {
+    // Commands do not show which of their requests were acknowledged.
+    if candidates.contains(&Kind::Power.into()) && plan.commands.is_none() {
         candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
     }
     let is_possible = |nemesis: &Nemesis| {

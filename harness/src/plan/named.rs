@@ -15,6 +15,7 @@ use targets::program::ProgramCommand;
 use targets::shipped::Shipped;
 use targets::system::{System, is_path};
 use workloads::Workload;
+use workloads::commands::Commands;
 use workloads::register::Register;
 
 use super::access::AccessArguments;
@@ -102,6 +103,10 @@ impl Named<dyn Workload> {
             return Err(spelling::unknown("workload", name, &names, Some("workloads")));
         };
         Ok(Self { name: all[at].name().to_owned(), value: all.swap_remove(at).into() })
+    }
+
+    pub(crate) fn of_commands(commands: &Commands) -> Self {
+        Self { name: commands.name.clone(), value: commands.workload().into() }
     }
 
     /// A workload that every target has.

@@ -16,6 +16,7 @@ use targets::maelstrom::topology::Topology;
 use workloads::Reads;
 
 use super::access::AccessArguments;
+use super::commands::CommandOptions;
 use super::node_env::NodeVariable;
 use super::{Named, Net};
 use crate::availability::Limits;
@@ -32,6 +33,9 @@ pub(crate) struct Options {
     #[command(flatten)]
     #[serde(flatten)]
     pub(crate) access: AccessArguments,
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub(crate) commands: CommandOptions,
     /// Connect clients to these nodes only, separated by commas, such as `n1` [default: all]
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
     pub(crate) clients: Vec<String>,
@@ -82,7 +86,7 @@ pub(crate) struct Options {
     /// duplicate ones [default: what the description says, or 0; for `durability` at least 15s]
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) settle: Option<Named<Settle>>,
+    pub(crate) settle: Option<Named<Time>>,
     /// Use only these keys, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) keys: Vec<String>,
@@ -125,17 +129,17 @@ impl FromStr for Mean {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Settle(pub(crate) Duration);
+pub(crate) struct Time(pub(crate) Duration);
 
-const SETTLE_LIMIT_HOURS: u64 = 24;
+const TIME_LIMIT_HOURS: u64 = 24;
 
-impl FromStr for Settle {
+impl FromStr for Time {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let time = duration(text)?;
-        if time > Duration::from_hours(SETTLE_LIMIT_HOURS) {
-            return Err(format!("must be at most {SETTLE_LIMIT_HOURS} h"));
+        if time > Duration::from_hours(TIME_LIMIT_HOURS) {
+            return Err(format!("must be at most {TIME_LIMIT_HOURS} h"));
         }
         Ok(Self(time))
     }

@@ -12,6 +12,7 @@ use workloads::{Feature, evidence};
 
 use super::about::{self, Labels};
 use super::access::UNVERIFIED;
+use super::commands::CommandOptions;
 use super::options::is_links;
 use super::{Named, NodeCounts, Options, Plan, of_the_load, parse_nemeses};
 use crate::exit::usage;
@@ -67,9 +68,11 @@ impl Plan {
             values: target.configuration().values(),
             key_prefix: target.key_prefix(),
             own_workload: self.own_workload(),
+            commands: self.commands.clone(),
+            assertions: self.assertions(),
             unused_functions: unused.into_iter().map(str::to_owned).collect(),
             needs_failover: target.properties().needs_failover && self.roles().serving_nodes().len() > 1,
-            offers_registers: target.offers().contains(&Feature::Registers),
+            offers_registers: target.offers().contains(&Feature::Registers) && self.commands.is_none(),
             evidence: Some(self.evidence()),
             left_out: self.left_out.clone(),
             chosen_faults: self.chosen_faults.clone(),
@@ -101,8 +104,15 @@ impl Plan {
         let target = target.reached_by(&options.access).map_err(usage)?;
         let target = target.swept(record.crashes.is_some()).map_err(usage)?;
 
+        let shell = options.commands.shell(record.commands.as_ref().map(|commands| &*commands.folder))?;
+        let workload = match &shell {
+            Some(shell) => Named::of_commands(shell),
+            None => Named::of_target(&*target, &info.workload).map_err(usage)?,
+        };
+
         Ok(Self {
-            workload: Named::of_target(&*target, &info.workload).map_err(usage)?,
+            commands: options.commands.planned(shell, (&*target, workload.name()), info.seed)?,
+            workload,
             nodes: NodeCounts::of(&record.origin.roles, info.nodes.len()).nodes(&*target).map_err(usage)?,
             target,
             nemesis: parse_nemeses(&info.nemesis).with_context(|| paths.run().display().to_string())?,
@@ -128,7 +138,9 @@ impl Plan {
 
     /// What the target promises. That is about stored data, and does not imply what a lease run checks.
     fn promise(&self) -> Option<Promise> {
-        let targets::Promise { mut text, source } = self.target.promise(self.isolation())?;
+        // Commands choose their own isolation level.
+        let isolation = self.isolation().filter(|_| self.commands.is_none());
+        let targets::Promise { mut text, source } = self.target.promise(isolation)?;
 
         if self.workload.needs().contains(&Feature::Leases) {
             text = format!(
@@ -151,8 +163,10 @@ impl Plan {
 fn recorded_target(record: &Record, paths: &RunPaths) -> Result<Named<dyn Target>, String> {
     let Some(files) = record.files() else { return record.info.target.parse() };
 
-    // An existing cluster is where the present file says, and a sweep is repeated to test a repair.
-    let is_present_meant = record.key_prefix.is_some() || record.crashes.is_some();
+    // An existing cluster is where the present file says, and a sweep is repeated to test a repair. Commands
+    // use files of their folder that no run keeps.
+    let is_present_meant =
+        record.key_prefix.is_some() || record.crashes.is_some() || record.commands.is_some();
     let description = if is_present_meant { files.at_present(&paths.dir) } else { files.again(&paths.dir) };
     description.to_string_lossy().parse()
 }
@@ -174,6 +188,7 @@ impl Options {
         let Self {
             setting,
             access,
+            commands,
             clients,
             read_consistency,
             net,
@@ -213,6 +228,11 @@ impl Options {
         let others = RecordedOptions {
             setting,
             access: access.into(),
+            test: commands.test,
+            expects_faults: commands.expects_faults,
+            inconclusive: commands.inconclusive,
+            test_timeout: name(commands.test_timeout),
+            requires_assertions: commands.requires_assertions,
             clients,
             accept_missing,
             settle: name(settle),
@@ -229,6 +249,13 @@ impl Options {
         Ok(Self {
             setting: options.setting.clone(),
             access: options.access.clone().into(),
+            commands: CommandOptions {
+                test: options.test.clone(),
+                expects_faults: options.expects_faults,
+                inconclusive: options.inconclusive.clone(),
+                test_timeout: optional(options.test_timeout.as_deref())?,
+                requires_assertions: options.requires_assertions,
+            },
             clients: options.clients.clone(),
             read_consistency: parse(&info.read_consistency)?,
             net: optional(info.net.as_deref())?,
@@ -277,7 +304,7 @@ mod tests {
         --at=a:1 --tls-cert=/c --tls-key=/k --tls-server-name=a --tls-insecure \
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
-        --settle=2s --situations=40 \
+        --settle=2s --situations=40 --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --assertions \
         --topology=line --node-arg=-v --node-env=A=1 --mutant=B1";
 
     fn repeated(written: Value) -> Plan {

@@ -27,7 +27,8 @@ pub(super) const MOST_DEFAULT_RATE: f64 = 250.0;
 pub(super) const DEFAULT_BUDGET: Duration = Duration::from_secs(60);
 
 /// The options of `run` that mean nothing for a sweep.
-const OPTIONS_OF_RUNS: [&str; 15] = [
+const OPTIONS_OF_RUNS: [&str; 16] = [
+    "assertions",
     "accept-missing",
     "at",
     "availability",
@@ -77,6 +78,7 @@ pub(crate) fn for_help(option: Arg) -> Arg {
         "seed" => option.help("The seed of the operations and of the order of states [default: random]"),
         "fail-fast" => option.help("Stop at the first violation"),
         "dry-run" => option.help("Print what would be recorded and tried. Nothing is started"),
+        "test" | "expects-faults" | "inconclusive" | "test-timeout" => option.hide(true),
         name if OPTIONS_OF_RUNS.contains(&name) => option.hide(true),
         _ => option,
     }

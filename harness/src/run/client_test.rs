@@ -5,6 +5,7 @@
 //!
 //! Start reading at [`fault`].
 
+mod commands;
 mod fault;
 mod functions;
 mod nodes;
@@ -31,11 +32,12 @@ use self::output::Output;
 use self::serving::Clients;
 use super::cluster::RunCluster;
 use super::cluster_lock;
+use super::recorder::MemoryRecorder;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, SHARED_SET, addresses, typed_with_setting};
 use crate::progress::Progress;
 use crate::store::{OpenRun, redact};
-use crate::{exit, interrupts, print};
+use crate::{exit, print};
 
 /// The keys and values of [`functions`] are smaller.
 const FIRST_NUMBER: i64 = 100;
@@ -44,11 +46,10 @@ const ATTEMPTS: usize = 4;
 /// The queue length for run events, which are not kept.
 const SINK_EVENTS: usize = 1024;
 
-/// Starts the cluster of a plan, tests the client, and prints the results; returns the exit code.
-pub(crate) fn run(plan: Plan) -> anyhow::Result<u8> {
+/// Starts the cluster of a plan, tests the client or the commands, and prints the results; returns the exit code.
+pub(crate) fn run(plan: Plan, interrupted: watch::Receiver<bool>) -> anyhow::Result<u8> {
     let plan = &Plan { target: plan.target.for_new_run(), ..plan };
     let target = &*plan.target;
-    let interrupted = interrupts::listen(|| {})?;
     let binaries = Binaries::find(plan)?;
     let _cluster_lock = cluster_lock::acquire(&*plan.target, &Progress::new(), &interrupted)?;
     let directory = tempfile::Builder::new().prefix("shakedown-try-").tempdir();
@@ -77,7 +78,8 @@ async fn with_cluster(
         eprintln!("{:>12} {warning}", "Warning");
     }
     if let Some(addresses) = addresses::joined(plan) {
-        eprintln!("{:>12} {addresses} with a few hundred operations", "Loading");
+        let load = if plan.commands.is_some() { "each command once" } else { "a few hundred operations" };
+        eprintln!("{:>12} {addresses} with {load}", "Loading");
     }
     if target.configuration().skips_verification() {
         print::notice("Warning", crate::plan::access::UNVERIFIED);
@@ -85,17 +87,23 @@ async fn with_cluster(
     let open = OpenRun::create(directory, "try")?;
     let (events, mut unused) = mpsc::channel(SINK_EVENTS);
     tokio::spawn(async move { while unused.recv().await.is_some() {} });
-    let sink = EventSink::new(Clock::start(), events);
+    let clock = Clock::start();
+    let sink = EventSink::new(clock, events);
     let cluster = RunCluster::start(plan, binaries, &open.paths, &sink).await?;
     let output = Output { secrets: plan.secrets(), bugs: 0.into() };
+    let tested = async {
+        if plan.commands.is_some() {
+            return commands::test(plan, &cluster, (&sink, &MemoryRecorder::start(clock)), &output).await;
+        }
+        Ok(conclude(target, &test(plan, target, &cluster, &output).await?, &output))
+    };
     let result = tokio::select! {
         // Ctrl-C can also end client programs, which is not their bug.
         biased;
         _ = interrupted.wait_for(|is_interrupted| *is_interrupted) => Ok(exit::INTERRUPTED),
-        result = Box::pin(test(plan, target, &cluster, &output)) => match result {
-            Ok(tested) => Ok(conclude(target, &tested, &output)),
-            Err(error) => Err(anyhow!(output.without_secrets(&print::with_causes(&error)))),
-        },
+        result = Box::pin(tested) => {
+            result.map_err(|error| anyhow!(output.without_secrets(&print::with_causes(&error))))
+        }
     };
     let stopped = cluster.processes.shutdown().await.context("cannot stop every node");
     result.and_then(|code| stopped.map(|_| code))

@@ -8,7 +8,7 @@ mod controls;
 mod formation;
 mod interface;
 mod joins;
-mod launcher;
+pub(super) mod launcher;
 mod leader;
 mod lookups;
 mod network;
@@ -47,6 +47,7 @@ use self::leader::KnownLeader;
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::own_requests::own_requests;
 use self::ready_logs::ReadyLogs;
+use super::assertions::Assertions;
 use super::logs::{self, RunLogs};
 use super::scenario_client::ScenarioClient;
 use crate::files;
@@ -90,7 +91,8 @@ pub(crate) struct RunCluster {
     own_requests: Vec<Request>,
     /// How many of them went to functions of the user.
     attempts: AtomicU64,
-    paths: RunPaths,
+    pub(super) paths: RunPaths,
+    pub(super) assertions: Option<Arc<Assertions>>,
     /// Kept, so that no other run uses them.
     addresses: AddressBlock,
 }
@@ -110,6 +112,7 @@ impl RunCluster {
         let mut guardian = guardian()?;
         guardian.env(RUN_VARIABLE, &paths.dir);
         let processes = Processes::start(guardian, sink.clone())?;
+        let assertions = Assertions::start(plan, paths, &processes, sink)?;
         let launcher = Launcher::open(plan, binaries, paths, &processes).await?;
 
         let addresses = AddressBlock::claim()?;
@@ -118,7 +121,8 @@ impl RunCluster {
             (Some(_), Net::Links) => Network::without_links(&plan.nodes, &addresses)?,
             _ => Network::open(&plan.nodes, &links, &addresses).await?,
         };
-        if plan.nemesis.iter().any(nemesis::Nemesis::concerns_only_clients) {
+        // Only a proxy shows that commands use an existing cluster.
+        if plan.commands.is_some() || plan.nemesis.iter().any(nemesis::Nemesis::concerns_only_clients) {
             network.intercept_clients(&links, &addresses).await?;
         }
 
@@ -154,6 +158,7 @@ impl RunCluster {
             own_requests: own_requests(plan),
             attempts: AtomicU64::new(0),
             paths: paths.clone(),
+            assertions,
             addresses,
         };
         for launch in cluster.launches.values() {
@@ -173,6 +178,21 @@ impl RunCluster {
             self.clients.prepare(node, each).await.map_err(anyhow::Error::msg)?;
         }
         Ok(())
+    }
+
+    /// The client address of each node for a command that runs inside a node, or beside them.
+    pub(super) fn addresses_for_commands(&self, inside: Option<&NodeId>) -> BTreeMap<NodeId, SocketAddr> {
+        // Only roles have links from other nodes to their ports for clients.
+        let source = inside.filter(|node| !self.planned[*node].role.is_empty());
+        let address = |node: &NodeId| {
+            let own = self.launches[node].client_listen;
+            match source {
+                _ if self.links.are_switched() || inside == Some(node) => own,
+                Some(source) => SocketAddr::new(self.launches[source].cluster[node].ip(), own.port()),
+                None => self.endpoints[node],
+            }
+        };
+        self.nodes.iter().map(|node| (node.clone(), address(node))).collect()
     }
 
     /// The functions of the requests that [`Self::recovery`] sends, if these are not a read and a write.
@@ -272,7 +292,7 @@ async fn links(
         Net::Router => Links::routed(processes, &plan.node_ids(), messaging(plan, paths), sink.clone())
             .context("cannot set up the router")?,
         Net::Links => Links::new(processes.registry().clone()).context("cannot set up links")?,
-        Net::Switch => Links::switched(processes, &plan.node_ids(), plan.seed)
+        Net::Switch => Links::switched_for(processes, &plan.node_ids(), plan.seed, plan.commands.is_some())
             .await
             .context("cannot set up the switch (--net switch; see `shakedown doctor`)")?,
     };
@@ -321,6 +341,7 @@ fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId
             contact: None,
             is_empty: true,
             loses_power: loses_power && role.keeps_data,
+            serves_commands: plan.commands.is_some(),
         };
         (node.clone(), launch)
     };

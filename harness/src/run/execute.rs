@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
 use nemesis::EventSink;
 use tokio::sync::{oneshot, watch};
@@ -21,6 +22,7 @@ use self::faults::RunningNemesis;
 use self::recording::Recording;
 use super::cluster::RunCluster;
 use super::cluster::reach::Reach;
+use super::commands::CommandLoad;
 use super::final_reads::follower_refusals;
 use super::load::{Load, join, workers};
 use super::load_extension::Extension;
@@ -57,7 +59,9 @@ pub(crate) async fn execute(
     let all_phases = async |Recording { recorder, sink, machine }: &Recording| {
         let cluster = RunCluster::start(plan, binaries, paths, sink).await?;
         let phases = Phases::new(progress.clone(), stop.clone());
-        let run = Run { plan, paths, record, recorder, sink, machine, progress, cluster, phases, stop };
+        let commands = CommandLoad::new(plan, &cluster, (recorder, sink), &stop)?;
+        let run =
+            Run { plan, paths, record, recorder, sink, machine, progress, cluster, commands, phases, stop };
 
         let stalls = StallDetector::start(recorder.clone()).context("cannot start the stall detector")?;
         let result = run.prepare_and_test(&stalls).await;
@@ -78,6 +82,8 @@ struct Run<'a> {
     machine: &'a Arc<Machine>,
     progress: &'a Progress,
     cluster: Arc<RunCluster>,
+    /// Set if they make the load, in place of workers that send requests.
+    commands: Option<Arc<CommandLoad>>,
     phases: Phases,
     stop: Stop,
 }
@@ -103,6 +109,9 @@ impl Run<'_> {
     async fn prepare_and_test(&self, stalls: &StallDetector) -> anyhow::Result<()> {
         let baseline =
             self.phases.run("Starting", "waiting for the cluster to serve", self.prepare()).await??;
+        if let Some(commands) = &self.commands {
+            self.phases.run("Running", "the commands before the load", commands.prepare()).await??;
+        }
 
         let judging = watcher::start(self.plan, self.paths, &self.stop, self.progress)?;
         let mut watchers = self.start_watchers();
@@ -133,11 +142,12 @@ impl Run<'_> {
         // Replicas are compared also if these two fail.
         let recovered = self.recover(&load, &mut used).await;
         let has_recovered = recovered.as_ref().ok().copied();
-        let read = match recovered {
-            Ok(has_recovered) => {
+        let read = match (recovered, &self.commands) {
+            (Ok(has_recovered), Some(commands)) => self.final_commands(commands, has_recovered).await,
+            (Ok(has_recovered), None) => {
                 self.final_reads(&load, used, cold_reads, baseline.refusals, has_recovered).await
             }
-            Err(error) => Err(error),
+            (Err(error), _) => Err(error),
         };
         self.compare_replicas(stalls).await?;
 
@@ -166,7 +176,9 @@ impl Run<'_> {
             self.sink.caveat(Caveat::LossHint { detail: detail.clone() });
             self.sink.caveat(Caveat::Untested { detail });
         }
-        cluster.prepare_clients(self.plan.concurrency).await?;
+        if self.commands.is_none() {
+            cluster.prepare_clients(self.plan.concurrency).await?;
+        }
         self.recorder.run_event(RunEvent::FirstAcknowledged { time: self.recorder.clock.now() }).await;
         self.recorder.phase(RunPhase::Ready).await;
 
@@ -195,10 +207,18 @@ impl Run<'_> {
         let shown =
             tokio::spawn(load_progress::show(self.progress.clone(), self.recorder.clone(), plan.load_time()));
 
-        let workers = JoinSet::from_iter([workers(load.clone(), stop.clone())]);
-
         let plan = reach.without_harmful_faults(plan);
-        let delay = warm_up::wait(&plan, load, stop, progress).await;
+        let (workers, delay) = match &self.commands {
+            Some(commands) => {
+                let workers = JoinSet::from_iter([commands.clone().apply().map_ok(|()| 0)]);
+                commands.first_contact().await.inspect_err(|_| shown.abort())?;
+                (workers, warm_up::delay(&plan, begin.elapsed(), progress))
+            }
+            None => {
+                let workers = JoinSet::from_iter([workers(load.clone(), stop.clone())]);
+                (workers, warm_up::wait(&plan, load, stop, progress).await)
+            }
+        };
         let plan = plan.delayed(delay);
         let planned = plan.load_time();
 
@@ -237,6 +257,7 @@ impl Run<'_> {
             self.record_load(planned_part, self.plan.schedule.clone(), None)?;
         }
         let mut injected = stopped?;
+        self.commands.iter().for_each(|commands| commands.all_healed());
         let hits = self.report_hits();
         let lasted = if injected.was_extended { ended.lasted } else { planned_part };
 
@@ -281,8 +302,12 @@ impl Run<'_> {
         let frozen =
             self.cluster.processes.freeze(&self.cluster.roles).await.context("cannot pause every node");
         let stopped = self.cluster.processes.shutdown().await.context("cannot stop every node");
+        let asserted = match &self.cluster.assertions {
+            Some(assertions) => assertions.finish().await,
+            None => Ok(()),
+        };
         let searched = self.search_logs().await;
-        result.and(stopped).and(frozen).and(searched)
+        result.and(stopped).and(frozen).and(asserted).and(searched)
     }
 
     /// Starts the tasks that observe the run from its load to its end.

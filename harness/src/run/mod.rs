@@ -2,9 +2,11 @@
 //!
 //! After an error everything that was recorded is kept, checked as far as possible, and reported.
 
+mod assertions;
 pub(crate) mod client_test;
 mod cluster;
 pub(crate) mod cluster_lock;
+mod commands;
 mod convergence;
 mod execute;
 mod final_reads;

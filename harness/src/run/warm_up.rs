@@ -100,6 +100,20 @@ pub(super) async fn wait(plan: &Plan, load: &Load, stop: &Stop, progress: &Progr
     delay
 }
 
+/// By how much the schedule has to be delayed if commands took so long to reach a node.
+pub(super) fn delay(plan: &Plan, first_contact: Duration, progress: &Progress) -> Duration {
+    let due = plan.schedule.first().map_or(Duration::ZERO, |first| first.at.into());
+    let delay = first_contact.saturating_sub(due);
+    if delay < LEAST_DELAY {
+        return Duration::ZERO;
+    }
+    progress.line(
+        "Delayed",
+        &format!("the faults by {:.1} s, until a command reached a node", delay.as_secs_f64()),
+    );
+    delay
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use history::{Caveat, MissingFault, RunInfo, RunPaths};
 use reports::Origin;
 use serde::{Deserialize, Serialize};
+use workloads::commands::{AssertionMode, Commands};
 use workloads::own::Definition;
 
 use super::fault_name::is_accepted;
@@ -56,6 +57,14 @@ pub(crate) struct Record {
     /// The workload, if the description defines it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) own_workload: Option<Definition>,
+
+    /// The workload, if it is commands.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) commands: Option<Commands>,
+
+    /// Set if nodes and commands could report assertions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) assertions: Option<AssertionMode>,
 
     /// Functions of the workload that the target does not offer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -107,6 +116,21 @@ pub(crate) struct RecordedOptions {
 
     #[serde(flatten)]
     pub(crate) access: RecordedAccess,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) test: Option<String>,
+
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) expects_faults: bool,
+
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) inconclusive: Vec<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) test_timeout: Option<String>,
+
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) requires_assertions: bool,
 
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) clients: Vec<String>,

@@ -23,6 +23,15 @@ update pg_database set datistemplate = false where datname = 'template0';
 drop database template0;
 create role postgres superuser login;
 END
+  elif [ "${SERVES_COMMANDS:-}" = true ]; then
+    # Commands get a database of their own, so that they neither see nor drop the table by which a run tests the server.
+    "$0" --single -F -D made postgres <<'END'
+update pg_database set datistemplate = false where datname = 'template0';
+drop database template0;
+create role postgres superuser login;
+create database test owner postgres;
+create table objects (key text primary key, value bigint, elements bigint[]);
+END
   else
     "$0" --single -F -D made postgres <<'END'
 update pg_database set datistemplate = false;

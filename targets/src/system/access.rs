@@ -140,7 +140,7 @@ impl Description {
 
     /// A client program must not ignore what the user has asked for, least of all TLS.
     fn check_client_access(&self, access: &Access) -> Result<(), String> {
-        if self.role.is_background || matches!(self.client, Client::Table(_)) {
+        if self.lacks_client() || matches!(self.client, Client::Table(_)) {
             return Ok(());
         }
 

@@ -67,9 +67,13 @@ const OF_JOIN: &[&str] = &[
 /// Those of commands for faults.
 const OF_FAULT: &[&str] = &["node", "pid", "data", "dir", "index", "index0", "name", "ip", "host"];
 
+/// Those of the commands of a workload.
+const OF_COMMAND: &[&str] =
+    &["addresses", "ip", "host", "seed", "state", "name", "index", "index0", "data", "dir"];
+
 /// The placeholders of all places, beside `env.NAME` and `value.NAME`.
-pub(super) const PLACES: [&[&str]; 8] =
-    [EVERYWHERE, OF_NODE, OF_PEER, OF_CLUSTER, OF_CLIENT, OF_QUESTION, OF_MEMBER, OF_FAULT];
+pub(super) const PLACES: [&[&str]; 9] =
+    [EVERYWHERE, OF_NODE, OF_PEER, OF_CLUSTER, OF_CLIENT, OF_QUESTION, OF_MEMBER, OF_FAULT, OF_COMMAND];
 
 /// Checks the name of a system.
 ///
@@ -142,7 +146,7 @@ pub(super) fn ports(description: &Description, mut values: Values) -> Result<Por
         };
         status.push(status::address(&values.fill(url)).map_err(wrong)?.port());
     }
-    let has_port = description.port.is_some() || !description.role.is_named();
+    let has_port = description.port.is_some() || description.port() != 0;
     let mut clients = Vec::from_iter(has_port.then(|| description.port()));
     clients.extend(description.ports.iter().filter(|port| **port != description.port()));
     status.retain(|port| !clients.contains(port));
@@ -183,6 +187,8 @@ pub(super) fn commands(description: &Description) -> Vec<(&[Spanned<Template>], 
     }
     for workload in description.workload.values() {
         all.extend([(&workload.model[..], &[][..]), (&workload.check, &[])]);
+        all.extend(workload.steps().map(|(_, words)| (&words[..], OF_COMMAND)));
+        all.push((workload.commands.as_slice(), &[]));
     }
     for fault in description.fault.values() {
         all.extend([(&fault.start[..], OF_FAULT), (&fault.heal, OF_FAULT), (&fault.check, OF_FAULT)]);
@@ -228,7 +234,7 @@ fn placeholders_of(
     secrets: &mut Secrets,
 ) -> Result<(), String> {
     let known = [allowed, EVERYWHERE].concat();
-    let has_addresses = allowed.contains(&"peers") || allowed == OF_CLIENT;
+    let has_addresses = allowed.contains(&"peers") || allowed == OF_CLIENT || allowed == OF_COMMAND;
     for name in text.0.names() {
         if let Some(variable) = variable(name) {
             secrets.0.insert(name.to_owned(), std::env::var(variable).map_err(|_| missing(name))?);

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use workloads::Prefixed;
 
 use super::System;
+use super::commands::NoClients;
 use super::file::{Client, TextError, Words};
 use super::template::Values;
 use crate::access::{Connector, NotAdmitted};
@@ -102,6 +103,7 @@ impl System {
                 timeout: self.request_timeout(),
                 key_prefix,
             }),
+            Client::Program(words) if words.is_empty() => NoClients::shared(),
             Client::Program(words) => Arc::new(ProgramClients {
                 system,
                 connector,

@@ -1,10 +1,13 @@
 //! What a description lets the user set, and the files and secrets that it names.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use history::NodeId;
 use toml::Spanned;
+use workloads::commands::{AssertionMode, Commands, Step};
 use workloads::own::Definition;
 
 use super::crashes::OPTIONS_OF_RUNS;
@@ -16,6 +19,14 @@ use crate::access::AccessOptions;
 use crate::existing::NO_RUN;
 use crate::search::find_in_path;
 use crate::template::own_value;
+
+impl System {
+    fn workloads_in_order(&self) -> impl Iterator<Item = (&str, &OwnWorkload)> {
+        let mut all: Vec<(&Spanned<String>, &OwnWorkload)> = self.description.workload.iter().collect();
+        all.sort_by_key(|(name, _)| name.span().start);
+        all.into_iter().map(|(name, workload)| (name.get_ref().as_str(), workload))
+    }
+}
 
 impl Configuration for System {
     fn folder(&self) -> Option<&Path> {
@@ -110,9 +121,36 @@ impl Configuration for System {
     }
 
     fn own_workloads(&self) -> Vec<Definition> {
-        let mut all: Vec<(&Spanned<String>, &OwnWorkload)> = self.description.workload.iter().collect();
-        all.sort_by_key(|(name, _)| name.span().start);
-        all.into_iter().map(|(name, workload)| self.definition(name.get_ref(), workload)).collect()
+        let own = self.workloads_in_order().filter(|(_, workload)| !workload.has_commands());
+        own.map(|(name, workload)| self.definition(name, workload)).collect()
+    }
+
+    fn command_workloads(&self) -> Vec<Commands> {
+        let own = self.workloads_in_order().filter(|(_, workload)| workload.has_commands());
+        own.map(|(name, workload)| self.commands_of(name, workload)).collect()
+    }
+
+    fn workload_names(&self) -> Vec<&str> {
+        self.workloads_in_order().map(|(name, _)| name).collect()
+    }
+
+    fn step_words(
+        &self,
+        (workload, step): (&str, Step),
+        placeholders: &[(&str, String)],
+        reached: &BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<String> {
+        let steps = self.description.workload.get(workload).into_iter().flat_map(OwnWorkload::steps);
+        let named = steps.filter(|(other, _)| *other == step);
+        named.flat_map(|(_, words)| self.filled_step(words, placeholders, reached)).collect()
+    }
+
+    fn assertions(&self, workload: &str) -> Option<AssertionMode> {
+        self.assertion_mode(workload)
+    }
+
+    fn lacks_client(&self) -> bool {
+        self.description.lacks_client()
     }
 
     fn settle(&self, workload: &str) -> Option<Duration> {

@@ -110,7 +110,9 @@ impl Description {
             );
         }
 
-        let lacks_leader = self.status.is_none() && !matches!(self.client, Client::Program(_));
+        let has_program =
+            self.role.is_background || matches!(self.client, Client::Program(_)) && !self.lacks_client();
+        let lacks_leader = self.status.is_none() && !has_program;
         match self.operations.transfer.as_ref().filter(|_| lacks_leader) {
             Some(transfer) => Err(transfer.mistake("add [status], which shows the leader")),
             None => Ok(()),

@@ -18,6 +18,7 @@ use workloads::own::Operation;
 
 use super::access::ClientAccess;
 use super::action::Action;
+use super::commands::Inside;
 use super::crashes::Crashes;
 use super::faults::FaultTable;
 use super::joins::Workdir;
@@ -152,6 +153,9 @@ pub(super) struct Description {
     /// The faults of the user.
     #[serde(default)]
     pub(super) fault: BTreeMap<String, FaultTable>,
+    /// Whether nodes and commands report assertions, unless the workload says otherwise.
+    pub(super) assertions: Option<bool>,
+    #[serde(default = "no_client")]
     pub(super) client: Client,
     #[serde(default)]
     pub(super) client_access: Vec<ClientAccess>,
@@ -272,11 +276,11 @@ pub(super) struct Members {
     pub(super) timeout: Duration,
 }
 
-/// A workload of the user. One of `model` and `check` is required.
+/// A workload of the user: operations with a `model` or a `check`, or commands.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OwnWorkload {
-    pub(super) about: String,
+    pub(super) about: Option<String>,
     #[serde(default)]
     pub(super) model: Words,
     #[serde(default)]
@@ -284,7 +288,24 @@ pub(super) struct OwnWorkload {
     pub(super) keys: Option<u64>,
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) settle: Option<Duration>,
-    pub(super) operations: Vec<Operation>,
+    pub(super) operations: Option<Vec<Operation>>,
+    pub(super) assertions: Option<bool>,
+    #[serde(default)]
+    pub(super) setup: Words,
+    #[serde(default)]
+    pub(super) run: Words,
+    #[serde(default, rename = "final")]
+    pub(super) last: Words,
+    /// The folder of a template, in place of those three.
+    pub(super) commands: Option<Spanned<Template>>,
+    pub(super) inside: Option<Spanned<Inside>>,
+    pub(super) expects_faults: Option<bool>,
+    #[serde(default)]
+    pub(super) inconclusive: Vec<u8>,
+    #[serde(default, deserialize_with = "optional_time")]
+    pub(super) timeout: Option<Duration>,
+    #[serde(default)]
+    pub(super) wait_for_setup: bool,
 }
 
 /// How clients talk to the system.
@@ -300,6 +321,10 @@ fn three() -> Nodes {
 
 fn no_command() -> Spanned<Words> {
     Spanned::new(0..0, Words::new())
+}
+
+fn no_client() -> Client {
+    Client::Program(Words::new())
 }
 
 fn comma() -> String {

@@ -11,6 +11,7 @@ mod action;
 mod admission;
 mod check;
 mod clients;
+mod commands;
 mod configuration;
 mod control;
 mod crashes;
@@ -34,7 +35,7 @@ mod workload;
 pub use self::check::check_name;
 pub use self::installed::{Missing, packages};
 pub use self::installers::{InstallStep, install_steps};
-pub use self::setting::over;
+pub use self::setting::{over, without};
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -195,6 +196,7 @@ impl System {
         system.fill_table().map_err(|reason| format!("client: {reason}"))?;
         match &system.description.client {
             Client::Table(table) => system.features = table.features(),
+            Client::Program(words) if words.is_empty() => {}
             Client::Program(words) => match system.installed_offer(words)? {
                 Some(offer) => (system.features, system.offer) = (offer.functions.features(), offer),
                 None => system.is_client_missing = true,

@@ -39,6 +39,7 @@ const SYSTEM_KEYS: &[&str] = &[
     "client_access",
     "existing",
     "workload",
+    "assertions",
     "python",
     "public_env",
     "options",
@@ -92,6 +93,11 @@ impl RoleContext {
         !self.name.is_empty()
     }
 
+    /// The names of all roles, in the order in which they start; empty without roles.
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.all.iter().map(|role| role.name.as_str()).collect()
+    }
+
     /// Whether its nodes know each other's addresses, and so may connect to any port.
     pub(super) fn has_peers(&self) -> bool {
         let own = self.all.iter().filter(|role| role.name == self.name);
@@ -133,7 +139,7 @@ impl System {
 
     /// The names of all roles, in the order in which they start; empty without roles.
     pub fn role_names(&self) -> Vec<&str> {
-        self.description.role.all.iter().map(|role| role.name.as_str()).collect()
+        self.description.role.names()
     }
 
     /// This system, and those of the other roles if it is the main one.

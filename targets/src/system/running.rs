@@ -12,7 +12,7 @@ use workloads::own::interned;
 
 use super::System;
 use super::access::ClientAccess;
-use super::file::{Client, Description, Ready};
+use super::file::{Client, Description, OwnWorkload, Ready};
 use super::joins::Workdir;
 use super::template::names;
 use crate::access::{AddressList, Wire};
@@ -75,9 +75,11 @@ impl Description {
     /// Checks that it says either how nodes start or where they run, and that nothing contradicts that.
     pub(super) fn check_nodes(&self) -> Result<(), String> {
         if let Nodes::Started(_) = self.nodes {
+            // A library needs only a node to run in.
+            let holds_commands = self.lacks_client() && self.workload.values().any(OwnWorkload::runs_inside);
             let missing = [
                 ("command", self.lacks_command()),
-                ("port", self.port.is_none() && !self.role.is_background),
+                ("port", self.port.is_none() && !self.role.is_background && !holds_commands),
             ];
             if let Some((key, _)) = missing.iter().find(|(_, is_missing)| *is_missing) {
                 return Err(format!("the key `{key}` is missing"));

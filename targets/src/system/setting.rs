@@ -78,7 +78,7 @@ pub fn over(base: &[String], more: &[String]) -> Vec<String> {
 }
 
 /// The words without these options and their values.
-pub(super) fn without(words: &[String], options: &[&str]) -> Vec<String> {
+pub fn without(words: &[String], options: &[&str]) -> Vec<String> {
     let mut is_kept = true;
     let kept = joined(words).into_iter().filter(|word| {
         if let Some(option) = option_name(word) {

@@ -1,10 +1,11 @@
 //! The target that a file describes.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use history::Roles;
+use history::{NodeId, Roles};
 use toml::Spanned;
 
 use super::file::{Client, Ready};
@@ -67,6 +68,10 @@ impl Target for System {
 
     fn clients(&self, routes: &Routes) -> Arc<dyn Clients> {
         self.described_clients(routes)
+    }
+
+    fn tool_variables(&self, reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
+        self.variables_of_parts(reached)
     }
 
     fn control(&self) -> &dyn Control {

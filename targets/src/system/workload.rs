@@ -21,19 +21,22 @@ impl System {
         let values = self.common().with("here", ".");
         Definition {
             name: name.to_owned(),
-            about: workload.about.clone(),
+            about: workload.about.clone().unwrap_or_default(),
             judged_by: match workload.model.is_empty() {
                 true => JudgedBy::Check(values.words(&workload.check)),
                 false => JudgedBy::Model(values.words(&workload.model)),
             },
             keys: workload.keys,
-            operations: workload.operations.clone(),
+            operations: workload.operations.clone().unwrap_or_default(),
         }
     }
 
     /// Checks the workloads and the functions that the client offers, and adds those that workloads use to the features.
     pub(super) fn check_workloads(&mut self) -> Result<(), TextError> {
-        for (name, workload) in &self.description.workload {
+        for (name, workload) in self.description.workload.iter().filter(|(_, own)| !own.has_commands()) {
+            if self.description.lacks_client() {
+                return Err(TextError::at(name.span(), "its operations need a `client`"));
+            }
             let definition = self.definition(name.get_ref(), workload);
             definition.check().map_err(|reason| TextError::at(name.span(), reason))?;
         }
@@ -112,6 +115,15 @@ pub(super) fn check(description: &Description) -> Result<(), TextError> {
     for (name, workload) in &description.workload {
         let wrong = |reason: &str| Err(TextError::at(name.span(), reason));
         check_characters(name.get_ref()).map_err(|reason| TextError::at(name.span(), reason))?;
+        super::commands::check(description, name, workload)?;
+        if workload.has_commands() {
+            continue;
+        }
+
+        let required = [("operations", workload.operations.is_some()), ("about", workload.about.is_some())];
+        if let Some((key, _)) = required.iter().find(|(_, is_given)| !is_given) {
+            return wrong(&format!("the key `{key}` is missing; a workload of commands has `run` instead"));
+        }
         let words = match (&workload.model[..], &workload.check[..]) {
             ([], []) => return wrong("name the program that judges it with `model` or `check`"),
             (words, []) | ([], words) => words,

@@ -1,9 +1,12 @@
 //! What the user can set about a target, and the files and secrets that this involves.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use history::NodeId;
+use workloads::commands::{AssertionMode, Commands, Step};
 use workloads::own::Definition;
 
 use crate::access::AccessOptions;
@@ -55,13 +58,43 @@ pub trait Configuration: Send + Sync {
         typed.to_owned()
     }
 
-    /// The workloads that the user has defined, in their order.
+    /// The workloads with operations that the user has defined, in their order.
     fn own_workloads(&self) -> Vec<Definition> {
         Vec::new()
     }
 
     fn own_workload(&self, name: &str) -> Option<Definition> {
         self.own_workloads().into_iter().find(|workload| workload.name == name)
+    }
+
+    /// Those that are commands.
+    fn command_workloads(&self) -> Vec<Commands> {
+        Vec::new()
+    }
+
+    /// The names of both kinds, in their order.
+    fn workload_names(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// The arguments of a command of a workload, for an execution that reaches the nodes at these addresses.
+    fn step_words(
+        &self,
+        _of: (&str, Step),
+        _placeholders: &[(&str, String)],
+        _reached: &BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Whether processes report assertions under a workload.
+    fn assertions(&self, _workload: &str) -> Option<AssertionMode> {
+        None
+    }
+
+    /// Whether only commands can use the system.
+    fn lacks_client(&self) -> bool {
+        false
     }
 
     /// The time for background work before the final reads of a workload.

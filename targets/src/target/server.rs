@@ -139,6 +139,8 @@ pub struct Launch {
     pub is_empty: bool,
     /// Whether its disk can lose unsynced data.
     pub loses_power: bool,
+    /// Whether commands of the user make the load.
+    pub serves_commands: bool,
 }
 
 impl Launch {

@@ -76,6 +76,7 @@ impl Server {
             contact: None,
             is_empty: true,
             loses_power: false,
+            serves_commands: false,
         };
         let started = Postgres.command(&launch);
         let log = OpenOptions::new().append(true).create(true).open(self.log_path()).expect("a log");

@@ -18,9 +18,9 @@ use crate::plan::binary::{Binaries, interpreter};
 use crate::run::short_path::ShortPath;
 
 /// The environment variable that identifies all processes of a run.
-pub(super) const RUN_VARIABLE: &str = "SHAKEDOWN_RUN_DIR";
+pub(in crate::run) const RUN_VARIABLE: &str = "SHAKEDOWN_RUN_DIR";
 /// The interpreter of the launchers of targets.
-const SHELL: &str = "/bin/sh";
+pub(in crate::run) const SHELL: &str = "/bin/sh";
 
 pub(super) struct Launcher {
     processes: Arc<Processes>,
@@ -229,14 +229,14 @@ async fn open(processes: &Processes, path: &Path) -> anyhow::Result<OpenExecutab
 }
 
 /// What the guardian executes.
-pub(super) struct Program {
-    pub(super) executable: PathBuf,
+pub(in crate::run) struct Program {
+    pub(in crate::run) executable: PathBuf,
     /// The name of the program, and the arguments of an interpreter.
-    pub(super) words: Vec<String>,
+    pub(in crate::run) words: Vec<String>,
 }
 
 impl Program {
-    pub(super) fn of(start: Start, path: &Path) -> Self {
+    pub(in crate::run) fn of(start: Start, path: &Path) -> Self {
         match start {
             Start::ByName => {
                 let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use workloads::{Feature, Template};
 
 use super::Run;
+use crate::run::commands::CommandLoad;
 use crate::run::convergence::{self, empty_queues};
 use crate::run::final_reads::FinalReads;
 use crate::run::load::{Load, Session};
@@ -19,8 +20,6 @@ use crate::run::stop::Reason;
 use crate::run::unresponsive::Responsive;
 use crate::run::{own_recovery, read_back, settle};
 
-/// The time limit for the first acknowledged write after healing.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 /// The time for all final reads, in addition to the limit of the recovery and the duration of the load.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
 /// How often `durability` may have to read all keys outside the time to settle: before it, across its end, and after.
@@ -34,7 +33,7 @@ impl Run<'_> {
     /// Waits until the system serves again after healing, and records whether it does.
     async fn recovery(&self, load: &Arc<Load>, used: &mut u64) -> anyhow::Result<bool> {
         let began = Instant::now();
-        let limit = self.recovery_limit();
+        let limit = self.plan.recovery_limit();
         let repeats_functions = self.plan.own_workload().is_some() && !self.plan.nemesis.is_empty();
 
         // The harness could not tell whether a function of the user refuses its request rightly.
@@ -123,9 +122,20 @@ impl Run<'_> {
         Ok(has_recovered)
     }
 
-    /// A server that starts slowly also recovers slowly.
-    fn recovery_limit(&self) -> Duration {
-        RECOVERY_LIMIT.max(self.cluster.target.start_timeout() / 2)
+    /// Runs the commands after the load, in place of the final reads.
+    pub(super) async fn final_commands(
+        &self,
+        commands: &CommandLoad,
+        has_recovered: bool,
+    ) -> anyhow::Result<()> {
+        self.recorder.phase(RunPhase::FinalReads).await;
+        let is_served = has_recovered && self.cluster.own_read().is_some();
+
+        let finish = async {
+            tokio::time::sleep(self.plan.settle().unwrap_or_default()).await;
+            commands.finish(is_served).await
+        };
+        self.phases.run("Running", "the commands after the load", finish).await?
     }
 
     /// Reads everything through every node that serves clients.
@@ -141,7 +151,7 @@ impl Run<'_> {
         let nodes = cluster.serving.clone();
         let history = self.paths.history_plain();
         let properties = load.workload.properties();
-        let limit = self.recovery_limit();
+        let limit = self.plan.recovery_limit();
         let stop = self.stop.clone();
 
         self.recorder.phase(RunPhase::FinalReads).await;
@@ -218,7 +228,7 @@ impl Run<'_> {
             // The first round of early reads may outlast the time to settle.
             2 * self.plan.load_time()
         };
-        FINAL_READS_LIMIT + self.recovery_limit() + settle + reading
+        FINAL_READS_LIMIT + self.plan.recovery_limit() + settle + reading
     }
 
     /// Records what the nodes have applied. A voting member that is behind gets time to catch up.

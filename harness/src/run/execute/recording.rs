@@ -92,7 +92,7 @@ fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock
 
 pub(in crate::run) fn header(record: &Record, clock: Clock) -> Header {
     let info = &record.info;
-    let is_own = record.own_workload.is_some();
+    let is_own = record.own_workload.is_some() || record.commands.is_some();
 
     // Without the run, a workload of the user must not be taken for a built-in one.
     let workload =

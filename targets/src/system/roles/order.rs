@@ -121,6 +121,8 @@ pub(super) fn main_role(top: &DeTable<'_>, drafts: &[Draft<'_>]) -> Result<usize
 
     match (&front[..], front.first().or(candidates.last())) {
         ([only], _) => Ok(*only),
+        // Commands inside nodes need no port. For any other workload, the role reports that it lacks one.
+        (_, None) if !top.contains_key("client") => Ok(0),
         (_, None) => {
             Err(TextError::at(drafts[0].name.span(), "no role has a `port`; the one for clients needs it"))
         }

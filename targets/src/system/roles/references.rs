@@ -125,7 +125,15 @@ impl System {
         values
     }
 
-    /// The same for a client program that only tells its functions, while no node runs.
+    /// The addresses of the nodes of this role, in their order.
+    pub(in crate::system) fn addresses_of_role(
+        &self,
+        reached: &BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<SocketAddr> {
+        (1..).map_while(|number| reached.get(&names::node(self.role_name(), number)).copied()).collect()
+    }
+
+    /// The placeholders for a client program that only tells its functions, while no node runs.
     pub(in crate::system) fn with_loopback_references(&self, values: Values) -> Values {
         let roles = self.description.role.all.iter();
         let nodes = roles.flat_map(|role| (1..=role.nodes).map(|number| names::node(&role.name, number)));

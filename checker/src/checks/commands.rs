@@ -1,0 +1,239 @@
+//! Commands that judge themselves. For the crates of shakedown; not part of the public API.
+//!
+//! Each execution is an operation. It is `ok` if the command ended with status 0, `fail` if its failure counts, and `info` if it
+//! could not tell, was ended, or may have failed only because of a fault. The first line of an error is the status, and the
+//! others are the end of the output.
+//!
+//! * `command-failed`: an execution is `fail`. There is one anomaly for each command, about its first failure.
+//!
+//! The check is satisfied only if a command succeeded, and a fault with an effect overlapped an execution.
+
+use history::{FaultPhase, History, Nanos, Operation, Outcome, RunEvent};
+use internal::lists::{distinct, merge_ranges};
+use rustc_hash::FxHashMap;
+
+use crate::coverage::{Window, windows};
+use crate::events::{fault_events, faults};
+use crate::text::{Precision, count, joined};
+use crate::{Anomaly, Finding};
+
+/// The name of the check, and the claim of its runs.
+pub const NAME: &str = "commands";
+/// The lines of output that an anomaly quotes.
+const QUOTED_LINES: usize = 20;
+/// The faults that are named one by one; others are counted.
+const NAMED_FAULTS: usize = 3;
+
+/// Checks the executions of a run.
+pub fn check(history: &History, events: &[RunEvent]) -> Finding {
+    let faults = Faults::of(history, events);
+    let mut first_failures: Vec<(Operation, Option<Nanos>)> = Vec::new();
+    let mut failures: FxHashMap<String, usize> = FxHashMap::default();
+    let mut first_cut_off: Option<Nanos> = None;
+    let mut has_succeeded = false;
+    let mut has_met_fault = false;
+
+    for execution in history.operations.iter() {
+        has_met_fault |= faults.had_effect_during(&execution);
+        match execution.outcome {
+            Outcome::Ok => has_succeeded |= !prepares(&execution.f),
+            Outcome::Info if first_cut_off.is_none() && faults.during(&execution).next().is_some() => {
+                first_cut_off = execution.ret;
+            }
+            Outcome::Info => {}
+            Outcome::Fail => {
+                let number = failures.entry(execution.f.clone()).or_default();
+                *number += 1;
+                if *number == 1 {
+                    let cut_off = first_cut_off.filter(|time| *time <= end(&execution));
+                    first_failures.push((execution, cut_off));
+                }
+            }
+        }
+    }
+
+    let describe =
+        |(execution, cut_off): &(Operation, _)| anomaly(execution, &faults, *cut_off, failures[&execution.f]);
+    let anomalies = first_failures.iter().map(describe).collect();
+
+    let lacking = match (has_succeeded, has_met_fault || faults.windows.is_empty()) {
+        (false, _) => Some("no command that tests something ended with status 0"),
+        (true, false) => Some("no fault with an effect was active while a command was running"),
+        (true, true) => None,
+    };
+    Finding::new(NAME, history.operations.len() as u64, anomalies, None)
+        .unless_lacking(lacking.map(str::to_owned))
+}
+
+/// Whether a command only prepares the system.
+fn prepares(function: &str) -> bool {
+    function == "setup" || function.starts_with("first_")
+}
+
+fn end(execution: &Operation) -> Nanos {
+    execution.ret.unwrap_or(Nanos(u64::MAX))
+}
+
+fn time(time: Nanos) -> String {
+    let [shown] = Precision::show_all([time]);
+    shown
+}
+
+fn anomaly(execution: &Operation, faults: &Faults, cut_off: Option<Nanos>, failures: usize) -> Anomaly {
+    let mut lines = execution.error.as_deref().unwrap_or("an unknown status").lines();
+    let status = lines.next().unwrap_or_default();
+    let output = Vec::from_iter(lines);
+    let place = execution.node.as_ref().map(|node| format!(" in {node}")).unwrap_or_default();
+
+    let mut sentences = vec![format!(
+        "the command `{}`{place} ended with {status} at {}.",
+        execution.f,
+        time(end(execution))
+    )];
+    sentences.push(match output.iter().rfind(|line| !line.trim().is_empty()) {
+        Some(last) => format!("Its last line was {}.", internal::text::quoted(last.trim().as_bytes())),
+        None => "It printed nothing.".to_owned(),
+    });
+    sentences.push(faults.around(execution));
+    sentences.extend(cut_off.map(|first| {
+        format!(
+            "Faults had cut off earlier executions, the first at {}; what they left behind can be the cause.",
+            time(first)
+        )
+    }));
+    if failures > 1 {
+        sentences.push(format!("It failed {failures} times."));
+    }
+
+    let quoted = &output[output.len().saturating_sub(QUOTED_LINES)..];
+    Anomaly {
+        details: quoted.iter().map(|line| (*line).to_owned()).collect(),
+        ..Anomaly::new("command-failed", None, &sentences.join(" "), vec![execution.index])
+    }
+}
+
+/// The faults of a run, in the order of their start.
+struct Faults<'a> {
+    windows: Vec<Window>,
+    /// The kind of each, and its nodes.
+    names: FxHashMap<u32, (&'a str, String)>,
+    /// The times in which one with an effect was active, sorted and disjoint.
+    effective: Vec<(Nanos, Nanos)>,
+}
+
+impl<'a> Faults<'a> {
+    fn of(history: &History, events: &'a [RunEvent]) -> Self {
+        let mut windows = windows(&history.operations, events);
+        windows.sort_by_key(|window| window.from);
+
+        let injected = fault_events(events).filter(|event| event.phase == FaultPhase::Injected);
+        let names = injected.map(|event| (event.fault, (event.kind, joined(event.nodes, ", ")))).collect();
+
+        let with_effect = faults(events, &|event| event.phase == FaultPhase::Effect);
+        let effective = windows.iter().filter(|window| with_effect.contains(&window.fault));
+        let mut effective = effective.map(|window| (window.from, window.to)).collect();
+        merge_ranges(&mut effective, |end, next| next <= end);
+        Self { windows, names, effective }
+    }
+
+    fn had_effect_during(&self, execution: &Operation) -> bool {
+        let next = self.effective.partition_point(|(_, to)| *to < execution.call);
+        self.effective.get(next).is_some_and(|(from, _)| *from <= end(execution))
+    }
+
+    fn during(&self, execution: &Operation) -> impl Iterator<Item = &Window> {
+        let began = self.windows.iter().take_while(|window| window.from <= end(execution));
+        began.filter(|window| window.to >= execution.call)
+    }
+
+    /// Sentences about the faults during and before an execution.
+    fn around(&self, execution: &Operation) -> String {
+        let during = Vec::from_iter(self.during(execution));
+        let before = Vec::from_iter(self.windows.iter().filter(|window| window.to < execution.call));
+
+        match (&during[..], &before[..]) {
+            ([], []) => "There was no fault before or during it.".to_owned(),
+            ([], _) => format!("No fault was active during it. Before it: {}.", self.listed(&before)),
+            (_, []) => format!("During it: {}. There was no earlier fault.", self.listed(&during)),
+            _ => format!("During it: {}. Before it: {}.", self.listed(&during), self.listed(&before)),
+        }
+    }
+
+    /// The last faults with their nodes and times, and the kinds of the others.
+    fn listed(&self, windows: &[&Window]) -> String {
+        let (earlier, last) = windows.split_at(windows.len().saturating_sub(NAMED_FAULTS));
+        let named = last.iter().rev().map(|window| {
+            let (kind, nodes) = &self.names[&window.fault];
+            let of = if nodes.is_empty() { "" } else { " of " };
+            format!("`{kind}`{of}{nodes} at {}", time(window.from))
+        });
+
+        let kinds = distinct(earlier.iter().map(|window| self.names[&window.fault].0));
+        let others = format!("and {} (`{}`)", count(earlier.len(), "earlier fault"), kinds.join("`, `"));
+        joined(named.chain((!earlier.is_empty()).then_some(others)), "; ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+    use crate::{CheckOutcome, rows};
+
+    /// Executions with their function, outcome and second, each half a second long.
+    fn history(executions: &[(&str, Outcome, u64)]) -> History {
+        let execution = |(index, &(f, outcome, second)): (u64, &(&str, Outcome, u64))| Operation {
+            index,
+            f: f.to_owned(),
+            outcome,
+            call: Nanos::from_millis(1000 * second),
+            ret: Some(Nanos::from_millis(1000 * second + 500)),
+            error: (outcome != Outcome::Ok).then(|| "exit status 1\ntest_total\nassert 99 == 100".to_owned()),
+            ..Operation::default()
+        };
+        History { header: None, operations: (0..).zip(executions).map(execution).collect() }
+    }
+
+    /// Kills that begin in the middle of an execution of that second.
+    fn kills(seconds: &[u64], has_effect: bool) -> Vec<RunEvent> {
+        let effect = if has_effect { FaultPhase::Effect } else { FaultPhase::Verified };
+        let phases = [(FaultPhase::Injected, 200), (effect, 300), (FaultPhase::Healed, 900)];
+        let of_kill = |(fault, second): (u32, &u64)| {
+            let at = |millis| Nanos::from_millis(1000 * second + millis);
+            phases.map(|(phase, millis)| rows::fault(at(millis), (fault, "kill"), phase, (1, None)))
+        };
+        (0..).zip(seconds).flat_map(of_kill).collect()
+    }
+
+    #[test]
+    fn failure_is_explained_by_its_output_and_the_faults() {
+        let explained = |executions, faults| {
+            let finding = check(&history(executions), &kills(faults, true));
+            assert_eq!(finding.anomalies[0].details, ["test_total", "assert 99 == 100"]);
+            joined(finding.anomalies.iter().map(|anomaly| &anomaly.explanation), "\n")
+        };
+        let all = [
+            explained(&[("final", Outcome::Fail, 1)], &[]),
+            explained(&[("run", Outcome::Fail, 1), ("run", Outcome::Fail, 2)], &[1]),
+            explained(&[("run", Outcome::Info, 1), ("run", Outcome::Fail, 9)], &[1, 2, 3, 4, 5]),
+        ];
+        expect![[""]].assert_eq(&all.join("\n"));
+    }
+
+    #[test]
+    fn valid_needs_a_success_and_a_fault_with_an_effect_during_a_command() {
+        let survived = [("run", Outcome::Info, 1), ("run", Outcome::Ok, 3)];
+        let only_prepared = [("setup", Outcome::Ok, 0), ("run", Outcome::Info, 1)];
+
+        for (executions, events, expected) in [
+            (survived, kills(&[1], true), CheckOutcome::Valid),
+            (survived, Vec::new(), CheckOutcome::Valid),
+            (survived, kills(&[1], false), CheckOutcome::Unknown),
+            (survived, kills(&[2], true), CheckOutcome::Unknown),
+            (only_prepared, kills(&[1], true), CheckOutcome::Unknown),
+        ] {
+            assert_eq!(check(&history(&executions), &events).result.outcome, expected, "{events:?}");
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The end of what a command prints. All of it is read, so that the command never blocks, but little is kept.
+
+use std::io;
+use std::os::fd::OwnedFd;
+
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::pipe::Receiver;
+
+use crate::logs;
+use crate::store::redact;
+
+/// The output that the history has of a success, and of any other execution.
+const SUCCESS_BYTES: usize = 2 << 10;
+const FAILURE_BYTES: usize = 16 << 10;
+/// The end that is kept in memory. It is much longer, so that a secret is whole when it is removed.
+const KEPT_BYTES: usize = 4 * FAILURE_BYTES;
+/// The most that a pipe can hold by default (`fs.pipe-max-size`). More comes only from a process that has escaped.
+const PIPE_BYTES: usize = 1 << 20;
+
+pub(super) struct Output {
+    pipe: Receiver,
+    end: Vec<u8>,
+    is_whole: bool,
+}
+
+impl Output {
+    pub(super) fn new(pipe: OwnedFd) -> io::Result<Self> {
+        Ok(Self { pipe: Receiver::from_owned_fd(pipe)?, end: Vec::new(), is_whole: true })
+    }
+
+    /// Reads until it is cancelled.
+    pub(super) async fn follow(&mut self) -> std::convert::Infallible {
+        loop {
+            self.make_room();
+            if !matches!(self.pipe.read_buf(&mut self.end).await, Ok(1..)) {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    fn make_room(&mut self) {
+        if self.end.len() >= 2 * KEPT_BYTES {
+            self.end.drain(..self.end.len() - KEPT_BYTES);
+            self.is_whole = false;
+        }
+        self.end.reserve(KEPT_BYTES);
+    }
+
+    /// The end of the output of a command that has ended, as plain text without secrets.
+    pub(super) fn finish(mut self, has_succeeded: bool, secrets: &[&str]) -> String {
+        // The runtime may not have noticed yet that the pipe has more.
+        let mut rest = 0;
+        while rest < PIPE_BYTES {
+            self.make_room();
+            let Ok(read @ 1..) = rustix::io::read(&self.pipe, rustix::buffer::spare_capacity(&mut self.end))
+            else {
+                break;
+            };
+            rest += read;
+        }
+
+        let limit = if has_succeeded { SUCCESS_BYTES } else { FAILURE_BYTES };
+        kept(&self.end, self.is_whole, limit, secrets)
+    }
+}
+
+fn kept(bytes: &[u8], is_whole: bool, limit: usize, secrets: &[&str]) -> String {
+    let text = redact::text(&logs::plain(bytes), secrets).replace("\r\n", "\n").replace('\r', "\n");
+    let text = text.trim_end();
+
+    // The start of a cut output may be the rest of a secret.
+    let unsafe_start =
+        if is_whole { 0 } else { secrets.iter().map(|secret| secret.len()).max().unwrap_or(0) };
+    let start = text.ceil_char_boundary(text.len().saturating_sub(limit).max(unsafe_start));
+    if start == 0 && is_whole {
+        return text.to_owned();
+    }
+
+    let end = &text[start..];
+    format!("…\n{}", end.split_once('\n').map_or(end, |(_, whole_lines)| whole_lines))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn end_is_plain_text_without_any_part_of_a_secret() {
+        let secrets = ["hunter2-secret"];
+        assert_eq!(kept(b"\x1b[31mred\x1b[0m\r\n\xff\x00ok\n", true, 99, &[]), "red\n\u{fffd}ok");
+        assert_eq!(kept(b"first\nsecond\nthird\n", true, 9, &[]), "…\nthird");
+
+        for limit in 0..30 {
+            assert!(!kept(b"password hunter2-secret", true, limit, &secrets).contains("cret"));
+            assert!(!kept(b"2-secret was cut off before", false, limit, &secrets).contains("cret"));
+        }
+    }
+
+    #[tokio::test]
+    async fn memory_does_not_grow_with_the_output() {
+        let (pipe, mut command) = io::pipe().unwrap();
+        let mut output = Output::new(pipe.into()).unwrap();
+        let prints = tokio::task::spawn_blocking(move || {
+            (0..300).for_each(|_| command.write_all(&[b'x'; 100_000]).unwrap());
+            command.write_all(b"\nlast line\n").unwrap();
+        });
+
+        tokio::select! {
+            printed = prints => printed.unwrap(),
+            never = output.follow() => match never {},
+        }
+        assert!(output.end.capacity() <= 8 * KEPT_BYTES, "{}", output.end.capacity());
+        assert_eq!(output.finish(false, &[]), "…\nlast line");
+    }
+}
