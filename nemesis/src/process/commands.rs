@@ -41,19 +41,32 @@ impl Processes {
             ..command
         };
 
-        let mut running = RunningCommand { processes: self.clone(), name, inside: None };
-        if let Some(node) = inside {
-            let Some(identity) = self.identity(node) else { return Ok(None) };
-            running.inside = Some((node.clone(), identity));
-            command.clock = self.get(node, |state| state.command.clock.clone())?;
-        }
+        let inside = match inside {
+            Some(node) => {
+                let Some(identity) = self.identity(node) else { return Ok(None) };
+                command.clock = self.get(node, |state| state.command.clock.clone())?;
+                Some((node.clone(), identity))
+            }
+            None => None,
+        };
 
+        let mut running = RunningCommand { processes: self.clone(), name, inside: None };
         self.state.send_modify(|state| _ = state.commands.insert(running.name.clone(), None));
         let pipes = self.guardian.spawn_at_host(&running.name, command).await;
         let pipes = pipes.map_err(|error| failed(&running.name, error))?;
 
         // Its input is closed, so that it never waits for any.
-        Ok(pipes.map(|[_input, output]| (running, output)))
+        let Some([_input, output]) = pipes else { return Ok(None) };
+        if let Some((_, identity)) = &inside {
+            *self.registry.commands.lock().entry(*identity).or_default() += 1;
+        }
+        running.inside = inside;
+        Ok(Some((running, output)))
+    }
+
+    /// How many commands run inside a process of a node, or have ended with it.
+    pub(super) fn commands_in(&self, process: Identity) -> usize {
+        self.registry.commands.lock().get(&process).copied().unwrap_or_default()
     }
 }
 
@@ -80,6 +93,9 @@ impl RunningCommand {
 
 impl Drop for RunningCommand {
     fn drop(&mut self) {
+        if let Some((_, identity)) = self.inside.as_ref().filter(|_| !self.has_lost_its_node()) {
+            self.processes.registry.commands.lock().entry(*identity).and_modify(|running| *running -= 1);
+        }
         self.processes.state.send_modify(|state| _ = state.commands.remove(&self.name));
     }
 }

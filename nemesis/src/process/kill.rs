@@ -79,6 +79,7 @@ struct Kill {
     victims: Victims,
     killed: Running,
     ended_before: usize,
+    client_traffic_before: usize,
     /// Decides the losses of the disks in a power failure, and the times of a crash loop.
     rng: SeededRng,
     /// In a crash loop: the number of kills after the first round.
@@ -99,11 +100,13 @@ impl Fault for Kill {
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
 
         let ended_before = ended_connections(cluster, &victims.nodes);
+        let client_traffic_before = cluster.links().client_traffic_to(&victims.nodes);
         let fault = Self {
             end,
             victims,
             killed: Vec::new(),
             ended_before,
+            client_traffic_before,
             rng: request.rng(),
             again: (request.kind == Kind::CrashLoop).then_some(0),
             lost: Loss::default(),
@@ -179,10 +182,14 @@ impl Fault for Kill {
         if !self.lost.is_none() {
             return Some(format!("the disks: {}", self.lost));
         }
+
+        // A client that connects anew for each request may have had no connection at that moment.
+        let was_wanted = cluster.links().client_traffic_to(&self.victims.nodes) > self.client_traffic_before;
         let ended = ended_connections(cluster, &self.victims.nodes) - self.ended_before;
         (ended > 0)
             .then(|| format!("{} of {nodes} broke", count(ended, "connection")))
             .or_else(|| interrupted_work(cluster, &self.killed))
+            .or_else(|| was_wanted.then(|| format!("clients tried to reach {nodes}")))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {

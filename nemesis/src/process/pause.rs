@@ -103,10 +103,15 @@ pub(super) async fn pause_all(cluster: &dyn Cluster, nodes: &[NodeId]) -> Result
 }
 
 /// The effect of stopping nodes that serve no clients. A worker gets no requests, and a switch does not count
-/// connections, so it is enough that they took part. A role that others need, but never used, did not.
+/// connections, so it is enough that they took part. A role that others need, but never used, did not. The work
+/// of any node can also be commands that run inside it.
 pub(super) fn interrupted_work(cluster: &dyn Cluster, stopped: &Running) -> Option<String> {
     let roles = cluster.roles();
-    let effects = stopped.iter().filter_map(|(node, _)| {
+    let effects = stopped.iter().filter_map(|(node, process)| {
+        if let commands @ 1.. = cluster.processes().commands_in(*process) {
+            return Some(format!("{node} stopped {}", internal::text::count(commands, "command")));
+        }
+
         let role = roles.of(node).filter(|role| !role.serves_clients)?;
         let is_needed = roles.all().iter().any(|other| other.needs.contains(&role.name));
         let Traffic { received, sent } = traffic(cluster, node);

@@ -5,7 +5,7 @@
 //! This scan is needed for every accepted connection that must be attributed. An application makes many of
 //! them during a fault, so the search starts where it is cheapest.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use history::NodeId;
@@ -27,6 +27,8 @@ pub struct Registry {
     mains: Arc<RwLock<Vec<(NodeId, i32)>>>,
     /// The pids and descriptors at which sockets were found, the latest first.
     recent: Arc<Mutex<Vec<(i32, i32)>>>,
+    /// By the main process of a node: the commands that run inside it, or have ended with it.
+    pub(super) commands: Arc<Mutex<BTreeMap<Identity, usize>>>,
 }
 
 impl Registry {

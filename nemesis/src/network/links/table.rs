@@ -18,8 +18,8 @@ use crate::{Link, OpenOperations};
 /// The maximum number of unattributed connections that are reported.
 const DESCRIBED_LIMIT: usize = 32;
 
-/// Counters of a link since its creation. Connections count for the direction from the client. With a switch there are
-/// no connections; bytes in and out are the payload of TCP and UDP, without acknowledgements, and held and delayed
+/// Counters of a link since its creation. Connections count for the direction from the client. With a switch only
+/// clients have connections; bytes in and out are the payload of TCP and UDP, without acknowledgements, and held and delayed
 /// bytes are those of whole packets, so that an attempt to connect counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LinkStats {
@@ -186,10 +186,11 @@ impl Links {
         self.total(&Link::is_between_nodes, traffic) > 0
     }
 
-    /// A number that grows whenever a client connects or sends to a node. Probes do not count.
-    pub fn client_traffic(&self) -> usize {
+    /// A number that grows whenever a client connects or sends to one of these nodes. Probes do not count.
+    pub fn client_traffic_to(&self, nodes: &[NodeId]) -> usize {
+        let is_wanted = |link: &Link| link.destination.node().is_some_and(|node| nodes.contains(node));
         let traffic = |of: &LinkStats| of.connections + of.waited + of.refused + of.bytes_in;
-        self.total(&|link| link.source.node().is_none(), traffic)
+        self.total(&|link| link.source.node().is_none() && is_wanted(link), traffic)
     }
 
     /// Descriptions of the first connections that were refused because their source is unknown.

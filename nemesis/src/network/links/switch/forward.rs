@@ -185,6 +185,7 @@ impl Outcome {
 #[derive(Debug)]
 pub(super) struct Path {
     view: LinkView,
+    is_from_clients: bool,
     rng: SeededRng,
     /// The delivery time of the last packet that keeps the order.
     last_release: Option<Instant>,
@@ -199,6 +200,7 @@ impl Path {
     pub(super) fn new((view, back): (LinkView, LinkView), seed: u64) -> Self {
         let conversations = Conversations::new(back, !seed);
         Self {
+            is_from_clients: view.tapped.as_ref().is_some_and(|tapped| tapped.link.source.node().is_none()),
             view,
             rng: SeededRng::new(seed),
             last_release: None,
@@ -218,6 +220,9 @@ impl Path {
         let rule = *self.view.rule.borrow();
         let sent = self.newly_sent(packet);
         self.count(packet, sent, |counters| &mut counters.bytes_in);
+        if self.is_from_clients && frame::segment(packet).is_some_and(|segment| segment.is_first) {
+            self.count(packet, 1, |counters| &mut counters.connections);
+        }
         if rule.held {
             self.count(packet, packet.len(), |counters| &mut counters.bytes_held);
             return Vec::new();
