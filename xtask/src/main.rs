@@ -91,6 +91,8 @@ enum Task {
 enum Benchmark {
     /// The checker and Porcupine
     Checker(checker::Arguments),
+    /// What it costs to start and record a command, compared with `xargs`
+    Commands(bench::commands::Arguments),
     /// shakedown's own CPU time per operation of a run, beside another build
     Cpu(bench::cpu::Arguments),
     /// The Raft server and etcd

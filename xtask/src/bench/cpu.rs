@@ -58,13 +58,13 @@ struct Operations {
     info: f64,
 }
 
-struct Cost {
-    operations: f64,
+pub(super) struct Cost {
+    pub(super) operations: f64,
     seconds: f64,
 }
 
 impl Cost {
-    fn per_operation(&self) -> f64 {
+    pub(super) fn per_operation(&self) -> f64 {
         self.seconds / self.operations
     }
 }
@@ -122,7 +122,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     report.publish(root)
 }
 
-fn measure(shakedown: &Path, line: &str, store: &Path) -> anyhow::Result<Cost> {
+pub(super) fn measure(shakedown: &Path, line: &str, store: &Path) -> anyhow::Result<Cost> {
     crate::files::empty_folder(store)?;
     let log = store.join("output.log");
     let output = File::create(&log)?;
@@ -146,7 +146,7 @@ fn measure(shakedown: &Path, line: &str, store: &Path) -> anyhow::Result<Cost> {
     Ok(Cost { operations: operations.ok + operations.fail + operations.info, seconds })
 }
 
-fn cpu_seconds_without_nodes(command: &mut Command) -> anyhow::Result<(ExitStatus, f64)> {
+pub(super) fn cpu_seconds_without_nodes(command: &mut Command) -> anyhow::Result<(ExitStatus, f64)> {
     let mut child =
         command.stdin(Stdio::null()).spawn().with_context(|| format!("cannot start {command:?}"))?;
     let main = Process::new(child.id().cast_signed())?;

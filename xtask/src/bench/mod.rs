@@ -4,6 +4,7 @@
 //! `bench/NAME.json` of them. Programs, data and histories are below `target/bench`.
 
 pub(crate) mod checker;
+pub(crate) mod commands;
 pub(crate) mod cpu;
 pub(crate) mod crashes;
 pub(crate) mod logs;
@@ -29,7 +30,9 @@ const OBSERVATION_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs a benchmark, in an optimized build unless it only watches other programs.
 pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
-    if cfg!(debug_assertions) && !matches!(benchmark, Benchmark::Cpu(_) | Benchmark::Mistakes(_)) {
+    if cfg!(debug_assertions)
+        && !matches!(benchmark, Benchmark::Commands(_) | Benchmark::Cpu(_) | Benchmark::Mistakes(_))
+    {
         let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         command.args(["run", "--release", "--quiet", "--package", "xtask", "--manifest-path"]);
         // Not from the root: paths on the command line are relative to the current directory.
@@ -39,6 +42,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
     }
     match benchmark {
         Benchmark::Checker(arguments) => checker::run(root, arguments),
+        Benchmark::Commands(arguments) => commands::run(root, arguments),
         Benchmark::Cpu(arguments) => cpu::run(root, arguments),
         Benchmark::Node(_) => node::run(),
         Benchmark::Nemesis => nemesis::run(root),
