@@ -8,6 +8,7 @@ mod campaign;
 mod ci_job;
 mod client_test;
 mod clock;
+mod commands;
 mod events;
 mod examples;
 mod hints;

@@ -109,9 +109,16 @@ fn system(name: &str, args: &Args) -> anyhow::Result<Draft> {
 
 /// The description of a system that is tested by a line for the shell, as it would run in the current folder.
 fn with_commands(name: &str, line: &str) -> String {
-    // `${HOME}` is no placeholder. A string of JSON is also one of TOML.
-    let variable = regex_lite::Regex::new(r"\$\{([A-Za-z_]\w*)\}").expect("invariant: it is valid");
-    let line = format!("cd .. && {}", variable.replace_all(line, "$${{$1}}"));
+    // Most braces belong to the shell, as in `${HOME}`, and a description has to double those.
+    let braces = regex_lite::Regex::new(r"(\$?)(\{[A-Za-z_][\w.-]*\})").expect("invariant: it is valid");
+    let escaped = braces.replace_all(line, |found: &regex_lite::Captures<'_>| {
+        let is_placeholder =
+            ["{addresses}", "{ip}", "{host}", "{port}", "{seed}", "{state}"].contains(&&found[0]);
+        if is_placeholder { found[0].to_owned() } else { format!("{}{{{}}}", &found[1], &found[2]) }
+    });
+
+    // A string of JSON is also one of TOML.
+    let line = format!("cd .. && {escaped}");
     WITH_COMMANDS.replace("NAME", name).replace("TEST", &serde_json::Value::from(line).to_string())
 }
 
@@ -162,7 +169,7 @@ mod tests {
     #[test]
     fn line_of_a_test_reaches_the_shell_unchanged() {
         let dir = tempfile::tempdir().unwrap();
-        let line = r#"NAME="${HOME}" ./test 'a\b' {addresses}"#;
+        let line = r#"NAME="${HOME}" ./test 'a\b' {print} {addresses}"#;
         let text = with_commands("demo", line);
         let optional = |line: &'_ str| {
             line.strip_prefix("# ").filter(|line| line.contains(" = ")).unwrap_or(line).to_owned()

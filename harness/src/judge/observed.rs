@@ -160,6 +160,11 @@ impl Judge {
         let mut decision = Decision::of_run(&self.info, history, events, findings, &required, &caveats);
         self.known.sort_and_number(&mut decision.verdict);
 
+        // Without a client, only the commands after the load can show that the system serves again.
+        if self.load.as_ref().is_some_and(|load| load.commands.is_some()) {
+            decision.verdict.checks.retain(|check| check.name != "recovery" || !check.is_untested());
+        }
+
         // They would distract from the cause of any other outcome.
         if decision.verdict.outcome == RunOutcome::Valid {
             decision.remarks.append(&mut gaps.remarks);

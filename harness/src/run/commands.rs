@@ -127,7 +127,7 @@ impl CommandLoad {
         if let Some(first) = &self.choice.first {
             for node in self.nodes_of(first) {
                 let execution = self.alone(first, node, false).await?;
-                execution.demand_success("so the load was not started")?;
+                execution.demand_success("did not succeed, so the load was not started")?;
             }
         }
 
@@ -137,7 +137,7 @@ impl CommandLoad {
         }
 
         let test = &self.choice.drivers[0];
-        self.alone(test, None, false).await?.demand_success("before any fault")?;
+        self.alone(test, None, false).await?.demand_success("did not succeed without faults")?;
         self.demand_contact(test)?;
 
         let beside = |worker| {
@@ -145,7 +145,7 @@ impl CommandLoad {
             async move {
                 let test = &load.choice.drivers[0];
                 let job = Job { command: test, worker: Some(worker), node: None, is_final: false };
-                load.execute(job, load.time_limit()).await?.demand_success("before any fault")
+                load.execute(job, load.time_limit()).await?.demand_success("did not succeed without faults")
             }
         };
         let workers = (0..self.workers).filter(|_| self.workers > 1);
@@ -334,8 +334,8 @@ impl CommandLoad {
     async fn execute(&self, job: Job<'_>, cut: impl Future<Output = Cut>) -> anyhow::Result<Execution> {
         let execution = self.run(job, cut).await?;
         match execution.outcome {
-            Outcome::NotStarted => return Err(execution.error("so it could not be started")),
-            Outcome::FailedWithoutFault => return Err(execution.error("before any fault")),
+            Outcome::NotStarted => return Err(execution.error("could not be started")),
+            Outcome::FailedWithoutFault => return Err(execution.error("failed before any fault")),
             Outcome::Cut(Cut::Late(_)) if job.worker.is_some() => {
                 let Execution { command, status, .. } = &execution;
                 let detail = format!("`{command}` had no result at the end of the load ({status}).");
@@ -348,14 +348,15 @@ impl CommandLoad {
 
     fn watch_contact(&self) {
         let mut contact = self.contact.lock();
-        contact.traffic_before = self.cluster.links.client_traffic();
+        contact.traffic_before = self.cluster.links.client_traffic_to(&self.cluster.nodes);
         contact.is_seen = !self.launch.inside.is_empty();
     }
 
     fn has_contact(&self) -> bool {
         let mut contact = self.contact.lock();
         if !contact.is_seen && self.sink.activity().period() == FaultPeriod::BeforeFaults {
-            contact.is_seen = self.cluster.links.client_traffic() > contact.traffic_before;
+            contact.is_seen =
+                self.cluster.links.client_traffic_to(&self.cluster.nodes) > contact.traffic_before;
         }
         contact.is_seen
     }

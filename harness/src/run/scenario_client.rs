@@ -40,6 +40,8 @@ struct State {
     keys: Option<ColdKeys>,
     /// The template that the workers had reached at `write keys`.
     first_template: u64,
+    /// Whether the workload has templates. Commands make their own requests.
+    has_templates: bool,
 }
 
 impl ScenarioClient {
@@ -51,7 +53,8 @@ impl ScenarioClient {
             load.workload.properties().checks_cold_keys.then(|| ColdKeys::new(deletes && !lacks_absent));
         let written = (lacks_absent && keys.is_some()).then(parking_lot::Mutex::default);
 
-        let state = Mutex::new(State { session: None, reader: None, keys, first_template: 0 });
+        let has_templates = plan.commands.is_none();
+        let state = Mutex::new(State { session: None, reader: None, keys, first_template: 0, has_templates });
         Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), written, state })
     }
 
@@ -155,7 +158,7 @@ impl State {
 
     fn earlier_reads(&self, load: &Load) -> Vec<Template> {
         // Templates of a sequence depend on each other.
-        if load.workload.properties().sequence.is_some() {
+        if !self.has_templates || load.workload.properties().sequence.is_some() {
             return Vec::new();
         }
 

@@ -178,7 +178,8 @@ impl System {
         self.with_references(values, reached).words(words)
     }
 
-    /// The variables for the tools of the roles that are built in. Of two such roles with the same server the first counts.
+    /// The search path, and the variables for the tools of the roles that are built in. Of two such roles with the same
+    /// server the first counts.
     pub(super) fn variables_of_parts(&self, reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
         let mut variables = Vec::new();
         for role in self.each_role() {
@@ -192,6 +193,12 @@ impl System {
             };
             variables.splice(0..0, own);
         }
+
+        // Scripts begin with `#!/usr/bin/env python3`, and need the packages of the key `python` too.
+        let path = self.search_path().map(|(_, path)| path).or_else(|| std::env::var("PATH").ok());
+        let interpreter = super::installed::interpreter(&self.description);
+        let of_python = interpreter.rsplit_once('/').map(|(folder, _)| folder.to_owned());
+        variables.push(("PATH".to_owned(), Vec::from_iter(of_python.into_iter().chain(path)).join(":")));
         variables
     }
 }

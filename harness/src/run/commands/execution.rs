@@ -49,18 +49,18 @@ impl Execution {
         lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n")
     }
 
-    pub(super) fn error(&self, circumstance: &str) -> anyhow::Error {
+    pub(super) fn error(&self, what: &str) -> anyhow::Error {
         let Self { command, outcome, status, output } = self;
         let printed = if output.is_empty() {
             "It printed nothing".to_owned()
         } else {
             format!("It printed:\n{}", self.last_lines())
         };
-        anyhow!("`{command}` failed ({status}), {circumstance}.{} {printed}", outcome.advice())
+        anyhow!("the command `{command}` {what} ({status}).{} {printed}", outcome.advice())
     }
 
-    pub(super) fn demand_success(&self, circumstance: &str) -> anyhow::Result<()> {
-        if self.outcome == Outcome::Success { Ok(()) } else { Err(self.error(circumstance)) }
+    pub(super) fn demand_success(&self, otherwise: &str) -> anyhow::Result<()> {
+        if self.outcome == Outcome::Success { Ok(()) } else { Err(self.error(otherwise)) }
     }
 }
 

@@ -12,7 +12,7 @@ use nemesis::guardian::SpawnCommand;
 use nemesis::procfs::NODE_VARIABLE;
 use regex_lite::{Captures, Regex};
 use targets::search::located;
-use targets::{Start, Target};
+use targets::{Node, Start, Target};
 use workloads::commands::{Commands, Source};
 
 use super::choice::Command;
@@ -33,6 +33,8 @@ pub(super) struct Launch {
     cluster: Arc<RunCluster>,
     /// The nodes in which commands run; empty if they run beside them.
     pub(super) inside: Vec<NodeId>,
+    /// Those of them whose `workdir` is their data directory, which then is that of the commands too.
+    start_in_data: Vec<NodeId>,
     /// The nodes whose addresses they get.
     serving: Vec<NodeId>,
     /// The environment of this process, without what each execution gets anew.
@@ -48,6 +50,9 @@ impl Launch {
         files::create_folder(&paths.dir.join(STATE))?;
 
         let role = commands.inside.as_deref().and_then(|role| cluster.roles.named(role));
+        let inside = role.map(|role| role.nodes.clone()).unwrap_or_default();
+        let starts_in_data = |node: &&Node| inside.contains(&node.id) && node.process().starts_in_data;
+
         let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         };
@@ -56,14 +61,14 @@ impl Launch {
 
         // A kill would lose what Python has buffered, and its output would not be in order with its errors.
         inherited.insert("PYTHONUNBUFFERED".to_owned(), "1".to_owned());
-        inherited.insert("PWD".to_owned(), shown(&commands.folder));
         inherited.insert(RUN_VARIABLE.to_owned(), shown(&paths.dir));
 
         Ok(Self {
             commands: commands.clone(),
             target: plan.target.shared(),
             cluster: cluster.clone(),
-            inside: role.map(|role| role.nodes.clone()).unwrap_or_default(),
+            start_in_data: plan.nodes.iter().filter(starts_in_data).map(|node| node.id.clone()).collect(),
+            inside,
             serving: plan.client_nodes(),
             inherited,
             paths,
@@ -108,9 +113,15 @@ impl Launch {
         let own = placeholders.into_iter().filter(|(name, _)| is_variable(name));
         environment.extend(own.map(|(name, value)| (format!("SHAKEDOWN_{}", name.to_uppercase()), value)));
 
+        let directory = match self.start_in_data.contains(node) {
+            true => self.paths.node(node).join("data"),
+            false => self.commands.folder.clone(),
+        };
+        environment.insert("PWD".to_owned(), shown(&directory));
+
         Ok(SpawnCommand {
             environment: environment.into_iter().collect(),
-            directory: self.commands.folder.clone(),
+            directory,
             ..SpawnCommand::new(executable, [&program.words, &words[1..]].concat())
         })
     }

@@ -24,7 +24,7 @@ const NOT_EXECUTED: [i32; 2] = [126, 127];
 pub(in crate::run) enum Cut {
     #[display("ended by a fault of its node")]
     WithNode,
-    #[display("killed after {_0:?} without faults")]
+    #[display("killed after {_0:?}")]
     Late(Duration),
     #[display("killed before the `eventually_` command")]
     ForEventually,

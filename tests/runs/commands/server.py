@@ -1,0 +1,21 @@
+"""A counter on a disk. A connection sends `add` or `count`, and gets the count."""
+
+import os
+import socketserver
+import sys
+
+ip, data, mode = sys.argv[1:]
+log = os.open(f"{data}/log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
+if mode == "forgets":
+    os.ftruncate(log, 0)
+
+
+class Counter(socketserver.StreamRequestHandler):
+    def handle(self) -> None:
+        if self.rfile.readline() == b"add\n":
+            os.write(log, b"+")
+        self.wfile.write(b"%d\n" % os.fstat(log).st_size)
+
+
+socketserver.ThreadingTCPServer.allow_reuse_address = True
+socketserver.ThreadingTCPServer((ip, 8001), Counter).serve_forever()
