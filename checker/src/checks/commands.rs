@@ -218,7 +218,10 @@ mod tests {
             explained(&[("run", Outcome::Fail, 1), ("run", Outcome::Fail, 2)], &[1]),
             explained(&[("run", Outcome::Info, 1), ("run", Outcome::Fail, 9)], &[1, 2, 3, 4, 5]),
         ];
-        expect![[""]].assert_eq(&all.join("\n"));
+        expect![[r#"
+            The command `final` ended with exit status 1 at 1.5 s. Its last line was `assert 99 == 100`. There was no fault before or during it.
+            The command `run` ended with exit status 1 at 1.5 s. Its last line was `assert 99 == 100`. During it: `kill` of n1 at 1.2 s. There was no earlier fault. It failed 2 times.
+            The command `run` ended with exit status 1 at 9.5 s. Its last line was `assert 99 == 100`. No fault was active during it. Before it: `kill` of n1 at 5.2 s; `kill` of n1 at 4.2 s; `kill` of n1 at 3.2 s; and 2 earlier faults (`kill`). Faults had cut off earlier executions, the first at 1.5 s; what they left behind can be the cause."#]].assert_eq(&all.join("\n"));
     }
 
     #[test]
