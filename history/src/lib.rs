@@ -13,6 +13,8 @@
 
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod assertions;
 mod batch;
 #[doc(hidden)]
 pub mod canonical;

@@ -3,6 +3,7 @@
 
 use std::str::FromStr;
 
+use crate::assertions::covers;
 use crate::{CheckOutcome, CheckResult, RunOutcome, Verdict};
 
 /// The expected outcome.
@@ -22,7 +23,7 @@ impl Expect {
         match self {
             Self::Valid => verdict.outcome == RunOutcome::Valid,
             Self::Violation(kind) => {
-                let is_wanted = |found: &str| kind.as_deref().is_none_or(|kind| kind == found);
+                let is_wanted = |found: &str| kind.as_deref().is_none_or(|kind| covers(kind, found));
                 // The forbidden log lines of a crashed node are part of its crash.
                 let logged = |check: &CheckResult| {
                     check.name == "forbidden-log" && check.outcome == CheckOutcome::Violation

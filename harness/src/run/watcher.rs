@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use checker::{Budget, CheckOutcome, Claim, RunOutcome, Spec, Verdict, raft_trace, run_health};
+use history::assertions::{self, Entry, State};
 use history::{RunPaths, read_run_events};
 
 use super::stop::{Reason, Stop};
@@ -32,6 +33,8 @@ struct Watcher {
     /// The only kind of anomaly that counts. It also ends the phases after the load.
     sought_kind: Option<String>,
     ignores_traces: bool,
+    /// Whether the operations are commands. They are too few to wait for the history to grow.
+    runs_commands: bool,
     budget: Budget,
     stop: Stop,
 }
@@ -53,6 +56,7 @@ pub(super) fn start(
         paths: paths.clone(),
         sought_kind: plan.sought_kind.clone(),
         ignores_traces: plan.options.ignore_traces && plan.sought_kind.is_none(),
+        runs_commands: plan.claim() == checker::commands::NAME,
         budget: Budget { time, ..Budget::default() },
         stop: stop.clone(),
     };
@@ -118,13 +122,15 @@ impl Watcher {
         }
     }
 
-    /// Judges a load of any length: when its history has grown enough, and when a node has crashed.
+    /// Judges a load of any length: when its history has grown enough, and when a node has crashed or an assertion
+    /// has failed.
     fn follow(&self, model: Option<Spec>) -> anyhow::Result<()> {
         let mut due = Instant::now();
-        let mut search_crashes = |_, _| {
+        let mut search_failures = |_, _| {
             let began = Instant::now();
             if began >= due {
-                if self.has_crash() && self.is_violated() {
+                let is_suspect = self.runs_commands || self.has_crash() || self.has_failed_assertion();
+                if is_suspect && self.is_violated() {
                     self.stop.request(Reason::Violated);
                 }
                 due = Instant::now() + PERIOD.max(began.elapsed()) * PAUSE_FACTOR;
@@ -135,10 +141,16 @@ impl Watcher {
         let follow =
             Follow { path: &path, model: &|_| Ok(model), budget: &self.budget, full_check: &|| self.judge() };
         let stop = self.stop.clone();
-        if follow.run(move || stop.is_load_over(), &mut search_crashes)?.is_violation() {
+        if follow.run(move || stop.is_load_over(), &mut search_failures)?.is_violation() {
             self.stop.request(Reason::Violated);
         }
         Ok(())
+    }
+
+    fn has_failed_assertion(&self) -> bool {
+        let is_failure =
+            |entry: &Entry| matches!(entry, Entry::Assertion(report) if report.state == State::Failed);
+        assertions::read(&self.paths).is_ok_and(|entries| entries.iter().any(is_failure))
     }
 
     /// If the events cannot be read, the verdict says so.

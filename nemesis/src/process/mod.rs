@@ -51,6 +51,8 @@ const EXIT_LIMIT: Duration = Duration::from_secs(10);
 /// Nodes with their main processes.
 pub(crate) type Running = Vec<(NodeId, Identity)>;
 type Query<'a, T> = &'a (dyn Fn(&State) -> T + Sync);
+/// Makes further environment variables for one start of a node.
+type StartVariables = Box<dyn Fn(&NodeId) -> io::Result<Vec<(String, String)>> + Send + Sync>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
@@ -68,6 +70,8 @@ pub enum ProcessError {
     Data(NodeId, #[source] io::Error),
     #[error("{0}: cannot keep its logs: {1}")]
     Logs(NodeId, #[source] io::Error),
+    #[error("{0}: cannot prepare its start: {1}")]
+    Start(NodeId, #[source] io::Error),
     #[error("{0} is not running")]
     NotRunning(NodeId),
     #[error("{0} ({1}) has not ended within {limit} s of the signal", limit = EXIT_LIMIT.as_secs())]
@@ -76,7 +80,7 @@ pub enum ProcessError {
 
 /// The processes of all nodes of a cluster. A request to kill, terminate, pause or resume a node that has no process fails
 /// with [`ProcessError::NotRunning`].
-#[derive(Debug)]
+#[derive(derive_more::Debug)]
 pub struct Processes {
     guardian: Guardian,
     registry: Registry,
@@ -84,6 +88,8 @@ pub struct Processes {
     state: watch::Sender<State>,
     /// Gets the pipes of every started node that has them.
     pipes: OnceLock<mpsc::UnboundedSender<(NodeId, Pipes)>>,
+    #[debug(skip)]
+    start_variables: OnceLock<StartVariables>,
 }
 
 impl Processes {
@@ -99,7 +105,14 @@ impl Processes {
         let registry = Registry::below(guardian.pid());
         let state = watch::Sender::new(State::default());
         let run_clock = sink.clock;
-        let processes = Arc::new(Self { guardian, registry, run_clock, state, pipes: OnceLock::new() });
+        let processes = Arc::new(Self {
+            guardian,
+            registry,
+            run_clock,
+            state,
+            pipes: OnceLock::new(),
+            start_variables: OnceLock::new(),
+        });
         tokio::spawn(follow(events, sink, processes.state.clone(), processes.registry.clone()));
         Ok(processes)
     }
@@ -125,6 +138,13 @@ impl Processes {
             let node = state.nodes.entry(node).or_default();
             (node.command, node.clock) = (command, None);
         });
+    }
+
+    /// Gives every later start of a node further variables. Only the first call counts.
+    ///
+    /// Nodes whose standard output carries a protocol get none, because a library that reads them may print a line.
+    pub fn add_to_every_start(&self, variables: StartVariables) {
+        let _ = self.start_variables.set(variables);
     }
 
     /// Adds a node that runs already. It has no process here: the run can neither stop it nor see it end.
@@ -253,6 +273,7 @@ impl Processes {
     /// When it is already running or cannot be executed.
     pub async fn launch(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         let mut command = self.get(node, NodeState::next_command)?;
+        self.add_start_variables(node, &mut command)?;
         self.end_grace(node);
         self.modify(node, NodeState::set_starting);
         if let Some(logs) = self.logs_of(node) {
@@ -271,6 +292,17 @@ impl Processes {
             |state: &NodeState| state.running == Some(identity) || state.status_of(identity).is_some();
         self.wait_for(&|state| is_known(&state.nodes[node])).await;
         Ok(identity)
+    }
+
+    fn add_start_variables(&self, node: &NodeId, command: &mut SpawnCommand) -> Result<(), ProcessError> {
+        // The guardian refuses to start a node that is running.
+        let is_wanted = !command.is_piped && self.identity(node).is_none();
+        let Some(variables) = self.start_variables.get().filter(|_| is_wanted) else { return Ok(()) };
+
+        let added = variables(node).map_err(|error| ProcessError::Start(node.clone(), error))?;
+        command.environment.retain(|(name, _)| added.iter().all(|(other, _)| other != name));
+        command.environment.extend(added);
+        Ok(())
     }
 
     /// Expects the exit and sends `SIGKILL` to the whole process tree, paused or not.
