@@ -9,6 +9,7 @@ use checker::events::is_client_replacement;
 use checker::{RunOutcome, Verdict};
 use history::{History, Operation, Outcome, RunPaths, read_history};
 
+use crate::commands::Execution;
 use crate::text::{grouped, more, plural, prefixed, shortened, wrapped};
 
 /// The part of a text that is compared and shown, in characters.
@@ -75,6 +76,10 @@ impl Errors {
                 continue;
             }
 
+            // A command chooses its nodes itself.
+            let no_node = || Execution::of(&operation).is_none().then(|| "no node".to_owned());
+            let node = operation.node.clone().map(|node| node.0).or_else(no_node);
+
             let text = text(&operation);
             let (shape, parts) = shape(&text);
             let group = groups.entry(shape).or_default();
@@ -86,8 +91,9 @@ impl Errors {
             }
             group.count += 1;
             *group.functions.entry(operation.f).or_default() += 1;
-            let node = operation.node.map_or_else(|| "no node".to_owned(), |node| node.0);
-            *group.nodes.entry(node).or_default() += 1;
+            if let Some(node) = node {
+                *group.nodes.entry(node).or_default() += 1;
+            }
         }
         let unsuccessful: u64 = groups.values().map(|group| group.count).sum();
         let mut rows: Vec<ErrorRow> =
@@ -120,7 +126,7 @@ impl Errors {
             let first = format!("  {:>5}  ", row.share);
             let margin = " ".repeat(first.len());
             out += &wrapped(&first, &margin, &shortened(&row.text, LINE_CHARACTERS), width);
-            let places = format!("{}: {}; via {}", row.operations(), row.functions, row.nodes);
+            let places = format!("{}: {}{}", row.operations(), row.functions, prefixed("; via ", &row.nodes));
             out += &wrapped(&margin, &margin, &places, width);
         }
         out + &prefixed("  ", &more(self.rows.len(), MAX_LINES, "in the report"))
@@ -174,7 +180,8 @@ fn tally(names: &BTreeMap<String, u64>) -> String {
 
 /// The error of an operation in one line.
 fn text(operation: &Operation) -> String {
-    let words = operation.error.as_deref().unwrap_or_default().split_whitespace();
+    let of_command = Execution::of(operation).map(|execution| execution.in_one_line());
+    let words = of_command.as_deref().or(operation.error.as_deref()).unwrap_or_default().split_whitespace();
     match words.collect::<Vec<_>>().join(" ") {
         text if !text.is_empty() => shortened(&text, TEXT_CHARACTERS),
         _ if operation.ret.is_none() => "no response before the end of the run".to_owned(),

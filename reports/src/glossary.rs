@@ -126,6 +126,8 @@ const MEANINGS: &[(&[&str], &str)] = &[
         &["unreadable"],
         "after a crash, reads kept getting a response that is neither a value nor a known error.",
     ),
+    (&["command-failed"], "a test command ended with another status than 0."),
+    (&["failed-assertion"], "a node or a command reported that one of its assertions does not hold."),
     (&["forbidden-log"], "a node logged a panic or a failed assertion."),
     (
         &["protocol"],

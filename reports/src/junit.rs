@@ -14,6 +14,7 @@ use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::campaign::Cell;
+use crate::commands::Execution;
 use crate::crashes::entry::Entry;
 use crate::crashes::{Sweep, plain};
 use crate::errors::{self, Errors};
@@ -29,6 +30,8 @@ const MAX_SYSTEM_ERR_BYTES: usize = 32 << 10;
 /// How many anomalies and how many operations of each are included.
 const MAX_ANOMALIES: usize = 10;
 const MAX_OPERATIONS: usize = 30;
+/// How many lines of the output of a command are included.
+const MAX_OUTPUT_LINES: usize = 200;
 /// The maximum length of a message, in characters.
 const MAX_CHARACTERS: usize = 4000;
 
@@ -204,6 +207,10 @@ fn describe(run: &Run, Anomaly { id, kind, key, explanation, operations, .. }: &
             )
         });
         let _ = writeln!(out, "  #{index} {}", line.as_deref().unwrap_or("(missing from the history)"));
+
+        if let Some(execution) = run.operation(*index).as_ref().and_then(Execution::of) {
+            out += &execution.last_lines(MAX_OUTPUT_LINES, "    | ");
+        }
     }
     out + &prefixed("  ", &more(operations.len(), MAX_OPERATIONS, "in report.html")) + "\n"
 }

@@ -111,12 +111,16 @@ impl ResponseTime {
         }
     }
 
-    /// One line for the terminal.
-    pub(crate) fn words(&self) -> Option<String> {
+    /// Those of the acknowledged operations.
+    pub(crate) fn quantiles(&self) -> Option<String> {
         let ok = self.ok?;
         let [p50, p95, p99] = [ok.p50_ms, ok.p95_ms, ok.p99_ms].map(millis);
+        Some(format!("p50 {p50}, p95 {p95}, p99 {p99}"))
+    }
 
-        let mut words = format!("response time p50 {p50}, p95 {p95}, p99 {p99}");
+    /// One line for the terminal.
+    pub(crate) fn words(&self) -> Option<String> {
+        let mut words = format!("response time {}", self.quantiles()?);
         words.extend(self.with_waiting.map(|all| format!("; with waiting p99 {}", millis(all.p99_ms))));
         Some(words)
     }

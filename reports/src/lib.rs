@@ -10,8 +10,10 @@
 //! This crate makes no verdicts: it reads them from `verdict.json`. Start reading at [`render`], then `load` (the input), `page`
 //! and `plots` (the output).
 
+mod assertions;
 pub mod campaign;
 mod code_spans;
+mod commands;
 pub mod crashes;
 mod cycle;
 mod diagram;

@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::assertions::Assertions;
 use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
 use crate::logs::sources::Sources;
@@ -51,6 +52,7 @@ pub(crate) struct Run {
     pub(crate) sources: Sources,
     pub(crate) logs: Vec<Log>,
     pub(crate) traced: Traced,
+    pub(crate) assertions: Assertions,
     /// The start of the run in milliseconds since 1970.
     pub(crate) wall_origin_ms: u64,
     /// The messages between nodes that concern anomalies, by the value of the anomaly.
@@ -89,6 +91,7 @@ impl Run {
         let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
         let wall_origin_ms = wall_origin_ms.unwrap_or(info.started_wall_ms);
         let traced = Traced::read(dir, &info.nodes, &verdict.checks, &mut problems);
+        let assertions = Assertions::read(dir, &mut problems);
         let logs = logs::read_all(dir, &sources, &mut problems);
         let end = axis_end(&history, &events);
         let load = load_window(&history, &events, end);
@@ -111,12 +114,17 @@ impl Run {
             sources,
             logs,
             traced,
+            assertions,
             wall_origin_ms,
             messages,
             problems,
             end,
             load,
         })
+    }
+
+    pub(crate) fn has_commands(&self) -> bool {
+        crate::commands::are_run(&self.info)
     }
 
     /// The operation with this invocation index.

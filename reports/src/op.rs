@@ -6,6 +6,7 @@ use checker::Anomaly;
 use history::{Operation, Outcome};
 use serde_json::Value;
 
+use crate::commands::Execution;
 use crate::evidence::Evidence;
 use crate::evidence::terms::{GAP, Terms};
 use crate::text::{abridged, clip, or_dash, plural, shortened, span, stamp, unquoted};
@@ -14,6 +15,8 @@ use crate::text::{abridged, clip, or_dash, plural, shortened, span, stamp, unquo
 const VALUE_CHARACTERS: usize = 160;
 /// The maximum length of a transaction in a label, in characters.
 const TRANSACTION_CHARACTERS: usize = 32;
+/// The maximum length of the name of a command in a label, in characters.
+const COMMAND_CHARACTERS: usize = 22;
 
 /// The maximum length of an operation in a terminal if its result is an excerpt, in characters.
 const EXCERPT_CHARACTERS: usize = 80;
@@ -73,6 +76,16 @@ impl OpRow {
     }
 
     pub(crate) fn of(operation: &Operation) -> Self {
+        let row = Self::of_request(operation);
+        match Execution::of(operation) {
+            Some(execution) => {
+                Self { output: execution.status, observed: false, error: String::new(), ..row }
+            }
+            None => row,
+        }
+    }
+
+    fn of_request(operation: &Operation) -> Self {
         let is_assumed = operation.is_assumed();
         let recorded = |text: Option<String>| or_dash(text.filter(|_| !is_assumed));
         let output = match operation.outcome {
@@ -113,6 +126,10 @@ fn observes(operation: &Operation) -> bool {
 
 /// An operation and its result for a terminal: `write 15`, `read → 12`, `cas 1 → 2, not matched`.
 pub(crate) fn describe(operation: &Operation) -> String {
+    if let Some(execution) = Execution::of(operation) {
+        return format!("{}: {}", operation.f, execution.status);
+    }
+
     let shown = |v: &Value| if v.is_null() { "nothing".to_owned() } else { v.to_string() };
     let key = operation.key.as_deref().map_or_else(String::new, |key| format!("{}: ", shortened(key, 12)));
     let outcome = match operation.outcome {
@@ -221,6 +238,10 @@ fn brief(of: &Value) -> String {
 }
 
 fn body(operation @ Operation { input, output, .. }: &Operation) -> String {
+    if Execution::of(operation).is_some() {
+        return abridged(&operation.f, COMMAND_CHARACTERS);
+    }
+
     let short = |v: &Value| abridged(&brief(v), 14);
     let f = match (operation.f.as_str(), input) {
         ("cas", Value::Array(pair)) if pair.len() == 2 => {

@@ -13,7 +13,7 @@ use crate::text::{clip, grouped, plural};
 
 /// How many kinds a sentence names, and how many characters of each.
 const MAX_KINDS: usize = 20;
-const KIND_CHARACTERS: usize = 60;
+const KIND_CHARACTERS: usize = 100;
 
 /// The kinds of anomalies that the user knows of.
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ impl KnownKinds {
     }
 
     fn contains(&self, kind: &str) -> bool {
-        self.0.iter().any(|known| known == kind)
+        self.0.iter().any(|known| checker::assertions::covers(known, kind))
     }
 
     /// Sorts and numbers the anomalies of a verdict that has not been shown or stored yet.

@@ -142,6 +142,11 @@ impl<'a> Page<'a> {
 }
 
 impl RunPage<'_> {
+    /// The name of the time that an operation takes.
+    fn measure(&self) -> &'static str {
+        if self.run.has_commands() { "Duration of commands" } else { "Response time" }
+    }
+
     /// The injected faults of kinds that were not asked for, such as the restart after the load: `1 power`.
     fn added_faults(&self) -> String {
         let mut counts = BTreeMap::new();
@@ -179,6 +184,7 @@ pub(crate) fn of_run(
 
     let durability = durability_of(run);
     page.sections.extend(durability.is_some().then_some(("durability", "Durability")));
+    page.sections.extend((!run.assertions.rows.is_empty()).then_some(("assertions", "Assertions")));
     page.sections.push(("debugging", "Logs and trace"));
     page.sections.push(("behaviour", "Behaviour over time"));
     page.sections.extend([("coverage", "Coverage"), ("faults", "Faults")]);

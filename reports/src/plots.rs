@@ -121,9 +121,10 @@ pub(crate) fn draw_all(run: &Run, metrics: &Metrics) -> Vec<Drawing> {
     let mut drawings = vec![timeline::draw(&frame, run, metrics)];
     if !run.history.operations.is_empty() {
         let scene = charts::Scene { frame: &frame, run, metrics };
-        let charts =
-            [scatter::all, charts::quantiles, charts::with_waiting, charts::rate, scatter::by_function];
-        drawings.extend(charts.map(|draw| draw(&scene)));
+        drawings.extend([scatter::all(&scene), charts::quantiles(&scene)]);
+        // Commands have no rate at which they are due.
+        drawings.extend((!run.has_commands()).then(|| charts::with_waiting(&scene)));
+        drawings.extend([charts::rate(&scene), scatter::by_function(&scene)]);
     }
     drawings
 }

@@ -6,6 +6,8 @@ use std::ops::Range;
 use checker::{Anomaly, FaultTally, RunOutcome, Verdict};
 use history::RunPaths;
 
+use crate::assertions::Assertions;
+use crate::commands::{self, Execution};
 use crate::crashes::{self, Sweep};
 use crate::errors::{self, Errors};
 use crate::evidence::Evidence;
@@ -19,6 +21,8 @@ use crate::text::{by_outcome, bytes, clip, grouped, more, or_dash, plural, prefi
 pub(crate) const MAX_ANOMALIES: usize = 5;
 /// How many operations are shown for each anomaly.
 const MAX_OPERATIONS: usize = 12;
+/// How many lines of the output of a failed command are shown.
+const MAX_OUTPUT_LINES: usize = 20;
 /// Below a violation, more lines of missing coverage than these are only counted.
 const MAX_MISSING: usize = 2;
 /// The maximum length of an explanation, in characters.
@@ -55,14 +59,25 @@ pub fn summary_with(
         let run = format!("{run_id}: {target} × {workload}, nemesis {}, seed {seed}", nemesis_words(nemesis));
         out += &format!("\n{}", labelled("run", &run));
     }
-    out +=
-        &format!("clients {}: {}\n", plural(operations.all() as usize, "operation"), by_outcome(*operations));
+    let has_commands = verdict.checks.iter().any(|check| check.name == checker::commands::NAME);
+    let (label, noun) = if has_commands { ("tests", "execution") } else { ("clients", "operation") };
+    out += &format!("{label:8}{}: {}\n", plural(operations.all() as usize, noun), by_outcome(*operations));
     if let Some(Stored { pace, response_time, messages, situations }) = dir.and_then(Stored::read) {
-        out.extend(response_time.and_then(|times| times.words()).map(|words| labelled("latency", &words)));
-        out.extend(pace.and_then(|rate| rate.warning()).map(|warning| labelled("load", &warning)));
+        if has_commands {
+            let durations = response_time.and_then(|times| times.quantiles());
+            out.extend(durations.map(|words| labelled("time", &format!("duration of commands {words}"))));
+        } else {
+            out.extend(
+                response_time.and_then(|times| times.words()).map(|words| labelled("latency", &words)),
+            );
+            out.extend(pace.and_then(|rate| rate.warning()).map(|warning| labelled("load", &warning)));
+        }
         out.extend(messages.map(|traffic| labelled("network", &traffic.words())));
         out.extend(crate::situations::words(&situations).map(|words| labelled("reached", &words)));
     }
+    let reached = dir.and_then(|dir| Assertions::read(dir, &mut Vec::new()).reached());
+    out.extend(reached.map(|words| labelled("reached", &words)));
+
     let read = |dir| Records::read(dir, anomalies.iter().take(MAX_ANOMALIES), proof);
     let records = dir.filter(|_| !anomalies.is_empty()).map(read).unwrap_or_default();
     out.extend(
@@ -146,7 +161,13 @@ fn anomaly(
         out += &wrapped("   ", "   ", &clip(&anomaly.explanation, EXPLANATION_CHARACTERS), width);
     }
     let found: Vec<_> = proof.operations(anomaly).cloned().collect();
-    out + &records.lines(&Evidence::of(anomaly, &found), width) + &operations(anomaly, proof)
+    out += &records.lines(&Evidence::of(anomaly, &found), width);
+    out += &operations(anomaly, proof);
+
+    for execution in found.iter().filter(|_| commands::has_failed(anomaly)).filter_map(Execution::of) {
+        out += &prefixed("\n", &execution.last_lines(MAX_OUTPUT_LINES, "   | "));
+    }
+    out
 }
 
 /// `A1 stale read (stale), key k7`.

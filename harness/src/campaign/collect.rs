@@ -7,7 +7,7 @@ use std::time::Duration;
 use checker::{Anomaly, Expect, RunOutcome, Verdict, run_health};
 use history::{RunPaths, read_history};
 use internal::lists::distinct;
-use reports::campaign::{Cell, Figures, FirstAnomaly, PlannedRun, Row, RunResult, Status};
+use reports::campaign::{Cell, Figures, FirstAnomaly, Goal, PlannedRun, Row, RunResult, Status};
 use reports::crashes::Sweep;
 use reports::first_of_each_kind;
 use serde_json::Value;
@@ -89,6 +89,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         target_digest: info.target_digest,
         build_digest: origin.build_digest,
         figures: figures(&verdict, &metrics, sweep.as_ref()),
+        assertions: Goal::of_run(paths),
         repro: verdict.repro,
         reason: verdict.reason,
     })
@@ -167,6 +168,7 @@ pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, h
         build_digest: None,
         repro: String::new(),
         figures: Figures::default(),
+        assertions: Vec::new(),
     }
 }
 

@@ -8,6 +8,7 @@
 mod annotations;
 mod build;
 pub(crate) mod finding;
+mod goals;
 mod junit;
 pub(crate) mod known_entry;
 mod markdown;
@@ -17,6 +18,7 @@ pub(crate) mod summary;
 
 pub use annotations::annotations;
 pub use build::{Build, Change};
+pub use goals::Goal;
 pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started, UNEXPECTED_PASS};
 pub use plan::{
     Cell, Earlier, Figures, FirstAnomaly, Known, Night, PlanHeader, PlannedRun, PlannedSweep, RunResult,

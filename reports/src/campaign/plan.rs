@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use checker::RunOutcome;
+use checker::assertions::covers;
 use history::MissingFault;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
@@ -66,7 +67,7 @@ impl PlanHeader {
 
     /// The entries of the known failures that are about a kind of anomaly in a cell.
     pub(crate) fn known<'a>(&'a self, cell: &Cell, kind: &str) -> impl Iterator<Item = &'a Known> {
-        self.known.iter().filter(move |known| known.kind == kind && cell.is_meant_by(&known.cell))
+        self.known.iter().filter(move |known| covers(&known.kind, kind) && cell.is_meant_by(&known.cell))
     }
 
     /// Whether a kind of anomaly is a known failure of a cell on the date of the plan.
@@ -273,6 +274,9 @@ pub struct RunResult {
     /// The command that repeats the run.
     pub repro: String,
     pub figures: Figures,
+    /// Its `sometimes` and `reachable` assertions. A summary has only their sums.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<super::Goal>,
 }
 
 /// The first anomaly of one kind in a run.

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, HashMap};
 
 use checker::RunOutcome;
+use checker::assertions::covers;
 use history::MissingFault;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change};
+use super::goals::Goal;
 use super::plan::{Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
 
 /// How many campaigns the trend has.
@@ -113,6 +115,9 @@ pub struct Summary {
     pub plan: PlanHeader,
     /// All planned runs, in the order of the plan.
     pub runs: Vec<Row>,
+    /// The `sometimes` and `reachable` assertions of all runs, the rarest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<Goal>,
 }
 
 impl Summary {
@@ -124,7 +129,12 @@ impl Summary {
             by_run.entry(result.run).or_default().push(result);
         }
         let row = |planned: &PlannedRun| row(plan, planned, by_run.remove(&planned.run).unwrap_or_default());
-        let runs: Vec<Row> = runs.iter().map(row).collect();
+        let mut runs: Vec<Row> = runs.iter().map(row).collect();
+
+        // The same hundreds of messages in every row would make up most of the summary.
+        let results = runs.iter_mut().filter_map(|row| row.result.as_mut());
+        let assertions = Goal::sums(results.flat_map(|result| std::mem::take(&mut result.assertions)));
+
         let mut plan = plan.clone();
         plan.known.iter_mut().for_each(|known| known.absent = absent(known, &runs));
         let commit = plan.commit().to_owned();
@@ -135,7 +145,7 @@ impl Summary {
         plan.nights.drain(..plan.nights.len().saturating_sub(NIGHTS));
         let untested = plan.missing_faults.iter().filter(|missing| missing.required).map(|_| Status::Unknown);
         let outcome = runs.iter().map(|row| row.status).chain(untested).min().unwrap_or(Status::Passed);
-        Self { schema: SCHEMA, outcome, plan, runs }
+        Self { schema: SCHEMA, outcome, plan, runs, assertions }
     }
 
     /// The campaigns before this one, the newest first.
@@ -221,5 +231,9 @@ fn absent(known: &Known, runs: &[Row]) -> u32 {
     if results.peek().is_none() {
         return known.absent;
     }
-    if results.any(|result| result.kinds.contains(&known.kind)) { 0 } else { known.absent + 1 }
+    if results.any(|result| result.kinds.iter().any(|kind| covers(&known.kind, kind))) {
+        0
+    } else {
+        known.absent + 1
+    }
 }

@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::io::{self, BufWriter, Write};
 
 use checker::Anomaly;
+use history::assertions::{Entry, State};
 use history::{Nanos, NodeId, RunEvent};
 
 use super::node_log::{self, Line, NodeLog};
 use super::operation_text::{proof_mark, push_call, push_decimal, push_number, push_result};
 use super::{Recording, Selection, event_text, micros};
-use crate::text::clip;
+use crate::commands::{self, Execution};
+use crate::text::{clip, prefixed};
 
 const BUFFER_BYTES: usize = 64 << 10;
 /// The width of the longest kind, `anomaly`.
@@ -87,6 +89,8 @@ fn records<'a>(selection: &Selection<'a>) -> Vec<(Nanos, Record<'a>)> {
         }
     }
 
+    records.extend(assertions(selection));
+
     // Each of the two is nearly in order, which makes sorting fast.
     let operations = selection.operations.iter().copied();
     records.extend(operations.clone().map(|at| (run.operations.call(at), Record::Invocation(at))));
@@ -102,6 +106,25 @@ fn records<'a>(selection: &Selection<'a>) -> Vec<(Nanos, Record<'a>)> {
 
     records.retain(|(time, _)| selection.has_time(*time));
     records.sort_by_key(|(time, _)| time.0);
+    records
+}
+
+/// The first time that each assertion was true, and its failures.
+fn assertions<'a>(selection: &Selection<'a>) -> Vec<(Nanos, Record<'a>)> {
+    let mut records = Vec::new();
+    for entry in &selection.run.assertions.entries {
+        let Entry::Assertion(report) = entry else { continue };
+        let nodes = report.reporter.node.as_slice();
+
+        let result = crate::assertions::result(report);
+        let details = prefixed(": ", &report.details);
+        let text =
+            format!("{} \"{}\" {result} in {}{details}", report.kind.name(), report.message, report.reporter);
+        if report.state >= State::Satisfied && selection.has_any_node(nodes) && selection.has_log_text(&text)
+        {
+            records.push((report.time, Record::event(nodes, "assert", text)));
+        }
+    }
     records
 }
 
@@ -160,20 +183,40 @@ impl<'a> Writer<'a> {
                 }
                 self.mark_proofs(at);
             }
-            Record::Completion(at) => {
-                self.begin_operation(time, at, operations.outcome(at).name());
-                push_result(&mut self.line, operations, at);
-                self.line.push_str(" (");
-                push_decimal(&mut self.line, micros(time - operations.call(at)), 3);
-                self.line.push_str(" ms)");
-                self.mark_proofs(at);
-            }
+            Record::Completion(at) => return self.completion(time, at),
             Record::Event(ref event) => {
                 let node = if let [node] = event.nodes { &node.0 } else { NO_NODE };
                 self.begin(time, "", node, event.kind);
                 self.line.push_str(&event.text);
             }
         }
+        self.finish()
+    }
+
+    /// The output of a command comes before it, one record a line.
+    fn completion(&mut self, time: Nanos, at: usize) -> io::Result<()> {
+        let operations = &self.run.operations;
+        let command = commands::are_run(&self.run.info).then(|| operations.get(at));
+        let execution = command.as_ref().and_then(Execution::of);
+
+        for line in execution.iter().flat_map(|execution| execution.output.lines()) {
+            self.begin(time, "", operations.names().get(operations.node(at)).unwrap_or(NO_NODE), "output");
+            self.line.push('#');
+            push_number(&mut self.line, operations.index(at));
+            self.line.push(' ');
+            self.line.push_str(line);
+            self.finish()?;
+        }
+
+        self.begin_operation(time, at, operations.outcome(at).name());
+        match execution {
+            Some(execution) => self.line.extend([": ", &execution.status]),
+            None => push_result(&mut self.line, operations, at),
+        }
+        self.line.push_str(" (");
+        push_decimal(&mut self.line, micros(time - operations.call(at)), 3);
+        self.line.push_str(" ms)");
+        self.mark_proofs(at);
         self.finish()
     }
 

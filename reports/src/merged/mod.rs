@@ -19,6 +19,7 @@ use history::{Nanos, Operations, RunEntry, RunEvent, RunInfo, RunPaths, read_his
 use serde::Deserialize;
 
 use crate::ReportError;
+use crate::assertions::Assertions;
 use crate::crashes::Sweep;
 use crate::evidence::Evidence;
 use crate::evidence::traced::Traced;
@@ -49,6 +50,7 @@ pub struct Recording {
     /// `None` without a verdict.
     anomalies: Option<Vec<Anomaly>>,
     traced: Traced,
+    assertions: Assertions,
     wall_origin_ms: u64,
     end: Nanos,
     /// What could not be read.
@@ -77,6 +79,7 @@ impl Recording {
         let stored = stored.and_then(|read| read.map_err(|error| problems.push(error.0)).ok());
         let checks = stored.as_ref().map_or(&[][..], |stored| &stored.checks);
         let traced = Traced::read(dir, &info.nodes, checks, &mut problems);
+        let assertions = Assertions::read(dir, &mut problems);
 
         let wall_origin_ms = history.header.as_ref().map(|header| header.wall_origin_ms).filter(|ms| *ms > 0);
         let end = axis_end(&history, &events);
@@ -92,6 +95,7 @@ impl Recording {
             events,
             anomalies: stored.map(|stored| stored.anomalies),
             traced,
+            assertions,
             end,
             problems,
         })
@@ -131,6 +135,9 @@ impl Recording {
 
     /// The times of the events behind an anomaly without operations.
     fn moments(&self, anomaly: &Anomaly) -> Vec<Nanos> {
+        if let Some(failure) = self.assertions.failure(anomaly) {
+            return vec![failure.time];
+        }
         if let Some(incident) = Evidence::of(anomaly, &[]).incident(&self.events) {
             return vec![incident.time];
         }

@@ -4,6 +4,7 @@ use checker::{Anomaly, Reason, Verdict};
 use history::Operation;
 
 use super::moments::{self, Moment};
+use crate::commands::{self, Execution};
 use crate::crashes::entry::Entry;
 use crate::diagram::lanes::{self, Lanes};
 use crate::diagram::{self, Background, Diagram, range};
@@ -27,6 +28,8 @@ pub(super) const MAX_OPEN_ROWS: usize = 12;
 /// How many lines of details are shown, and how long each may be, in characters.
 pub(super) const MAX_DETAILS: usize = 200;
 pub(super) const DETAIL_CHARACTERS: usize = 600;
+/// More output of a command than a run stores.
+const OUTPUT_CHARACTERS: usize = 32 << 10;
 /// How many log lines with the key or the value of an anomaly are shown.
 const MAX_MENTIONS: usize = 12;
 /// How many faults are listed for one anomaly.
@@ -40,6 +43,8 @@ pub(super) struct AnomalyView<'a> {
     /// Whether the page begins with its explanation.
     pub(super) is_reason: bool,
     pub(super) operations: Vec<OpRow>,
+    /// The output of a failed command, with its heading.
+    pub(super) outputs: Vec<(String, String)>,
     pub(super) has_errors: bool,
     pub(super) has_nodes: bool,
     pub(super) has_lines: bool,
@@ -157,6 +162,7 @@ fn drawn<'a>(
         anomaly,
         anchor,
         is_reason: false,
+        outputs: found.iter().filter(|_| commands::has_failed(anomaly)).filter_map(output).collect(),
         has_errors: operations.iter().any(|row| !row.error.is_empty()),
         has_nodes: found.iter().any(|operation| operation.node.is_some()),
         has_lines: false,
@@ -166,6 +172,12 @@ fn drawn<'a>(
         lanes: around.and_then(|around| lanes::draw(background, &lanes_id, anomaly, around, found.len())),
         run: InRun::default(),
     }
+}
+
+fn output(operation: &Operation) -> Option<(String, String)> {
+    let execution = Execution::of(operation).filter(|execution| !execution.output.is_empty())?;
+    let title = format!("End of the output of {} #{}", clip(&operation.f, 100), operation.index);
+    Some((title, clip(execution.output, OUTPUT_CHARACTERS)))
 }
 
 fn in_run<'a>(

@@ -182,6 +182,7 @@ fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&L
     sections.push(("cells", "All results"));
     sections.extend(others.iter().map(|list| (list.id, list.title)));
     sections.extend((!sweeps(summary).is_empty()).then_some(("sweeps", "Crash sweeps")));
+    sections.extend((!summary.assertions.is_empty()).then_some(("assertions", "Assertions")));
     sections.push(("environment", "Plan and builds"));
     let mut facts = vec![Fact::new("Campaign", &plan.campaign), Fact::new("Date", plan.date.to_string())];
     facts.extend(about(&plan.about, None));

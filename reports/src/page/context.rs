@@ -8,6 +8,7 @@ use checker::{Counts, RunOutcome};
 use history::{Nanos, RunInfo, RunPaths};
 
 use crate::campaign::CampaignLink;
+use crate::commands;
 use crate::crashes::Sweep;
 use crate::latency::millis;
 use crate::load::Run;
@@ -42,12 +43,14 @@ impl Fact {
 /// The facts at the top of the page.
 pub(super) fn facts(run: &Run, metrics: &Metrics) -> Vec<Fact> {
     let info = &run.info;
+    let claim = if run.has_commands() { "no consistency level; the commands judge" } else { &info.claim };
+
     let mut facts = vec![Fact::new("Target", target(info))];
     facts.extend(info.mutant.as_ref().map(|mutant| Fact::new("Mutant", mutant)));
     facts.extend(about(&run.origin.about, run.origin.campaign.as_ref()));
     facts.extend([
         Fact::new("Workload", workload(info)),
-        Fact::new("Claim", &info.claim),
+        Fact::new("Claim", claim),
         Fact::new("Nemesis", nemesis_words(&info.nemesis)),
         Fact::new("Seed", info.seed.to_string()),
         Fact::new("Nodes", info.nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(", ")),
@@ -70,7 +73,7 @@ pub(super) fn target(info: &RunInfo) -> String {
 
 /// The workload, and how it reads unless it has a promise of its own.
 fn workload(info: &RunInfo) -> String {
-    match info.claim == info.workload {
+    match info.claim == info.workload || commands::are_run(info) {
         true => info.workload.clone(),
         false => format!("{}, {} reads", info.workload, info.read_consistency),
     }
@@ -81,13 +84,17 @@ fn operations(run: &Run, counts: Counts) -> String {
     let all = by_outcome(counts);
     let is_striking = run.verdict.outcome == RunOutcome::Valid && counts.fail > counts.all() / STRIKING;
     let meaning = "fail: refused, without effect; normal during faults and where followers refuse requests";
-    if is_striking { format!("{all}. {meaning}") } else { all }
+    if is_striking && !run.has_commands() { format!("{all}. {meaning}") } else { all }
 }
 
 fn load(run: &Run, metrics: &Metrics) -> String {
     let info = &run.info;
     let rate = if info.rate > 0.0 { format!("{}/s requested", info.rate) } else { "unthrottled".to_owned() };
     let length = span(run.load.1.saturating_sub(run.load.0));
+    if run.has_commands() {
+        return format!("{length}, up to {} at once", plural(info.concurrency as usize, "command"));
+    }
+
     format!(
         "{length}, {}, {:.0} ok/s ({rate})",
         plural(info.concurrency as usize, "worker"),
@@ -133,7 +140,7 @@ pub(super) fn files(dir: &RunPaths) -> BTreeMap<String, String> {
     let recorded =
         ["run.json", "verdict.json", "nemesis.jsonl", "messages.jsonl", "history.jsonl", "history.jsonl.gz"];
     let mut paths = recorded.map(str::to_owned).to_vec();
-    paths.extend(["crashes.json", "findings"].map(str::to_owned));
+    paths.extend(["assertions.jsonl", "crashes.json", "findings"].map(str::to_owned));
     for node in names(&dir.nodes()) {
         paths.extend(names(&dir.nodes().join(&node)).iter().map(|name| format!("nodes/{node}/{name}")));
     }
@@ -146,6 +153,29 @@ pub(super) fn files(dir: &RunPaths) -> BTreeMap<String, String> {
 
 /// The facts above the plots.
 pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
+    let mut facts = if run.has_commands() { of_commands(metrics) } else { of_requests(metrics, run) };
+    facts.extend(metrics.traffic.as_ref().map(|traffic| Fact::new("Messages", traffic.words())));
+    facts.extend(metrics.leader_changes.map(|changes| Fact::new("Leader changes", grouped(changes))));
+
+    let long_fault = long_fault(metrics, run).filter(|_| !run.has_commands());
+    facts.extend(long_fault.map(|words| Fact::new("Longest fault that left a majority", words)));
+
+    let stalls = checker::events::stalls(&run.events);
+    let total = span(checker::events::stalled(&stalls, Nanos(0), run.end));
+    let stalled =
+        if stalls.is_empty() { "none" } else { &format!("{total} in {}", plural(stalls.len(), "stall")) };
+    facts.push(Fact::new("Stalls of the test harness", stalled));
+    facts
+}
+
+fn of_commands(metrics: &Metrics) -> Vec<Fact> {
+    let durations = metrics.response_time.quantiles();
+    let mut facts = Vec::from_iter(durations.map(|words| Fact::new("Duration of commands", words)));
+    facts.push(Fact::new("Successful commands per second", format!("{:.1}", metrics.ok_per_s)));
+    facts
+}
+
+fn of_requests(metrics: &Metrics, run: &Run) -> Vec<Fact> {
     let mut facts = Vec::from_iter(metrics.response_time.words().map(|words| Fact::new("Latency", words)));
     if let Some((from, to)) = metrics.availability.longest {
         let words = format!("{}, from {from} to {to}", span(to - from));
@@ -154,15 +184,6 @@ pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
     facts.extend(silence(run).map(|words| Fact::new("Silence although a majority was up", words)));
     facts.push(Fact::new("Acknowledged operations per second", format!("{:.1}", metrics.ok_per_s)));
     facts.extend(metrics.load_rate.warning().map(|warning| Fact::new("Load", warning)));
-    facts.extend(metrics.traffic.as_ref().map(|traffic| Fact::new("Messages", traffic.words())));
-    facts.extend(metrics.leader_changes.map(|changes| Fact::new("Leader changes", grouped(changes))));
-    facts
-        .extend(long_fault(metrics, run).map(|words| Fact::new("Longest fault that left a majority", words)));
-    let stalls = checker::events::stalls(&run.events);
-    let total = span(checker::events::stalled(&stalls, Nanos(0), run.end));
-    let stalled =
-        if stalls.is_empty() { "none" } else { &format!("{total} in {}", plural(stalls.len(), "stall")) };
-    facts.push(Fact::new("Stalls of the test harness", stalled));
     facts
 }
 

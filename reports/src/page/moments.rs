@@ -91,6 +91,10 @@ fn title(group: &[&Operation]) -> String {
 }
 
 fn of_incident(run: &Run, evidence: &Evidence<'_>) -> Vec<(String, Focus)> {
+    if let Some(failure) = run.assertions.failure(evidence.anomaly) {
+        return vec![(format!("the report of the failure ({})", failure.time), Focus::at(failure.time))];
+    }
+
     let Some(incident) = evidence.incident(&run.events) else { return of_trace(run, evidence) };
     let heading = match incident.what.zip(incident.node) {
         Some((what, node)) => format!("{what} of {node} ({})", incident.time),

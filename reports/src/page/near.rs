@@ -5,6 +5,7 @@
 
 use history::{Nanos, Operation, RunEvent};
 
+use crate::commands::Execution;
 use crate::evidence::{RADIUS, end};
 use crate::faults::active;
 use crate::load::Run;
@@ -25,7 +26,10 @@ pub(super) struct Focus {
 impl Focus {
     pub(super) fn on(operation: &Operation, deadline: Nanos) -> Self {
         let to = end(operation);
-        Self { from: operation.call, to, deadline: deadline.max(to), operation: Some(clip(&operation.f, 20)) }
+
+        // "Before the run began" would not be about the command `run`.
+        let name = if Execution::of(operation).is_some() { "command" } else { &operation.f };
+        Self { from: operation.call, to, deadline: deadline.max(to), operation: Some(clip(name, 20)) }
     }
 
     /// A moment of the run without an operation.

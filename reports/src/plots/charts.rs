@@ -53,6 +53,11 @@ pub(super) struct Scene<'a> {
 }
 
 impl Scene<'_> {
+    /// The words that fit the workload.
+    pub(super) fn words(&self, of_requests: &'static str, of_commands: &'static str) -> &'static str {
+        if self.run.has_commands() { of_commands } else { of_requests }
+    }
+
     /// Intervals that are short enough to show an election, if there are enough operations to fill them.
     fn buckets(&self) -> Buckets {
         let filled = self.run.history.operations.len() as u64 / OPERATIONS_PER_BUCKET;
@@ -62,11 +67,14 @@ impl Scene<'_> {
 
 pub(super) fn quantiles(scene: &Scene<'_>) -> Drawing {
     let caption = format!(
-        "Acknowledged (ok) operations, grouped by their invocation in intervals of {}. The lines have gaps where \
-         there were none.",
+        "{} in intervals of {}. The lines have gaps where there were none.",
+        scene.words(
+            "Acknowledged (ok) operations, grouped by their invocation",
+            "Successful commands, grouped by their start"
+        ),
         span(scene.buckets().width)
     );
-    let title = "Response time quantiles, ok only";
+    let title = scene.words("Response time quantiles, ok only", "Duration of commands: quantiles, ok only");
     quantile_plot(scene, "latency-quantiles", title, caption, &scene.metrics.acknowledged)
 }
 
@@ -117,24 +125,32 @@ pub(super) fn rate(scene: &Scene<'_>) -> Drawing {
          invocation.",
         span(buckets.width)
     );
-    plot("rate", "Completed operations per second", caption, 220.0, &|canvas| {
-        let rates = rates(run, buckets);
-        let max = rates.iter().flatten().copied().fold(0.0, f64::max);
-        let high = if max > 0.0 { max * 1.12 } else { 1.0 };
-        let edge = |index| buckets.start_s(index).clamp(frame.start_s, frame.end_s);
-        let steps = |which: usize| -> Vec<_> {
-            (0..rates.len()).flat_map(|at| [edge(at), edge(at + 1)].map(|x| (x, rates[at][which]))).collect()
-        };
-        let legend = [(OK, "ok", 220.0), (INFO, "info", 150.0), (FAIL, "fail", 66.0)];
-        header(canvas, "Operations per second", 4, &legend)?;
-        let chart = axes(canvas, scene, 0.0..high, &|rate| format!("{rate}"))?;
-        let area = chart.plotting_area();
-        AreaSeries::new(steps(0), 0.0, OK.mix(0.25)).try_for_each(|part| area.draw(&part))?;
-        for (which, colour) in [OK, FAIL, INFO].iter().enumerate() {
-            area.draw(&PathElement::new(steps(which), colour.stroke_width(3)))?;
-        }
-        Ok(())
-    })
+    plot(
+        "rate",
+        scene.words("Completed operations per second", "Ended commands per second"),
+        caption,
+        220.0,
+        &|canvas| {
+            let rates = rates(run, buckets);
+            let max = rates.iter().flatten().copied().fold(0.0, f64::max);
+            let high = if max > 0.0 { max * 1.12 } else { 1.0 };
+            let edge = |index| buckets.start_s(index).clamp(frame.start_s, frame.end_s);
+            let steps = |which: usize| -> Vec<_> {
+                (0..rates.len())
+                    .flat_map(|at| [edge(at), edge(at + 1)].map(|x| (x, rates[at][which])))
+                    .collect()
+            };
+            let legend = [(OK, "ok", 220.0), (INFO, "info", 150.0), (FAIL, "fail", 66.0)];
+            header(canvas, scene.words("Operations per second", "Commands per second"), 4, &legend)?;
+            let chart = axes(canvas, scene, 0.0..high, &|rate| format!("{rate}"))?;
+            let area = chart.plotting_area();
+            AreaSeries::new(steps(0), 0.0, OK.mix(0.25)).try_for_each(|part| area.draw(&part))?;
+            for (which, colour) in [OK, FAIL, INFO].iter().enumerate() {
+                area.draw(&PathElement::new(steps(which), colour.stroke_width(3)))?;
+            }
+            Ok(())
+        },
+    )
 }
 
 /// Runs `draw` on a canvas of the common width. The element has a class, and title and description for assistive technology.

@@ -50,9 +50,11 @@ pub(super) fn all(scene: &Scene<'_>) -> Drawing {
     let count = run.history.operations.len();
     let points = thinned((0..count).map(|at| Point::of(run, at)).collect(), run.end, MAX_POINTS);
 
-    let mut caption =
-        "Time from the invocation to the completion, at the time of the invocation, on a logarithmic scale."
-            .to_owned();
+    let measure = scene.words(
+        "Time from the invocation to the completion, at the time of the invocation",
+        "Duration of commands, at the time of their start",
+    );
+    let mut caption = format!("{measure}, on a logarithmic scale.");
     if points.iter().any(|point| !point.is_completed) {
         caption += " Operations that never completed are rings, with the time until the end of the run.";
     }
@@ -62,9 +64,11 @@ pub(super) fn all(scene: &Scene<'_>) -> Drawing {
         caption += "but never the slowest ones.";
     }
 
-    plot("latency-raw", "Response time of every operation", caption, 280.0, &|canvas| {
+    let title = scene.words("Response time of every operation", "Duration of commands");
+    let heading = scene.words("Response time", "Duration of commands");
+    plot("latency-raw", title, caption, 280.0, &|canvas| {
         legend(canvas)?;
-        panel(canvas, scene, "Response time", &points, decades(points.iter().map(Point::ms)))
+        panel(canvas, scene, heading, &points, decades(points.iter().map(Point::ms)))
     })
 }
 
@@ -89,7 +93,8 @@ pub(super) fn by_function(scene: &Scene<'_>) -> Drawing {
     let thin = |(name, points)| (name, thinned(points, run.end, MAX_FUNCTION_POINTS / shown));
     let panels: Vec<(&str, Vec<Point>)> = functions.into_iter().take(shown).map(thin).collect();
 
-    plot(BY_FUNCTION, "Response time by function", caption, 170.0 * shown as f64, &|canvas| {
+    let title = scene.words("Response time by function", "Duration of each command");
+    plot(BY_FUNCTION, title, caption, 170.0 * shown as f64, &|canvas| {
         legend(canvas)?;
         let range = decades(panels.iter().flat_map(|(_, points)| points).map(Point::ms));
         for (part, (name, points)) in canvas.split_evenly((shown, 1)).iter().zip(&panels) {

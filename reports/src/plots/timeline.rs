@@ -112,10 +112,7 @@ impl Rows<'_> {
         let mut free_from = [f64::MIN; MAX_LINES];
         let mut lines = [const { Vec::new() }; MAX_LINES];
         for (number, anomaly) in (1..=MAX_ANOMALIES).zip(&self.run.verdict.anomalies) {
-            let operations = self.run.operations(anomaly);
-            let Some(decisive) = decisive(anomaly, &operations) else { continue };
-            let first = operations.iter().map(|operation| operation.call).fold(decisive.call, Nanos::min);
-            let end = decisive.ret.unwrap_or(decisive.call);
+            let Some((first, end)) = period(self.run, anomaly) else { continue };
             let x = self.frame.x(end.as_secs_f64());
             let line = free_from.iter().position(|free| *free <= x - 2.0 * CROSS).unwrap_or(MAX_LINES - 1);
             free_from[line] = x + 2.0 * CROSS + text_width(&shortened(&anomaly.id, 8));
@@ -198,10 +195,15 @@ impl Rows<'_> {
 
     fn gaps(&mut self, metrics: &Metrics) {
         let longest = metrics.availability.longest;
-        self.begin("no ok write", longest.is_some());
+        let (name, lacking) = match self.run.has_commands() {
+            true => ("no success", "successful command"),
+            false => ("no ok write", "acknowledged write"),
+        };
+
+        self.begin(name, longest.is_some());
         for &(from, to) in &metrics.availability.outages {
             let class = if Some((from, to)) == longest { LONGEST_GAP } else { "gap" };
-            let tooltip = || format!("no acknowledged write for {}, from {from}", span(to - from));
+            let tooltip = || format!("no {lacking} for {}, from {from}", span(to - from));
             self.bar((from, to), class, &[&span(to - from)], &tooltip);
         }
     }
@@ -238,6 +240,18 @@ impl Rows<'_> {
             self.bar((from, to), "stall", &[""], &tooltip);
         }
     }
+}
+
+/// From the first operation of a proof to the contradiction, or the moment of a failed assertion.
+fn period(run: &Run, anomaly: &Anomaly) -> Option<(Nanos, Nanos)> {
+    if let Some(failure) = run.assertions.failure(anomaly) {
+        return Some((failure.time, failure.time));
+    }
+
+    let operations = run.operations(anomaly);
+    let decisive = decisive(anomaly, &operations)?;
+    let first = operations.iter().map(|operation| operation.call).fold(decisive.call, Nanos::min);
+    Some((first, decisive.ret.unwrap_or(decisive.call)))
 }
 
 fn fits(label: &str, bar_width: f64) -> bool {

@@ -100,6 +100,7 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         title: None,
         kinds: kind.into_iter().map(str::to_owned).collect(),
         anomalies: Vec::new(),
+        assertions: Vec::new(),
         started_ms: 1_797_724_800_000 + u64::from(run) * 17_000,
         seconds,
         detected_s: kind.map(|_| f64::from(run % 29) + 0.4),
