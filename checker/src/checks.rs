@@ -1,5 +1,6 @@
 //! Properties with a check of their own, one in each public module. [`check`] has their names, [`inspection`] their common frame.
 
+pub mod assertions;
 pub mod availability;
 pub mod bank;
 pub mod broadcast;

@@ -4,6 +4,7 @@
 mod common;
 
 mod aims;
+mod assertions;
 mod campaign;
 mod ci_job;
 mod client_test;
