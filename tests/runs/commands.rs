@@ -22,7 +22,7 @@ settings.forgets = { about = "", values.mode = "forgets" }
 /// Sends a request to the first node, and prints the response.
 const ASK: &str = r#"#!/bin/bash
 address=${SHAKEDOWN_ADDRESSES%%,*}
-exec 3<>"/dev/tcp/${address%:*}/${address#*:}" && echo "$1" >&3 && read -t 1 -r count <&3 && echo "$count"
+exec 3<>"/dev/tcp/${address%:*}/${address#*:}" && echo "$1" >&3 && read -t 10 -r count <&3 && echo "$count"
 "#;
 
 /// An ordinary test: it fails at any broken connection.
@@ -154,17 +154,18 @@ fn test_that_cannot_judge_the_system_ends_the_run_as_infrastructure() {
 #[test]
 fn command_that_hangs_is_killed_with_its_children_and_is_no_success() {
     let script = "./ask add\n(setsid sleep 600 & echo $! >> children)\nsleep 600";
-    let dir = with_script(script, "expects_faults = true\ntimeout = '2s'");
+    let dir = with_script(script, "expects_faults = true\ntimeout = '4s'");
     let verdict = ended_as(&dir, RunOutcome::Unknown, &format!("run counter.toml {NO_FAULTS}"));
 
-    assert_has(&verdict.reason, &["killed after 2s", "raise --test-timeout", "at the end of the load"]);
+    assert_has(&verdict.reason, &["killed after 4s", "raise --test-timeout", "at the end of the load"]);
     assert_eq!(verdict.operations.ok, 0);
     assert!(dir.read("children").lines().all(|pid| !Path::new("/proc").join(pid).exists()));
 }
 
 #[test]
 fn faults_that_meet_no_working_command_test_nothing() {
-    let dir = with_script("./ask add && sleep 3", "expects_faults = true");
+    let dir = with_script("", "expects_faults = true");
+    dir.write("script", "#!/bin/bash\nexec 3<>/dev/tcp/${SHAKEDOWN_ADDRESSES/://} && sleep 3");
     let line = "run counter.toml --time-limit 2s --extend 0 --nemesis pause --seed 1";
     assert_has(&ended_as(&dir, RunOutcome::Unknown, line).reason, &["no fault with an effect"]);
 }

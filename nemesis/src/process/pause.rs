@@ -28,6 +28,8 @@ struct Pause {
     victims: Victims,
     paused: Running,
     traffic_before: Vec<Traffic>,
+    /// What clients had sent to the victims before the signal.
+    requested_before: usize,
 }
 
 pub(crate) struct Traffic {
@@ -40,10 +42,15 @@ impl Fault for Pause {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let victims = Victims::active(request, cluster).await?;
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
-        Ok((scope, Box::new(Self { victims, paused: Vec::new(), traffic_before: Vec::new() })))
+        Ok((
+            scope,
+            Box::new(Self { victims, paused: Vec::new(), traffic_before: Vec::new(), requested_before: 0 }),
+        ))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
+        self.requested_before = requested(cluster, &self.victims.nodes);
+
         // One by one, so that the heal resumes those that were paused before an error.
         for node in &self.victims.nodes {
             self.paused.extend(pause_all(cluster, std::slice::from_ref(node)).await?);
@@ -75,9 +82,13 @@ impl Fault for Pause {
             (received > 0 && (is_paused || after.sent == before.sent))
                 .then(|| format!("{node} was sent {received} bytes and answered none"))
         });
+
+        // A single busy client sends its request before the pause is verified, and then only waits.
+        let was_asked = requested(cluster, &self.victims.nodes) > self.requested_before;
         Some(list(silent))
             .filter(|effects| !effects.is_empty())
             .or_else(|| interrupted_work(cluster, &self.paused))
+            .or_else(|| was_asked.then(|| format!("a client was talking to {}", list(&self.victims.nodes))))
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
@@ -123,6 +134,14 @@ pub(super) fn interrupted_work(cluster: &dyn Cluster, stopped: &Running) -> Opti
         }
     });
     Some(list(effects)).filter(|effects| !effects.is_empty())
+}
+
+/// The bytes of clients that have arrived at some nodes so far.
+fn requested(cluster: &dyn Cluster, nodes: &[NodeId]) -> usize {
+    let is_victim = |node: &NodeId| nodes.contains(node);
+    let is_request =
+        |link: &crate::Link| link.source.node().is_none() && link.destination.node().is_some_and(is_victim);
+    cluster.links().total(&is_request, |of| of.bytes_out)
 }
 
 /// The bytes on the links of a node so far.
