@@ -43,6 +43,7 @@ class Bank:
         except psycopg.errors.CheckViolation as error:
             raise InsufficientFunds from error
 
+        self.connection.execute("INSERT INTO transfers VALUES (%s, %s, %s)", (source, target, amount))
         self.connection.execute("UPDATE accounts SET balance = balance + %s WHERE id = %s", (amount, target))
 
     def _number(self, query: str, *parameters: int) -> int:

@@ -3,3 +3,9 @@ CREATE TABLE accounts (
     deposited bigint NOT NULL,
     balance   bigint NOT NULL CHECK (balance >= 0)
 );
+
+CREATE TABLE transfers (
+    source bigint NOT NULL REFERENCES accounts,
+    target bigint NOT NULL REFERENCES accounts,
+    amount bigint NOT NULL
+);
