@@ -50,12 +50,7 @@ impl<'a> Execution<'a> {
 
     /// The status and the last line, which usually says what went wrong.
     pub(crate) fn in_one_line(&self) -> String {
-        // Test runners frame their result, and PostgreSQL's tools indent advice below the error.
-        let has_words = |line: &&str| line.contains(char::is_alphanumeric);
-        let mut lines = self.output.lines().rev().filter(has_words);
-        let last = lines.clone().find(|line| !line.starts_with([' ', '\t'])).or_else(|| lines.next());
-
-        match last.map(|line| line.trim_matches([' ', '\t', '='])) {
+        match checker::commands::last_message(self.output.lines()) {
             Some(line) => format!("{}: {}", self.status, shortened(line, LINE_CHARACTERS)),
             None => self.status.clone(),
         }

@@ -151,3 +151,17 @@ fn shop_loses_a_change_in_a_kill_only_if_it_confirms_it_before_it_is_in_the_jour
     let is_kill = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Verified, .. });
     assert!(dir.events().iter().any(|event| is_kill(event) && spans(event.time())), "{anomaly:?}");
 }
+
+#[test]
+fn template_finds_identifiers_that_repeat_after_a_restart() {
+    let dir = Folder::in_memory();
+    dir.bash(0, &format!("cp -r '{ROOT}'/examples/test-commands/. ."));
+    run(&dir, Valid, "./ids.toml", "kill");
+
+    let verdict = run(&dir, Violation, "./ids.toml --setting block-start --fail-fast", "kill");
+    assert!(
+        verdict.anomalies.iter().any(|one| one.kind.starts_with("assertion-failed:")),
+        "{}",
+        verdict.reason
+    );
+}

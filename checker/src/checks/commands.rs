@@ -19,6 +19,8 @@ use crate::{Anomaly, Finding};
 
 /// The name of the check, and the claim of its runs.
 pub const NAME: &str = "commands";
+/// The kind of its anomalies.
+pub const FAILED: &str = "command-failed";
 /// The lines of output that an anomaly quotes.
 const QUOTED_LINES: usize = 20;
 /// The faults that are named one by one; others are counted.
@@ -65,6 +67,14 @@ pub fn check(history: &History, events: &[RunEvent]) -> Finding {
         .unless_lacking(lacking.map(str::to_owned))
 }
 
+/// The line of an output that most likely says what went wrong. Test runners frame their result, and PostgreSQL's tools
+/// indent advice below the error.
+pub fn last_message<'a>(output: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
+    let mut lines = output.rev().filter(|line| line.contains(char::is_alphanumeric));
+    let last = lines.clone().find(|line| !line.starts_with([' ', '\t'])).or_else(|| lines.next());
+    last.map(|line| line.trim_matches([' ', '\t', '=']))
+}
+
 /// Whether a command only prepares the system.
 fn prepares(function: &str) -> bool {
     function == "setup" || function.starts_with("first_")
@@ -90,9 +100,9 @@ fn anomaly(execution: &Operation, faults: &Faults, cut_off: Option<Nanos>, failu
         execution.f,
         time(end(execution))
     )];
-    sentences.push(match output.iter().rfind(|line| !line.trim().is_empty()) {
-        Some(last) => format!("Its last line was {}.", internal::text::quoted(last.trim().as_bytes())),
-        None => "It printed nothing.".to_owned(),
+    sentences.push(match last_message(output.iter().copied()) {
+        Some(last) => format!("Its last message was {}.", internal::text::quoted(last.as_bytes())),
+        None => "It printed no message.".to_owned(),
     });
     sentences.push(faults.around(execution));
     sentences.extend(cut_off.map(|first| {
@@ -108,7 +118,7 @@ fn anomaly(execution: &Operation, faults: &Faults, cut_off: Option<Nanos>, failu
     let quoted = &output[output.len().saturating_sub(QUOTED_LINES)..];
     Anomaly {
         details: quoted.iter().map(|line| (*line).to_owned()).collect(),
-        ..Anomaly::new("command-failed", None, &sentences.join(" "), vec![execution.index])
+        ..Anomaly::new(FAILED, None, &sentences.join(" "), vec![execution.index])
     }
 }
 
@@ -219,9 +229,9 @@ mod tests {
             explained(&[("run", Outcome::Info, 1), ("run", Outcome::Fail, 9)], &[1, 2, 3, 4, 5]),
         ];
         expect![[r#"
-            The command `final` ended with exit status 1 at 1.5 s. Its last line was `assert 99 == 100`. There was no fault before or during it.
-            The command `run` ended with exit status 1 at 1.5 s. Its last line was `assert 99 == 100`. During it: `kill` of n1 at 1.2 s. There was no earlier fault. It failed 2 times.
-            The command `run` ended with exit status 1 at 9.5 s. Its last line was `assert 99 == 100`. No fault was active during it. Before it: `kill` of n1 at 5.2 s; `kill` of n1 at 4.2 s; `kill` of n1 at 3.2 s; and 2 earlier faults (`kill`). Faults had cut off earlier executions, the first at 1.5 s; what they left behind can be the cause."#]].assert_eq(&all.join("\n"));
+            The command `final` ended with exit status 1 at 1.5 s. Its last message was `assert 99 == 100`. There was no fault before or during it.
+            The command `run` ended with exit status 1 at 1.5 s. Its last message was `assert 99 == 100`. During it: `kill` of n1 at 1.2 s. There was no earlier fault. It failed 2 times.
+            The command `run` ended with exit status 1 at 9.5 s. Its last message was `assert 99 == 100`. No fault was active during it. Before it: `kill` of n1 at 5.2 s; `kill` of n1 at 4.2 s; `kill` of n1 at 3.2 s; and 2 earlier faults (`kill`). Faults had cut off earlier executions, the first at 1.5 s; what they left behind can be the cause."#]].assert_eq(&all.join("\n"));
     }
 
     #[test]

@@ -68,9 +68,12 @@ impl<'a> Caveats<'a> {
     /// Adds the possible causes of lost data to an anomaly that operations prove, and the errors to a failed
     /// recovery.
     pub(super) fn add_hints(self, anomaly: &mut Anomaly) {
+        // The failure of a command does not say that data was lost.
+        let may_be_loss = !anomaly.operations.is_empty() && anomaly.kind != crate::commands::FAILED;
+
         for caveat in self.0 {
             let detail = match caveat {
-                Caveat::LossHint { detail } if !anomaly.operations.is_empty() => detail,
+                Caveat::LossHint { detail } if may_be_loss => detail,
                 Caveat::NotRecovered { detail } if anomaly.kind == "not-recovered" => detail,
                 _ => continue,
             };

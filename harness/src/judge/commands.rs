@@ -20,6 +20,10 @@ pub(super) fn remarks(commands: &Commands, operations: &Operations) -> Vec<Strin
         remarks.push(format!("{executions} {why} or did not finish, and judged nothing."));
     }
 
+    if !(0..operations.len()).any(|at| operations.is_final(at)) {
+        remarks.push("No command ran after the faults, so nothing has examined the final state.".to_owned());
+    }
+
     let succeeded: HashSet<_> = with_outcome(Outcome::Ok).map(|at| operations.function(at)).collect();
     let mut untested = commands.functions();
     untested

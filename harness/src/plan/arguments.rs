@@ -1,6 +1,8 @@
 //! The arguments of `shakedown run`, and the plan that they make: names are resolved, defaults filled in, and combinations that
 //! cannot run are rejected.
 
+mod workload;
+
 use std::error::Error;
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
@@ -14,7 +16,6 @@ use history::MissingFault;
 use nemesis::Nemesis;
 use targets::{Node, Target};
 use workloads::availability::Availability;
-use workloads::commands::Commands;
 use workloads::register::Register;
 use workloads::sessions::Sessions;
 use workloads::{Promised, Workload};
@@ -26,8 +27,8 @@ use super::missing::{self, Origin};
 use super::nodes::{NodeCounts, client_names};
 use super::sweep::{self, SweepArguments};
 use super::{
-    CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, commands, own_workload,
-    prefers_switch, separated,
+    CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, commands, prefers_switch,
+    separated,
 };
 use crate::availability::Limits;
 use crate::durations::{duration, typed_time};
@@ -120,28 +121,6 @@ impl Arguments {
         let target = self.target.with_choice(self.options.setting.as_deref(), self.binary.as_deref());
         let target = target.and_then(|target| target.reached_by(&self.options.access));
         target.and_then(|target| target.swept(self.sweep.crashes)).map_err(usage)
-    }
-
-    /// The workload, and its commands if it has any.
-    fn workload(&self, seed: u64) -> anyhow::Result<(Named<dyn Workload>, Option<Commands>)> {
-        let target = &*self.target;
-        let shell = self.options.commands.shell(None)?;
-        let workload = match (&shell, self.workload.as_deref()) {
-            (Some(shell), typed) => commands::shell_workload(shell, typed)?,
-            (None, Some(name)) => {
-                Named::of_target(target, name).map_err(|why| usage(format!("--workload: {why}")))?
-            }
-            (None, None) if self.sweep.crashes => sweep::noticing_losses(target, default_workload(target)?),
-            (None, None) => default_workload(target)?,
-        };
-
-        let commands = self.options.commands.planned(shell, (target, workload.name()), seed)?;
-        let why = "a crash state is judged by the operations that were acknowledged before it, and commands do not show \
-                   theirs; use `shakedown run --nemesis kill,power`";
-        ensure!(commands.is_none() || !self.sweep.crashes, usage(format!("`{workload}` is commands: {why}")));
-
-        applicable::features(target, &*workload)?;
-        Ok((workload, commands))
     }
 
     fn sweep_options(&self) -> anyhow::Result<Option<SweepOptions>> {
@@ -381,28 +360,6 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         sought_kind: None,
         labels: args.labels,
     })
-}
-
-/// The first workload that the target supports and that can be checked for its claim. A program of the user answers the requests
-/// of one workload only.
-fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> {
-    if target.properties().serves_one_workload {
-        let supported = applicable::supported(target);
-        return Err(usage(format!("--workload: say what your program does: {supported}")));
-    }
-    let all = own_workload::all_of(target);
-    let fits = |workload: &dyn Workload| {
-        target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
-    };
-    let supported = all.iter().find(|workload| fits(&***workload));
-    let mut name = supported.unwrap_or(&all[0]).name();
-
-    // Without real time, only unique values show which write a read has returned.
-    let repeats_values = name == Register.name() && target.configuration().own_workload(name).is_none();
-    if repeats_values && applicable::weaker_claim(target).is_some() {
-        name = Sessions.name();
-    }
-    Ok(Named::of_target(target, name).expect("invariant: it is one of all"))
 }
 
 /// What connects nodes that cannot be told the ports of proxies: a switch, where the machine allows it. `None`

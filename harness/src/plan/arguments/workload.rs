@@ -1,0 +1,58 @@
+//! The workload that the arguments of a run name, or the one that it gets by default.
+
+use anyhow::ensure;
+use targets::Target;
+use workloads::Workload;
+use workloads::commands::Commands;
+use workloads::register::Register;
+use workloads::sessions::Sessions;
+
+use super::Arguments;
+use crate::exit::usage;
+use crate::plan::{Named, applicable, commands, own_workload, sweep};
+
+impl Arguments {
+    /// The workload, and its commands if it has any.
+    pub(super) fn workload(&self, seed: u64) -> anyhow::Result<(Named<dyn Workload>, Option<Commands>)> {
+        let target = &*self.target;
+        let shell = self.options.commands.shell(None)?;
+        let workload = match (&shell, self.workload.as_deref()) {
+            (Some(shell), typed) => commands::shell_workload(shell, typed)?,
+            (None, Some(name)) => {
+                Named::of_target(target, name).map_err(|why| usage(format!("--workload: {why}")))?
+            }
+            (None, None) if self.sweep.crashes => sweep::noticing_losses(target, default_workload(target)?),
+            (None, None) => default_workload(target)?,
+        };
+
+        let commands = self.options.commands.planned(shell, (target, workload.name()), seed)?;
+        let why = "a crash state is judged by the operations that were acknowledged before it, and commands do not show \
+                   theirs; use `shakedown run --nemesis kill,power`";
+        ensure!(commands.is_none() || !self.sweep.crashes, usage(format!("`{workload}` is commands: {why}")));
+
+        applicable::features(target, &*workload)?;
+        Ok((workload, commands))
+    }
+}
+
+/// The first workload that the target supports and that can be checked for its claim. A program of the user answers the requests
+/// of one workload only.
+fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> {
+    if target.properties().serves_one_workload {
+        let supported = applicable::supported(target);
+        return Err(usage(format!("--workload: say what your program does: {supported}")));
+    }
+    let all = own_workload::all_of(target);
+    let fits = |workload: &dyn Workload| {
+        target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
+    };
+    let supported = all.iter().find(|workload| fits(&***workload));
+    let mut name = supported.unwrap_or(&all[0]).name();
+
+    // Without real time, only unique values show which write a read has returned.
+    let repeats_values = name == Register.name() && target.configuration().own_workload(name).is_none();
+    if repeats_values && applicable::weaker_claim(target).is_some() {
+        name = Sessions.name();
+    }
+    Ok(Named::of_target(target, name).expect("invariant: it is one of all"))
+}
