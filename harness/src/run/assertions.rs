@@ -1,7 +1,7 @@
 //! Collects the assertions of nodes and commands, in the conventions of the SDKs of Antithesis.
 //!
 //! Each start of a node and each execution of a command gets a folder of its own, a [`Source`]. One thread reads what is
-//! written there, as soon as inotify reports it. [`line`] parses it, and the [`Log`] stores what is new, without secrets.
+//! written there, as soon as inotify reports it. [`mod@line`] parses it, and the [`Log`] stores what is new, without secrets.
 //! The folders are removed when their processes have ended. Nothing is judged here.
 
 mod line;
