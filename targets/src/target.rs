@@ -210,6 +210,11 @@ pub trait Target: Send + Sync {
         None
     }
 
+    /// The programs that run once during the start, and exit. They get no faults, and are not among [`Self::nodes`].
+    fn jobs(&self) -> Vec<Node> {
+        Vec::new()
+    }
+
     /// What can be asked or ordered of one role. [`Self::control`] is that of the role that serves clients.
     fn control_of(&self, role: &str) -> &dyn Control {
         self.part(role).map_or_else(|| self.control(), Target::control)

@@ -11,18 +11,19 @@ use anyhow::ensure;
 const LONG_FILE_LINES: usize = 600;
 
 /// Which crates of the workspace a crate may depend on. The arrows of ARCHITECTURE.md.
-const LAYERS: [(&str, &[&str]); 11] = [
+const LAYERS: [(&str, &[&str]); 12] = [
     ("internal", &[]),
     ("history", &["internal"]),
+    ("images", &["internal"]),
     ("checker", &["internal", "history"]),
     ("workloads", &["internal", "history", "checker"]),
-    ("targets", &["internal", "history", "checker", "workloads"]),
+    ("targets", &["internal", "history", "images", "checker", "workloads"]),
     ("nemesis", &["internal", "history"]),
     ("reports", &["internal", "history", "checker"]),
     ("node", &[]),
     ("liar", &[]),
-    ("harness", &["internal", "history", "checker", "workloads", "targets", "nemesis", "reports", "liar"]),
-    ("xtask", &["internal", "history", "checker"]),
+    ("harness", &["internal", "history", "images", "checker", "workloads", "targets", "nemesis", "reports", "liar"]),
+    ("xtask", &["internal", "history", "images", "checker"]),
 ];
 
 /// Crates that may not know a runtime or a network.

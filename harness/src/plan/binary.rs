@@ -48,7 +48,7 @@ impl Binaries {
         };
 
         let mut of_nodes = BTreeMap::new();
-        for node in &plan.nodes {
+        for node in plan.nodes.iter().chain(&plan.target.jobs()) {
             let Some(own) = node.server.as_ref().map(|server| server.executable()) else { continue };
             let path = if own.is_same_program(&executable) { target.clone() } else { locate(&own)? };
             of_nodes.insert(node.id.clone(), path);

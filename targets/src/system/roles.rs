@@ -86,6 +86,8 @@ pub(super) struct RoleContext {
     pub(super) preparation: Words,
     pub(super) built_in: Option<BuiltIn>,
     pub(super) shipped: Option<part::ShippedPart>,
+    /// The service of each of its nodes, if they are from a Compose file.
+    pub(super) services: Vec<images::Service>,
 }
 
 impl RoleContext {
@@ -169,6 +171,7 @@ fn describe(
         preparation: draft.preparation.clone().map(table::read).transpose()?.unwrap_or_default(),
         built_in: draft.built_in,
         shipped: draft.shipped.clone(),
+        services: Vec::new(),
     };
 
     let known: Vec<&str> = all.iter().map(|role| role.name.as_str()).collect();

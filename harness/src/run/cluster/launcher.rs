@@ -56,7 +56,7 @@ impl Launcher {
     ) -> anyhow::Result<Self> {
         let mut opened = BTreeMap::new();
         let mut nodes = BTreeMap::new();
-        for node in &plan.nodes {
+        for node in plan.nodes.iter().chain(&plan.target.jobs()) {
             let Some(server) = node.server.clone() else { continue };
             let Program { executable: path, words } =
                 Program::of(server.process().start, &binaries.of_nodes[&node.id]);
@@ -106,7 +106,27 @@ impl Launcher {
         }))
     }
 
-    /// Writes the files of a node, and makes it known to the nemesis. It does not start yet.
+    /// Writes the files of a node or a job, and returns what starts it.
+    pub(super) fn prepare(&self, launch: &Launch) -> anyhow::Result<SpawnCommand> {
+        let started = &self.nodes[&launch.node];
+        let directory = self.paths.node(&launch.node);
+        for (name, text) in &self.command(launch).files {
+            files::write(&directory.join(name), text)?;
+        }
+
+        let options = started.server.process();
+        Ok(SpawnCommand {
+            environment: self.environment(launch),
+            stdout: directory.join("stdout.log"),
+            stderr: directory.join("stderr.log"),
+            directory: if options.starts_in_data { launch.data.clone() } else { directory },
+            account: options.refuses_root.then_some(Account::Disguised),
+            is_piped: started.is_piped,
+            ..SpawnCommand::new(started.executable, self.arguments(launch))
+        })
+    }
+
+    /// Makes a node known to the nemesis. It does not start yet.
     pub(super) fn register(&self, plan: &Plan, launch: &Launch) -> anyhow::Result<()> {
         let node = &launch.node;
         let Some(started) = self.nodes.get(node) else {
@@ -115,20 +135,8 @@ impl Launcher {
         };
 
         let directory = self.paths.node(node);
-        for (name, text) in &self.command(launch).files {
-            files::write(&directory.join(name), text)?;
-        }
-
         let options = started.server.process();
-        let command = SpawnCommand {
-            environment: self.environment(launch),
-            stdout: directory.join("stdout.log"),
-            stderr: directory.join("stderr.log"),
-            directory: if options.starts_in_data { launch.data.clone() } else { directory.clone() },
-            account: options.refuses_root.then_some(Account::Disguised),
-            is_piped: started.is_piped,
-            ..SpawnCommand::new(started.executable, self.arguments(launch))
-        };
+        let command = self.prepare(launch)?;
         self.next.lock().insert(node.clone(), launch.clone());
         self.processes.add(node.clone(), command);
         self.processes.set_stop(node, signal(options.stop_signal));
