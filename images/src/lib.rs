@@ -5,6 +5,7 @@
 //! This crate starts no node, and has no registry client.
 
 mod cache;
+pub mod compose;
 mod image;
 mod service;
 mod source;

@@ -9,8 +9,13 @@ pub struct Service {
     pub name: String,
     /// As it is written; see [`Source::of`](crate::Source::of).
     pub image: String,
+    /// Whether `docker compose build` makes the image. Nothing here does.
+    pub is_built: bool,
     /// If it is set, the command of the image does not apply either.
+    #[debug(skip)]
     pub entrypoint: Option<Vec<String>>,
+    /// Compose may have put secrets into both.
+    #[debug(skip)]
     pub command: Option<Vec<String>>,
     /// The values can be secrets.
     #[debug(skip)]
@@ -22,9 +27,13 @@ pub struct Service {
     pub hostname: Option<String>,
     /// All names by which other services reach it.
     pub host_names: Vec<String>,
+    /// The TCP ports inside the container that it publishes, and then those that it exposes.
+    pub ports: Vec<u16>,
     pub health_check: Option<HealthCheck>,
     /// As it is written, such as `SIGINT`.
     pub stop_signal: Option<String>,
+    /// Whether it is started again when it fails.
+    pub restarts: bool,
     /// The names of the services that it waits for at its first start.
     pub depends_on: Vec<(String, Condition)>,
 }
