@@ -31,7 +31,9 @@ pub use self::control::{
 };
 pub use self::crash_policy::{CrashPolicy, FilePattern};
 pub use self::executable::{Diagnosis, Executable, NotFound};
-pub use self::nodes::{FixedCount, NODE_LIMIT, Node, Peering, Ports, Provider, Readiness, Transport};
+pub use self::nodes::{
+    FirstStart, FixedCount, Milestone, NODE_LIMIT, Node, Peering, Ports, Provider, Readiness, Transport,
+};
 pub use self::server::{
     Launch, NodeCommand, ProcessOptions, Restart, Server, StackSignal, Start, StopSignal,
 };

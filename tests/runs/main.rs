@@ -13,6 +13,7 @@ mod commands;
 mod events;
 mod examples;
 mod hints;
+mod jobs;
 mod known;
 mod liar;
 mod logs;

@@ -22,7 +22,10 @@ const LAYERS: [(&str, &[&str]); 12] = [
     ("reports", &["internal", "history", "checker"]),
     ("node", &[]),
     ("liar", &[]),
-    ("harness", &["internal", "history", "images", "checker", "workloads", "targets", "nemesis", "reports", "liar"]),
+    (
+        "harness",
+        &["internal", "history", "images", "checker", "workloads", "targets", "nemesis", "reports", "liar"],
+    ),
     ("xtask", &["internal", "history", "images", "checker"]),
 ];
 

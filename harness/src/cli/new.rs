@@ -1,6 +1,7 @@
 //! `shakedown new`: writes the description of a system and a client program, both to be completed by the user,
 //! and a CI [`job`].
 
+mod compose;
 mod job;
 
 use std::path::{Path, PathBuf};
@@ -23,7 +24,8 @@ pub(super) struct Args {
     /// The name of your system: lower-case letters, digits and hyphens. The files are written to a folder of that name
     #[arg(required_unless_present_any = ["from", "target"])]
     name: Option<String>,
-    /// Copy the files of a system that comes with shakedown, such as `mongodb`, to change them
+    /// Copy the files of a system that comes with shakedown, such as `mongodb`, to change them. For a Compose file, such as
+    /// `compose.yaml`, write a description that refers to it
     #[arg(long, value_name = "SYSTEM")]
     from: Option<String>,
     /// Write a description without a client, whose workload is this line for `sh -c`, such as 'pytest -q'
@@ -34,12 +36,21 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let (mut draft, target) = match args.name.as_ref().or(args.from.as_ref()) {
-        Some(name) => (system(name, args)?, format!("{name}/{name}.toml")),
-        None => (Draft::default(), args.job.target.clone().expect("invariant: clap requires one of them")),
+    let compose_file = args.from.as_deref().map(Path::new).filter(|path| images::compose::is_file_name(path));
+    let (mut draft, target) = match (compose_file, args.name.as_ref().or(args.from.as_ref())) {
+        (Some(file), _) => compose::draft(file, args.name.as_deref())?,
+        (None, Some(name)) => (system(name, args)?, format!("{name}/{name}.toml")),
+        (None, None) => {
+            (Draft::default(), args.job.target.clone().expect("invariant: clap requires one of them"))
+        }
     };
     args.job.add_to(&mut draft, &target)?;
     draft.write()?;
+
+    if compose_file.is_some() {
+        compose::check(&target)?;
+    }
+    draft.print_steps();
     Ok(exit::VALID)
 }
 
@@ -69,10 +80,13 @@ impl Draft {
         }
 
         let paths = self.files.iter().map(|(path, _)| path.display().to_string());
-        let steps = (1..).zip(&self.steps).map(|(number, step)| format!("{number}. {step}"));
         print::line("Created", &Vec::from_iter(paths).join(", "));
-        print::line("Next", &Vec::from_iter(steps).join("\n"));
         Ok(())
+    }
+
+    fn print_steps(&self) {
+        let steps = (1..).zip(&self.steps).map(|(number, step)| format!("{number}. {step}"));
+        print::line("Next", &Vec::from_iter(steps).join("\n"));
     }
 }
 

@@ -78,8 +78,14 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     if let Some(warning) = plan.never_run_warning() {
         line("Warning", &warning);
     }
+    for note in plan.target.configuration().notes() {
+        line("note:", note);
+    }
     for role in plan.roles().all().iter().filter(|role| !role.name.is_empty()) {
         line("Role", &role_summary(role, &binaries));
+    }
+    for job in plan.target.jobs() {
+        line("Job", &job_summary(&job, &binaries));
     }
     if plan.sweep.is_some() {
         let roles = plan.roles();
@@ -124,6 +130,13 @@ fn role_summary(role: &history::Role, binaries: &Binaries) -> String {
         facts.extend((!others.is_empty()).then(|| format!("{relation} {}", others.join(", "))));
     }
     format!("{}: {}", role.name, facts.join("; "))
+}
+
+fn job_summary(job: &targets::Node, binaries: &Binaries) -> String {
+    let awaited: Vec<String> = job.first_start.awaits.iter().map(ToString::to_string).collect();
+    let when =
+        if awaited.is_empty() { "at the start".to_owned() } else { format!("when {}", awaited.join(", ")) };
+    format!("{}: {} runs once, {when}", job.id, binaries.of_nodes[&job.id].display())
 }
 
 /// `8 kill, 19 pause@acked, 1 hold@acked`: the faults that were named, and those that the schedule adds.

@@ -164,10 +164,13 @@ fn recorded_target(record: &Record, paths: &RunPaths) -> Result<Named<dyn Target
     let Some(files) = record.files() else { return record.info.target.parse() };
 
     // An existing cluster is where the present file says, and a sweep is repeated to test a repair. Commands
-    // use files of their folder that no run keeps.
-    let is_present_meant =
-        record.key_prefix.is_some() || record.crashes.is_some() || record.commands.is_some();
-    let description = if is_present_meant { files.at_present(&paths.dir) } else { files.again(&paths.dir) };
+    // and Compose files use files of their folder that no run keeps.
+    let kept = files.again(&paths.dir);
+    let is_present_meant = record.key_prefix.is_some()
+        || record.crashes.is_some()
+        || record.commands.is_some()
+        || targets::system::has_compose_file(&kept);
+    let description = if is_present_meant { files.at_present(&paths.dir) } else { kept };
     description.to_string_lossy().parse()
 }
 

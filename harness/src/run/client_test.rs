@@ -77,6 +77,9 @@ async fn with_cluster(
     if let Some(warning) = plan.never_run_warning() {
         eprintln!("{:>12} {warning}", "Warning");
     }
+    for note in target.configuration().notes() {
+        crate::print::notice("note:", note);
+    }
     if let Some(addresses) = addresses::joined(plan) {
         let load = if plan.commands.is_some() { "each command once" } else { "a few hundred operations" };
         eprintln!("{:>12} {addresses} with {load}", "Loading");

@@ -7,6 +7,7 @@ mod admission;
 mod controls;
 mod formation;
 mod interface;
+mod jobs;
 mod joins;
 pub(super) mod launcher;
 mod leader;
@@ -20,12 +21,13 @@ mod ready;
 mod ready_logs;
 mod replicas;
 pub(super) mod restarts;
+mod retries;
 mod startup;
 mod terms;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -70,6 +72,9 @@ pub(crate) struct RunCluster {
     pub(crate) serving: Vec<NodeId>,
     pub(crate) roles: Roles,
     planned: BTreeMap<NodeId, Node>,
+    jobs: Vec<Node>,
+    /// Whether nodes that fail are [started again](retries).
+    is_retrying: AtomicBool,
     /// The addresses for the harness, which bypass the links.
     direct: BTreeMap<NodeId, SocketAddr>,
     hosts: Hosts,
@@ -152,6 +157,8 @@ impl RunCluster {
             serving: plan.roles().serving_nodes(),
             roles: plan.roles(),
             planned: plan.nodes.iter().map(|node| (node.id.clone(), node.clone())).collect(),
+            jobs: plan.target.jobs(),
+            is_retrying: AtomicBool::new(false),
             direct: network.direct,
             scenario_client: Mutex::default(),
             leaders: Mutex::default(),
@@ -257,7 +264,8 @@ impl RunCluster {
         ensure!(!self.processes.guardian_died(), "the guardian ended before the test began");
 
         // A node that waits for another role does not run either, but has not ended.
-        let mut down = self.nodes.iter().filter(|node| !self.processes.is_running(node));
+        let mut down =
+            self.nodes.iter().filter(|node| !self.processes.is_running(node) && !self.awaits_retry(node));
         let Some((node, (_, status))) = down.find_map(|node| Some((node, self.processes.last_end(node)?)))
         else {
             return Ok(());
@@ -288,11 +296,13 @@ async fn links(
     paths: &RunPaths,
     sink: &EventSink,
 ) -> anyhow::Result<Links> {
+    // Jobs run where commands do.
+    let has_commands = plan.commands.is_some() || !plan.target.jobs().is_empty();
     let links = match plan.net() {
         Net::Router => Links::routed(processes, &plan.node_ids(), messaging(plan, paths), sink.clone())
             .context("cannot set up the router")?,
         Net::Links => Links::new(processes.registry().clone()).context("cannot set up links")?,
-        Net::Switch => Links::switched_for(processes, &plan.node_ids(), plan.seed, plan.commands.is_some())
+        Net::Switch => Links::switched_for(processes, &plan.node_ids(), plan.seed, has_commands)
             .await
             .context("cannot set up the switch (--net switch; see `shakedown doctor`)")?,
     };

@@ -92,6 +92,9 @@ fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
     if let Some(warning) = plan.never_run_warning() {
         progress.line("Warning", &warning);
     }
+    for note in plan.target.configuration().notes() {
+        progress.line("note:", note);
+    }
 
     let binaries = Binaries::find(plan)?;
     plan::missing::check(plan)?;

@@ -47,7 +47,7 @@ use wire::{Answer, Request};
 
 pub use server::serve;
 pub use supervisor::supervise;
-pub(crate) use wire::commands_host;
+pub use wire::commands_host;
 pub use wire::{Account, ExitClass, ExitStatus, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
 
 /// The capacity for requests that wait for the control socket.

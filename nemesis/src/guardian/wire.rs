@@ -76,7 +76,7 @@ pub struct SpawnCommand {
 }
 
 /// Where commands run that are inside no node. A switch has a port for it, whose links are those of the clients.
-pub(crate) fn commands_host() -> NodeId {
+pub fn commands_host() -> NodeId {
     NodeId("commands".to_owned())
 }
 

@@ -36,14 +36,14 @@ pub(super) type Refusal = Vec<(PathBuf, Range<u64>)>;
 
 impl Processes {
     /// Tolerates exits and log messages of a node from now on.
-    pub(crate) fn tolerate_failures(&self, node: &NodeId) {
+    pub fn tolerate_failures(&self, node: &NodeId) {
         if let Some(logs) = self.logs_of(node) {
             logs.set_tolerated(true);
         }
         self.modify(node, |state| state.tolerated = state.tolerated.or(Some(state.logs().map(length))));
     }
 
-    pub(crate) fn stop_tolerating_failures(&self, node: &NodeId) {
+    pub fn stop_tolerating_failures(&self, node: &NodeId) {
         if let Some(logs) = self.logs_of(node) {
             logs.set_tolerated(false);
         }

@@ -61,6 +61,10 @@ impl Configuration for System {
         kept
     }
 
+    fn notes(&self) -> &[String] {
+        &self.description.role.notes
+    }
+
     fn command_words(&self) -> Vec<String> {
         self.words(self.description.command.get_ref(), &self.common())
     }

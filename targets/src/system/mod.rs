@@ -35,6 +35,7 @@ mod workload;
 pub use self::check::check_name;
 pub use self::installed::{Missing, packages};
 pub use self::installers::{InstallStep, install_steps};
+pub use self::roles::{has_compose_file, role_name_like};
 pub use self::setting::{over, without};
 
 use std::path::{Path, PathBuf};
@@ -127,10 +128,10 @@ impl System {
 
     fn checked(source: &DescriptionFile<'_>) -> Result<Self, TextError> {
         let table = access::applicable(file::parse(source.text)?, &source.choice.access)?;
-        if table.contains_key("role") {
+        if table.contains_key("role") || table.contains_key("compose") {
             return Self::with_roles(source, &table);
         }
-        Self::described(source, file::describe(table, &["role"])?)
+        Self::described(source, file::describe(table, &["role", "compose"])?)
     }
 
     /// The system of a file without roles, or of one role.

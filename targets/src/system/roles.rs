@@ -7,7 +7,9 @@
 //! Start reading at [`System::with_roles`], then `draft`.
 
 mod built_in;
+mod compose;
 mod draft;
+mod main_role;
 mod names;
 mod order;
 mod part;
@@ -16,6 +18,7 @@ mod sizes;
 mod table;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use toml::Spanned;
@@ -23,6 +26,7 @@ use toml::de::DeTable;
 
 pub(super) use self::built_in::{BuiltIn, PartControl};
 use self::draft::Draft;
+pub use self::names::derived as role_name_like;
 pub(super) use self::part::template;
 pub(super) use self::references::{declared_placeholders, is_declared};
 use super::file::{self, Description, Peers, TextError, Words};
@@ -34,6 +38,7 @@ const SYSTEM_KEYS: &[&str] = &[
     "name",
     "description",
     "role",
+    "compose",
     "clients",
     "client",
     "client_access",
@@ -62,7 +67,14 @@ pub(super) struct Outline {
     name: String,
     /// The number of its nodes, unless the command line has another.
     nodes: usize,
+    /// The service of each node, if they are from a Compose file.
+    service_names: Vec<String>,
+    /// Whether it runs once during the start, and has no nodes afterwards.
+    is_job: bool,
     port: Option<u16>,
+    /// The roles in its key `after`, which its first start waits for.
+    awaited_roles: Vec<String>,
+    /// The roles that later starts wait for.
     after: Vec<String>,
     needs: Vec<String>,
     min_up: Option<usize>,
@@ -88,6 +100,8 @@ pub(super) struct RoleContext {
     pub(super) shipped: Option<part::ShippedPart>,
     /// The service of each of its nodes, if they are from a Compose file.
     pub(super) services: Vec<images::Service>,
+    /// What the user should know about that file. Only the main role has them.
+    pub(super) notes: Vec<String>,
 }
 
 impl RoleContext {
@@ -95,9 +109,9 @@ impl RoleContext {
         !self.name.is_empty()
     }
 
-    /// The names of all roles, in the order in which they start; empty without roles.
+    /// The names of all roles, in the order in which they start; empty without roles. Jobs are left out.
     pub(super) fn names(&self) -> Vec<&str> {
-        self.all.iter().map(|role| role.name.as_str()).collect()
+        self.all.iter().filter(|role| !role.is_job).map(|role| role.name.as_str()).collect()
     }
 
     /// Whether its nodes know each other's addresses, and so may connect to any port.
@@ -109,10 +123,11 @@ impl RoleContext {
 }
 
 impl System {
-    /// The system of a file that has the key `role`.
+    /// The system of a file that has the key `role` or `compose`.
     pub(super) fn with_roles(source: &DescriptionFile<'_>, top: &DeTable<'_>) -> Result<Self, TextError> {
-        let drafts = order::by_start(Draft::all(source, top)?)?;
-        let main = order::main_role(top, &drafts)?;
+        let compose::Composition { roles, notes } = compose::roles(source, top)?;
+        let drafts = order::by_start(Draft::all(source, top, roles)?)?;
+        let main = main_role::position(top, &drafts)?;
         let all = sizes::outlines(top, &drafts, main)?;
 
         let mut systems = Vec::new();
@@ -131,6 +146,7 @@ impl System {
             system.secrets.0.extend(other.secrets.0.clone());
         }
         system.other_roles = systems;
+        system.description.role.notes = notes;
         Ok(system)
     }
 
@@ -154,6 +170,12 @@ impl System {
     }
 }
 
+/// Whether a description refers to a Compose file, which is not among its kept files.
+pub fn has_compose_file(description: &Path) -> bool {
+    let text = super::limited(description).unwrap_or_default();
+    file::parse(&text).is_ok_and(|top| top.contains_key("compose"))
+}
+
 fn describe(
     draft: &Draft<'_>,
     top: &DeTable<'_>,
@@ -171,13 +193,17 @@ fn describe(
         preparation: draft.preparation.clone().map(table::read).transpose()?.unwrap_or_default(),
         built_in: draft.built_in,
         shipped: draft.shipped.clone(),
-        services: Vec::new(),
+        services: draft.services.clone(),
+        notes: Vec::new(),
     };
 
+    let port = all.iter().find(|outline| outline.name == role.name).and_then(|outline| outline.port);
     let known: Vec<&str> = all.iter().map(|role| role.name.as_str()).collect();
     role.lists.keys().try_for_each(|name| names::position(name, &known).map(drop))?;
-    Ok(Description { role, ..file::describe(table, draft::ROLE_KEYS)? })
+    Ok(Description { role, port, ..file::describe(table, draft::ROLE_KEYS)? })
 }
 
+#[cfg(test)]
+mod compose_tests;
 #[cfg(test)]
 mod tests;

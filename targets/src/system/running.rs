@@ -75,10 +75,13 @@ impl Description {
     /// Checks that it says either how nodes start or where they run, and that nothing contradicts that.
     pub(super) fn check_nodes(&self) -> Result<(), String> {
         if let Nodes::Started(_) = self.nodes {
+            let is_service = !self.role.services.is_empty();
+
             // A library needs only a node to run in.
-            let holds_commands = self.lacks_client() && self.workload.values().any(OwnWorkload::runs_inside);
+            let holds_commands =
+                self.lacks_client() && (is_service || self.workload.values().any(OwnWorkload::runs_inside));
             let missing = [
-                ("command", self.lacks_command()),
+                ("command", self.lacks_command() && !is_service),
                 ("port", self.port.is_none() && !self.role.is_background && !holds_commands),
             ];
             if let Some((key, _)) = missing.iter().find(|(_, is_missing)| *is_missing) {

@@ -90,6 +90,10 @@ impl Target for System {
         self.description.role.is_named().then(|| self.role_nodes(counts))
     }
 
+    fn jobs(&self) -> Vec<Node> {
+        self.role_jobs()
+    }
+
     fn roles(&self, nodes: &[Node]) -> Roles {
         self.roles_of(nodes)
     }
@@ -183,10 +187,7 @@ impl Target for System {
     fn hint(&self, situation: Situation<'_>) -> Option<String> {
         let hint = match situation {
             Situation::SlowStart => "start_timeout",
-            Situation::EarlyExit => {
-                "Keep the server in the foreground: switch off its daemon mode, and in a script start it \
-                 with `exec`, without `&`"
-            }
+            Situation::EarlyExit => &self.advice_on_early_exit(),
             Situation::NoWrite { arguments } => &format!(
                 "`shakedown try {arguments}` tests the client; `start_timeout` gives a slow start more time"
             ),
@@ -218,5 +219,21 @@ impl Target for System {
         let source =
             setting.and_then(|setting| setting.promise_source.as_ref()).or(own.promise_source.as_ref());
         Some(Promise { text: text.clone(), source: source.map(|source| source.0.clone()) })
+    }
+}
+
+impl System {
+    fn advice_on_early_exit(&self) -> String {
+        const FOREGROUND: &str = "Keep the server in the foreground: switch off its daemon mode, and in a script \
+                                  start it with `exec`, without `&`";
+
+        let role = &self.description.role;
+        let once =
+            format!("If it is meant to run once and exit, write `once = true` in [role.{}]", role.name);
+        match role.services.is_empty() {
+            false => once,
+            true if role.is_background => format!("{FOREGROUND}. {once}"),
+            true => FOREGROUND.to_owned(),
+        }
     }
 }

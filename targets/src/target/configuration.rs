@@ -23,6 +23,11 @@ pub trait Configuration: Send + Sync {
         Vec::new()
     }
 
+    /// How a run differs from what the user's files say, a line each.
+    fn notes(&self) -> &[String] {
+        &[]
+    }
+
     /// The arguments of a node, as far as they may name files of the tested build. Placeholders whose values
     /// differ between nodes keep their names.
     fn command_words(&self) -> Vec<String> {

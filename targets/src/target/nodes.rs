@@ -26,6 +26,31 @@ pub struct Node {
     pub server: Option<Arc<dyn Server>>,
     pub transport: Transport,
     pub readiness: Readiness,
+    pub first_start: FirstStart,
+}
+
+/// When and how a node or a job starts for the first time.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FirstStart {
+    pub awaits: Vec<Milestone>,
+    /// Whether it is started again if it fails before the load.
+    pub is_retried: bool,
+}
+
+/// Something that happens during the first start of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+pub enum Milestone {
+    /// The process of a node or a job was started.
+    #[display("{_0} has started")]
+    Started(NodeId),
+    #[display("{_0} is ready")]
+    Ready(NodeId),
+    /// A job has exited with status 0.
+    #[display("{_0} has completed")]
+    Completed(NodeId),
+    /// All nodes of a role are ready and its `init` has ended, or all its jobs are completed.
+    #[display("{_0} is ready")]
+    RoleReady(String),
 }
 
 /// Servers cannot be compared, and follow from the target and the name.
@@ -167,6 +192,7 @@ impl Provider {
                 server: Some(server.clone()),
                 transport: transport.clone(),
                 readiness: readiness.clone(),
+                first_start: FirstStart::default(),
             },
             Source::Existing { addresses, .. } => Node {
                 id: NodeId::numbered(position + 1),
@@ -174,6 +200,7 @@ impl Provider {
                 server: None,
                 transport: Transport::Address(addresses[position].clone()),
                 readiness: Readiness::Response,
+                first_start: FirstStart::default(),
             },
             // Maelstrom counts from 0, and its programs rely on that.
             Source::Messages(server) => Node {
@@ -182,6 +209,7 @@ impl Provider {
                 server: Some(server.clone()),
                 transport: Transport::Stdio,
                 readiness: Readiness::Response,
+                first_start: FirstStart::default(),
             },
         }
     }

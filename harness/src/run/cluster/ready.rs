@@ -2,7 +2,7 @@
 //! ready, and a first write is acknowledged.
 
 use std::net::SocketAddr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
 use history::NodeId;
@@ -16,6 +16,15 @@ use super::network::NO_PORT;
 use super::{RunCluster, WRITE_PAUSE};
 use crate::plan::typed_with_setting;
 use crate::run::logs;
+
+/// How a command that runs once has failed, if it has. Without a status it has reached the `start_timeout`.
+pub(super) fn failure_of_command(status: Option<ExitStatus>, start_timeout: Duration) -> Option<String> {
+    match status {
+        Some(ExitStatus::Code(0)) => None,
+        Some(status) => Some(format!("ended with {status}")),
+        None => Some(format!("took longer than `start_timeout` allows ({} s)", start_timeout.as_secs())),
+    }
+}
 
 impl RunCluster {
     /// Starts the nodes, and waits until a write was committed.
@@ -102,11 +111,9 @@ impl RunCluster {
         let _lock = self.init_lock.lock().await;
         // With a switch this is the host of the clients, which reaches every port of the nodes.
         let host = NodeId(nemesis::Endpoint::Clients.to_string());
-        let seconds = self.part_of(node).start_timeout().as_secs();
-        let ended = match self.processes.execute(&host, command, limit).await? {
-            Some(ExitStatus::Code(0)) => return Ok(()),
-            Some(status) => format!("ended with {status}"),
-            None => format!("took longer than `start_timeout` allows ({seconds} s)"),
+        let status = self.processes.execute(&host, command, limit).await?;
+        let Some(ended) = failure_of_command(status, self.part_of(node).start_timeout()) else {
+            return Ok(());
         };
         bail!("{key}: {name} {ended}. {log_name}:\n{}", logs::both_ends(&log))
     }
@@ -173,7 +180,7 @@ impl RunCluster {
     /// A sentence with a following space, if a common mistake explains why a node exited at its start.
     pub(super) fn advice_after_exit(&self, node: &NodeId) -> String {
         if matches!(self.processes.last_end(node), Some((_, ExitStatus::Code(0))))
-            && let Some(hint) = self.target.hint(Situation::EarlyExit)
+            && let Some(hint) = self.part_of(node).hint(Situation::EarlyExit)
         {
             return format!("{hint}. ");
         }

@@ -26,9 +26,12 @@ pub(crate) struct NodeStart {
 }
 
 impl RunCluster {
-    /// Kills all nodes, and a set-up command that was given up.
+    /// Kills all nodes, and the set-up commands and jobs that were given up.
     pub(crate) async fn end_all(&self) -> anyhow::Result<()> {
         self.processes.end_command(&NodeId(nemesis::Endpoint::Clients.to_string())).await;
+        for job in &self.jobs {
+            self.processes.end_command(&job.id).await;
+        }
         for node in self.nodes.iter().rev() {
             self.processes.end(node).await?;
             self.processes.forget_exit(node);
@@ -68,14 +71,15 @@ impl RunCluster {
 
     /// Whether the first start differs from later ones.
     pub(crate) fn has_set_up(&self) -> bool {
-        self.launches.iter().any(|(node, first)| {
-            let Some(server) = self.server(node) else { return false };
-            let later = Launch { is_empty: false, ..first.clone() };
+        !self.jobs.is_empty()
+            || self.launches.iter().any(|(node, first)| {
+                let Some(server) = self.server(node) else { return false };
+                let later = Launch { is_empty: false, ..first.clone() };
 
-            server.initialization(first).or_else(|| server.preparation(first)).is_some()
-                || self.control_of(node).joins().is_some()
-                || server.command(first) != server.command(&later)
-        })
+                server.initialization(first).or_else(|| server.preparation(first)).is_some()
+                    || self.control_of(node).joins().is_some()
+                    || server.command(first) != server.command(&later)
+            })
     }
 
     /// Repeats the first start, with its arguments and commands, on the data that the nodes have.

@@ -1,60 +1,169 @@
-//! The first start of the nodes. A role starts when those of its `after` are ready, and independent roles
-//! start at the same time: they may wait for each other in ways that the description does not tell.
+//! The first start of the nodes and jobs. Each starts when the [`Milestone`]s that it awaits are reached, which
+//! is the one rule for `after` and for `depends_on`. All others start at the same time: they may wait for each
+//! other in ways that the description does not tell.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
-use futures_util::future::try_join_all;
+use anyhow::{Context, ensure};
+use futures_util::future::{Either, select, try_join, try_join_all};
 use history::{NodeId, Role};
-use targets::Readiness;
-use tokio::sync::watch;
+use targets::{Milestone, Node, Readiness};
+use tokio::sync::{Mutex, watch};
 
 use super::RunCluster;
+use super::retries::Retries;
 
 /// How long a node has to run at its first start if nothing shows that it is ready. Otherwise a mistake in
 /// its command would count as a crash during the load.
 const SILENT_START: Duration = Duration::from_secs(1);
 
+/// The milestones that have been reached.
+#[derive(Default)]
+struct Progress(watch::Sender<BTreeSet<Milestone>>);
+
+impl Progress {
+    fn reach(&self, milestone: Milestone) {
+        self.0.send_modify(|reached| _ = reached.insert(milestone));
+    }
+
+    async fn wait_for(&self, milestone: &Milestone) {
+        let mut changes = self.0.subscribe();
+        changes.wait_for(|reached| reached.contains(milestone)).await.expect("invariant: this is the sender");
+    }
+}
+
 impl RunCluster {
     /// Starts all roles, and waits until they are ready. Returns the time by which the cluster has to serve.
     pub(crate) async fn initialize(&self) -> anyhow::Result<Instant> {
-        self.admitted(Box::pin(self.start_roles())).await
+        self.admitted(Box::pin(self.start_with_retries())).await
+    }
+
+    async fn start_with_retries(&self) -> anyhow::Result<Instant> {
+        let retries = Retries::begin(self);
+        match select(pin!(self.start_roles()), pin!(retries.supervise())).await {
+            Either::Left((deadline, _)) => deadline,
+            Either::Right((Err(error), _)) => Err(error),
+        }
     }
 
     async fn start_roles(&self) -> anyhow::Result<Instant> {
-        let ready = watch::Sender::new(BTreeSet::new());
+        let progress = Progress::default();
 
-        let starts = self.roles.all().iter().map(|role| self.start_in_turn(role, &ready));
-        let deadlines = try_join_all(starts).await?;
-        Ok(deadlines.into_iter().max().expect("invariant: there is a role"))
-    }
+        let roles = self.roles.all().iter().map(|role| self.start_role(role, &progress));
+        let jobs = self.jobs.chunk_by(|one, next| one.role == next.role);
+        let jobs = jobs.map(|jobs| self.run_jobs(jobs, &progress));
+        let (deadlines, _) = try_join(try_join_all(roles), try_join_all(jobs)).await?;
 
-    /// `ready` has the names of the roles that are ready. Returns the end of the role's `start_timeout`.
-    async fn start_in_turn(
-        &self,
-        role: &Role,
-        ready: &watch::Sender<BTreeSet<String>>,
-    ) -> anyhow::Result<Instant> {
-        ready.subscribe().wait_for(|ready| role.after.iter().all(|name| ready.contains(name))).await?;
+        // The time of a job is no part of the time that the cluster has to serve.
+        let last = deadlines.into_iter().max().expect("invariant: there is a role");
+        let after_jobs = (!self.jobs.is_empty()).then(|| Instant::now() + self.target.start_timeout());
+        let deadline = last.max(after_jobs.unwrap_or(last));
 
-        let deadline = self.launch_role(role).await?;
-        self.initialize_role(role, deadline).await?;
-
-        ready.send_modify(|ready| _ = ready.insert(role.name.clone()));
+        self.until_stable(deadline).await?;
         Ok(deadline)
     }
 
-    /// Starts the processes of a role. Returns the time by which they have to be ready.
-    async fn launch_role(&self, role: &Role) -> anyhow::Result<Instant> {
-        if let Some(joins) = self.control_of(&role.nodes[0]).joins() {
-            self.launch_in_order(role, joins).await?;
-        } else {
-            for node in role.nodes.iter().filter(|node| self.server(node).is_some()) {
-                self.launch_node(node).await?;
-            }
+    /// Returns the end of the role's `start_timeout`.
+    async fn start_role(&self, role: &Role, progress: &Progress) -> anyhow::Result<Instant> {
+        self.launch_role(role, progress).await?;
+
+        let deadline = Instant::now() + self.part_of(&role.nodes[0]).start_timeout();
+        self.initialize_role(role, deadline).await?;
+
+        progress.reach(Milestone::RoleReady(role.name.clone()));
+        Ok(deadline)
+    }
+
+    /// Runs the jobs of one role.
+    async fn run_jobs(&self, jobs: &[Node], progress: &Progress) -> anyhow::Result<()> {
+        let run = async |job: &Node| {
+            self.wait_for_all(&job.first_start.awaits, progress).await?;
+            progress.reach(Milestone::Started(job.id.clone()));
+
+            self.run_job(job).await?;
+            progress.reach(Milestone::Completed(job.id.clone()));
+            anyhow::Ok(())
+        };
+        try_join_all(jobs.iter().map(|job| run(job))).await?;
+
+        progress.reach(Milestone::RoleReady(jobs[0].role.clone()));
+        Ok(())
+    }
+
+    async fn wait_for_all(&self, milestones: &[Milestone], progress: &Progress) -> anyhow::Result<()> {
+        for milestone in milestones {
+            let Milestone::Ready(node) = milestone else {
+                progress.wait_for(milestone).await;
+                continue;
+            };
+
+            // Its role asks it only when all nodes of that role run, and one of those may be waiting here.
+            progress.wait_for(&Milestone::Started(node.clone())).await;
+            let deadline = Instant::now() + self.part_of(node).start_timeout();
+            self.until(node, deadline, async || self.is_ready(node).await).await?;
         }
-        Ok(Instant::now() + self.part_of(&role.nodes[0]).start_timeout())
+        Ok(())
+    }
+
+    /// Starts the processes of a role.
+    async fn launch_role(&self, role: &Role, progress: &Progress) -> anyhow::Result<()> {
+        let awaited = |node: &NodeId| &self.planned[node].first_start.awaits;
+
+        // Nodes that join have an order of their own.
+        if let Some(joins) = self.control_of(&role.nodes[0]).joins() {
+            let mut of_others: Vec<Milestone> = role.nodes.iter().flat_map(awaited).cloned().collect();
+            of_others.retain(|milestone| {
+                !matches!(milestone, Milestone::Started(node) | Milestone::Ready(node) if role.nodes.contains(node))
+            });
+
+            self.wait_for_all(&of_others, progress).await?;
+            self.launch_in_order(role, joins).await?;
+            role.nodes.iter().for_each(|node| progress.reach(Milestone::Started(node.clone())));
+            return Ok(());
+        }
+
+        // The lock is fair, so nodes that await the same start in their order.
+        let launching = Mutex::new(());
+        let launch = async |node: &NodeId| {
+            self.wait_for_all(awaited(node), progress).await?;
+
+            let _lock = launching.lock().await;
+            self.launch_node(node).await?;
+            progress.reach(Milestone::Started(node.clone()));
+            anyhow::Ok(())
+        };
+
+        let started = role.nodes.iter().filter(|node| self.server(node).is_some());
+        try_join_all(started.map(|node| launch(node))).await.map(drop)
+    }
+
+    /// Waits until the nodes that may fail during the start are ready, and have kept their processes for a while.
+    async fn until_stable(&self, deadline: Instant) -> anyhow::Result<()> {
+        let nodes: Vec<&NodeId> = self.retried_nodes().collect();
+        if nodes.is_empty() {
+            return Ok(());
+        }
+
+        loop {
+            let processes: Vec<_> = nodes.iter().map(|node| self.processes.identity(node)).collect();
+            tokio::time::sleep(SILENT_START).await;
+            for node in &nodes {
+                self.until(node, deadline, async || self.is_ready(node).await).await?;
+            }
+
+            let mut pairs = nodes.iter().zip(processes);
+            let Some((node, _)) = pairs.find(|(node, before)| self.processes.identity(node) != *before)
+            else {
+                return Ok(());
+            };
+            ensure!(
+                Instant::now() < deadline,
+                "node {node} did not start: it kept failing for as long as `start_timeout` allows. {}",
+                self.last_words(node)
+            );
+        }
     }
 
     pub(super) async fn launch_node(&self, node: &NodeId) -> anyhow::Result<()> {

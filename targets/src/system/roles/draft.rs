@@ -1,5 +1,6 @@
 //! Collects the keys of each role: those of the top level, of the system in `from`, and its own.
 
+use images::Service;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
@@ -23,15 +24,34 @@ pub(super) const ROLE_KEYS: &[&str] = &[
     "lists",
     "clients",
     "role",
+    "once",
+    "compose",
+    "services",
+    "skip",
 ];
 /// The keys that make no sense as defaults of all roles.
-const OWN_KEYS: &[&str] = &["nodes", "init", "from", "setting", "schema", "args", "after", "min_up"];
+const OWN_KEYS: &[&str] =
+    &["nodes", "init", "from", "setting", "schema", "args", "after", "min_up", "once", "services", "skip"];
 /// The top-level keys that also apply to a role with `from`. The others are about the user's programs.
 const PART_DEFAULTS: &[&str] = &["env", "lists", "fault", "keep", "start_timeout", "election_timeout"];
 /// The keys of the whole system from which the placeholders of every role get their values.
 const SHARED_KEYS: &[&str] = &["name", "values", "settings", "python", "crashes", "public_env"];
 /// The keys whose placeholders are not given to a node.
 const OUTSIDE_KEYS: &[&str] = &["logs", "fault", "forbidden_log", "allowed_log", "lists"];
+
+/// A table `[role.NAME]`.
+pub(super) struct RoleTable<'i> {
+    pub(super) name: Spanned<String>,
+    pub(super) own: DeTable<'i>,
+    /// One for each node, if they are from a Compose file.
+    pub(super) services: Vec<Service>,
+}
+
+impl<'i> RoleTable<'i> {
+    pub(super) fn new(name: Spanned<String>, own: DeTable<'i>) -> Self {
+        Self { name, own, services: Vec::new() }
+    }
+}
 
 /// A role whose keys are not yet checked.
 #[derive(Debug, Clone)]
@@ -46,6 +66,7 @@ pub(super) struct Draft<'i> {
     pub(super) shipped: Option<ShippedPart>,
     /// The role whose `from` has added this one.
     pub(super) added_by: Option<String>,
+    pub(super) services: Vec<Service>,
 }
 
 impl<'i> Draft<'i> {
@@ -60,15 +81,20 @@ impl<'i> Draft<'i> {
             built_in: None,
             shipped: None,
             added_by: None,
+            services: Vec::new(),
         })
     }
 
     /// The roles of a file, in its order.
-    pub(super) fn all(source: &DescriptionFile<'_>, top: &DeTable<'i>) -> Result<Vec<Self>, TextError> {
+    pub(super) fn all(
+        source: &DescriptionFile<'_>,
+        top: &DeTable<'i>,
+        tables: Vec<RoleTable<'i>>,
+    ) -> Result<Vec<Self>, TextError> {
         refuse(top, OWN_KEYS, "in a file with roles, write this key into a table [role.NAME]")?;
 
         let mut drafts = Vec::new();
-        for (name, own) in tables(top)? {
+        for RoleTable { name, own, services } in tables {
             refuse(&own, SYSTEM_KEYS, "this key concerns the whole system; move it above the first table")?;
 
             if own.contains_key("from") {
@@ -80,7 +106,7 @@ impl<'i> Draft<'i> {
                 }
             } else {
                 refuse(&own, &["setting", "values", "schema"], "in a role, this key needs `from`")?;
-                let mut draft = Self::new(name, table::overlaid(node_keys(top), own))?;
+                let mut draft = Self { services, ..Self::new(name, table::overlaid(node_keys(top), own))? };
                 draft.find_placeholders(source);
                 drafts.push(draft);
             }
@@ -130,11 +156,18 @@ impl<'i> Draft<'i> {
         if is_background {
             table::set(&mut file, "client", table::list(&[], &self.name.span()));
         }
-        table::filtered(&file, |key| !["role", "clients", "nodes", "min_up", "data"].contains(&key))
+        table::filtered(&file, |key| {
+            !["role", "compose", "clients", "nodes", "min_up", "data", "once"].contains(&key)
+        })
     }
 
     pub(super) fn server(&self) -> Option<&str> {
         self.table.get("server")?.get_ref().as_str()
+    }
+
+    /// Whether it runs once and exits. A value of another type is reported with its outline.
+    pub(super) fn is_job(&self) -> bool {
+        self.table.get("once").is_some_and(|once| once.get_ref().as_bool() == Some(true))
     }
 
     pub(super) fn is_part(&self) -> bool {
@@ -143,7 +176,7 @@ impl<'i> Draft<'i> {
 }
 
 /// The tables `[role.NAME]`, in the order of the file.
-pub(super) fn tables<'i>(top: &DeTable<'i>) -> Result<Vec<(Spanned<String>, DeTable<'i>)>, TextError> {
+pub(super) fn tables<'i>(top: &DeTable<'i>) -> Result<Vec<RoleTable<'i>>, TextError> {
     const EXPECTED: &str = "write a table [role.NAME] for each role";
 
     let Some(roles) = top.get("role") else { return Ok(Vec::new()) };
@@ -157,9 +190,9 @@ pub(super) fn tables<'i>(top: &DeTable<'i>) -> Result<Vec<(Spanned<String>, DeTa
     let mut tables = Vec::new();
     for (name, value) in entries.ok_or_else(|| TextError::at(roles.span(), EXPECTED))? {
         let DeValue::Table(own) = value.get_ref() else { return Err(TextError::at(name.span(), EXPECTED)) };
-        tables.push((Spanned::new(name.span(), name.get_ref().to_string()), own.clone()));
+        tables.push(RoleTable::new(Spanned::new(name.span(), name.get_ref().to_string()), own.clone()));
     }
-    tables.sort_by_key(|(name, _)| name.span().start);
+    tables.sort_by_key(|role| role.name.span().start);
     Ok(tables)
 }
 

@@ -53,6 +53,27 @@ pub(super) fn check(names: &[&Spanned<String>]) -> Result<(), TextError> {
     Ok(())
 }
 
+/// The name itself if a role can have it beside the roles in `taken`, or else one like it.
+pub fn derived(name: &str, taken: &[String]) -> String {
+    let fits = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let plain: String = name.chars().map(|c| if fits(c) { c.to_ascii_lowercase() } else { '-' }).collect();
+    let plain =
+        if plain.starts_with(|c: char| c.is_ascii_lowercase()) { plain } else { format!("svc-{plain}") };
+
+    let with_suffix = |suffix: String| {
+        let kept = &plain[..plain.len().min(NAME_LIMIT - suffix.len())];
+        format!("{}{suffix}", kept.trim_end_matches('-'))
+    };
+    let is_free = |name: &String| {
+        let overlaps =
+            |other: &String| other == name || number(other, name).or(number(name, other)).is_some();
+        collision(name, &[]).is_none() && !taken.iter().any(overlaps)
+    };
+
+    let suffixes = [String::new(), "-svc".to_owned()].into_iter().chain((2..).map(|n| format!("-{n}-svc")));
+    suffixes.map(with_suffix).find(is_free).expect("invariant: few names are taken")
+}
+
 fn is_valid(name: &str) -> bool {
     name.len() <= NAME_LIMIT
         && name.starts_with(|c: char| c.is_ascii_lowercase())
@@ -86,6 +107,19 @@ mod tests {
     use crate::system::template::index;
 
     proptest! {
+        #[test]
+        fn any_services_get_names_that_roles_can_have(
+            services in prop::collection::vec("(db|n|server|[-._Aé1]|long-name-of-service){0,3}", 1..8),
+        ) {
+            let mut taken = Vec::new();
+            for service in &services {
+                taken.push(derived(service, &taken));
+            }
+
+            let placed: Vec<_> = taken.iter().map(|name| Spanned::new(0..0, name.clone())).collect();
+            prop_assert!(check(&Vec::from_iter(&placed)).is_ok(), "{taken:?}");
+        }
+
         #[test]
         fn name_of_a_node_tells_its_role_and_number(
             role in "a(-?[a12]){0,2}",

@@ -1,14 +1,14 @@
-//! How roles depend on each other: the order in which they start, and which one serves the clients.
+//! How roles depend on each other, and the order in which they start.
 
+use images::Condition;
 use toml::Spanned;
-use toml::de::DeTable;
 
 use super::draft::Draft;
+use super::names;
 use super::references::Reference;
-use super::{names, table};
 use crate::system::file::TextError;
 
-/// Each role after those of its `after`, and otherwise in the order of the file.
+/// Each role after those of its `after` and, as far as possible, of its services' `depends_on`, and otherwise in the order of the file.
 pub(super) fn by_start(mut drafts: Vec<Draft<'_>>) -> Result<Vec<Draft<'_>>, TextError> {
     await_named_roles(&mut drafts);
     include_added_roles(&mut drafts);
@@ -17,6 +17,7 @@ pub(super) fn by_start(mut drafts: Vec<Draft<'_>>) -> Result<Vec<Draft<'_>>, Tex
     for position in 0..drafts.len() {
         visit(&drafts, &[position], &mut order)?;
     }
+    check_dependencies(&drafts)?;
     Ok(order.into_iter().map(|position| drafts[position].clone()).collect())
 }
 
@@ -29,24 +30,49 @@ fn await_named_roles(drafts: &mut [Draft<'_>]) {
             continue;
         }
         for other in &written {
-            if needs(draft, other.name.get_ref()) && !depends_on(&written, other, draft.name.get_ref()) {
+            let is_named = draft.name != other.name && names_role(draft, other.name.get_ref());
+            if is_named && !leads_to(&written, other, draft, needs) {
                 draft.after.push(Spanned::new(draft.name.span(), other.name.get_ref().clone()));
             }
         }
     }
 }
 
-/// Whether a role needs another one, directly or through others.
-fn depends_on(drafts: &[Draft<'_>], user: &Draft<'_>, role: &str) -> bool {
+/// Whether a role has a relation to another one, directly or through others.
+fn leads_to(
+    drafts: &[Draft<'_>],
+    user: &Draft<'_>,
+    role: &Draft<'_>,
+    relates: fn(&Draft<'_>, &Draft<'_>) -> bool,
+) -> bool {
     let mut unseen: Vec<&Draft<'_>> = drafts.iter().collect();
     let mut users = vec![user];
     while let Some(user) = users.pop() {
-        if needs(user, role) {
+        if relates(user, role) {
             return true;
         }
-        users.extend(unseen.extract_if(.., |other| needs(user, other.name.get_ref())));
+        users.extend(unseen.extract_if(.., |other| relates(user, other)));
     }
     false
+}
+
+/// Roles may depend on each other through different services. But `after` waits for a whole role, so it must not
+/// be a part of such a cycle.
+fn check_dependencies(drafts: &[Draft<'_>]) -> Result<(), TextError> {
+    for draft in drafts {
+        for entry in &draft.after {
+            let awaited = &drafts[names::position(entry, &role_names(drafts))?];
+            if leads_to(drafts, awaited, draft, waits_for) {
+                let reason = format!(
+                    "there is a cycle: `{}` waits for `{}` by `depends_on`; remove this entry",
+                    awaited.name.get_ref(),
+                    draft.name.get_ref()
+                );
+                return Err(TextError::at(entry.span(), reason));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// A system in `from` can have several roles. To wait for it means to wait for all of them.
@@ -83,6 +109,14 @@ fn visit(drafts: &[Draft<'_>], path: &[usize], order: &mut Vec<usize>) -> Result
         visit(drafts, &longer, order)?;
     }
 
+    // A cycle through `depends_on` is not followed, so that the one above has only entries of `after`.
+    let role = &drafts[position];
+    for (awaited, other) in drafts.iter().enumerate() {
+        if depends_on(role, other, |_| true) && !leads_to(drafts, other, role, waits_for) {
+            visit(drafts, &[path, &[awaited]].concat(), order)?;
+        }
+    }
+
     order.push(position);
     Ok(())
 }
@@ -92,49 +126,33 @@ pub(super) fn role_names<'a>(drafts: &'a [Draft<'_>]) -> Vec<&'a str> {
 }
 
 /// Whether a role waits for another one, or is given its address.
-pub(super) fn needs(draft: &Draft<'_>, other: &str) -> bool {
-    let waits = draft.after.iter().any(|entry| entry.get_ref() == other);
-    let names_it = draft.placeholders.iter().any(|name| Reference::to(other, name.get_ref()).is_some());
-    draft.name.get_ref() != other && (waits || names_it)
+pub(super) fn needs(draft: &Draft<'_>, other: &Draft<'_>) -> bool {
+    draft.name != other.name && (waits_for(draft, other) || names_role(draft, other.name.get_ref()))
 }
 
-/// The position of the role that serves the clients.
-pub(super) fn main_role(top: &DeTable<'_>, drafts: &[Draft<'_>]) -> Result<usize, TextError> {
-    let known = role_names(drafts);
-    let has_port = |role: &usize| drafts[*role].table.contains_key("port");
+fn names_role(draft: &Draft<'_>, role: &str) -> bool {
+    draft.placeholders.iter().any(|name| Reference::to(role, name.get_ref()).is_some())
+}
 
-    if let Some(name) = table::get::<Spanned<String>>(top, "clients")? {
-        let position = names::position(&name, &known)?;
-        let reason = format!("the role `{}` has no `port` for clients", name.get_ref());
-        return Some(position).filter(has_port).ok_or_else(|| TextError::at(name.span(), reason));
-    }
+fn waits_for(draft: &Draft<'_>, other: &Draft<'_>) -> bool {
+    draft.after.contains(&other.name) || depends_on(draft, other, |_| true)
+}
 
-    let mut candidates: Vec<usize> = (0..drafts.len()).filter(has_port).collect();
-    candidates.retain(|role| drafts[*role].added_by.is_none());
+/// Whether a service of one role depends on a service of another, with such a condition.
+fn depends_on(draft: &Draft<'_>, other: &Draft<'_>, counts: impl Fn(Condition) -> bool) -> bool {
+    let is_of_other = |name: &String| other.services.iter().any(|service| service.name == *name);
+    let mut dependencies = draft.services.iter().flat_map(|service| &service.depends_on);
 
-    // Clients talk to the front of a stack, which no other server uses.
-    let is_used = |role: &usize| candidates.iter().any(|other| needs(&drafts[*other], known[*role]));
-    let mut front: Vec<usize> = candidates.iter().copied().filter(|role| !is_used(role)).collect();
-    if front.len() > 1 {
-        front.retain(|role| !drafts[*role].is_part());
-    }
+    draft.name != other.name && dependencies.any(|(name, condition)| counts(*condition) && is_of_other(name))
+}
 
-    match (&front[..], front.first().or(candidates.last())) {
-        ([only], _) => Ok(*only),
-        // Commands inside nodes need no port. For any other workload, the role reports that it lacks one.
-        (_, None) if !top.contains_key("client") => Ok(0),
-        (_, None) => {
-            Err(TextError::at(drafts[0].name.span(), "no role has a `port`; the one for clients needs it"))
-        }
-        (_, Some(likely)) => {
-            let names: Vec<&str> = candidates.iter().map(|role| known[*role]).collect();
-            let reason = format!(
-                "several roles have a port ({}); name the one for clients above the first table, as in \
-                 `clients = \"{}\"`",
-                names.join(", "),
-                known[*likely]
-            );
-            Err(TextError::at(drafts[*likely].name.span(), reason))
-        }
-    }
+/// Whether the nodes of a role wait for another role when they are started again. An application may exit
+/// without its database, which would be a false alarm. But services of one image that only wait for each
+/// other's start are peers, and may not get ready alone.
+pub(super) fn restarts_after(draft: &Draft<'_>, other: &Draft<'_>) -> bool {
+    let images = |role: &Draft<'_>| role.services.first().map(|service| service.image.clone());
+    let are_peers = images(draft) == images(other);
+
+    draft.after.contains(&other.name)
+        || depends_on(draft, other, |condition| condition != Condition::Started || !are_peers)
 }

@@ -13,7 +13,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::draft::{self, Draft};
 use super::references::Reference;
-use super::{BuiltIn, names, order, table};
+use super::{BuiltIn, main_role, names, order, table};
 use crate::shipped::Shipped;
 use crate::system::file::TextError;
 use crate::system::{DescriptionFile, installed};
@@ -105,8 +105,12 @@ fn of_shipped(
     let mut roles = BTreeMap::new();
 
     if top.contains_key("role") {
-        drafts = Draft::all(&DescriptionFile { here: folder.clone(), ..source.clone() }, &top)?;
-        main = order::main_role(&top, &drafts)?;
+        drafts = Draft::all(
+            &DescriptionFile { here: folder.clone(), ..source.clone() },
+            &top,
+            draft::tables(&top)?,
+        )?;
+        main = main_role::position(&top, &drafts)?;
         for (position, role) in order::role_names(&drafts).into_iter().enumerate() {
             let suffix = if position == main { String::new() } else { format!("-{role}") };
             roles.insert(role.to_owned(), format!("{}{suffix}", name.get_ref()));

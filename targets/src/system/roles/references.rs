@@ -70,6 +70,8 @@ impl RoleContext {
 
         let mistake = if !has_addresses {
             "has no value here; only nodes, `init` and client programs get the addresses of roles".to_owned()
+        } else if role.is_job {
+            format!("has no value, because the role `{role_name}` runs once and has no address")
         } else if reference.field == ".port" && role.port.is_none() {
             format!("has no value, because the role `{role_name}` has no `port`")
         } else if is_list && Values::default().fill(text).contains(&format!("{{{name}}}:")) {

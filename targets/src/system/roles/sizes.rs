@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use history::{Role, Roles};
+use images::Condition;
 use internal::spelling;
 use internal::text::count;
 use toml::Spanned;
@@ -11,10 +12,10 @@ use toml::de::DeTable;
 
 use super::draft::Draft;
 use super::references::Reference;
-use super::{BuiltIn, Outline, names, order, table};
+use super::{BuiltIn, Outline, main_role, names, order, table};
 use crate::system::System;
 use crate::system::file::TextError;
-use crate::{NODE_LIMIT, Node, Target};
+use crate::{FirstStart, FixedCount, Milestone, NODE_LIMIT, Node, Restart, Target};
 
 /// The outlines of all roles. `main` is the position of the one that serves the clients.
 pub(super) fn outlines(
@@ -30,11 +31,12 @@ pub(super) fn outlines(
     }
 
     let mut all: Vec<Outline> = Vec::new();
-    for draft in &drafts {
-        let role = outline(draft, &order::role_names(&drafts))?;
+    for (position, draft) in drafts.iter().enumerate() {
+        let default_port = main_role::default_port(top, draft).filter(|_| position == main);
+        let role = outline(draft, &drafts, default_port)?.without_jobs(&drafts, &all);
         let place = |key| draft.table.get(key).map_or(draft.name.span(), Spanned::span);
 
-        let earlier = all.iter().map(|role| role.nodes).sum();
+        let earlier = all.iter().filter(|other| other.is_job == role.is_job).map(|other| other.nodes).sum();
         role.check_count(earlier, draft.built_in).map_err(|reason| TextError::at(place("nodes"), reason))?;
         role.check_min_up().map_err(|reason| TextError::at(place("min_up"), reason))?;
         for name in drafts.iter().flat_map(|user| &user.placeholders) {
@@ -45,7 +47,8 @@ pub(super) fn outlines(
     Ok(all.into())
 }
 
-fn outline(draft: &Draft<'_>, roles: &[&str]) -> Result<Outline, TextError> {
+fn outline(draft: &Draft<'_>, roles: &[Draft<'_>], default_port: Option<u16>) -> Result<Outline, TextError> {
+    let port = table::get(&draft.table, "port")?.or(default_port);
     let plain = |names: &[Spanned<String>]| names.iter().map(|name| name.get_ref().clone()).collect();
     let placeholders: Vec<String> = plain(&draft.placeholders);
 
@@ -54,7 +57,7 @@ fn outline(draft: &Draft<'_>, roles: &[&str]) -> Result<Outline, TextError> {
         table::strings(value).into_iter().flat_map(table::placeholders).any(|name| name == "port")
     };
     let with_port = ["command", "ready"].into_iter().filter_map(|key| draft.table.get(key)).find(uses_port);
-    if let Some(value) = with_port.filter(|_| !draft.table.contains_key("port")) {
+    if let Some(value) = with_port.filter(|_| port.is_none()) {
         let reason =
             format!("`{{port}}` has no value, because the role `{}` has no `port`", draft.name.get_ref());
         return Err(TextError::at(value.span(), reason));
@@ -63,12 +66,24 @@ fn outline(draft: &Draft<'_>, roles: &[&str]) -> Result<Outline, TextError> {
     let uses_data = placeholders.iter().any(|name| name == "data");
     let keeps_data = table::get(&draft.table, "data")?.unwrap_or(uses_data);
 
+    let named = |role: &Draft<'_>| role.name.get_ref().clone();
+    let mut after: Vec<String> = plain(&draft.after);
+    let earlier = roles.iter().take_while(|role| role.name != draft.name);
+    after.extend(
+        earlier
+            .filter(|role| !draft.after.contains(&role.name) && order::restarts_after(draft, role))
+            .map(named),
+    );
+
     Ok(Outline {
         name: draft.name.get_ref().clone(),
-        nodes: table::get(&draft.table, "nodes")?.unwrap_or(1),
-        port: table::get(&draft.table, "port")?,
-        after: plain(&draft.after),
-        needs: roles.iter().filter(|role| order::needs(draft, role)).map(ToString::to_string).collect(),
+        nodes: table::get(&draft.table, "nodes")?.unwrap_or(draft.services.len().max(1)),
+        service_names: draft.services.iter().map(|service| service.name.clone()).collect(),
+        is_job: table::get(&draft.table, "once")?.unwrap_or(false),
+        port,
+        awaited_roles: plain(&draft.after),
+        after,
+        needs: roles.iter().filter(|role| order::needs(draft, role)).map(named).collect(),
         // Any node can take the place of another one, unless they replicate data.
         min_up: table::get(&draft.table, "min_up")?.or((!keeps_data).then_some(1)),
         keeps_data,
@@ -77,11 +92,35 @@ fn outline(draft: &Draft<'_>, roles: &[&str]) -> Result<Outline, TextError> {
 }
 
 impl Outline {
+    /// Replaces each job among the roles that it needs by those that the job needs. After the start there are no jobs.
+    fn without_jobs(self, drafts: &[Draft<'_>], earlier: &[Self]) -> Self {
+        let is_job =
+            |name: &String| drafts.iter().any(|draft| draft.name.get_ref() == name && draft.is_job());
+        let replaced = |of: fn(&Self) -> &Vec<String>| {
+            let jobs = earlier.iter().filter(|role| role.is_job && of(&self).contains(&role.name));
+            let mut names = Vec::new();
+            for name in of(&self).iter().chain(jobs.flat_map(of)) {
+                if !is_job(name) && *name != self.name && !names.contains(name) {
+                    names.push(name.clone());
+                }
+            }
+            names
+        };
+
+        let after = replaced(|role| &role.after);
+        let needs = replaced(|role| &role.needs);
+        Self { after, needs, ..self }
+    }
+
     /// `earlier` is the number of nodes of the roles before it.
     fn check_count(&self, earlier: usize, built_in: Option<BuiltIn>) -> Result<(), String> {
         let Self { name, nodes, .. } = self;
         if *nodes == 0 {
             return Err(format!("the role `{name}` needs at least 1 node"));
+        }
+        if !self.service_names.is_empty() && *nodes != self.service_names.len() {
+            let services = count(self.service_names.len(), "container");
+            return Err(format!("the role `{name}` has {services} in the Compose file, and a node for each"));
         }
         if *nodes > 1 && built_in.is_some_and(|built_in| !built_in.target().is_replicated()) {
             return Err(format!("the role `{name}` is a single server, without replication"));
@@ -125,13 +164,13 @@ impl System {
         &self,
         counts: &BTreeMap<String, usize>,
     ) -> Result<Vec<Node>, String> {
-        if let Some(name) = counts.keys().find(|name| self.of_role(name).is_none()) {
+        if let Some(name) = counts.keys().find(|name| !self.role_names().contains(&name.as_str())) {
             return Err(spelling::unknown("role", name, &self.role_names(), None));
         }
 
         let all = &self.description.role.all;
         let mut nodes = Vec::new();
-        for role in all.iter() {
+        for role in all.iter().filter(|role| !role.is_job) {
             let Some(system) = self.of_role(&role.name) else { continue };
             let role =
                 Outline { nodes: counts.get(&role.name).copied().unwrap_or(role.nodes), ..role.clone() };
@@ -142,14 +181,50 @@ impl System {
                 .flat_map(|user| &user.placeholders)
                 .try_for_each(|name| role.check_named_node(name))?;
 
-            let provided = system.provider().nodes(role.nodes).map_err(|error| error.to_string())?;
-            nodes.extend(provided.into_iter().zip(1..).map(|(node, number)| Node {
-                id: names::node(&role.name, number),
-                role: role.name.clone(),
-                ..node
-            }));
+            nodes.extend(system.named_nodes(&role).map_err(|error| error.to_string())?);
         }
         Ok(nodes)
+    }
+
+    /// The programs of the roles that run once.
+    pub(in crate::system) fn role_jobs(&self) -> Vec<Node> {
+        let roles = self.description.role.all.iter().filter(|role| role.is_job);
+        roles.filter_map(|role| self.of_role(&role.name)?.named_nodes(role).ok()).flatten().collect()
+    }
+
+    /// The nodes of its own role.
+    fn named_nodes(&self, role: &Outline) -> Result<Vec<Node>, FixedCount> {
+        let named = |(position, node): (usize, Node)| Node {
+            id: names::node(&role.name, position + 1),
+            role: role.name.clone(),
+            first_start: self.first_start(role, position),
+            ..node
+        };
+        Ok(self.provider().nodes(role.nodes)?.into_iter().enumerate().map(named).collect())
+    }
+
+    fn first_start(&self, role: &Outline, position: usize) -> FirstStart {
+        let context = &self.description.role;
+        let service = context.services.get(position);
+        let mut awaits: Vec<Milestone> =
+            role.awaited_roles.iter().cloned().map(Milestone::RoleReady).collect();
+
+        for (name, condition) in service.into_iter().flat_map(|service| &service.depends_on) {
+            for other in context.all.iter() {
+                let replicas = other.service_names.iter().zip(1..).filter(|(service, _)| *service == name);
+                let nodes = replicas.map(|(_, number)| names::node(&other.name, number));
+
+                awaits.extend(nodes.map(|node| match condition {
+                    Condition::Started => Milestone::Started(node),
+                    Condition::Healthy if !other.is_job => Milestone::Ready(node),
+                    Condition::Healthy | Condition::Completed => Milestone::Completed(node),
+                }));
+            }
+        }
+
+        // Compose files rely on restarts in place of an order, as descriptions of plain programs do not.
+        let may_fail = service.is_some() || role.is_job;
+        FirstStart { awaits, is_retried: may_fail && self.description.restart == Restart::OnFailure }
     }
 
     pub(in crate::system) fn roles_of(&self, nodes: &[Node]) -> Roles {
@@ -168,6 +243,6 @@ impl System {
             role.keeps_data = outline.keeps_data;
             role
         };
-        Roles::new(self.description.role.all.iter().map(described).collect())
+        Roles::new(self.description.role.all.iter().filter(|role| !role.is_job).map(described).collect())
     }
 }

@@ -1,0 +1,68 @@
+//! Jobs: the programs of roles with `once = true`, such as migrations. They run during the first start, beside
+//! the nodes, and have to exit with status 0. They get no faults, and their exit is no crash.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Instant;
+
+use anyhow::{Context, bail};
+use nemesis::guardian::{ExitClass, ExitStatus, SpawnCommand, commands_host};
+use targets::{Launch, Node};
+
+use super::RunCluster;
+use super::network::NO_PORT;
+use super::ready::failure_of_command;
+use super::retries::RETRY_PAUSE;
+use crate::files;
+use crate::run::logs;
+
+impl RunCluster {
+    /// Runs a job until it has succeeded, within the `start_timeout` of its role.
+    pub(super) async fn run_job(&self, job: &Node) -> anyhow::Result<()> {
+        let Node { id, role, .. } = job;
+        let limit = self.target.part(role).expect("invariant: a job has a role").start_timeout();
+        let deadline = Instant::now() + limit;
+
+        let launch = self.launch_of_job(job);
+        files::create_folder(&launch.data)?;
+
+        // One job may wait for the work of another, and only this host runs several programs at a time.
+        let command = SpawnCommand { host: Some(commands_host()), ..self.launcher.prepare(&launch)? };
+
+        let status = loop {
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            let status = self.processes.execute(id, command.clone(), time_left).await;
+            let status = status.with_context(|| format!("cannot start the job {id}"))?;
+
+            let has_failed = status.map(ExitStatus::class) == Some(ExitClass::Failure);
+            if !(has_failed && job.first_start.is_retried && time_left > RETRY_PAUSE) {
+                break status;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        };
+
+        let Some(failure) = failure_of_command(status, limit) else { return Ok(()) };
+        let advice = match status {
+            Some(_) => String::new(),
+            None => format!("If it is not meant to exit, write `once = false` in [role.{role}]. "),
+        };
+        bail!("the job {id} {failure}. {advice}{}", logs::end(&self.paths, id, job.server.as_deref()))
+    }
+
+    /// A job reaches the nodes as they reach each other, and has no address at which they could reach it.
+    fn launch_of_job(&self, job: &Node) -> Launch {
+        let own = SocketAddr::from((Ipv4Addr::LOCALHOST, NO_PORT));
+        let peers = self.jobs.iter().filter(|other| other.role == job.role);
+
+        Launch {
+            node: job.id.clone(),
+            data: self.paths.node(&job.id).join("data"),
+            trace: self.paths.trace_plain(&job.id),
+            client_listen: own,
+            peer_listen: own,
+            peers: BTreeMap::from_iter(peers.map(|peer| (peer.id.clone(), own))),
+            loses_power: false,
+            ..self.launches[&self.nodes[0]].clone()
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! The key `compose`: the services of a Compose file as roles.
+//!
+//! A table with `services` groups some of them, a table with the name of a service adds keys to it, and every
+//! other service is a role of its own. What the Compose file implies is written into these tables, which
+//! are then read like any others.
+
+use std::ops::Range;
+
+use images::compose::Project;
+use images::{Condition, Service};
+use internal::spelling;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::draft::{self, RoleTable};
+use super::{names, table};
+use crate::NODE_LIMIT;
+use crate::system::DescriptionFile;
+use crate::system::file::TextError;
+
+/// The keys by which a role says what it runs, if it is no service.
+const PROGRAM_KEYS: [&str; 3] = ["command", "from", "image"];
+/// The words in the names of services that usually run once.
+const JOB_WORDS: [&str; 7] = ["bootstrap", "init", "migrate", "migration", "migrations", "seed", "setup"];
+/// The parts of commands that keep a container running.
+const IDLE_COMMANDS: [&str; 2] = ["sleep infinity", "tail -f"];
+
+/// The roles of a description, and what the user should know about its Compose file.
+pub(super) struct Composition<'i> {
+    pub(super) roles: Vec<RoleTable<'i>>,
+    pub(super) notes: Vec<String>,
+}
+
+/// A role, and the names of the services that it stands for.
+struct Group<'i> {
+    role: RoleTable<'i>,
+    members: Vec<String>,
+    is_skipped: bool,
+    /// Whether it has the name of its service, which need not be valid for a role.
+    has_service_name: bool,
+}
+
+/// The tables of a description, with those that its Compose file adds if it has one.
+pub(super) fn roles<'i>(
+    source: &DescriptionFile<'_>,
+    top: &DeTable<'i>,
+) -> Result<Composition<'i>, TextError> {
+    let tables = draft::tables(top)?;
+    let Some(file) = table::get::<Spanned<String>>(top, "compose")? else {
+        for role in &tables {
+            draft::refuse(
+                &role.own,
+                &["services", "skip"],
+                "this key needs `compose` above the first table",
+            )?;
+        }
+        return Ok(Composition { roles: tables, notes: Vec::new() });
+    };
+
+    let wrong = |reason: String| TextError::at(file.span(), format!("{}: {reason}", file.get_ref()));
+    let path = source.here.join(file.get_ref().trim_start_matches("{here}/"));
+    if !path.exists() {
+        let reason = "does not exist; paths are relative to the folder of this file. Run directories have no \
+                      copy of a Compose file, because it can contain secrets";
+        return Err(wrong(reason.to_owned()));
+    }
+    let project = Project::read(&path).map_err(wrong)?;
+
+    let mut groups = groups(tables, top, &project.service_names(), &file.span())?;
+    let skipped = groups.iter().filter(|group| group.is_skipped).flat_map(|group| &group.members);
+    let skipped: Vec<&str> = skipped.map(String::as_str).collect();
+    let selection = project.select(&skipped).map_err(|refusals| wrong(refused(&refusals)))?;
+
+    for Group { role, members, .. } in &mut groups {
+        for name in members {
+            role.services.extend(selection.services.iter().filter(|service| service.name == *name).cloned());
+        }
+    }
+    groups.retain(|group| group.members.is_empty() || !group.role.services.is_empty());
+
+    let mut notes = selection.notes;
+    notes.extend(rename(&mut groups));
+
+    let mut roles: Vec<RoleTable<'i>> = groups.into_iter().map(|group| group.role).collect();
+    for role in roles.iter_mut().filter(|role| !role.services.is_empty()) {
+        notes.extend(mark_job(role, &selection.services)?);
+        add_defaults(role, top)?;
+    }
+    check_size(&roles).map_err(wrong)?;
+
+    let notes = notes.iter().map(|note| format!("{}: {note}", file.get_ref())).collect();
+    Ok(Composition { roles, notes })
+}
+
+fn refused(refusals: &[String]) -> String {
+    format!(
+        "some keys cannot be used. Remove them, or leave a service out with `role.NAME.skip = true`:\n  {}",
+        refusals.join("\n  ")
+    )
+}
+
+/// The written tables, and then one for each service that they do not name.
+fn groups<'i>(
+    tables: Vec<RoleTable<'i>>,
+    top: &DeTable<'_>,
+    known: &[&str],
+    place: &Range<usize>,
+) -> Result<Vec<Group<'i>>, TextError> {
+    let mut groups: Vec<Group<'i>> = Vec::new();
+    let mut taken: Vec<String> = Vec::new();
+
+    for mut role in tables {
+        let is_skipped = table::take(&mut role.own, "skip")? == Some(true);
+        let listed: Option<Vec<Spanned<String>>> = table::take(&mut role.own, "services")?;
+        let has_service_name = listed.is_none();
+
+        let members = match listed {
+            Some(listed) if listed.is_empty() => {
+                return Err(TextError::at(role.name.span(), "name at least one service in `services`"));
+            }
+            Some(listed) => listed,
+            None => Vec::from_iter(named_service(&role, top, known, is_skipped)),
+        };
+        for member in &members {
+            take_service(member, known, &mut taken)?;
+        }
+        if !members.is_empty() {
+            draft::refuse(&role.own, &["from"], "a role of services cannot have this key; rename the role")?;
+        }
+
+        let has_service_name = has_service_name && !members.is_empty();
+        let members = members.into_iter().map(Spanned::into_inner).collect();
+        groups.push(Group { role, members, is_skipped, has_service_name });
+    }
+
+    for name in known.iter().map(ToString::to_string).filter(|name| !taken.contains(name)) {
+        let role = RoleTable::new(Spanned::new(place.clone(), name.clone()), DeTable::new());
+        groups.push(Group { role, members: vec![name], is_skipped: false, has_service_name: true });
+    }
+    Ok(groups)
+}
+
+/// The service that a table without `services` means, by its own name or that of its role. It need not exist.
+fn named_service(
+    role: &RoleTable<'_>,
+    top: &DeTable<'_>,
+    known: &[&str],
+    is_skipped: bool,
+) -> Option<Spanned<String>> {
+    let name = role.name.get_ref();
+    let exact = known.iter().find(|service| *service == name);
+    if let Some(service) =
+        exact.or_else(|| known.iter().find(|service| names::derived(service, &[]) == *name))
+    {
+        return Some(Spanned::new(role.name.span(), (*service).to_owned()));
+    }
+
+    let has_program = PROGRAM_KEYS.iter().any(|key| role.own.contains_key(*key) || top.contains_key(*key));
+    (is_skipped || !has_program).then(|| role.name.clone())
+}
+
+fn take_service(name: &Spanned<String>, known: &[&str], taken: &mut Vec<String>) -> Result<(), TextError> {
+    let text = name.get_ref();
+    if !known.contains(&text.as_str()) {
+        return Err(TextError::at(name.span(), spelling::unknown("service", text, known, None)));
+    }
+    if taken.contains(text) {
+        return Err(TextError::at(name.span(), format!("the service `{text}` is named twice; keep one")));
+    }
+
+    taken.push(text.clone());
+    Ok(())
+}
+
+/// Gives each role that is named after its service a name that a role can have. Returns a note about them.
+fn rename(groups: &mut [Group<'_>]) -> Option<String> {
+    let chosen = groups.iter().filter(|group| !group.has_service_name);
+    let mut taken: Vec<String> = chosen.map(|group| group.role.name.get_ref().clone()).collect();
+
+    // In the order of names, so that a new table does not change which of two services keeps its name.
+    let mut named: Vec<&mut Group<'_>> = groups.iter_mut().filter(|group| group.has_service_name).collect();
+    named.sort_by_key(|group| {
+        (names::derived(&group.members[0], &[]) != group.members[0], group.members.clone())
+    });
+
+    let mut changes = Vec::new();
+    for Group { role, members, .. } in named {
+        let name = names::derived(&members[0], &taken);
+        if name != members[0] {
+            changes.push(format!("{} is {name}", members[0]));
+        }
+        role.name.get_mut().clone_from(&name);
+        taken.push(name);
+    }
+    (!changes.is_empty()).then(|| format!("some services have other names as roles: {}", changes.join(", ")))
+}
+
+/// Sets `once` for services that run once. Returns a note if that is a guess.
+fn mark_job(role: &mut RoleTable<'_>, all: &[Service]) -> Result<Option<String>, TextError> {
+    let is_awaited = |service: &Service, condition| {
+        all.iter().any(|other| other.depends_on.contains(&(service.name.clone(), condition)))
+    };
+    let completes = |service: &&Service| is_awaited(service, Condition::Completed);
+
+    let written: Option<bool> = table::get(&role.own, "once")?;
+    let name = role.name.get_ref();
+    let note = match role.services.iter().find(completes) {
+        _ if written == Some(true) => return Ok(None),
+        Some(job) if written.is_some() || !role.services.iter().all(|service| completes(&service)) => {
+            let reason =
+                format!("others wait for `{}` to complete, so it needs a role that runs once", job.name);
+            return Err(TextError::at(role.name.span(), reason));
+        }
+        Some(_) => None,
+        None => {
+            let is_job = |service| looks_like_job(service) && !is_awaited(service, Condition::Healthy);
+            if written.is_some() || role.own.contains_key("port") || !role.services.iter().all(is_job) {
+                return Ok(None);
+            }
+            Some(format!("{name} is taken to run once and exit; if not, write `role.{name}.once = false`"))
+        }
+    };
+
+    table::set(&mut role.own, "once", Spanned::new(role.name.span(), DeValue::Boolean(true)));
+    Ok(note)
+}
+
+/// A Compose file does not say that a service ends, unless another one waits for that. A wrong guess cannot
+/// change a verdict: such a service does not exit, and the run ends before its load.
+fn looks_like_job(service: &Service) -> bool {
+    let words = [&service.entrypoint, &service.command].into_iter().flatten().flatten();
+    let line = Vec::from_iter(words.map(String::as_str)).join(" ");
+
+    service.name.split(['-', '_', '.']).any(|word| JOB_WORDS.contains(&word))
+        && service.ports.is_empty()
+        && service.health_check.as_ref().is_none_or(|check| check.command.is_empty())
+        && !IDLE_COMMANDS.iter().any(|idle| line.contains(idle))
+}
+
+fn add_defaults(role: &mut RoleTable<'_>, top: &DeTable<'_>) -> Result<(), TextError> {
+    draft::refuse(
+        &role.own,
+        &["nodes"],
+        "the Compose file fixes this number; change `deploy.replicas` there",
+    )?;
+
+    let is_written = role.own.contains_key("restart") || top.contains_key("restart");
+    if !is_written && role.services.iter().any(|service| service.restarts) {
+        let policy = Spanned::new(role.name.span(), DeValue::String("on-failure".into()));
+        table::set(&mut role.own, "restart", policy);
+    }
+    Ok(())
+}
+
+/// Reading a role takes time for every other role, so this comes before the limits of each.
+fn check_size(roles: &[RoleTable<'_>]) -> Result<(), String> {
+    let is_job = |role: &&RoleTable<'_>| {
+        role.own.get("once").is_some_and(|once| once.get_ref().as_bool() == Some(true))
+    };
+    let jobs: usize = roles.iter().filter(is_job).map(|role| role.services.len()).sum();
+    let all: usize = roles.iter().map(|role| role.services.len()).sum();
+
+    if roles.is_empty() {
+        return Err("no service is left to run".to_owned());
+    }
+    if jobs.max(all - jobs) > NODE_LIMIT {
+        return Err(format!(
+            "`services` has {all} containers, and a run can have {NODE_LIMIT} nodes and as many that run once; \
+             leave some out with `role.NAME.skip = true`"
+        ));
+    }
+    Ok(())
+}
