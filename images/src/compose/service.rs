@@ -125,7 +125,7 @@ fn host_names(project: &Project, hostname: Option<&str>, keys: &mut Keys<'_>) ->
 fn ports(keys: &mut Keys<'_>) -> Vec<u16> {
     let published: Vec<PublishedPort> = keys.take_all("ports");
     if !published.is_empty() {
-        keys.remarks.note("no port is published on this machine".to_owned());
+        keys.remarks.ignore("ports");
     }
     let published = published.iter().filter(|port| port.protocol.as_deref().is_none_or(|name| name == "tcp"));
 

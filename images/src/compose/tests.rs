@@ -54,7 +54,20 @@ fn all_refusals_name_their_key_and_services() {
         "skipped": { "image": "f", "pid": "host" },
     });
 
-    expect![[r#""#]].assert_eq(&remarks(&services, &["skipped"]));
+    expect![[r#"
+        `cap_add` of a needs privileges, which nodes do not have
+        `depends_on` of e leads to a cycle
+        `environment` of d is not as `docker compose config --format json` prints it
+        `extra_hosts` of d names other hosts, which nodes cannot reach
+        `future` of c is not a key that shakedown knows
+        `image` of d is missing
+        `network_mode` of b is not possible, because each node has its own namespaces
+        `networks.ipv4_address` of c is not possible, because a run chooses the addresses; use host names
+        `privileged` of a, b needs privileges, which nodes do not have
+        `secrets` of d is supported only with `file`
+        `tmpfs` of e has a target that is not an absolute path below `/`, without `..`
+        `volumes.subpath` of b is inside another mount of the same volume"#]]
+    .assert_eq(&remarks(&services, &["skipped"]));
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub(super) fn draft(file: &Path, name: Option<&str>) -> anyhow::Result<(Draft, S
     let mut draft = Draft::default();
     draft.add(&path, description(&name, &Path::new("..").join(file), &project.images()));
     draft.steps = vec![
-        format!("docker compose -f {0} pull, and build: shakedown does neither", file.display()),
+        "get the images with `docker compose pull` and `docker compose build`".to_owned(),
         format!("{path}: add a client or a workload, unless the images have a template of test commands"),
         format!("shakedown run {path}: tests your system under faults"),
     ];
@@ -112,7 +112,17 @@ mod tests {
         let images = services.split(' ').filter_map(|entry| entry.split_once('='));
         let images = images.map(|(service, image)| (service, image.to_owned())).collect();
 
-        expect![[r#""#]].assert_eq(&description("shop", Path::new(".././compose.yaml"), &images));
+        expect![[r#"
+            name    = "shop"
+            compose = "../compose.yaml"
+
+            # Replicas are one role, so that faults know their majority.
+            role.db-svc.services = ["db1", "db2"]
+            role.kafka.services = ["kafka-9", "kafka-10"]
+            role.node-svc.services = ["node1", "node2"]
+            role.pd-node.services = ["pd0", "pd1"]
+        "#]]
+        .assert_eq(&description("shop", Path::new(".././compose.yaml"), &images));
     }
 
     #[test]

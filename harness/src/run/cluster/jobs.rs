@@ -29,17 +29,17 @@ impl RunCluster {
         // One job may wait for the work of another, and only this host runs several programs at a time.
         let command = SpawnCommand { host: Some(commands_host()), ..self.launcher.prepare(&launch)? };
 
-        let status = loop {
-            let time_left = deadline.saturating_duration_since(Instant::now());
-            let status = self.processes.execute(id, command.clone(), time_left).await;
-            let status = status.with_context(|| format!("cannot start the job {id}"))?;
+        // The time limit can cut off the last attempt. Then the one before it tells more.
+        let mut status = None;
+        while let Some(time_left) = deadline.checked_duration_since(Instant::now()) {
+            let attempt = self.processes.execute(id, command.clone(), time_left).await;
+            status = attempt.with_context(|| format!("cannot start the job {id}"))?.or(status);
 
-            let has_failed = status.map(ExitStatus::class) == Some(ExitClass::Failure);
-            if !(has_failed && job.first_start.is_retried && time_left > RETRY_PAUSE) {
-                break status;
+            if !job.first_start.is_retried || status.map(ExitStatus::class) != Some(ExitClass::Failure) {
+                break;
             }
             tokio::time::sleep(RETRY_PAUSE).await;
-        };
+        }
 
         let Some(failure) = failure_of_command(status, limit) else { return Ok(()) };
         let advice = match status {

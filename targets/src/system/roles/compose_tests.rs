@@ -64,7 +64,16 @@ fn summary(system: &System) -> String {
 fn services_become_roles_and_jobs() {
     let system = try_read(&shop(), &format!("{CLIENT}{SHOP_ROLES}clients = 'api'")).unwrap();
 
-    expect![[r#""#]].assert_eq(&summary(&system));
+    expect![[r#"
+        db: after [], needs []
+        api (main): after ["db"], needs ["db"]
+        db1: ports [], awaits []
+        db2: ports [], awaits ["db1 has started"]
+        api1: ports [8000], awaits ["schema1 has completed"], retried
+        api2: ports [8000], awaits ["schema1 has completed"], retried
+        schema1: ports [], awaits ["db1 is ready"]
+        compose.json: these keys are ignored: ports"#]]
+    .assert_eq(&summary(&system));
     assert_eq!(system.kept_files(), [std::path::Path::new("shop.toml")]);
     assert_eq!(
         system.nodes(Some(3)).unwrap_err(),
@@ -83,7 +92,21 @@ fn name_and_file_are_enough_whatever_the_services_are_called() {
         "setup": { "image": "app", "command": ["sleep", "infinity"] },
     });
 
-    expect![[r#""#]].assert_eq(&summary(&try_read(&services, "role.server.env.A = 'b'").unwrap()));
+    expect![[r#"
+        server-svc (main): after [], needs []
+        admin-ui: after ["server-svc"], needs ["server-svc"]
+        db: after [], needs []
+        db1-svc: after [], needs []
+        setup: after [], needs []
+        server-svc1: ports [], awaits []
+        admin-ui1: ports [], awaits ["server-svc1 has started"]
+        db1: ports [], awaits []
+        db1-svc1: ports [], awaits []
+        setup1: ports [], awaits []
+        db-init1: ports [], awaits ["db1 has started"]
+        compose.json: these keys are ignored: ports
+        compose.json: some services have other names as roles: db1 is db1-svc, Admin.UI is admin-ui, server is server-svc
+        compose.json: db-init is taken to run once and exit; if not, write `role.db-init.once = false`"#]].assert_eq(&summary(&try_read(&services, "role.server.env.A = 'b'").unwrap()));
 }
 
 #[test]
@@ -95,7 +118,13 @@ fn grouped_services_may_wait_for_each_other_in_turns() {
     });
     let system = try_read(&services, "role.a.services = ['a1', 'a2']\nrole.b.services = ['b1']").unwrap();
 
-    expect![[r#""#]].assert_eq(&summary(&system));
+    expect![[r#"
+        a (main): after [], needs ["b"]
+        b: after [], needs ["a"]
+        a1: ports [], awaits []
+        a2: ports [], awaits ["b1 is ready"]
+        b1: ports [], awaits ["a1 is ready"]"#]]
+    .assert_eq(&summary(&system));
 }
 
 #[test]
@@ -106,7 +135,13 @@ fn plain_role_can_run_once_between_others() {
         role.api     = { command = ['app'], port = 80, after = ['migrate'] }";
     let (_dir, system) = crate::system::tests::read(&format!("name = 'shop'\n{CLIENT}{keys}"));
 
-    expect![[r#""#]].assert_eq(&summary(&system));
+    expect![[r#"
+        db: after [], needs []
+        api (main): after ["db"], needs ["db"]
+        db1: ports [5432], awaits []
+        api1: ports [80], awaits ["migrate is ready"]
+        migrate1: ports [], awaits ["db is ready"]"#]]
+    .assert_eq(&summary(&system));
 }
 
 #[test]

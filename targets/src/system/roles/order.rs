@@ -146,13 +146,13 @@ fn depends_on(draft: &Draft<'_>, other: &Draft<'_>, counts: impl Fn(Condition) -
     draft.name != other.name && dependencies.any(|(name, condition)| counts(*condition) && is_of_other(name))
 }
 
-/// Whether the nodes of a role wait for another role when they are started again. An application may exit
+/// Whether `depends_on` makes a role wait for another one when it is started again. An application may exit
 /// without its database, which would be a false alarm. But services of one image that only wait for each
-/// other's start are peers, and may not get ready alone.
-pub(super) fn restarts_after(draft: &Draft<'_>, other: &Draft<'_>) -> bool {
+/// other's start are peers, and may not get ready alone. Nor may roles that wait for each other.
+pub(super) fn restarts_after(drafts: &[Draft<'_>], draft: &Draft<'_>, other: &Draft<'_>) -> bool {
     let images = |role: &Draft<'_>| role.services.first().map(|service| service.image.clone());
     let are_peers = images(draft) == images(other);
 
-    draft.after.contains(&other.name)
-        || depends_on(draft, other, |condition| condition != Condition::Started || !are_peers)
+    depends_on(draft, other, |condition| condition != Condition::Started || !are_peers)
+        && !leads_to(drafts, other, draft, waits_for)
 }

@@ -67,13 +67,9 @@ fn outline(draft: &Draft<'_>, roles: &[Draft<'_>], default_port: Option<u16>) ->
     let keeps_data = table::get(&draft.table, "data")?.unwrap_or(uses_data);
 
     let named = |role: &Draft<'_>| role.name.get_ref().clone();
-    let mut after: Vec<String> = plain(&draft.after);
-    let earlier = roles.iter().take_while(|role| role.name != draft.name);
-    after.extend(
-        earlier
-            .filter(|role| !draft.after.contains(&role.name) && order::restarts_after(draft, role))
-            .map(named),
-    );
+    let awaited_roles: Vec<String> = plain(&draft.after);
+    let depended_on = roles.iter().filter(|role| order::restarts_after(roles, draft, role));
+    let after = awaited_roles.iter().cloned().chain(depended_on.map(named)).collect();
 
     Ok(Outline {
         name: draft.name.get_ref().clone(),
@@ -81,7 +77,7 @@ fn outline(draft: &Draft<'_>, roles: &[Draft<'_>], default_port: Option<u16>) ->
         service_names: draft.services.iter().map(|service| service.name.clone()).collect(),
         is_job: table::get(&draft.table, "once")?.unwrap_or(false),
         port,
-        awaited_roles: plain(&draft.after),
+        awaited_roles,
         after,
         needs: roles.iter().filter(|role| order::needs(draft, role)).map(named).collect(),
         // Any node can take the place of another one, unless they replicate data.
