@@ -20,8 +20,8 @@ use crate::system::file::TextError;
 
 /// The keys by which a role says what it runs, if it is no service.
 const PROGRAM_KEYS: [&str; 3] = ["command", "from", "image"];
-/// The words in the names of services that usually run once.
-const JOB_WORDS: [&str; 7] = ["bootstrap", "init", "migrate", "migration", "migrations", "seed", "setup"];
+/// The beginnings of words in the names of services that usually run once. `seed` and `bootstrap` also name servers.
+const JOB_WORDS: [&str; 4] = ["create", "init", "migrat", "setup"];
 /// The parts of commands that keep a container running.
 const IDLE_COMMANDS: [&str; 2] = ["sleep infinity", "tail -f"];
 
@@ -231,7 +231,7 @@ fn looks_like_job(service: &Service) -> bool {
     let words = [&service.entrypoint, &service.command].into_iter().flatten().flatten();
     let line = Vec::from_iter(words.map(String::as_str)).join(" ");
 
-    service.name.split(['-', '_', '.']).any(|word| JOB_WORDS.contains(&word))
+    service.name.split(['-', '_', '.']).any(|word| JOB_WORDS.iter().any(|start| word.starts_with(start)))
         && service.ports.is_empty()
         && service.health_check.as_ref().is_none_or(|check| check.command.is_empty())
         && !IDLE_COMMANDS.iter().any(|idle| line.contains(idle))
