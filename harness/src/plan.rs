@@ -11,6 +11,7 @@ pub(crate) mod arguments;
 pub(crate) mod binary;
 pub(crate) mod build_digest;
 pub(crate) mod commands;
+pub(crate) mod containers;
 mod failover;
 mod faults;
 mod long_fault;

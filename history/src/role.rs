@@ -30,6 +30,9 @@ pub struct Role {
     pub serves_clients: bool,
     /// Whether its nodes store data. Disk faults skip the others.
     pub keeps_data: bool,
+    /// Whether its nodes only hold the commands of a workload. Faults of nodes skip them, unless they name them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_spared: bool,
 }
 
 impl Role {
@@ -43,6 +46,7 @@ impl Role {
             after: Vec::new(),
             serves_clients: true,
             keeps_data: true,
+            is_spared: false,
         }
     }
 

@@ -4,6 +4,13 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The port at which a run offers a port of a node that only root may listen on; `None` for the others.
+pub fn moved_port(port: u16) -> Option<u16> {
+    const FIRST_UNPRIVILEGED: u16 = 1024;
+    const OFFSET: u16 = 30_000;
+    (1..FIRST_UNPRIVILEGED).contains(&port).then(|| port + OFFSET)
+}
+
 /// Why a request to the system was not executed, as far as is known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, derive_more::From)]
 pub enum RequestError {

@@ -3,7 +3,8 @@
 //! Processes and links are the same for every system. What differs between systems (who leads, whether a node is up,
 //! how fast a failure is noticed) comes from the [`Cluster`] trait.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -17,10 +18,13 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use crate::activity::FaultActivity;
-use crate::guardian::OpenExecutable;
+use crate::guardian::{Container, OpenExecutable};
 use crate::process::procfs::Image;
 use crate::trigger::tap::Observation;
 use crate::{CustomFault, Hits, Links, Processes};
+
+/// Is called with the emptied data directory of a node that has no process.
+pub type Refill = Box<dyn FnOnce(&Path) -> io::Result<()> + Send>;
 
 /// Another executable for the nodes, which accepts the same arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,13 +32,28 @@ pub struct Upgrade {
     pub from: OpenExecutable,
     pub to: OpenExecutable,
     /// The file of the new executable, by which `/proc` identifies it.
-    pub image: Image,
+    pub file: Image,
     /// The path of the new executable, for messages.
     pub path: PathBuf,
     /// Its `argv[0]`, unless that is the name of an interpreter.
     pub name: Option<String>,
     /// The log messages of a node that refuses the downgrade to the old executable.
     pub refusals: &'static [&'static str],
+    /// The other container of each node, if the builds are images.
+    pub containers: BTreeMap<NodeId, Container>,
+}
+
+impl Upgrade {
+    /// Whether the main process of a node runs the other build.
+    pub(crate) fn is_run_by(&self, node: &NodeId, pid: i32) -> io::Result<bool> {
+        match self.containers.get(node) {
+            Some(container) => {
+                let seen = format!("/proc/{pid}/root{}", Container::LABEL);
+                Ok(Image::of_file(seen.as_ref())? == Image::of_file(&container.label())?)
+            }
+            None => Ok(Image::of_process(pid)? == self.file),
+        }
+    }
 }
 
 /// An operation of an operator on a running system.
@@ -169,9 +188,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// Makes its further starts ordinary restarts.
     fn complete_join(&self, _node: &NodeId) {}
 
-    /// The files that a data directory has before the first start, by their paths in it.
-    fn initial_files(&self, _node: &NodeId) -> Vec<(PathBuf, String)> {
-        Vec::new()
+    /// What gives a node the files of its first start again.
+    fn refill(&self, _node: &NodeId) -> Refill {
+        Box::new(|_| Ok(()))
     }
 
     /// The data directory of a node.

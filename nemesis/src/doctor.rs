@@ -6,7 +6,7 @@ use std::error::Error;
 use std::fs;
 use std::io;
 use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::clock::{Area, Movement, NodeClock, probe};
 use crate::disk::{Disk, Promises, cut_files};
 use crate::fault::{list, until};
 use crate::faults::description::Need;
-use crate::guardian::{Account, Guardian, GuardianError, GuardianEvent, Mounter, NodeSignal, SpawnCommand};
+use crate::guardian::{Account, Container, Guardian, GuardianError, GuardianEvent, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
 use crate::links::netlink::SockDiag;
 use crate::links::{FaultId, Rule};
 use crate::process::procfs::{self, Identity, TaskCount};
@@ -54,6 +54,11 @@ impl Probe {
     /// Whether a run needs it for this kind of fault; with `None`, whether every run does.
     pub fn is_needed(&self, kind: Option<Kind>) -> bool {
         self.needed_by.is_none_or(|needs| kind.is_some_and(needs))
+    }
+
+    /// Whether it is what nodes from images need.
+    pub fn is_for_images(&self) -> bool {
+        self.mechanism == CONTAINERS.name
     }
 
     /// Whether a program that refuses root can be started when shakedown runs as root.
@@ -151,6 +156,15 @@ const USER_NAMESPACES: Mechanism = Mechanism {
              user.max_user_namespaces), in a container with a seccomp profile that allows unshare; for servers that refuse root, \
              run shakedown as an ordinary user instead",
 };
+const CONTAINERS: Mechanism = Mechanism {
+    name: "containers",
+    used_for: "`image`, `compose` and --image",
+    needed_by: Some(|_| false),
+    remedy: "needs root or unprivileged user namespaces, and a /proc without hidden parts\n\
+             Ubuntu 24.04: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0\n\
+             Docker: --privileged, or --security-opt with seccomp=unconfined, apparmor=unconfined and systempaths=unconfined\n\
+             or use your image as that of the CI job, and start the server with a plain `command`",
+};
 
 /// Tests all mechanisms. The commands of `guardian` must run [`crate::guardian::serve`], as for a run.
 pub fn examine(guardian: &(dyn Fn() -> Command + Sync)) -> Answer<'_, Vec<Probe>> {
@@ -167,6 +181,12 @@ pub fn examine(guardian: &(dyn Fn() -> Command + Sync)) -> Answer<'_, Vec<Probe>
         probes.push(FUSE.found(try_disk(guardian()).await));
         probes.push(SWITCH.found(switch(guardian()).await.map_err(Failure::from)));
         probes.push(USER_NAMESPACES.found(user_namespaces(guardian()).await));
+
+        let entered = containers(guardian(), &std::env::temp_dir()).await.map(|root| match root {
+            Root::Overlay => "entered an image on an overlay".to_owned(),
+            Root::Copy => "entered a copy of an image; overlays are not possible here".to_owned(),
+        });
+        probes.push(CONTAINERS.found(entered.map_err(Failure::from)));
         probes
     })
 }
@@ -342,6 +362,46 @@ async fn try_disk(guardian: Command) -> ProbeResult {
     } else {
         Err(format!("the data of a process was not found on the disk ({loss})").into())
     }
+}
+
+/// How a container gets a root directory that it can change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Root {
+    Overlay,
+    /// An overlay cannot write to another overlay, which is what a CI container has.
+    Copy,
+}
+
+/// Tests containers whose files are below a folder: enters an empty image, and leaves it again.
+///
+/// # Errors
+/// The reason why this machine does not support them.
+pub fn containers(guardian: Command, folder: &Path) -> Answer<'_, Result<Root, String>> {
+    Box::pin(async { try_containers(guardian, folder).await.map_err(|reason| format!("{reason}{}", forbidden_by_setting())) })
+}
+
+async fn try_containers(guardian: Command, folder: &Path) -> Result<Root, Failure> {
+    let directory = tempfile::tempdir_in(folder)?;
+    let image = directory.path().join("empty");
+    let container = Container { folder: directory.path().to_owned(), directory: "/".into(), ..Container::default() };
+    fs::create_dir(&image)?;
+    fs::create_dir(container.layer())?;
+    fs::write(container.label(), "")?;
+
+    let (guardian, _events) = Guardian::start(guardian)?;
+    let enter = async |name: &str, image| {
+        let container = Some(Container { image, ..container.clone() });
+        let command = SpawnCommand { container, ..SpawnCommand::new(OpenExecutable::default(), Vec::new()) };
+        guardian.spawn(&NodeId(name.to_owned()), command).await
+    };
+    let root = match enter("overlay", Some(image)).await {
+        Ok(_) => Ok(Root::Overlay),
+        Err(_) => enter("copy", None).await.map(|_| Root::Copy),
+    };
+
+    guardian.shutdown().await?;
+    crate::disk::tree::remove(directory.path())?;
+    Ok(root?)
 }
 
 /// Starts a process in a user namespace as a run does, because a container can forbid that without any visible setting.

@@ -26,7 +26,10 @@ impl Request<'_> {
             // A resolved schedule hits the same nodes, whichever node leads.
             _ if self.selector.starts_with(NODES_PREFIX) => Group::All,
             Some(Aim::Nodes(name)) => Group::named(name, &roles).map_err(Skip)?,
-            _ if ["all", "any"].contains(&self.selector) => Group::All,
+            _ if ["all", "any"].contains(&self.selector) => {
+                let hit = roles.all().iter().filter(|role| !role.is_spared || self.kind.affects_links());
+                return Ok(hit.flat_map(|role| role.nodes.clone()).collect());
+            }
             _ => roles.main().map_or(Group::All, Group::Role),
         };
         Ok(group.ends(cluster).await?.iter().filter_map(|end| end.node().cloned()).collect())

@@ -108,6 +108,10 @@ impl Target for Etcd {
         tool_variables(&Vec::from_iter(reached.values().copied()), false)
     }
 
+    fn with_images(&self, choice: &crate::ImageChoice) -> Result<Option<Arc<dyn Target>>, String> {
+        crate::in_image::chosen(Self, choice)
+    }
+
     fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
         Existing::target(Self, options)
     }

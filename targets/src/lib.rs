@@ -10,6 +10,7 @@ pub mod declared;
 pub mod etcd;
 mod existing;
 pub mod http;
+mod in_image;
 pub mod liar;
 pub mod maelstrom;
 pub mod postgres;

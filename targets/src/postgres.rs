@@ -112,6 +112,10 @@ impl Target for Postgres {
         reached.values().flat_map(|address| tool_variables(*address, "postgres", "test", None)).collect()
     }
 
+    fn with_images(&self, choice: &crate::ImageChoice) -> Result<Option<Arc<dyn Target>>, String> {
+        crate::in_image::chosen(Self, choice)
+    }
+
     fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {
         Existing::target(Self, options)
     }

@@ -6,6 +6,7 @@
 
 mod clients;
 mod configuration;
+mod container;
 mod control;
 mod crash_policy;
 mod executable;
@@ -25,6 +26,7 @@ use workloads::{Feature, Workload};
 
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
 pub use self::configuration::Configuration;
+pub use self::container::{Container, ContainerShell, ImageChoice, Inside};
 pub use self::control::{
     CatchUp, Control, Joins, Leadership, Membership, NodeProcess, Operator, Peer, Replica, ReportedStatus,
     StatusFields, StatusPoll, StatusProbe, Terms,
@@ -248,6 +250,14 @@ pub trait Target: Send + Sync {
         match setting {
             None => Ok(None),
             Some(name) => Err(format!("--setting {name}: the target `{}` has no settings", self.name())),
+        }
+    }
+
+    /// The target with its images loaded; `None` if it has none. This is the last choice that is made of a target.
+    fn with_images(&self, choice: &ImageChoice) -> Result<Option<Arc<dyn Target>>, String> {
+        match choice.replacement {
+            None => Ok(None),
+            Some(_) => Err(format!("--image: shakedown starts no server of `{}` from an image", self.name())),
         }
     }
 

@@ -32,6 +32,9 @@ pub struct Commands {
     /// The role in whose nodes they run; empty for a system without roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inside: Option<String>,
+    /// Whether the folder of its template is in the images of nodes. Each command then runs in a node that has it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_images: bool,
     /// Whether a failure during a fault is a violation.
     pub expects_faults: bool,
     /// The exit statuses that mean "could not tell".
@@ -118,6 +121,7 @@ impl Commands {
             folder,
             source: Source::Shell(line.to_owned()),
             inside: None,
+            is_in_images: false,
             expects_faults: false,
             inconclusive: Vec::new(),
             timeout_ms: DEFAULT_TIMEOUT.as_millis() as u64,

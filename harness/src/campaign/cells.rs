@@ -190,10 +190,10 @@ impl Cells {
             let named = build_digest::of_target(&*plan.target)?;
             let digest = match (named, build_digest::system_files(&*plan.target)?) {
                 (Some(named), _) => named,
-                (None, None) => digest::of_file(&binaries.tested)?,
+                (None, None) => binaries.tested_digest()?,
                 // The program may be a tool that builds the server, and then only the description shows a change.
                 (None, Some(files)) => {
-                    digest::of_texts([&*digest::of_file(&binaries.tested)?, &files.digest()])
+                    digest::of_texts([&*binaries.tested_digest()?, &files.digest()])
                 }
             };
             self.builds.insert(target.to_owned(), digest);

@@ -6,7 +6,7 @@ use anyhow::Context;
 use nemesis::doctor::Probe;
 use nemesis::{Kind, Nemesis};
 use targets::access::AddressList;
-use targets::{Diagnosis, Target};
+use targets::{Diagnosis, Executable, Target};
 
 use crate::exit::{self, usage};
 use crate::plan::access::{self, AccessArguments};
@@ -45,8 +45,12 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
             }
         }
     }
-    let is_needed =
-        |probe: &Probe| probe.is_needed(None) || kinds.iter().any(|kind| probe.is_needed(Some(*kind)));
+    let has_image = |target: &dyn Target| matches!(target.provider().executable(), Executable::Image(_));
+    let has_images = args.options.iter().any(|option| option.starts_with("--image"))
+        || targets.iter().any(|target| has_image(&**target) || target.parts().iter().any(|(_, part)| has_image(*part)));
+    let is_needed = |probe: &Probe| {
+        probe.is_needed(None) || has_images && probe.is_for_images() || kinds.iter().any(|kind| probe.is_needed(Some(*kind)))
+    };
     let own = files::this_executable()?;
     let guardian = || {
         let mut guardian = Command::new(&own);

@@ -14,7 +14,7 @@ use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_en
 
 use crate::durations::duration;
 use crate::exit::{most_severe, usage};
-use crate::plan::{NodeCounts, Plan, addresses, of_the_load};
+use crate::plan::{NodeCounts, Plan, addresses, containers, of_the_load};
 use crate::progress::Progress;
 use crate::run;
 use crate::store::{Record, read_json};
@@ -41,6 +41,9 @@ pub(super) struct Args {
     /// Another build of the target, to compare [default: that of the run]
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
+    /// Another image of the target, to compare [default: that of the run, if the cache still has it]
+    #[arg(long, value_name = "IMAGE", conflicts_with = "binary")]
+    image: Option<String>,
     /// Another build for the fault `upgrade` [default: that of the run]
     #[arg(long, value_name = "PATH")]
     upgrade_to: Option<PathBuf>,
@@ -55,7 +58,12 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let dir = args.run_dir.canonicalize().map_err(|e| usage(format!("{}: {e}", args.run_dir.display())))?;
     let paths = RunPaths::new(&dir);
-    let record = Record::read(&paths).map_err(usage)?;
+    let mut record = Record::read(&paths).map_err(usage)?;
+    if let Some(image) = &args.image {
+        // Tonight's image may have the name of the recorded one.
+        record.images.remove(image);
+        record.options.image = Some(image.clone());
+    }
     let mut before: Verdict = read_json(&paths.verdict()).map_err(usage)?;
     let mut plan = Plan::of_run(&record, &paths).map_err(usage)?;
     let info = record.info;
@@ -63,6 +71,12 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     // Verdicts list an expected kind last, but it is the one that the run was made for.
     if let Expect::Violation(Some(expected)) = &*plan.expect {
         before.anomalies.sort_by_key(|anomaly| anomaly.kind != *expected);
+    }
+
+    for (name, id) in containers::image_ids(&*plan.target) {
+        if record.images.get(&name).is_some_and(|recorded| *recorded != id) {
+            eprintln!("{:>12} the cache no longer has the image that {name} was in this run; using the present one", "note:");
+        }
     }
 
     addresses::check(&plan, args.yes)?;

@@ -12,7 +12,7 @@ use crate::plan::access::AccessArguments;
 use crate::plan::arguments::{draw_seed, network};
 use crate::plan::commands::CommandOptions;
 use crate::plan::node_env::NodeVariable;
-use crate::plan::{Named, Net, Options, Plan, addresses, applicable};
+use crate::plan::{Named, Net, Options, Plan, addresses, applicable, containers};
 use crate::run::client_test;
 
 #[derive(Debug, clap::Args)]
@@ -23,6 +23,9 @@ pub(super) struct Args {
     /// One of the settings of the system, as for `run`
     #[arg(long)]
     setting: Option<String>,
+    /// A container image with the server, as for `run`
+    #[arg(long, value_name = "IMAGE")]
+    image: Option<String>,
     /// What connects the nodes: `links` or `switch`, as for `run` [default: switch, where the machine allows it]
     #[arg(long)]
     net: Option<Named<Net>>,
@@ -41,6 +44,7 @@ pub(super) struct Args {
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let target = args.target.with_choice(args.setting.as_deref(), None).map_err(usage)?;
     let target = target.reached_by(&args.access).map_err(usage)?;
+    let target = target.loaded(args.image.as_deref(), [].into()).map_err(usage)?;
     let shell = args.commands.shell(None)?;
     if !target.properties().clients.declares_functions && args.access.at.is_empty() && shell.is_none() {
         let advice = "name a file that describes your own system";
@@ -78,6 +82,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     };
 
     let plans = each_test(&plan, &args.commands, shell)?;
+    containers::check(&plan)?;
     plans.iter().try_for_each(|plan| addresses::check(plan, args.yes))?;
 
     let interrupted = interrupts::listen(|| {})?;

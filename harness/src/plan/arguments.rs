@@ -3,6 +3,7 @@
 
 mod workload;
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
@@ -89,9 +90,9 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "valid", value_name = "OUTCOME")]
     expect: Named<Expect>,
     /// The executable of the target, or the folder of its programs [default: the one in PATH]
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", conflicts_with = "image")]
     pub(crate) binary: Option<PathBuf>,
-    /// Another build of the target for the fault `upgrade`, which restarts nodes into it one by one, and back
+    /// Another build or image of the target for the fault `upgrade`, which restarts nodes into it one by one, and back
     #[arg(long, value_name = "PATH")]
     upgrade_to: Option<PathBuf>,
     #[command(flatten)]
@@ -120,7 +121,8 @@ impl Arguments {
     pub(crate) fn chosen_target(&self) -> anyhow::Result<Named<dyn Target>> {
         let target = self.target.with_choice(self.options.setting.as_deref(), self.binary.as_deref());
         let target = target.and_then(|target| target.reached_by(&self.options.access));
-        target.and_then(|target| target.swept(self.sweep.crashes)).map_err(usage)
+        let target = target.and_then(|target| target.swept(self.sweep.crashes));
+        target.and_then(|target| target.loaded(self.options.image.as_deref(), BTreeMap::new())).map_err(usage)
     }
 
     fn sweep_options(&self) -> anyhow::Result<Option<SweepOptions>> {
@@ -168,7 +170,7 @@ pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arg
         let typed = [&[format!("--setting={setting}")], typed].concat();
         return completed(parsed(&typed)?, &typed);
     }
-    let is_same = all.binary == args.binary && all.options.access == args.options.access;
+    let is_same = all.binary == args.binary && all.options.image == args.options.image && all.options.access == args.options.access;
     let target = if is_same { target } else { all.chosen_target()? };
     binary::installed(&*target)?;
     let mut all = Arguments { target, is_nemesis_described: args.nemesis.is_empty(), ..all };

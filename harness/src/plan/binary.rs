@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::ensure;
 use history::NodeId;
 use nemesis::Kind;
 use targets::search::is_executable;
 use targets::system::Missing;
-use targets::{Executable, NotFound, Start, Target};
+use targets::{Container, Executable, Node, NotFound, Start, Target};
 
-use super::Plan;
+use super::{NodeCounts, Plan, containers};
+use crate::digest;
 use crate::exit::{self, usage};
 
 /// The longest first line of a script; the kernel reads 256 bytes.
@@ -27,12 +29,25 @@ pub(crate) struct Binaries {
     /// The program of each node that the run starts.
     pub(crate) of_nodes: BTreeMap<NodeId, PathBuf>,
     pub(crate) upgrade: Option<PathBuf>,
+    /// The container of the main role, if it has one. The paths above are then the names of images.
+    container: Option<Arc<Container>>,
+    /// The containers that its nodes have after an upgrade.
+    pub(crate) upgraded: BTreeMap<NodeId, Arc<Container>>,
 }
 
 impl Binaries {
     /// Finds all executables of a plan, or reports which one is missing.
     pub(crate) fn find(plan: &Plan) -> anyhow::Result<Self> {
-        let upgrade = plan.upgrade_to.as_deref().map(|path| named(path, "--upgrade-to")).transpose()?;
+        let container = plan.main_node().container().cloned();
+        let mut upgraded = BTreeMap::new();
+        let upgrade = match &plan.upgrade_to {
+            Some(image) if container.is_some() => {
+                upgraded = upgraded_containers(plan, image)?;
+                Some(image.clone())
+            }
+            path => path.as_deref().map(|path| named(path, "--upgrade-to")).transpose()?,
+        };
+
         let commands = plan.nemesis.iter().filter(|nemesis| nemesis.kind() == Kind::Command);
         for file in commands.filter_map(|nemesis| nemesis.argument()) {
             named(Path::new(file), "--nemesis command:FILE")?;
@@ -54,7 +69,7 @@ impl Binaries {
             of_nodes.insert(node.id.clone(), path);
         }
 
-        let may_be_script = plan.main_node().process().start == Start::ByPath;
+        let may_be_script = plan.main_node().process().start == Start::ByPath && container.is_none();
         if let Some(upgrade) = upgrade.as_ref().filter(|_| may_be_script) {
             let is_server = |server: &PathBuf| server.canonicalize().ok() == target.canonicalize().ok();
             ensure!(
@@ -65,8 +80,48 @@ impl Binaries {
                 )
             );
         }
-        Ok(Self { tested: server.unwrap_or_else(|| target.clone()), target, of_nodes, upgrade })
+        Ok(Self { tested: server.unwrap_or_else(|| target.clone()), target, of_nodes, upgrade, container, upgraded })
     }
+
+    pub(crate) fn tested_digest(&self) -> anyhow::Result<String> {
+        self.container.as_deref().map_or_else(|| digest::of_file(&self.tested), |container| Ok(digest_of(container)))
+    }
+
+    pub(crate) fn upgrade_digest(&self) -> anyhow::Result<Option<String>> {
+        match self.upgraded.values().next() {
+            Some(container) => Ok(Some(digest_of(container))),
+            None => self.upgrade.as_deref().map(digest::of_file).transpose(),
+        }
+    }
+
+    /// What stands for the version of an image: the beginning of its id, as engines show it.
+    pub(crate) fn image_version(&self) -> Option<String> {
+        const SHOWN_DIGITS: usize = 12;
+        Some(format!("image {:.SHOWN_DIGITS$}", digest_of(self.container.as_deref()?)))
+    }
+}
+
+fn digest_of(container: &Container) -> String {
+    container.image.id.trim_start_matches("sha256:").to_owned()
+}
+
+/// The containers of the main role with another image. They keep their volumes, whichever that image declares.
+fn upgraded_containers(plan: &Plan, image: &Path) -> anyhow::Result<BTreeMap<NodeId, Arc<Container>>> {
+    let mut earlier = containers::image_ids(&*plan.target);
+    let name = image.to_string_lossy();
+    earlier.remove(&*name);
+
+    let wrong = |reason| usage(format!("--upgrade-to: {reason}"));
+    let target = plan.target.loaded(Some(&name), earlier).map_err(wrong)?;
+    let others = NodeCounts::of(&plan.roles(), plan.nodes.len()).nodes(&*target).map_err(wrong)?;
+
+    let serving = plan.roles().serving_nodes();
+    let pairs = plan.nodes.iter().zip(others).filter(|(node, _)| serving.contains(&node.id));
+    let upgraded = |(node, other): (&Node, Node)| {
+        let mounts = node.container()?.mounts.clone();
+        Some((node.id.clone(), Arc::new(Container { mounts, ..Container::clone(other.container()?) })))
+    };
+    Ok(pairs.filter_map(upgraded).collect())
 }
 
 /// Reports what a system needs and this machine does not have.

@@ -10,8 +10,9 @@ use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use targets::Target;
+use targets::{Container, Executable, Target};
 
+use super::containers;
 use crate::store::system_files::SystemFiles;
 use crate::{digest, files};
 
@@ -37,14 +38,25 @@ pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
 
     // In the order of their digests, because paths differ between machines.
     let mut contents = BTreeSet::new();
+    contents.extend(containers::of_target(target).iter().map(|container| of_container(container, target)));
+
     let other_roles = target.parts().into_iter().skip(1).map(|(_, part)| part);
-    for role in std::iter::once(target).chain(other_roles) {
+    let is_program = |role: &&dyn Target| !matches!(role.provider().executable(), Executable::Image(_));
+    for role in std::iter::once(target).chain(other_roles).filter(is_program) {
         let Some(named) = files_of_command(role, kept.here())? else { return Ok(None) };
         contents.extend(named.digests.into_values());
     }
 
     let all = contents.iter().map(String::as_str).chain([described.as_str()]);
     Ok(Some(digest::of_texts(all)))
+}
+
+/// The image, and how it is run. A digest of a short secret would give the secret away.
+fn of_container(container: &Container, target: &dyn Target) -> String {
+    let secrets = target.configuration().secrets();
+    let variables = container.environment.iter().flat_map(|(name, value)| [name, value]);
+    let texts = [&container.image.id].into_iter().chain(&container.entrypoint).chain(variables);
+    digest::of_texts(texts.map(String::as_str).filter(|text| !secrets.iter().any(|secret| text.contains(secret))))
 }
 
 /// The files that the nodes of one role run; `None` if its command does not say.

@@ -1,16 +1,18 @@
 //! The part of a plan whose workload is commands: the options, the folder of a template, and what does not go with them.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use serde::Serialize;
-use targets::Target;
+use targets::{Container, Target};
 use targets::search::is_executable;
 use workloads::commands::{AssertionMode, Commands, Prefix, Source, TEST};
 use workloads::{Reads, Rng, Workload};
 
 use super::options::Time;
-use super::{Named, Net, Options, Plan};
+use super::{Named, Net, Options, Plan, containers};
 use crate::exit::usage;
 use crate::files;
 
@@ -130,7 +132,8 @@ impl CommandOptions {
         }
         if let Source::Template { folder, .. } = &commands.source {
             let wrong = |error| usage(format!("{}: commands: {error:#}", target.origin()));
-            commands.source = template(folder, seed).map_err(wrong)?;
+            let place = Place(if commands.is_in_images { containers::of_target(target) } else { Vec::new() });
+            commands.source = template(&place, folder, seed).map_err(wrong)?;
         }
         Ok(Some(commands))
     }
@@ -149,16 +152,29 @@ pub(super) fn usual_workers(commands: &Commands) -> &'static str {
     if commands.is_template() { TEMPLATE_WORKERS } else { "1" }
 }
 
+/// The containers whose folders count as one; none for the folders of this machine.
+struct Place(Vec<Arc<Container>>);
+
+impl Place {
+    /// The entries of a folder, each with its path on this machine.
+    fn entries(&self, folder: &Path) -> BTreeMap<PathBuf, PathBuf> {
+        if self.0.is_empty() {
+            return files::entries(folder).into_iter().map(|path| (path.clone(), path)).collect();
+        }
+        let entries = self.0.iter().flat_map(|container| container.entries(folder));
+        entries.map(|(name, stored)| (folder.join(name), stored)).collect()
+    }
+}
+
 /// The template in a folder, or one of those in its folders.
-fn template(folder: &Path, seed: u64) -> anyhow::Result<Source> {
-    ensure!(folder.is_dir(), "{} is not a folder", folder.display());
-    let mut found = vec![(folder.to_owned(), names_in(folder)?)];
+fn template(place: &Place, folder: &Path, seed: u64) -> anyhow::Result<Source> {
+    ensure!(folder.is_dir() || !place.0.is_empty(), "{} is not a folder", folder.display());
+    let mut found = vec![(folder.to_owned(), names_in(place, folder)?)];
 
     if found[0].1.is_empty() {
-        let mut inner: Vec<PathBuf> = files::folders(folder).filter(|path| !is_helper(path)).collect();
-        inner.sort();
-        for path in inner {
-            let names = names_in(&path)?;
+        let entries = place.entries(folder).into_iter();
+        for (path, _) in entries.filter(|(path, stored)| stored.is_dir() && !is_helper(path)) {
+            let names = names_in(place, &path)?;
             found.push((path, names));
         }
     }
@@ -182,14 +198,14 @@ fn is_helper(path: &Path) -> bool {
 }
 
 /// The commands in a folder, sorted. A program with another name is a mistake: it would never run.
-fn names_in(folder: &Path) -> anyhow::Result<Vec<String>> {
-    let entries = files::entries(folder);
+fn names_in(place: &Place, folder: &Path) -> anyhow::Result<Vec<String>> {
+    let entries = place.entries(folder);
     ensure!(entries.len() <= ENTRIES_LIMIT, "{} has more than {ENTRIES_LIMIT} entries", folder.display());
 
     let mut names = Vec::new();
-    for path in entries.iter().filter(|path| !path.is_dir() && !is_helper(path)) {
+    for (path, stored) in entries.iter().filter(|(path, stored)| !stored.is_dir() && !is_helper(path)) {
         let name = files::name(path);
-        match (Prefix::of(name), is_executable(path)) {
+        match (Prefix::of(name), is_executable(stored)) {
             // Editors keep such copies, with the mode of the original.
             _ if name.ends_with('~') => {}
             (Some(_), true) => names.push(name.to_owned()),
@@ -267,7 +283,7 @@ mod tests {
 
     fn names(files: &[&str], seed: u64) -> String {
         let dir = folder(files);
-        match template(dir.path(), seed) {
+        match template(&Place(Vec::new()), dir.path(), seed) {
             Ok(Source::Template { names, .. }) => names.join(" "),
             other => other.unwrap_err().to_string().replace(dir.path().to_str().unwrap(), "DIR"),
         }

@@ -2,6 +2,7 @@
 //!
 //! This is the one place that builds a target, and so the only one that knows its kind.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
@@ -9,7 +10,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::Serialize;
-use targets::Target;
+use targets::{ImageChoice, Target};
 use targets::maelstrom::{self, Maelstrom};
 use targets::program::ProgramCommand;
 use targets::shipped::Shipped;
@@ -71,6 +72,12 @@ impl Named<dyn Target> {
     pub(crate) fn reached_by(&self, access: &AccessArguments) -> Result<Self, String> {
         let is_given = *access != AccessArguments::default();
         Ok(self.replaced(is_given.then(|| self.with_access(&access.options())).transpose()?))
+    }
+
+    /// The target with its images, and with another one for its main role. `earlier` has the ids that a recorded run had.
+    pub(crate) fn loaded(&self, replacement: Option<&str>, earlier: BTreeMap<String, String>) -> Result<Self, String> {
+        let choice = ImageChoice { replacement: replacement.map(str::to_owned), earlier };
+        Ok(self.replaced(self.with_images(&choice)?))
     }
 
     /// The target as a sweep uses it, or unchanged.

@@ -30,6 +30,11 @@ pub(crate) struct Options {
     /// settings SYSTEM`)
     #[arg(long, value_name = "NAME")]
     pub(crate) setting: Option<String>,
+    /// A container image with the server: an archive, an OCI layout, or a name that Docker, Podman or skopeo knows [default:
+    /// the `image` of the description]
+    #[arg(long, value_name = "IMAGE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) image: Option<String>,
     #[command(flatten)]
     #[serde(flatten)]
     pub(crate) access: AccessArguments,

@@ -14,7 +14,7 @@ use super::about::{self, Labels};
 use super::access::UNVERIFIED;
 use super::commands::CommandOptions;
 use super::options::is_links;
-use super::{Named, NodeCounts, Options, Plan, of_the_load, parse_nemeses};
+use super::{Named, NodeCounts, Options, Plan, containers, of_the_load, parse_nemeses};
 use crate::exit::usage;
 use crate::store::{Evidence, Record, RecordedOptions};
 
@@ -49,6 +49,9 @@ impl Plan {
             labels.push(("TLS".to_owned(), UNVERIFIED.to_owned()));
         }
 
+        let images = containers::image_ids(&**target);
+        labels.extend(images.iter().map(|(name, id)| (format!("Image {name}"), id.clone())));
+
         let origin = Origin {
             about: about::with(&labels),
             campaign: self.labels.campaign.clone(),
@@ -65,6 +68,7 @@ impl Plan {
             options,
             crashes: self.sweep,
             has_binary: self.binary.is_some() && target.configuration().folder().is_some(),
+            images,
             values: target.configuration().values(),
             key_prefix: target.key_prefix(),
             own_workload: self.own_workload(),
@@ -99,10 +103,11 @@ impl Plan {
 
         let target = recorded_target(record, paths).map_err(invalid)?;
         let options = Options::of_record(record).map_err(invalid)?;
-        let binary = recorded_binary(record, &*target).filter(|_| options.access.at.is_empty());
+        let binary = recorded_binary(record, &*target).filter(|_| options.access.at.is_empty() && options.image.is_none());
         let target = target.with_choice(options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
         let target = target.reached_by(&options.access).map_err(usage)?;
         let target = target.swept(record.crashes.is_some()).map_err(usage)?;
+        let target = target.loaded(options.image.as_deref(), record.images.clone()).map_err(usage)?;
 
         let shell = options.commands.shell(record.commands.as_ref().map(|commands| &*commands.folder))?;
         let workload = match &shell {
@@ -187,6 +192,7 @@ impl Options {
         // Without `..`, so that a new option cannot be forgotten.
         let Self {
             setting,
+            image,
             access,
             commands,
             clients,
@@ -227,6 +233,7 @@ impl Options {
         };
         let others = RecordedOptions {
             setting,
+            image,
             access: access.into(),
             test: commands.test,
             expects_faults: commands.expects_faults,
@@ -248,6 +255,7 @@ impl Options {
     fn of_record(Record { info, options, .. }: &Record) -> Result<Self, String> {
         Ok(Self {
             setting: options.setting.clone(),
+            image: options.image.clone(),
             access: options.access.clone().into(),
             commands: CommandOptions {
                 test: options.test.clone(),

@@ -34,7 +34,7 @@ use crate::files;
 use crate::plan::Plan;
 
 /// The folder of the sources in the run directory. No disk fault reaches it.
-const FOLDER: &str = "assertions.incoming";
+pub(super) const FOLDER: &str = "assertions.incoming";
 /// The interval at which all files are read. The watches of inotify are limited, so a source may have none.
 const PERIOD: Duration = Duration::from_millis(50);
 const EVENT_BUFFER_BYTES: usize = 16 << 10;

@@ -4,8 +4,11 @@
 //! (processes, links).
 
 mod admission;
+mod containers;
 mod controls;
 mod formation;
+mod health;
+mod host_names;
 mod interface;
 mod joins;
 pub(super) mod launcher;
@@ -20,6 +23,7 @@ mod ready;
 mod ready_logs;
 mod replicas;
 pub(super) mod restarts;
+mod shell;
 mod startup;
 mod terms;
 
@@ -37,16 +41,18 @@ use parking_lot::Mutex;
 use rustix::process::Signal;
 use targets::access::Hosts;
 use targets::maelstrom::services::services;
-use targets::{Clients, Launch, NODE_LIMIT, Node, Routes, Server, StackSignal, Target, maelstrom};
+use targets::{Clients, Inside, Launch, NODE_LIMIT, Node, Routes, Server, StackSignal, Target, maelstrom};
 use tokio::task::JoinSet;
 use workloads::Request;
 
 use self::controls::RoleControl;
+use self::health::Health;
 use self::launcher::{Launcher, RUN_VARIABLE};
 use self::leader::KnownLeader;
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::own_requests::own_requests;
 use self::ready_logs::ReadyLogs;
+use self::shell::NodeShell;
 use super::assertions::Assertions;
 use super::logs::{self, RunLogs};
 use super::scenario_client::ScenarioClient;
@@ -85,6 +91,9 @@ pub(crate) struct RunCluster {
     upgrade: Option<Upgrade>,
     launches: BTreeMap<NodeId, Launch>,
     launcher: Launcher,
+    /// The nodes that run from an image.
+    insides: BTreeMap<NodeId, Inside>,
+    health: Health,
     /// The host of the clients runs one command at a time.
     init_lock: tokio::sync::Mutex<()>,
     /// The requests of the harness: one that reads, and then one that writes if there is one.
@@ -109,6 +118,10 @@ impl RunCluster {
         let nodes = plan.node_ids();
         nodes.iter().try_for_each(|node| files::create_folder(&paths.node(node).join("data")))?;
 
+        if plan.commands.is_some() {
+            files::create_folder(&paths.dir.join(super::commands::STATE))?;
+        }
+
         let mut guardian = guardian()?;
         guardian.env(RUN_VARIABLE, &paths.dir);
         let processes = Processes::start(guardian, sink.clone())?;
@@ -126,21 +139,30 @@ impl RunCluster {
             network.intercept_clients(&links, &addresses).await?;
         }
 
+        if links.are_switched() {
+            let addresses = network.listens.iter().map(|(node, listens)| (node.clone(), listens.clients.ip()));
+            launcher.name_hosts(&host_names::lines(&plan.nodes, &addresses.collect())).await?;
+        }
+
+        let insides = insides(plan, &network, &processes);
         let routes = |endpoints: &BTreeMap<_, _>| Routes {
             endpoints: endpoints.clone(),
             advertised: network.peers[&nodes[0]].clone(),
             hosts: network.hosts.clone(),
             logs: paths.dir.clone(),
+            containers: insides.clone(),
         };
 
-        let cluster = Self {
+        let mut cluster = Self {
             clients: target.clients(&routes(&network.endpoints)),
             controls: controls::open(&*target, &plan.roles(), &routes(&network.direct)),
-            upgrade: launcher.upgrade(binaries).await?,
+            upgrade: None,
             launches: launches(plan, &network, paths),
             _lookups: lookups::start(&network.hosts, &links),
             hosts: network.hosts,
             launcher,
+            insides,
+            health: Health::default(),
             init_lock: tokio::sync::Mutex::default(),
             target,
             processes,
@@ -164,6 +186,7 @@ impl RunCluster {
         for launch in cluster.launches.values() {
             cluster.launcher.register(plan, launch)?;
         }
+        cluster.upgrade = cluster.launcher.upgrade(binaries).await?;
         Ok(Arc::new(cluster))
     }
 
@@ -319,6 +342,18 @@ fn messaging(plan: &Plan, paths: &RunPaths) -> Messaging {
         journal: paths.messages(),
         greeting: maelstrom::greeting(plan.workload.name(), topology, &nodes),
     }
+}
+
+fn insides(plan: &Plan, network: &Network, processes: &Arc<Processes>) -> BTreeMap<NodeId, Inside> {
+    let inside = |node: &Node| {
+        let inside = Inside {
+            container: node.container()?.clone(),
+            address: network.listens[&node.id].clients,
+            shell: Arc::new(NodeShell { processes: processes.clone(), node: node.id.clone() }),
+        };
+        Some((node.id.clone(), inside))
+    };
+    plan.nodes.iter().filter_map(inside).collect()
 }
 
 fn launches(plan: &Plan, network: &Network, paths: &RunPaths) -> BTreeMap<NodeId, Launch> {

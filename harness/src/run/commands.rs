@@ -36,6 +36,8 @@ use super::recorder::Recorder;
 use super::stop::{Reason, Stop};
 use crate::plan::Plan;
 
+/// The folder of a run in which commands keep their state.
+pub(super) const STATE: &str = "state";
 /// The pause between two looks at a condition that has no signal.
 const POLL_PERIOD: Duration = Duration::from_millis(10);
 /// The pause before a test that could not tell is repeated after the load.

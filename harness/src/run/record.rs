@@ -25,10 +25,8 @@ pub(super) async fn begin(
 ) -> anyhow::Result<(OpenRun, Record)> {
     let suite = files::this_executable()?;
     let suite_digest = digest::of_file(&suite)?;
-    let digest_of =
-        |file: &Path| if file == suite { Ok(suite_digest.clone()) } else { digest::of_file(file) };
-    let target_digest = digest_of(&binaries.tested)?;
-    let upgrade_digest = binaries.upgrade.as_deref().map(digest_of).transpose()?.unwrap_or_default();
+    let target_digest = if binaries.tested == suite { suite_digest.clone() } else { binaries.tested_digest()? };
+    let upgrade_digest = binaries.upgrade_digest()?.unwrap_or_default();
 
     let files = build_digest::system_files(&*plan.target)?;
     let named = build_digest::of_target(&*plan.target)?;
@@ -48,7 +46,10 @@ pub(super) async fn begin(
         record.set_files(files);
     }
 
-    let version = version(plan, &binaries.target).await;
+    let version = match binaries.image_version() {
+        Some(version) => Some(version),
+        None => version(plan, &binaries.target).await,
+    };
     if let (Some(build), Some(version)) = (build.as_deref(), version.as_deref()) {
         record.origin.build_digest = Some(digest::of_texts([build, version]));
     }

@@ -46,6 +46,10 @@ pub(crate) struct Record {
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) has_binary: bool,
 
+    /// The id of each image, by the name that the user has for it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) images: BTreeMap<String, String>,
+
     /// The values of the placeholders `{value.NAME}`, with those of the setting.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) values: BTreeMap<String, String>,
@@ -113,6 +117,9 @@ pub(crate) struct Record {
 pub(crate) struct RecordedOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) setting: Option<String>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) image: Option<String>,
 
     #[serde(flatten)]
     pub(crate) access: RecordedAccess,

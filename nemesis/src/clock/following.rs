@@ -38,6 +38,8 @@ const HELPER_LIMIT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Following {
     file: ClockFile,
+    /// The path of that file for the processes, if they are in a container.
+    inner_path: Option<PathBuf>,
     clocks: NodeClock,
     filter: Filter,
     /// The log for errors, after which a process keeps true clocks.
@@ -70,12 +72,13 @@ struct Program {
 
 impl Following {
     /// Clears the readings of earlier processes.
-    pub(crate) fn new(file: ClockFile, log: PathBuf) -> Result<Self, String> {
+    pub(crate) fn new(file: ClockFile, inner_path: Option<PathBuf>, log: PathBuf) -> Result<Self, String> {
         let clocks = NodeClock::open(&file.path).context(&format!("cannot use {}", file.path.display()))?;
         let mut following = Self {
             filter: Filter::new(&file.areas),
             versions: file.areas.iter().map(|&area| (area, clocks.version(area))).collect(),
             file,
+            inner_path,
             clocks,
             log,
             free: Vec::new(),
@@ -209,7 +212,8 @@ impl Following {
         }
 
         let page = self.next_page();
-        let substitute = substitute(pid, &self.file.path, page, (!has_filter).then_some(&self.filter));
+        let path = self.inner_path.as_ref().unwrap_or(&self.file.path);
+        let substitute = substitute(pid, path, page, (!has_filter).then_some(&self.filter));
         let program = Rc::new(Program {
             name: procfs::program_name(pid.as_raw_pid()),
             began: Instant::now(),

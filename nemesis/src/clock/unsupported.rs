@@ -10,7 +10,7 @@ use super::trace::Stop;
 pub(crate) enum Following {}
 
 impl Following {
-    pub(crate) fn new(_file: ClockFile, _log: PathBuf) -> Result<Self, String> {
+    pub(crate) fn new(_file: ClockFile, _inner_path: Option<PathBuf>, _log: PathBuf) -> Result<Self, String> {
         Err("clocks can be changed on x86-64 only".to_owned())
     }
 

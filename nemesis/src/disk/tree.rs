@@ -91,13 +91,18 @@ pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes a directory if it exists, also with read-only directories in it.
+/// Removes a directory if it exists, also with directories in it that cannot be written or read.
 pub fn remove(root: &Path) -> io::Result<()> {
     match fs::remove_dir_all(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            for (path, _) in entries(root)?.iter().filter(|(_, metadata)| metadata.is_dir()) {
-                fs::set_permissions(root.join(path), Permissions::from_mode(0o700))?;
+            let mut unread = vec![root.to_owned()];
+            while let Some(directory) = unread.pop() {
+                fs::set_permissions(&directory, Permissions::from_mode(0o700))?;
+                for entry in fs::read_dir(directory)? {
+                    let entry = entry?;
+                    unread.extend(entry.file_type()?.is_dir().then(|| entry.path()));
+                }
             }
             fs::remove_dir_all(root)
         }

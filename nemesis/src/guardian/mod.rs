@@ -13,9 +13,11 @@
 //! * The exit of a node is reported when its whole process tree has exited.
 //!
 //! Limits: it does not protect against an orchestrator and a guardian that are killed at the same instant while a node
-//! has processes outside its tree. It does not restart nodes, and applies no faults except signals. It uses no pid
-//! namespace, so nodes and orchestrator see the same pids.
+//! has processes outside its tree. It does not restart nodes, and applies no faults except signals. Only a [`Container`]
+//! has a namespace of pids; other nodes see the same pids as the orchestrator.
 
+mod container;
+mod inits;
 mod mounts;
 mod networks;
 pub mod nobody;
@@ -45,6 +47,7 @@ use crate::process::procfs::Identity;
 use session::{Order, Session};
 use wire::{Answer, Request};
 
+pub use container::{Container, ContainerMount};
 pub use server::serve;
 pub use supervisor::supervise;
 pub(crate) use wire::commands_host;
@@ -172,6 +175,14 @@ impl Guardian {
     pub async fn mount(&self, target: &Path, by_helper: bool) -> Result<(OwnedFd, Mounter), GuardianError> {
         let (mounter, [device]) = self.ask(Request::Mount { target: target.to_owned(), by_helper }).await?;
         Ok((device, mounter))
+    }
+
+    /// Makes all processes that start from now on see a file in place of `/etc/hosts`.
+    ///
+    /// # Errors
+    /// When the machine does not allow it.
+    pub async fn replace_hosts(&self, file: &Path) -> Result<(), GuardianError> {
+        self.ask(Request::ReplaceHosts { file: file.to_owned() }).await.map(|(answer, [])| answer)
     }
 
     /// Opens a pipe. Returns its read end, and a path that commands can have as their output.

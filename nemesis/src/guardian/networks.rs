@@ -102,6 +102,10 @@ fn furnish(address: Ipv4Addr, far_name: &str, hub: &OwnedFd) -> Result<(), Strin
     let interfaces = Interfaces::open().context("cannot open NETLINK_ROUTE")?;
     let up = |name: &str, flags| interfaces.set_flags(interfaces.index(name)?, libc::IFF_UP | flags);
     up("lo", 0).context("cannot bring up lo")?;
+
+    // As in Docker, a server needs no privilege for port 80. Where /proc/sys is read-only, such a server says what it lacks.
+    let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+
     interfaces
         .lay_cable(INTERFACE, MAC, far_name, hub)
         .context("cannot create a pair of interfaces (kernel module veth)")?;

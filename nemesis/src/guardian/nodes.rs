@@ -67,6 +67,11 @@ impl Nodes {
         self.nodes.iter().find(|node| node.name == *name).map(|node| node.identity)
     }
 
+    /// A descriptor of that process.
+    pub(super) fn main_process(&self, name: &NodeId) -> Option<&OwnedFd> {
+        self.nodes.iter().find(|node| node.name == *name).map(|node| &node.end)
+    }
+
     /// Whether a node runs, and no signal has paused it or is ending it.
     pub(super) fn is_undisturbed(&self, name: &NodeId) -> bool {
         self.nodes.iter().any(|node| node.name == *name && node.status.is_none() && !node.is_signalled)

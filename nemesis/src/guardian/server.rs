@@ -16,14 +16,16 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{getpid, set_child_subreaper, setsid};
 use serde_json::{Value, json};
 
-use super::mounts::{Mounts, detach};
+use super::container::NODE_HAS_ENDED;
+use super::inits::Inits;
+use super::mounts::{Mounts, detach, replace_hosts};
 use super::networks::Networks;
 use super::nodes::{Nodes, kill_descendants};
 use super::programs::Programs;
-use super::sys::{self, Launch};
+use super::sys::{self, Launch, Place};
 use super::wire::{Answer, LINE_LIMIT_BYTES, Message, Mounter, Request, SpawnCommand, send_descriptors};
 use super::{Context, GuardianEvent, commands_host};
-use crate::clock::{Following, probe};
+use crate::clock::{ClockFile, Following, probe};
 
 const READ_BYTES: usize = 64 << 10;
 
@@ -56,6 +58,7 @@ struct Server {
     descriptors: UnixStream,
     mounts: Mounts,
     networks: Networks,
+    inits: Inits,
 }
 
 impl Server {
@@ -79,6 +82,7 @@ impl Server {
             descriptors,
             mounts: Mounts::default(),
             networks: Networks::default(),
+            inits: Inits::default(),
         })
     }
 
@@ -162,6 +166,7 @@ impl Server {
                 (json!(mounter), vec![device])
             }
             Request::Unmount { target } => (self.mounts.unmount(&target)?.into(), Vec::new()),
+            Request::ReplaceHosts { file } => (replace_hosts(&file)?.into(), Vec::new()),
             Request::Attach { host, address } => (Value::Null, self.networks.attach(host, address)?),
             Request::Sockets { host, count } => (Value::Null, self.networks.sockets(&host, count)?),
         })
@@ -172,7 +177,6 @@ impl Server {
         if let Some(identity) = self.nodes.identity(&name) {
             return Err(format!("{name} is running already: {identity}"));
         }
-        let program = self.programs.get(command.executable).ok_or("the executable was never opened")?;
 
         // Only the guardian can rule out that the command misses a signal to its node.
         let node = command.host.as_ref().filter(|host| **host != commands_host());
@@ -189,10 +193,26 @@ impl Server {
             (None, Vec::new())
         };
 
-        let following = command.clock.clone().map(|clock| Following::new(clock, command.stderr.clone()));
-        let mut following = following.transpose()?;
+        let place = match &command.container {
+            None => Place::Machine(self.programs.get(command.executable).ok_or("the executable was never opened")?),
+            Some(container) => Place::Container {
+                container,
+                init: self.inits.of(&container.folder)?,
+                main: node.and_then(|node| self.nodes.main_process(node)),
+            },
+        };
+
+        let follow = |clock: &ClockFile| {
+            let inner_path = command.container.as_ref().map(|container| container.inner_path(&clock.path));
+            Following::new(clock.clone(), inner_path, command.stderr.clone())
+        };
+        let mut following = command.clock.as_ref().map(follow).transpose()?;
+
         let network = self.networks.of(command.host.as_ref().unwrap_or(&name));
-        let pid = sys::spawn(Launch { node: &name, command, program, pipes, network })?;
+        let pid = match sys::spawn(Launch { node: &name, command, place, pipes, network }) {
+            Err(reason) if reason == NODE_HAS_ENDED => return Ok((Value::Null, Vec::new())),
+            spawned => spawned?,
+        };
         if let Some(following) = &mut following {
             following.start(pid).inspect_err(|_| sys::give_up(pid)).context("cannot get simulated clocks")?;
         }

@@ -19,6 +19,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use history::NodeId;
+use rustix::fs::{Access, access};
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{
     Pid, Resource, Rlimit, Signal, WaitOptions, getegid, geteuid, getpid, getppid, getrlimit, kill_process,
@@ -29,7 +30,7 @@ use rustix::thread::{
 };
 
 use super::wire::{Account, SpawnCommand, receive_descriptors, send_descriptors};
-use super::{Context, nobody};
+use super::{Container, Context, inits, nobody};
 use crate::clock::trace;
 use crate::process::procfs::{Image, NODE_VARIABLE, mark};
 
@@ -50,11 +51,23 @@ const FIRST_PRIVATE_FD: u32 = 3;
 pub(super) struct Launch<'a> {
     pub(super) node: &'a NodeId,
     pub(super) command: &'a SpawnCommand,
-    pub(super) program: &'a Program,
+    pub(super) place: Place<'a>,
     /// Its standard input and output, if they are pipes.
     pub(super) pipes: Option<(OwnedFd, OwnedFd)>,
     /// The network namespace, if it is not the guardian's.
     pub(super) network: Option<&'a OwnedFd>,
+}
+
+/// Where a child finds its program.
+#[derive(Clone, Copy)]
+pub(super) enum Place<'a> {
+    Machine(&'a Program),
+    Container {
+        container: &'a Container,
+        init: &'a OwnedFd,
+        /// The main process of the container, unless the child becomes that.
+        main: Option<&'a OwnedFd>,
+    },
 }
 
 /// An executable that stays open.
@@ -95,12 +108,32 @@ pub(super) fn child_signals() -> io::Result<File> {
 pub(super) fn spawn(launch: Launch<'_>) -> Result<Pid, String> {
     let (mut go, may_go) = io::pipe().context("cannot open a pipe")?;
     let (guardian, mut may_go, is_followed) = (getpid(), Some(may_go), launch.command.clock.is_some());
-    let (child, report) = fork(|| {
+    let init = if let Place::Container { init, .. } = launch.place { Some(init) } else { None };
+    let moved = init.map(|_| io::pipe()).transpose().context("cannot open a pipe")?;
+    let (successor, announcement) = moved.unzip();
+
+    let (mut child, report) = fork(|| {
         drop(may_go.take());
+        if let Some((init, announcement)) = init.zip(announcement) {
+            inits::move_beside(init.as_fd(), announcement)?;
+        }
         // The read ends when the guardian is ready, or has exited.
         let _ = go.read(&mut [0]);
         become_node(launch, guardian)
     })?;
+
+    if let Some(mut successor) = successor {
+        let mut pid = [0; size_of::<i32>()];
+        let announced = successor.read_exact(&mut pid);
+        // This fails only when the child does not exist any more.
+        let _ = waitpid(Some(child), WaitOptions::empty());
+
+        match Pid::from_raw(i32::from_ne_bytes(pid)).filter(|_| announced.is_ok()) {
+            Some(successor) => child = successor,
+            None => return result(report).and(Err("the child has ended".to_owned())),
+        }
+    }
+
     // A followed child stops before it runs the program.
     if is_followed && let Err(error) = trace::seize(child) {
         give_up(child);
@@ -162,7 +195,7 @@ const NO_DISGUISE: &str = "the program refuses root, and neither a user namespac
 
 /// The part of the child. Returns only if a step fails.
 fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
-    let Launch { node, command, program, pipes, network } = launch;
+    let Launch { node, command, place, pipes, network } = launch;
     let append = |path: &Path| {
         let file = File::options().append(true).create(true).open(path);
         file.map(OwnedFd::from).context(&format!("cannot open the log {}", path.display()))
@@ -179,14 +212,22 @@ fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
     // This fails only below a hard limit; then the session and the environment identify the node's processes.
     let mark = mark(command.host.as_ref().unwrap_or(node));
     let _ = setrlimit(Resource::Locks, Rlimit { current: Some(mark), ..getrlimit(Resource::Locks) });
-    rustix::process::chdir(&command.directory).context("cannot enter the working directory")?;
     close_on_exec_from(FIRST_PRIVATE_FD).context("cannot close descriptors (Linux 5.11 is needed)")?;
-    if program.is_script {
-        fcntl_setfd(&program.file, FdFlags::empty()).context("cannot pass the script on")?;
-    }
     if let Some(network) = network {
         move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
             .context("cannot enter the network namespace")?;
+    }
+
+    match place {
+        Place::Machine(program) => execute_on_machine(node, command, program, guardian),
+        Place::Container { container, main, .. } => execute_in_container(node, command, container, main),
+    }
+}
+
+fn execute_on_machine(node: &NodeId, command: &SpawnCommand, program: &Program, guardian: Pid) -> Result<(), String> {
+    rustix::process::chdir(&command.directory).context("cannot enter the working directory")?;
+    if program.is_script {
+        fcntl_setfd(&program.file, FdFlags::empty()).context("cannot pass the script on")?;
     }
     match command.account {
         Some(Account::Disguised) if geteuid().is_root() => {
@@ -201,10 +242,49 @@ fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
     if getppid() != Some(guardian) {
         return Err("the guardian has exited".to_owned());
     }
-    let variables = command.environment.iter().map(|(name, value)| format!("{name}={value}"));
-    let environment: Vec<String> = variables.chain([format!("{NODE_VARIABLE}={node}")]).collect();
-    let error = exec(&program.file, &c_strings(&command.arguments)?, &c_strings(&environment)?);
+    let error = exec(&program.file, &c_strings(&command.arguments)?, &variables(node, &command.environment)?);
     Err(error).context("cannot execute the program")
+}
+
+/// It needs no parent-death signal: it ends with the init of its container.
+fn execute_in_container(
+    node: &NodeId,
+    command: &SpawnCommand,
+    container: &Container,
+    main: Option<&OwnedFd>,
+) -> Result<(), String> {
+    let arguments = match main {
+        Some(main) => container.join(main.as_fd()).map(|()| command.arguments.clone())?,
+        None => container.create().map(|()| [&container.entrypoint[..], &command.arguments].concat())?,
+    };
+    let Some(name) = arguments.first() else { return Ok(()) };
+
+    let environment = container.environment_with(&command.environment);
+    let search_path = environment.iter().find(|(name, _)| name == "PATH").map_or("", |(_, value)| value);
+    let is_executable = |path: &String| Path::new(path).is_file() && access(path, Access::EXEC_OK).is_ok();
+    let path = match name.contains('/') {
+        true => Some(name.clone()).filter(|path| Path::new(path).exists()),
+        false => search_path.split(':').map(|folder| format!("{folder}/{name}")).find(is_executable),
+    };
+    let path = path.ok_or_else(|| format!("the image has no program `{name}`"))?;
+
+    let program = CString::new(path.as_str()).context("a path cannot hold a zero byte")?;
+    let arguments = c_strings(&arguments)?;
+    let environment = variables(node, &environment)?;
+    // SAFETY: both arrays end with a null pointer and, like the strings they point to, outlive the call.
+    unsafe { libc::execve(program.as_ptr(), pointers(&arguments).as_ptr(), pointers(&environment).as_ptr()) };
+
+    match io::Error::last_os_error() {
+        error if error.kind() == io::ErrorKind::NotFound => {
+            Err(format!("cannot execute {path}: the image lacks its interpreter or dynamic loader"))
+        }
+        error => Err(format!("cannot execute {path}: {error}")),
+    }
+}
+
+fn variables(node: &NodeId, environment: &[(String, String)]) -> Result<Vec<CString>, String> {
+    let variables = environment.iter().map(|(name, value)| format!("{name}={value}"));
+    c_strings(&Vec::from_iter(variables.chain([format!("{NODE_VARIABLE}={node}")])))
 }
 
 /// Ignored and blocked signals survive an exec, so they are reset. The C library refuses to change the signals that it
@@ -272,7 +352,7 @@ fn enter_as_ordinary_user() -> io::Result<()> {
 }
 
 /// Enters new namespaces, including a user namespace with these ids.
-fn leave_as(namespaces: UnshareFlags, uid: u32, gid: u32) -> io::Result<()> {
+pub(super) fn leave_as(namespaces: UnshareFlags, uid: u32, gid: u32) -> io::Result<()> {
     let (outer_uid, outer_gid) = (geteuid().as_raw(), getegid().as_raw());
     leave(namespaces)?;
     fs::write("/proc/self/setgroups", "deny")?;

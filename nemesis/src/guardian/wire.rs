@@ -21,7 +21,7 @@ use rustix::net::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Context, GuardianEvent};
+use super::{Container, Context, GuardianEvent};
 use crate::clock::ClockFile;
 
 /// The maximum length of a line on the control socket, in bytes; environment and arguments of a node fit.
@@ -73,6 +73,9 @@ pub struct SpawnCommand {
     pub is_piped: bool,
     /// The node, or the host of commands, whose network it uses and whose processes it counts among.
     pub host: Option<NodeId>,
+    /// The container that it starts, or that it joins if it has a `host`. Its program is then looked up in there, and it
+    /// starts in the container's directory.
+    pub container: Option<Container>,
 }
 
 /// Where commands run that are inside no node. A switch has a port for it, whose links are those of the clients.
@@ -208,6 +211,10 @@ pub(super) enum Request {
     },
     Unmount {
         target: PathBuf,
+    },
+    /// Mounts a file over `/etc/hosts`.
+    ReplaceHosts {
+        file: PathBuf,
     },
     /// Gives a host a network namespace, and sends the other end of its cable and two sockets in it.
     Attach {

@@ -24,16 +24,6 @@ pub(crate) fn empty(directory: &Path) -> io::Result<Contents> {
     Ok(before)
 }
 
-/// Writes files by their paths in a directory.
-pub(crate) fn write(directory: &Path, files: &[(PathBuf, String)]) -> io::Result<()> {
-    for (name, text) in files {
-        let path = directory.join(name);
-        fs::create_dir_all(path.parent().unwrap_or(directory))?;
-        fs::write(path, text)?;
-    }
-    Ok(())
-}
-
 /// The contents of a directory, with all directories below.
 pub(crate) fn contents(directory: &Path) -> io::Result<Contents> {
     let files = files(directory)?;

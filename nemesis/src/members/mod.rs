@@ -255,11 +255,11 @@ impl Member<'_> {
             (self.cluster.processes(), self.node, self.cluster.data(self.node));
         processes.count_data_loss(node);
 
-        let files = self.cluster.initial_files(node);
+        let refill = self.cluster.refill(node);
         let empty = move |data: &Path| {
             let held = data_directory::empty(data)?;
             let left = data_directory::contents(data)?;
-            data_directory::write(data, &files)?;
+            refill(data)?;
             Ok((held, left))
         };
         let failed = |source| ProcessError::Data(node.clone(), source);

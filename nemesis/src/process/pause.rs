@@ -5,7 +5,7 @@
 //! has killed and replaced the process.
 
 use async_trait::async_trait;
-use history::NodeId;
+use history::{NodeId, Role};
 use internal::text::count;
 
 use crate::Cluster;
@@ -123,11 +123,14 @@ pub(super) fn interrupted_work(cluster: &dyn Cluster, stopped: &Running) -> Opti
             return Some(format!("{node} stopped {}", internal::text::count(commands, "command")));
         }
 
-        let role = roles.of(node).filter(|role| !role.serves_clients)?;
+        // Commands inside other nodes may be the only users of the main role.
+        let has_clients = |role: &Role| role.serves_clients && (roles.is_uniform() || requested(cluster, &role.nodes) > 0);
+        let role = roles.of(node).filter(|role| !has_clients(role))?;
         let is_needed = roles.all().iter().any(|other| other.needs.contains(&role.name));
         let Traffic { received, sent } = traffic(cluster, node);
 
         match received + sent {
+            0 if role.serves_clients => None,
             0 if is_needed && cluster.links().have_peer_traffic() => None,
             0 => Some(format!("{node} stopped its work")),
             bytes => Some(format!("{node} stopped its work, after {bytes} bytes on its links")),

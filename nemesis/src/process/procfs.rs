@@ -6,7 +6,7 @@
 //! a signal or waits for a child, except [`Identity::signal`].
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::ffi::{CStr, OsString};
 use std::fs;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufRead, BufReader};
@@ -28,6 +28,9 @@ use crate::guardian::nobody;
 
 /// The environment variable that identifies a process of a node after its parents have exited.
 pub const NODE_VARIABLE: &str = "SHAKEDOWN_NODE";
+
+/// The name of the process that adopts the orphans in a container.
+pub(crate) const INIT_NAME: &CStr = c"shakedown-init";
 
 /// The number that all processes of a node inherit as their soft `RLIMIT_LOCKS`, which Linux has not enforced since 2.4.25. Unlike the
 /// environment, servers do not overwrite it with their title, and it can be read until the process is reaped.
@@ -144,11 +147,13 @@ pub(crate) fn clock_of_timer(pid: i32, timer: i32) -> io::Result<Option<i32>> {
     Ok(own.find_map(|line| line.strip_prefix("ClockID:")?.trim().parse().ok()))
 }
 
-/// The offsets at which a process has mapped a file.
+/// The offsets at which a process has mapped a file. In a container only its name and that of its folder are the same.
 pub(crate) fn mapped_offsets(pid: i32, file: &Path) -> Vec<u64> {
-    let Ok(file) = file.canonicalize().map(MMapPath::Path) else { return Vec::new() };
+    let Ok(file) = file.canonicalize() else { return Vec::new() };
+    let is_file = |path: &Path| path.iter().rev().take(2).eq(file.iter().rev().take(2));
+
     let maps = parsed::<MemoryMaps>(pid, "maps").into_iter().flatten();
-    maps.filter(|map| map.pathname == file).map(|map| map.offset).collect()
+    maps.filter(|map| matches!(&map.pathname, MMapPath::Path(path) if is_file(path))).map(|map| map.offset).collect()
 }
 
 /// The process that has this pid at this moment.
@@ -190,7 +195,10 @@ pub(crate) fn tree(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity
 /// The processes of a node outside the tree of its main process.
 pub(crate) fn strays(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
     let is_stray = |&pid: &i32| pid != main && belongs(pid, node, main);
-    with_descendants(children(guardian).into_iter().filter(is_stray).collect())
+    let is_init = |pid| pid != main && stat(pid).is_some_and(|stat| stat.comm.as_bytes() == INIT_NAME.to_bytes());
+
+    let adopted = children(guardian).into_iter().flat_map(|pid| if is_init(pid) { children(pid) } else { vec![pid] });
+    with_descendants(adopted.filter(is_stray).collect())
 }
 
 /// Whether an adopted process descends from a node. The main process of a node leads a session; a process that left the

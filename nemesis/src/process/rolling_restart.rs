@@ -14,7 +14,6 @@ use crate::cluster::Upgrade;
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::process::kill::End;
-use crate::process::procfs::Image;
 use crate::process::restart::bring_up;
 use crate::rng::SeededRng;
 use crate::selection::Victims;
@@ -146,7 +145,7 @@ impl RollingRestart {
         let started = bring_up(cluster, node).await?;
         let unknown = |error| FaultError::NotVerified(format!("cannot see what {node} executes: {error}"));
         if let Some(upgrade) = &self.upgrade
-            && Image::of_process(started.pid).map_err(unknown)? != upgrade.image
+            && !upgrade.is_run_by(node, started.pid).map_err(unknown)?
         {
             return Err(FaultError::NotVerified(format!(
                 "{node} ({started}) does not execute {}; if that is a script, name the program that it starts",

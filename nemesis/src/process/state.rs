@@ -20,7 +20,7 @@ use super::procfs::Identity;
 use super::tolerated::Downgrade;
 use crate::clock::NodeClock;
 use crate::disk::{Disk, UNSUPPORTED_CALLS, unsupported};
-use crate::guardian::{ExitClass, ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
+use crate::guardian::{Container, ExitClass, ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
 use crate::{EventSink, Registry, Upgrade};
 
 /// Log lines within this time before an exit are about its cause.
@@ -59,6 +59,7 @@ pub(super) struct NodeState {
     pub(super) downgrade: Downgrade,
     /// Set once it was upgraded.
     pub(super) upgrade: Option<Upgrade>,
+    pub(super) upgraded_container: Option<Container>,
     /// Whether one of its exits was not expected.
     has_crashed: bool,
     /// Where its server listens for clients, if that identifies the server's processes.

@@ -73,6 +73,7 @@ impl Processes {
         self.modify(node, |state| {
             state.command.executable = upgrade.to;
             state.upgrade = Some(upgrade.clone());
+            state.upgraded_container = upgrade.containers.get(node).cloned();
         });
     }
 
@@ -104,6 +105,9 @@ impl NodeState {
             upgrade.and_then(|upgrade| upgrade.name.as_ref()).zip(command.arguments.first_mut())
         {
             first.clone_from(name);
+        }
+        if upgrade.is_some() {
+            command.container.clone_from(&self.upgraded_container);
         }
         command
     }

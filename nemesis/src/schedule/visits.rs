@@ -90,6 +90,7 @@ impl Setting {
         // The visits of links cover all but the shapes within a role that elects.
         let has_shapes = self.elects(role) && nemesis.kind() != Kind::LostReply;
         visits(nemesis)
+            && !role.is_spared
             && (has_shapes || !visits_links(nemesis))
             && !self.selectors_at(nemesis, &Aim::Nodes(role.name.clone())).is_empty()
     }

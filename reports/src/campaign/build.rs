@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::plan::{PlannedRun, RunResult};
 
 /// Options that make no difference: the seed, and the place of a build.
-const IGNORED: [&str; 3] = ["--seed=", "--binary=", "--upgrade-to="];
+const IGNORED: [&str; 4] = ["--seed=", "--binary=", "--image=", "--upgrade-to="];
 
 /// What is known of a tested build, and the options of the run. Unknown texts are empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::NodeId;
+use internal::cluster::moved_port;
 use parking_lot::Mutex;
 use reqwest::header::{HOST, HeaderMap, HeaderValue};
 use reqwest::{Method, RequestBuilder, Url};
@@ -122,6 +123,7 @@ impl Destination {
     pub(crate) fn of_url(&self, url: &Url) -> Option<Self> {
         let host = url.host_str()?.trim_matches(['[', ']']);
         let port = url.port_or_known_default()?;
+        let port = if moved_port(port) == Some(self.address.port()) { self.address.port() } else { port };
         let is_node = host.parse() == Ok(self.address.ip()) || host.eq_ignore_ascii_case(&self.host());
 
         is_node.then(|| Self {

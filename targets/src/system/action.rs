@@ -19,7 +19,7 @@ use toml::Spanned;
 
 use super::System;
 use super::file::{TextError, Words};
-use super::status::run;
+use super::status::run_about;
 use super::template::{Template, Values};
 use crate::access::HttpPool;
 use crate::{Peer, Routes, http};
@@ -128,7 +128,10 @@ impl System {
         for step in &action.0 {
             let values = self.of_step(step, parties);
             response = match &step.call {
-                Call::Command(words) => run(&values.words(words), &self.here, limit).await?,
+                Call::Command(words) => {
+                    let inside = step.receiver(parties).inside.as_ref();
+                    run_about(inside, words, &values, &self.here, limit).await?
+                }
                 Call::Http(call) => {
                     let http = HttpPool::new(self.access.connector(&Routes::default()), limit);
                     call.send(&http, step.receiver(parties), &values).await?

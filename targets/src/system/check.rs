@@ -8,6 +8,7 @@ use history::NodeId;
 use toml::Spanned;
 
 use super::action::Action;
+use super::containers::is_inner_path;
 use super::file::{Client, Description, Question, Ready, TextError};
 use super::joins::START_ARGS;
 use super::template::{Template, Values, names};
@@ -98,9 +99,13 @@ pub(super) fn check_characters(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// A path inside the directory of a node.
-pub(super) fn inner_path(name: &Spanned<String>) -> Result<PathBuf, TextError> {
+/// A path inside the directory of a node, or an absolute one in its image.
+pub(super) fn inner_path(name: &Spanned<String>, description: &Description) -> Result<PathBuf, TextError> {
     let path = PathBuf::from(name.get_ref());
+    if description.describes_container() && is_inner_path(&path) {
+        return Ok(path);
+    }
+
     let is_inside = path.components().all(|part| matches!(part, Component::Normal(_)));
     if path.as_os_str().is_empty() || !is_inside {
         return Err(TextError::at(name.span(), "write a path inside the directory of the node"));
@@ -207,6 +212,7 @@ pub(super) fn placeholders(description: &Description) -> Result<Secrets, TextErr
         (slice::from_ref(&peers.each), OF_PEER),
         (&description.path, &[]),
         (server.as_slice(), &[]),
+        (description.image.as_slice(), &[]),
         (install.as_slice(), &[]),
     ]);
     all.extend(description.role.lists.values().map(|list| (slice::from_ref(&list.each), OF_PEER)));
@@ -256,7 +262,8 @@ pub(super) fn logs(description: &Description) -> Result<(), TextError> {
     let values = Values::default().of(&NodeId::numbered(1)).with("dir", "/dir").with("data", "/dir/data");
     for log in &description.logs {
         let filled = values.fill(log.get_ref());
-        if !filled.starts_with("/dir/") || filled.split('/').any(|part| part == "..") {
+        let is_own = filled.starts_with("/dir/") || filled.starts_with('/') && description.describes_container();
+        if !is_own || filled.split('/').any(|part| part == "..") {
             return Err(TextError::at(log.span(), "write a path that begins with `{dir}/` or `{data}/`"));
         }
         glob::Pattern::new(&filled).map_err(|error| TextError::at(log.span(), error.to_string()))?;

@@ -145,12 +145,16 @@ impl System {
             Inside::Role(role) => Some(role.clone()),
         });
 
+        let is_held = |folder| self.each_role().any(|role| role.holds(folder));
+        let is_in_images = matches!(&source, Source::Template { folder, .. } if is_held(folder));
+
         Commands {
             name: name.to_owned(),
             about: workload.about.clone().unwrap_or_else(|| "commands that judge themselves".to_owned()),
             folder: self.here.clone(),
             source,
             inside,
+            is_in_images,
             expects_faults: workload.expects_faults.unwrap_or(workload.commands.is_some()),
             inconclusive: workload.inconclusive.clone(),
             timeout_ms: u64::try_from(workload.timeout.unwrap_or(DEFAULT_TIMEOUT).as_millis())

@@ -37,7 +37,9 @@ impl Configuration for System {
     fn kept_files(&self) -> Vec<PathBuf> {
         let description = &self.description;
         let file = self.path.file_name().map(PathBuf::from).unwrap_or_default();
-        let words = check::commands(description).into_iter().flat_map(|(words, _)| words);
+        // The first is `command`, whose words name files of the image if there is one.
+        let commands = check::commands(description).into_iter().skip(description.describes_container().into());
+        let words = commands.flat_map(|(words, _)| words);
         let mut values = self.basic();
         values.texts.retain(|name, _| own_value(name).is_some());
         let named = words.chain(&description.server).map(|word| {
@@ -66,7 +68,7 @@ impl Configuration for System {
     }
 
     fn server_path(&self) -> Option<PathBuf> {
-        let server = self.server()?;
+        let server = self.server().filter(|_| self.own_container().is_none())?;
         if server.contains('/') { Some(server.into()) } else { find_in_path(&server) }
             .filter(|path| path.exists())
     }

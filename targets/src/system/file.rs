@@ -29,7 +29,7 @@ use super::status_patterns::{Alternatives, Pattern};
 use super::template::Template;
 use crate::access::TlsOptions;
 use crate::declared::{Protocol, Table};
-use crate::{StackSignal, StopSignal};
+use crate::{FilePattern, StackSignal, StopSignal};
 
 /// The words of a command.
 pub(super) type Words = Vec<Spanned<Template>>;
@@ -46,6 +46,20 @@ pub(super) struct Description {
     /// Without a place in the file if there is none.
     #[serde(default = "no_command")]
     pub(super) command: Spanned<Words>,
+    /// Arguments for `command`, or for the entrypoint of the image. They are moved to `command` when the file is read.
+    pub(super) args: Option<Spanned<Words>>,
+    /// Whether the file has `command`, and not only `args`.
+    #[serde(skip)]
+    pub(super) replaces_entrypoint: bool,
+    /// The container image of the nodes.
+    pub(super) image: Option<Spanned<Template>>,
+    /// The folders of the image that are on the disk of a node, in place of those that it declares.
+    pub(super) volumes: Option<Vec<Spanned<String>>>,
+    /// The account in the image.
+    pub(super) user: Option<String>,
+    /// The files in the image that may change outside its volumes.
+    #[serde(default)]
+    pub(super) scratch: Vec<FilePattern>,
     /// The program, file or folder that `--binary` replaces, if it is not the first word of `command`.
     pub(super) server: Option<Spanned<Template>>,
     /// What to type to install the server.
@@ -98,8 +112,7 @@ pub(super) struct Description {
     pub(super) join: Words,
     pub(super) bootstrap_request: Option<Action>,
     pub(super) join_request: Option<Action>,
-    #[serde(default)]
-    pub(super) workdir: Workdir,
+    pub(super) workdir: Option<Workdir>,
     #[serde(default)]
     pub(super) version: Words,
     /// The log files that nodes write themselves, as patterns of paths.
@@ -128,12 +141,11 @@ pub(super) struct Description {
     pub(super) needs_failover: bool,
     #[serde(default)]
     pub(super) refuses_root: bool,
-    #[serde(default)]
-    pub(super) stop_signal: StopSignal,
+    pub(super) stop_signal: Option<StopSignal>,
     pub(super) stack_signal: Option<StackSignal>,
     #[serde(default)]
     pub(super) restart: crate::Restart,
-    #[serde(default = "seconds::<30>", deserialize_with = "time")]
+    #[serde(default = "usual_start_timeout", deserialize_with = "time")]
     pub(super) start_timeout: Duration,
     #[serde(default = "seconds::<1>", deserialize_with = "time")]
     pub(super) request_timeout: Duration,
@@ -277,7 +289,7 @@ pub(super) struct Members {
 }
 
 /// A workload of the user: operations with a `model` or a `check`, or commands.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OwnWorkload {
     pub(super) about: Option<String>,
@@ -321,6 +333,10 @@ fn three() -> Nodes {
 
 fn no_command() -> Spanned<Words> {
     Spanned::new(0..0, Words::new())
+}
+
+pub(super) fn usual_start_timeout() -> Duration {
+    Duration::from_secs(30)
 }
 
 fn no_client() -> Client {

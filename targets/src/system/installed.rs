@@ -113,6 +113,10 @@ impl System {
 
     /// The server of its role, if that is missing, and how to install it.
     fn missing_server(&self) -> Option<(String, Vec<InstallStep>)> {
+        if self.own_container().is_some() {
+            return None;
+        }
+
         // That of the main role can still be replaced by --binary.
         if self.description.role.is_background
             && let executable @ Executable::InPath { name, .. } = self.executable()
@@ -150,6 +154,9 @@ impl System {
     /// `{packages}/NAME/bin`, where package managers for one folder put it, or in `/usr/sbin`.
     pub fn server(&self) -> Option<String> {
         let named = self.description.server.as_ref()?;
+        if let Some(server) = self.adopted_server() {
+            return Some(server);
+        }
         if let Some(server) = &self.choice.server {
             return Some(server.display().to_string());
         }

@@ -3,6 +3,7 @@
 //! **Invariant:** a node that has lost its data gets none of the arguments that create a cluster, also if it
 //! was the first node.
 
+use std::path::PathBuf;
 use std::slice;
 
 use async_trait::async_trait;
@@ -19,16 +20,47 @@ use crate::{Joins, Launch, Peer};
 pub(super) const START_ARGS: &str = "start_args...";
 
 /// The working directory of a node.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
 pub(super) enum Workdir {
-    #[default]
-    #[serde(rename = "{dir}")]
     Node,
-    #[serde(rename = "{data}")]
     Data,
+    /// The folder of the description.
+    Here,
+    /// A folder of an image.
+    Inner(PathBuf),
+}
+
+impl TryFrom<String> for Workdir {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        match text.as_str() {
+            "{dir}" => Ok(Self::Node),
+            "{data}" => Ok(Self::Data),
+            "{here}" => Ok(Self::Here),
+            _ if text.starts_with('/') => Ok(Self::Inner(text.into())),
+            _ => Err("write `{dir}`, `{data}` or `{here}`; for an image also an absolute path"),
+        }
+    }
 }
 
 impl Description {
+    /// Moves `args` to the end of `command`.
+    pub(super) fn join_args(&mut self) -> Result<(), TextError> {
+        self.replaces_entrypoint = !self.lacks_command();
+        let Some(args) = self.args.take() else { return Ok(()) };
+
+        if self.replaces_entrypoint {
+            self.command.get_mut().extend(args.into_inner());
+        } else if self.describes_container() {
+            self.command = args;
+        } else {
+            return Err(TextError::at(args.span(), "these are added to a command; write `command`, `image` or `from`"));
+        }
+        Ok(())
+    }
+
     /// The keys with arguments for some starts.
     pub(super) fn start_arguments(&self) -> [(&'static str, &Words); 5] {
         [
@@ -53,7 +85,7 @@ impl Description {
     /// Checks that `{start_args...}` occurs only where it can be replaced by any number of arguments.
     pub(super) fn check_start_args(&self) -> Result<(), TextError> {
         let command = self.command.get_ref().iter().enumerate();
-        let partial = command.filter(|(at, word)| *at == 0 || word.get_ref().0.as_name().is_none());
+        let partial = command.filter(|(at, word)| *at == 0 && self.replaces_entrypoint || word.get_ref().0.as_name().is_none());
         let further = self.start_arguments().into_iter().flat_map(|(_, words)| words);
 
         for word in partial.map(|(_, word)| word).chain(further).chain(self.env.values()) {

@@ -13,6 +13,7 @@ mod check;
 mod clients;
 mod commands;
 mod configuration;
+mod containers;
 mod control;
 mod crashes;
 mod faults;
@@ -50,7 +51,7 @@ use crate::access::Access;
 use crate::existing::NO_RUN;
 use crate::program::Offer;
 use crate::template::{RUN, Secrets, own_value, variable};
-use crate::{Configuration, IsolationLevel, Ports};
+use crate::{Configuration, Container, IsolationLevel, Ports};
 
 /// A system that a file describes.
 #[derive(Debug, Clone)]
@@ -83,6 +84,8 @@ pub struct System {
     /// Only the main role has them.
     other_roles: Vec<System>,
     part_control: Option<Arc<roles::PartControl>>,
+    /// One for each of its services, or one for all nodes. Empty for plain programs, and until the images are loaded.
+    containers: Vec<Arc<Container>>,
 }
 
 /// A file that is being read, and what the run has chosen of it.
@@ -110,7 +113,11 @@ impl System {
     /// # Errors
     /// When there is no such setting.
     fn with_choice(&self, choice: Choice) -> Result<Self, String> {
-        Self::read_for(&self.path, self.supervisor.clone(), choice)
+        let mut system = Self::read_for(&self.path, self.supervisor.clone(), choice)?;
+        if let Some(images) = system.choice.images.clone() {
+            system.load_images(&images)?;
+        }
+        Ok(system)
     }
 
     fn read_for(path: &Path, supervisor: Option<PathBuf>, choice: Choice) -> Result<Self, String> {
@@ -139,8 +146,10 @@ impl System {
         check_name(description.name.get_ref())
             .map_err(|reason| TextError::at(description.name.span(), reason))?;
         let access = description.take_access(&choice.access, &here)?;
+        description.join_args()?;
         description.check_nodes()?;
-        if description.command.get_ref().is_empty() && !description.lacks_command() {
+        description.check_container()?;
+        if description.command.get_ref().is_empty() && description.replaces_entrypoint {
             return Err(TextError::at(description.command.span(), "name the program and its arguments"));
         }
         let mut secrets = check::placeholders(&description)?;
@@ -162,7 +171,7 @@ impl System {
             // Other programs read these files: what is no known placeholder is text.
             let text = Template(text.into());
             secrets.add_set_variables(&text.0);
-            files.push((check::inner_path(name)?, text));
+            files.push((check::inner_path(name, &description)?, text));
         }
         let mut system = Self {
             path: path.to_owned(),
@@ -185,6 +194,7 @@ impl System {
             run: NO_RUN.to_owned(),
             other_roles: Vec::new(),
             part_control: None,
+            containers: Vec::new(),
         };
         system.check_settings()?;
         system.check_roles_of_faults()?;

@@ -88,6 +88,11 @@ pub(super) struct RoleContext {
     pub(super) shipped: Option<part::ShippedPart>,
     /// The service of each of its nodes, if they are from a Compose file.
     pub(super) services: Vec<images::Service>,
+    /// The keys `data` and `min_up`, if it has them. Otherwise they also depend on the volumes of its image.
+    pub(super) keeps_data: Option<bool>,
+    min_up: Option<usize>,
+    /// Whether it only holds commands.
+    pub(super) is_spared: bool,
 }
 
 impl RoleContext {
@@ -98,6 +103,11 @@ impl RoleContext {
     /// The names of all roles, in the order in which they start; empty without roles.
     pub(super) fn names(&self) -> Vec<&str> {
         self.all.iter().map(|role| role.name.as_str()).collect()
+    }
+
+    /// Whether any role needs the one with this name.
+    pub(super) fn is_needed(&self, name: &str) -> bool {
+        self.all.iter().any(|role| role.needs.iter().any(|needed| needed == name))
     }
 
     /// Whether its nodes know each other's addresses, and so may connect to any port.
@@ -172,6 +182,9 @@ fn describe(
         built_in: draft.built_in,
         shipped: draft.shipped.clone(),
         services: Vec::new(),
+        keeps_data: table::get(&draft.table, "data")?,
+        min_up: table::get(&draft.table, "min_up")?,
+        is_spared: false,
     };
 
     let known: Vec<&str> = all.iter().map(|role| role.name.as_str()).collect();

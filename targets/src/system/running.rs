@@ -13,7 +13,6 @@ use workloads::own::interned;
 use super::System;
 use super::access::ClientAccess;
 use super::file::{Client, Description, OwnWorkload, Ready};
-use super::joins::Workdir;
 use super::template::names;
 use crate::access::{AddressList, Wire};
 use crate::template::RUN;
@@ -76,9 +75,10 @@ impl Description {
     pub(super) fn check_nodes(&self) -> Result<(), String> {
         if let Nodes::Started(_) = self.nodes {
             // A library needs only a node to run in.
-            let holds_commands = self.lacks_client() && self.workload.values().any(OwnWorkload::runs_inside);
+            let runs_inside = self.describes_container() || self.workload.values().any(OwnWorkload::runs_inside);
+            let holds_commands = self.lacks_client() && runs_inside;
             let missing = [
-                ("command", self.lacks_command()),
+                ("command", self.lacks_command() && !self.describes_container()),
                 ("port", self.port.is_none() && !self.role.is_background && !holds_commands),
             ];
             if let Some((key, _)) = missing.iter().find(|(_, is_missing)| *is_missing) {
@@ -99,6 +99,7 @@ impl Description {
         let reads_log = self.ready.as_ref().is_some_and(|ready| matches!(ready.get_ref(), Ready::Log(_)));
         let mut keys = vec![
             ("command", !self.lacks_command()),
+            ("image", self.image.is_some()),
             ("port", self.port.is_some()),
             ("ports", !self.ports.is_empty()),
             ("peer_ports", !self.peer_ports.is_empty()),
@@ -113,12 +114,12 @@ impl Description {
             ("allowed_log", !self.allowed_log.is_empty()),
             ("members", self.members.is_some()),
             ("refuses_root", self.refuses_root),
-            ("stop_signal", self.stop_signal != StopSignal::default()),
+            ("stop_signal", self.stop_signal.is_some_and(|signal| signal != StopSignal::default())),
             ("restart", self.restart != crate::Restart::No),
             ("ready = \"log: …\"", reads_log),
             ("bootstrap_request", self.bootstrap_request.is_some()),
             ("join_request", self.join_request.is_some()),
-            ("workdir", self.workdir != Workdir::default()),
+            ("workdir", self.workdir.is_some()),
             ("operations", !self.operations.is_empty()),
         ];
         keys.extend(self.start_arguments().map(|(key, words)| (key, !words.is_empty())));

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use history::NodeId;
 
@@ -9,10 +10,15 @@ use super::System;
 use super::joins::Workdir;
 use super::roles::BuiltIn;
 use super::template::Values;
-use crate::{Configuration, Executable, Launch, NodeCommand, ProcessOptions, Server, Start};
+use crate::{Configuration, Container, Executable, Launch, NodeCommand, ProcessOptions, Server, Start};
 
 impl Server for System {
     fn executable(&self) -> Executable {
+        let loaded = self.own_container().map(|container| container.name.clone());
+        if let Some(image) = loaded.or_else(|| self.image_names().next()) {
+            return Executable::Image(image);
+        }
+
         let program = match (self.built_in(), self.server()) {
             (Some(built_in), None) => return built_in.executable(),
             (Some(_), server) => server,
@@ -24,28 +30,39 @@ impl Server for System {
         }
     }
 
+    fn container(&self) -> Option<&Arc<Container>> {
+        self.own_container()
+    }
+
     fn process(&self) -> ProcessOptions {
         let built_in = self.built_in().map(Server::process);
+        let of_image = self.own_container().and_then(|container| container.stop_signal);
         ProcessOptions {
             start: built_in.map_or(Start::ByPath, |options| options.start),
-            stop_signal: self.description.stop_signal,
+            stop_signal: self.description.stop_signal.or(of_image).unwrap_or_default(),
             stack_signal: self.description.stack_signal.or(built_in.and_then(|options| options.stack_signal)),
             restart: self.description.restart,
             refuses_root: self.description.refuses_root,
             needs_short_path: true,
-            starts_in_data: self.description.workdir == Workdir::Data,
+            starts_in_data: self.description.workdir == Some(Workdir::Data),
             downgrade_refusals: built_in.unwrap_or_default().downgrade_refusals,
         }
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
         let values = self.of_node(launch);
-        let args = self.words(&self.description.command_of(launch), &values).into_iter().skip(1);
+        let words = self.description.command_of(launch);
+        let args = match self.description.describes_container() {
+            true => values.words(&words),
+            false => self.words(&words, &values).into_iter().skip(1).collect(),
+        };
+
         let env =
             self.description.env.iter().map(|(name, value)| (name.clone(), values.fill(value.get_ref())));
-        let env = self.search_path().into_iter().chain(env);
+        let env = self.search_path().filter(|_| self.own_container().is_none()).into_iter().chain(env);
         let files = self.files.iter().map(|(path, template)| (path.clone(), values.fill(template)));
-        let command = NodeCommand { args: args.collect(), env: env.collect(), files: files.collect() };
+        let directory = (self.description.workdir == Some(Workdir::Here)).then(|| self.here.clone());
+        let command = NodeCommand { args, env: env.collect(), files: files.collect(), directory };
 
         match self.description.role.built_in {
             Some(built_in) => built_in.command(launch, command),
@@ -77,16 +94,26 @@ impl Server for System {
     }
 
     fn own_logs(&self, node: &NodeId, directory: &Path, data: &Path) -> Vec<(String, PathBuf)> {
-        let mut values = self.common().of(node).with("dir", directory.display()).with("data", data.display());
+        let volume = self.own_container().and_then(|container| container.volumes().into_iter().next());
+        let first_volume = volume.map_or_else(|| data.to_owned(), |(_, name)| data.join(name));
+
+        let mut values = self.common().of(node).with("dir", directory.display()).with("data", first_volume.display());
         values.texts.values_mut().for_each(|value| *value = glob::Pattern::escape(value));
 
         // `{dir}/data/` is another name of `{data}/`.
         let below_directory = format!("{}/data/", values.texts["dir"]);
-        let stored = format!("{}/", values.texts["data"]);
+        let [directory, data] = [directory, data].map(|path| glob::Pattern::escape(&path.to_string_lossy()));
+        let stored = format!("{data}/");
 
         let mut logs = Vec::new();
         for (pattern, template) in self.log_patterns().into_iter().zip(&self.description.logs) {
-            let filled = values.fill(template.get_ref()).replacen(&below_directory, &stored, 1);
+            let mut filled = values.fill(template.get_ref()).replacen(&below_directory, &stored, 1);
+            if let Some(container) = self.own_container().filter(|_| pattern.starts_with('/')) {
+                let in_volume = container.stored_path(filled.as_ref(), data.as_ref());
+                let path = in_volume.unwrap_or_else(|| Container::log_path(filled.as_ref(), directory.as_ref()));
+                filled = path.display().to_string();
+            }
+
             let paths = glob::glob(&filled).into_iter().flatten().flatten();
             logs.extend(paths.filter(|path| path.is_file()).map(|path| (pattern.clone(), path)));
         }
@@ -97,13 +124,16 @@ impl Server for System {
 impl System {
     fn of_node(&self, launch: &Launch) -> Values {
         let directory = launch.data.parent().unwrap_or(&launch.data);
+        let volumes = self.own_container().map(|container| container.volumes()).unwrap_or_default();
+        let data = volumes.first().map_or(&*launch.data, |(path, _)| path);
+
         let mut values = self
             .common()
             .of(&launch.node)
             .with_first(launch)
             .with("ip", launch.client_listen.ip())
             .with("advertised", launch.peers[&launch.node].ip())
-            .with("data", launch.data.display())
+            .with("data", data.display())
             .with("dir", directory.display());
         let peers = &self.description.peers;
         let one =

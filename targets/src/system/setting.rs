@@ -20,6 +20,8 @@ pub(super) struct Choice {
     pub(super) access: AccessOptions,
     /// Whether `[crashes]` applies.
     pub(super) is_sweep: bool,
+    /// Set once its images are loaded.
+    pub(super) images: Option<crate::ImageChoice>,
 }
 
 impl Description {

@@ -20,11 +20,11 @@ use workloads::outcome::Exchange;
 
 use super::System;
 use super::action::{Action, Parties, SHOWN_CHARS};
-use super::file::{Members, Question, Ready, Status};
+use super::file::{Members, Question, Ready, Status, Words};
 use super::template::Values;
 use crate::access::{Connector, HttpPool};
 use crate::target::{Membership, StatusProbe};
-use crate::{Leadership, Peer, Replica, ReportedStatus, StatusPoll, http};
+use crate::{Inside, Leadership, Peer, Replica, ReportedStatus, StatusPoll, http};
 
 /// The time limit of an answer on loopback.
 const LIMIT: Duration = Duration::from_millis(500);
@@ -48,6 +48,7 @@ struct Probe {
     status: Option<Status>,
     /// Each node and what it advertises to the others, by the address at which it is asked.
     advertised: BTreeMap<SocketAddr, (NodeId, IpAddr)>,
+    containers: BTreeMap<NodeId, Inside>,
     answers: Mutex<BTreeMap<SocketAddr, Arc<Answers>>>,
 }
 
@@ -74,6 +75,7 @@ impl System {
         &self,
         connector: Connector,
         advertised: BTreeMap<SocketAddr, (NodeId, IpAddr)>,
+        containers: BTreeMap<NodeId, Inside>,
     ) -> Box<dyn StatusProbe> {
         let limit = connector.allowing_for_distance(LIMIT);
         Box::new(Arc::new(Probe {
@@ -84,6 +86,7 @@ impl System {
             ready: self.description.ready.as_ref().map(|ready| ready.get_ref().clone()),
             status: self.description.status.clone(),
             advertised,
+            containers,
             answers: Mutex::default(),
         }))
     }
@@ -145,9 +148,9 @@ impl Probe {
                     return answer;
                 }
                 sent = Instant::now();
-                let (words, limit) =
-                    (self.values(node).words(words), status.timeout.unwrap_or(COMMAND_LIMIT));
-                run(&words, &self.here, limit).await.map_err(|error| error.to_string())
+                let inside = self.advertised.get(&node).and_then(|(name, _)| self.containers.get(name));
+                let limit = status.timeout.unwrap_or(COMMAND_LIMIT);
+                run_about(inside, words, &self.values(node), &self.here, limit).await.map_err(|error| error.to_string())
             }
         };
         if let Ok(response) = &answer {
@@ -166,6 +169,21 @@ impl Probe {
             200..300 => Ok(String::from_utf8_lossy(&answer.body).into_owned()),
             _ => Err(failed(answer.rejected())),
         }
+    }
+}
+
+/// Runs a command about a node: in its container if it is meant for that, and otherwise in the folder of the description.
+pub(super) async fn run_about(
+    inside: Option<&Inside>,
+    words: &Words,
+    values: &Values,
+    folder: &Path,
+    limit: Duration,
+) -> Reply<String> {
+    let filled = values.words(words);
+    match inside.filter(|inside| inside.container.is_place_of(&filled)) {
+        Some(inside) => inside.shell.run(&values.clone().at(inside.address).words(words), limit).await,
+        None => run(&filled, folder, limit).await,
     }
 }
 
@@ -325,6 +343,7 @@ mod tests {
             node: NodeId::numbered(n),
             address: format!("10.0.0.{n}:80").parse().unwrap(),
             client: format!("127.0.0.{n}:80").parse().unwrap(),
+            inside: None,
         };
         let nodes = [peer(1), peer(2), peer(11)];
         let names = |text: &str| named(text, &nodes).into_iter().map(|node| node.0).collect::<Vec<_>>();

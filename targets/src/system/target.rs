@@ -17,7 +17,7 @@ use crate::search::absolute_with_name;
 use crate::shipped::Shipped;
 use crate::template::RUN;
 use crate::{
-    ClientProperties, Clients, Configuration, Control, CrashPolicy, DefaultFaults, FaultPolicy,
+    ClientProperties, Clients, Configuration, Control, CrashPolicy, DefaultFaults, FaultPolicy, ImageChoice,
     IsolationLevel, Node, Promise, Properties, Provider, Routes, Situation, Target,
 };
 
@@ -118,6 +118,9 @@ impl Target for System {
         server: Option<&Path>,
     ) -> Result<Option<Arc<dyn Target>>, String> {
         // Without the key `server`, --binary replaces the program of the command instead.
+        if server.is_some() && self.image_names().next().is_some() {
+            return Err("--binary: the nodes run from an image; name another one with --image".to_owned());
+        }
         let server = server.filter(|_| self.server().is_some());
         let absolute = |path: &Path| {
             absolute_with_name(path).map_err(|error| format!("--binary {}: {error}", path.display()))
@@ -132,6 +135,16 @@ impl Target for System {
             return Ok(None);
         }
         Ok(Some(Arc::new(self.with_choice(choice)?)))
+    }
+
+    fn with_images(&self, choice: &ImageChoice) -> Result<Option<Arc<dyn Target>>, String> {
+        if choice.replacement.is_none() && !self.names_images() {
+            return Ok(None);
+        }
+
+        let mut system = self.clone();
+        system.load_images(choice)?;
+        Ok(Some(Arc::new(system)))
     }
 
     fn with_access(&self, options: &AccessOptions) -> Result<Arc<dyn Target>, String> {

@@ -284,6 +284,7 @@ fn probe(ask: &str, more: &str) -> (TempDir, Box<dyn StatusProbe>, SocketAddr) {
     let probe = system.probe(
         crate::access::Connector::default(),
         [(node, (NodeId::numbered(1), [10, 0, 0, 9].into()))].into(),
+        [].into(),
     );
     (dir, probe, node)
 }

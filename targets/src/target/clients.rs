@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use history::NodeId;
 use workloads::{Client, Reads, Transcript};
 
-use super::IsolationLevel;
+use super::{Inside, IsolationLevel};
 use crate::access::{Hosts, NotAdmitted};
 
 /// Creates the clients of one cluster.
@@ -67,6 +67,8 @@ pub struct Routes {
     pub hosts: Hosts,
     /// The folder for the messages of client programs.
     pub logs: PathBuf,
+    /// The nodes that run from an image.
+    pub containers: BTreeMap<NodeId, Inside>,
 }
 
 /// What is known about the clients before a run.

@@ -240,7 +240,7 @@ pub trait Joins: Send + Sync {
 }
 
 /// A node and its addresses.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Peer {
     /// Its name.
     pub node: NodeId,
@@ -248,6 +248,8 @@ pub struct Peer {
     pub address: SocketAddr,
     /// The address for clients.
     pub client: SocketAddr,
+    /// Set if it runs from an image.
+    pub inside: Option<super::Inside>,
 }
 
 /// Changes the members of the cluster, over connections that faults do not affect. Requests are sent to the node `contact`.

@@ -24,7 +24,7 @@ impl CrashPolicy {
     pub fn is_scratch(&self, file: &Path) -> bool {
         let path = file.to_string_lossy();
         REBUILT_ENDINGS.iter().any(|ending| path.ends_with(ending))
-            || self.scratch.iter().any(|pattern| pattern.0.matches_path(file))
+            || self.scratch.iter().any(|pattern| pattern.matches(file))
     }
 }
 
@@ -32,6 +32,12 @@ impl CrashPolicy {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
 pub struct FilePattern(glob::Pattern);
+
+impl FilePattern {
+    pub fn matches(&self, file: &Path) -> bool {
+        self.0.matches_path(file)
+    }
+}
 
 impl TryFrom<String> for FilePattern {
     type Error = String;

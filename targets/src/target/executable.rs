@@ -14,6 +14,8 @@ pub enum Executable {
     Given(Option<PathBuf>),
     /// None is started. The file that describes the existing cluster identifies what is tested.
     Running(PathBuf),
+    /// A container image, by the name that the user has for it.
+    Image(String),
     /// The program that the file of a system names.
     Named {
         /// A path, or the name of a program on the search path.
@@ -77,6 +79,7 @@ impl Executable {
         match self {
             Self::This => Ok(std::env::current_exe()?),
             Self::Running(description) => Ok(description.canonicalize()?),
+            Self::Image(name) => Ok(name.into()),
             Self::Given(_) => Err(NotFound::Misnamed(
                 "name your program by its path, as in `shakedown run ./echo.py --workload echo`".to_owned(),
             )),
@@ -94,7 +97,7 @@ impl Executable {
     /// How to install it, if it is missing.
     pub fn missing(&self) -> Option<Missing> {
         let (name, step) = match self {
-            Self::This | Self::Given(_) | Self::Running(_) => return None,
+            Self::This | Self::Given(_) | Self::Running(_) | Self::Image(_) => return None,
             Self::Named { program, place } => {
                 let advice = format!("install it, or correct {place}");
                 (program.display().to_string(), InstallStep::Advice(advice))
@@ -110,6 +113,7 @@ impl Executable {
             Self::This => return Ok("part of this binary".into()),
             Self::Given(_) => return Ok("a program of yours".into()),
             Self::Running(_) => return Ok("runs already".into()),
+            Self::Image(name) => return Ok(format!("the image {name}")),
             Self::Named { program, place } => {
                 (program.display().to_string(), format!("install it, or correct {place}"))
             }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use history::NodeId;
 
-use super::{Executable, ProcessOptions, Server};
+use super::{Container, Executable, ProcessOptions, Server};
 
 /// The most nodes of a cluster; links grow with the square of it.
 pub const NODE_LIMIT: usize = 16;
@@ -38,6 +38,10 @@ impl PartialEq for Node {
 impl Node {
     pub fn process(&self) -> ProcessOptions {
         self.server.as_ref().map(|server| server.process()).unwrap_or_default()
+    }
+
+    pub fn container(&self) -> Option<&Arc<Container>> {
+        self.server.as_ref()?.container()
     }
 
     /// Its ports, if the run cannot choose them.

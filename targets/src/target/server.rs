@@ -3,16 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use history::NodeId;
 use serde::Deserialize;
 
-use super::Executable;
+use super::{Container, Executable};
 
 /// How to run one node. The nodes of a cluster may share one, or each have its own.
 pub trait Server: Send + Sync {
     /// Where the executable comes from.
     fn executable(&self) -> Executable;
+
+    /// Its container, if it runs from an image.
+    fn container(&self) -> Option<&Arc<Container>> {
+        None
+    }
 
     fn process(&self) -> ProcessOptions {
         ProcessOptions::default()
@@ -159,6 +165,9 @@ pub struct NodeCommand {
     pub args: Vec<String>,
     /// Environment variables in addition to those that every node has.
     pub env: BTreeMap<String, String>,
-    /// Files that are written into the directory of the node before its first start, by their path in it.
+    /// Files that are written into the directory of the node before its first start, by their path in it. An
+    /// absolute path is one in its container.
     pub files: BTreeMap<PathBuf, String>,
+    /// The working directory, if it is not one of the node's own.
+    pub directory: Option<PathBuf>,
 }

@@ -133,7 +133,7 @@ async fn member_reports_its_status_and_is_administered() {
     let client = server.address;
     let leader = eventually(async || probe().leadership(client).await.filter(|status| status.leads)).await;
     assert!(leader.expect("it leads").term > 0);
-    let peer = |number, address| Peer { node: NodeId::numbered(number), address, client };
+    let peer = |number, address| Peer { node: NodeId::numbered(number), address, client, inside: None };
     let nodes = [peer(1, address), peer(2, servers::free())];
     let [member, other] = &nodes;
     let (operator, membership) = (Etcd.operator().unwrap(), Etcd.membership().unwrap());

@@ -26,7 +26,7 @@ fn node(number: usize, applied: u64) -> (Peer, Receiver<String>) {
         _ if number == 1 => answer(200, "done"),
         _ => answer(421, "").replacen("\r\n", "\r\nx-raft-leader: n1\r\n", 1),
     });
-    (Peer { node: NodeId::numbered(number), address: client, client }, requests)
+    (Peer { node: NodeId::numbered(number), address: client, client, inside: None }, requests)
 }
 
 #[tokio::test]

@@ -18,7 +18,7 @@ impl RunCluster {
     /// The addresses of a node for membership changes.
     pub(super) fn peer(&self, node: &NodeId) -> Result<Peer, String> {
         let client = self.address(node).ok_or_else(|| format!("{node} is not a node of this cluster"))?;
-        Ok(Peer { client, address: self.launches[node].peers[node], node: node.clone() })
+        Ok(Peer { client, address: self.launches[node].peers[node], node: node.clone(), inside: self.insides.get(node).cloned() })
     }
 
     fn membership(&self, node: &NodeId) -> Result<&dyn Membership, &'static str> {
@@ -170,8 +170,8 @@ impl Cluster for RunCluster {
         self.launcher.set_started(node);
     }
 
-    fn initial_files(&self, node: &NodeId) -> Vec<(PathBuf, String)> {
-        self.launcher.files_in_data(&self.launches[node])
+    fn refill(&self, node: &NodeId) -> nemesis::Refill {
+        self.launcher.refill(&self.launches[node])
     }
 
     fn data(&self, node: &NodeId) -> PathBuf {
@@ -256,7 +256,7 @@ mod tests {
                 None => _ = stream.read_to_end(&mut Vec::new()).unwrap(),
             }
         });
-        let peer = Peer { node: NodeId::numbered(1), address, client: address };
+        let peer = Peer { node: NodeId::numbered(1), address, client: address, inside: None };
         let membership = targets::find("etcd").unwrap().control().membership().unwrap();
         let error = membership.add(&peer, &peer).await.unwrap_err();
         // The client closes its connection in another task.

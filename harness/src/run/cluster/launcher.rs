@@ -1,19 +1,22 @@
 //! Turns the server of each node into what the guardian starts: executable, arguments, environment, disk and clock.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
 use history::{NodeId, RunPaths};
-use nemesis::guardian::{Account, NodeSignal, OpenExecutable, SpawnCommand};
+use nemesis::guardian::{self, Account, NodeSignal, OpenExecutable, SpawnCommand};
 use nemesis::procfs::Image;
 use nemesis::{Disk, Processes, Upgrade};
 use parking_lot::Mutex;
-use targets::{Launch, NodeCommand, Server, Start, StopSignal, Transport};
+use targets::{Container, Launch, NodeCommand, Server, Start, StopSignal, Transport};
 
+use super::containers::{Containers, fill_volumes};
 use crate::files;
-use crate::plan::Plan;
+use crate::plan::{Plan, containers};
 use crate::plan::binary::{Binaries, interpreter};
 use crate::run::short_path::ShortPath;
 
@@ -21,6 +24,8 @@ use crate::run::short_path::ShortPath;
 pub(in crate::run) const RUN_VARIABLE: &str = "SHAKEDOWN_RUN_DIR";
 /// The interpreter of the launchers of targets.
 pub(in crate::run) const SHELL: &str = "/bin/sh";
+/// The lines of `/etc/hosts` that every container has.
+const LOCAL_HOSTS: &str = "127.0.0.1 localhost\n::1 localhost ip6-localhost\n";
 
 pub(super) struct Launcher {
     processes: Arc<Processes>,
@@ -36,6 +41,8 @@ pub(super) struct Launcher {
     extra_env: Vec<(String, String)>,
     paths: RunPaths,
     short_path: ShortPath,
+    /// Set if any node runs from an image.
+    containers: Option<Containers>,
 }
 
 struct StartedNode {
@@ -58,8 +65,10 @@ impl Launcher {
         let mut nodes = BTreeMap::new();
         for node in plan.nodes.iter().chain(&plan.target.jobs()) {
             let Some(server) = node.server.clone() else { continue };
-            let Program { executable: path, words } =
-                Program::of(server.process().start, &binaries.of_nodes[&node.id]);
+            let Program { executable: path, words } = match server.container() {
+                Some(container) => Program::of_image(container),
+                None => Program::of(server.process().start, &binaries.of_nodes[&node.id]),
+            };
             if !opened.contains_key(&path) {
                 opened.insert(path.clone(), open(processes, &path).await?);
             }
@@ -71,7 +80,13 @@ impl Launcher {
         let configuration = plan.target.configuration();
         let variables = plan.options.node_env.iter();
         let needs_short_path = plan.nodes.iter().any(|node| node.process().needs_short_path);
+        let containers = containers::check(plan)?.map(|root| Containers::new(paths, root)).transpose()?;
+        if let Some(containers) = &containers {
+            files::write(&containers.hosts_file(), LOCAL_HOSTS)?;
+        }
+
         Ok(Self {
+            containers,
             processes: processes.clone(),
             nodes,
             next: Mutex::default(),
@@ -89,18 +104,42 @@ impl Launcher {
         })
     }
 
+    /// Gives all nodes these lines of `/etc/hosts`, before their first start.
+    pub(super) async fn name_hosts(&self, lines: &str) -> anyhow::Result<()> {
+        if let Some(containers) = &self.containers {
+            files::write(&containers.hosts_file(), &format!("{LOCAL_HOSTS}{lines}"))?;
+        }
+
+        // The mount outlives the name of the file.
+        let file = tempfile::NamedTempFile::new_in(&self.paths.dir).context("cannot write the host names")?;
+        files::write(file.path(), &format!("{lines}{}", std::fs::read_to_string("/etc/hosts").unwrap_or_default()))?;
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o644))?;
+
+        // A machine may allow a switch and no mounts. Plain programs then have only their addresses.
+        let _has_no_names = self.processes.guardian().replace_hosts(file.path()).await;
+        Ok(())
+    }
+
     /// The two builds between which the fault `upgrade` switches.
     pub(super) async fn upgrade(&self, binaries: &Binaries) -> anyhow::Result<Option<Upgrade>> {
         let Some(path) = binaries.upgrade.clone() else { return Ok(None) };
         let tested = self.nodes.iter().find(|(node, _)| self.main_nodes.contains(node));
         let (_, node) = tested.context("no node runs the build that is to be upgraded")?;
 
-        let program = Program::of(node.server.process().start, &path);
+        let mut containers = BTreeMap::new();
+        for (node, container) in &binaries.upgraded {
+            containers.insert(node.clone(), self.prepare_container(&self.next(node), container)?);
+        }
+
+        // The label of its container stands for the other image, which may have the same files as this one.
+        let file = containers.values().next().map_or_else(|| path.clone(), guardian::Container::label);
+        let program = Program::of(node.server.process().start, &file);
         Ok(Some(Upgrade {
             name: program.words.into_iter().next().filter(|_| program.executable == path),
             from: node.executable,
-            to: open(&self.processes, &path).await?,
-            image: Image::of_file(&path).with_context(|| format!("cannot inspect {}", path.display()))?,
+            to: open(&self.processes, &file).await?,
+            file: Image::of_file(&file).with_context(|| format!("cannot inspect {}", file.display()))?,
+            containers,
             refusals: node.server.process().downgrade_refusals,
             path,
         }))
@@ -110,19 +149,59 @@ impl Launcher {
     pub(super) fn prepare(&self, launch: &Launch) -> anyhow::Result<SpawnCommand> {
         let started = &self.nodes[&launch.node];
         let directory = self.paths.node(&launch.node);
-        for (name, text) in &self.command(launch).files {
+        let command = self.command(launch);
+        for (name, text) in command.files.iter().filter(|(name, _)| name.is_relative()) {
             files::write(&directory.join(name), text)?;
         }
 
+        let container = started.server.container();
+        if let Some(container) = container {
+            fill_volumes(container, &launch.data).with_context(|| format!("cannot create the volumes of {}", launch.node))?;
+        }
+
         let options = started.server.process();
+        let usual_directory = if options.starts_in_data { &launch.data } else { &directory };
         Ok(SpawnCommand {
+            container: container.map(|container| self.prepare_container(launch, container)).transpose()?,
             environment: self.environment(launch),
             stdout: directory.join("stdout.log"),
             stderr: directory.join("stderr.log"),
-            directory: if options.starts_in_data { launch.data.clone() } else { directory },
+            directory: command.directory.unwrap_or_else(|| usual_directory.clone()),
             account: options.refuses_root.then_some(Account::Disguised),
             is_piped: started.is_piped,
             ..SpawnCommand::new(started.executable, self.arguments(launch))
+        })
+    }
+
+    fn prepare_container(&self, launch: &Launch, container: &Container) -> anyhow::Result<guardian::Container> {
+        let node = &launch.node;
+        let starts_in_data = self.nodes[node].server.process().starts_in_data;
+        let containers = self.containers.as_ref().expect("invariant: the plan has an image");
+
+        let prepared = containers.prepare(node, container, &self.command(launch).files, starts_in_data);
+        prepared.with_context(|| format!("cannot prepare the container of {node}"))
+    }
+
+    pub(super) fn containers(&self) -> Option<&Containers> {
+        self.containers.as_ref()
+    }
+
+    /// Undoes what a node without a process has written to its image.
+    pub(super) fn renew_layers(&self, node: &NodeId) -> anyhow::Result<()> {
+        let renewed = self.containers.as_ref().map_or(Ok(()), |containers| containers.renewal(node)());
+        renewed.with_context(|| format!("cannot reset the container of {node}"))
+    }
+
+    /// What gives a node that has lost its data the files of its first start.
+    pub(super) fn refill(&self, launch: &Launch) -> nemesis::Refill {
+        let given = self.files_in_data(launch);
+        let container = self.nodes[&launch.node].server.container().cloned();
+        let renew_layers = self.containers.as_ref().map(|containers| containers.renewal(&launch.node));
+
+        Box::new(move |data| {
+            given.iter().try_for_each(|(name, text)| files::write(&data.join(name), text)).map_err(io::Error::other)?;
+            container.iter().try_for_each(|container| fill_volumes(container, data))?;
+            renew_layers.map_or(Ok(()), |renew| renew())
         })
     }
 
@@ -207,6 +286,11 @@ impl Launcher {
         // Programs use the first of two variables with the same name, or the last.
         let mut all = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
 
+        // An image has its own.
+        if self.nodes[&launch.node].server.container().is_some() {
+            all.clear();
+        }
+
         // Python buffers what it prints into a pipe, and a kill loses the buffer. Programs that send their messages that
         // way flush them, and rely on the buffer to keep the lines of their threads apart.
         if !self.nodes[&launch.node].is_piped {
@@ -219,8 +303,11 @@ impl Launcher {
     }
 
     fn command(&self, launch: &Launch) -> NodeCommand {
-        let data = self.short_path.paths.node(&launch.node).join("data");
-        self.nodes[&launch.node].server.command(&Launch { data, ..launch.clone() })
+        let server = &self.nodes[&launch.node].server;
+        let seen = server.container().and(self.containers.as_ref()).map(Containers::seen);
+
+        let data = seen.as_ref().unwrap_or(&self.short_path.paths).node(&launch.node).join("data");
+        server.command(&Launch { data, ..launch.clone() })
     }
 }
 
@@ -244,6 +331,11 @@ pub(in crate::run) struct Program {
 }
 
 impl Program {
+    /// The guardian finds the program in the container, and so the image stands for it.
+    fn of_image(container: &Container) -> Self {
+        Self { executable: container.image.root.clone(), words: Vec::new() }
+    }
+
     pub(in crate::run) fn of(start: Start, path: &Path) -> Self {
         match start {
             Start::ByName => {

@@ -11,10 +11,12 @@
 use std::collections::BTreeMap;
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use anyhow::{Context, bail};
 use history::NodeId;
+use internal::cluster::moved_port;
 use nemesis::Links;
 use nemesis::links::{ANY_PORT, Unattributed};
 use targets::access::{self, Hosts};
@@ -151,6 +153,13 @@ impl Host<'_> {
         (self.block.side(side, self.position), port).into()
     }
 
+    /// Where this process offers a port of the node. On a switch a node may listen on port 80, which this process may not.
+    fn outside(&self, side: Side, port: u16) -> SocketAddr {
+        let is_denied = || TcpListener::bind(self.at(Side::Own, port)).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+        let moved = moved_port(port).filter(|_| self.links.are_switched() && is_denied());
+        self.at(side, moved.unwrap_or(port))
+    }
+
     /// Where the node itself listens.
     fn own(&self, port: u16) -> SocketAddr {
         self.links.address(self.node).map_or_else(|| self.at(Side::Own, port), |ip| (ip, port).into())
@@ -192,7 +201,7 @@ impl Host<'_> {
         let [client_port, peer_port] = first_ports(ports);
         let mut addresses = NodeAddresses {
             listens: ListenAddresses { clients: self.own(client_port), peers: self.own(peer_port) },
-            endpoint: self.at(Side::Clients, client_port),
+            endpoint: self.outside(Side::Clients, client_port),
             direct: self.own(client_port),
             advertised: self.own(peer_port),
         };
@@ -201,17 +210,17 @@ impl Host<'_> {
             check_free(self.block.side(Side::Own, self.position), ports)?;
         }
         for &port in &ports.clients {
-            let opened = links.listen_clients(self.at(Side::Clients, port), node, self.own(port)).await;
+            let opened = links.listen_clients(self.outside(Side::Clients, port), node, self.own(port)).await;
             opened.with_context(|| taken(port))?;
         }
 
         if links.are_switched() {
             // The harness is outside of the switch.
             for &port in ports.clients.iter().chain(&ports.status) {
-                let opened = links.listen_past(self.at(Side::Harness, port), self.own(port)).await;
+                let opened = links.listen_past(self.outside(Side::Harness, port), self.own(port)).await;
                 opened.with_context(|| taken(port))?;
             }
-            addresses.direct = self.at(Side::Harness, client_port);
+            addresses.direct = self.outside(Side::Harness, client_port);
         } else if ports.lack_proxies {
             links.exclude_nodes();
         } else {

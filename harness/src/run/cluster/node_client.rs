@@ -152,6 +152,7 @@ impl RunCluster {
             advertised,
             hosts: self.hosts.clone(),
             logs: self.paths.dir.clone(),
+            containers: self.insides.clone(),
         });
         clients.prepare(node, 1).await.map_err(anyhow::Error::msg)?;
 

@@ -75,6 +75,8 @@ impl Reach {
     /// Begins to observe a cluster that is ready for its load.
     pub(crate) fn observe(cluster: &Arc<RunCluster>, plan: &Plan) -> Arc<Self> {
         let processes = &cluster.processes;
+        cluster.launcher.containers().inspect(|containers| containers.remember_files());
+
         let mut outside = None;
         for (node, launch) in &cluster.launches {
             if processes.begin_load(node, launch.client_listen) == ServerLocation::Outside {

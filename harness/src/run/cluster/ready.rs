@@ -86,6 +86,12 @@ impl RunCluster {
         };
 
         let name = &words[0];
+        if let Some(inside) = self.insides.get(node).filter(|inside| inside.container.is_place_of(words)) {
+            let ended = inside.shell.run(words, deadline.saturating_duration_since(Instant::now())).await;
+            let output = ended.map_err(|error| anyhow!("{key}: {error}"))?;
+            return crate::files::write(&self.paths.dir.join(&log_name), &output);
+        }
+
         let program = located(name).with_context(|| format!("{key}: there is no program {name}"))?;
         let program = Program::of(Start::ByPath, &program);
         let log = self.paths.dir.join(&log_name);
@@ -121,6 +127,7 @@ impl RunCluster {
         self.processes.is_running(node)
             && (!has_to_listen || self.listens(node))
             && self.missing_text(node).is_none()
+            && self.is_up(node)
             && self.probe_of(node).is_ready(self.direct[node]).await
     }
 
@@ -143,7 +150,7 @@ impl RunCluster {
             _ if self.processes.is_external(node) => format!("{} does not answer", self.shown_address(node)),
             _ if !self.listens(node) => "it does not listen on its port".to_owned(),
             Some(text) => format!("no log has the text `{text}`"),
-            None => "it is not ready".to_owned(),
+            None => self.failed_health_check(node).unwrap_or_else(|| "it is not ready".to_owned()),
         }
     }
 
@@ -178,6 +185,10 @@ impl RunCluster {
             return format!("{hint}. ");
         }
 
+        if let Some(advice) = self.advice_on_account(node) {
+            return advice;
+        }
+
         // Without a switch, the first node takes such an address from all others.
         let may_collide = self.planned[node].fixed_ports().is_some() && !self.links.are_switched();
         let occupied = self.nodes.iter().filter(|_| may_collide).find_map(|other| {
@@ -190,6 +201,18 @@ impl RunCluster {
             ))
         });
         occupied.or_else(|| self.advice_on_order(node)).unwrap_or_default()
+    }
+
+    /// A container has one account, so an entrypoint that runs as root cannot change to another, or give files to it.
+    fn advice_on_account(&self, node: &NodeId) -> Option<String> {
+        const CHANGES: [&str; 8] = ["chown", "gosu", "su-exec", "setpriv", "setuid", "setgid", "setgroups", "failed switching to"];
+        self.insides.get(node).filter(|inside| inside.container.account.uid == 0)?;
+
+        let log = self.log_end(node);
+        CHANGES.iter().any(|change| log.contains(change)).then(|| {
+            "It runs as root, and a container has no second account to change to; name the account of the server in `user`. "
+                .to_owned()
+        })
     }
 
     /// Whether a node listens on its port for clients. One without such a port only has to run.

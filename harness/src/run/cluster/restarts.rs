@@ -41,6 +41,9 @@ impl RunCluster {
         self.clients.end_sessions();
 
         for node in &self.nodes {
+            // A state has only the volumes, as for a container that is created anew.
+            self.launcher.renew_layers(node)?;
+
             let directory = self.paths.node(node);
             let mut written = self.log_files(node);
             written.retain(|log| log.starts_with(&directory) && !log.starts_with(self.stored_data(node)));

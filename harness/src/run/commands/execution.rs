@@ -135,7 +135,7 @@ impl CommandLoad {
     async fn start(&self, job: Job<'_>, seed: u64) -> anyhow::Result<Option<Started>> {
         let processes = &self.cluster.processes;
         let runs_inside = !self.launch.inside.is_empty();
-        let nodes = job.node.map_or_else(|| self.launch.nodes(seed), |node| vec![node.clone()]);
+        let nodes = job.node.map_or_else(|| self.launch.nodes(job.command, seed), |node| vec![node.clone()]);
         let Some(node) = nodes.into_iter().find(|node| !runs_inside || processes.is_active(node)) else {
             return Ok(None);
         };

@@ -5,25 +5,23 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use history::{NodeId, RunPaths};
 use internal::lists::distinct;
-use nemesis::guardian::SpawnCommand;
+use nemesis::guardian::{self, OpenExecutable, SpawnCommand};
 use nemesis::procfs::NODE_VARIABLE;
 use regex_lite::{Captures, Regex};
 use targets::search::located;
-use targets::{Node, Start, Target};
+use targets::{Container, Node, Start, Target};
 use workloads::commands::{Commands, Source};
 
+use super::STATE;
 use super::choice::Command;
-use crate::files;
 use crate::plan::Plan;
 use crate::run::cluster::RunCluster;
 use crate::run::cluster::launcher::{Program, RUN_VARIABLE, SHELL};
 use crate::shell::quoted;
 
-/// The folder of a run in which commands keep their state.
-const STATE: &str = "state";
 /// The variables of tools that the advice names.
 const KNOWN_VARIABLES: [&str; 3] = ["PGHOST", "DATABASE_URL", "ETCDCTL_ENDPOINTS"];
 
@@ -33,6 +31,7 @@ pub(super) struct Launch {
     cluster: Arc<RunCluster>,
     /// The nodes in which commands run; empty if they run beside them.
     pub(super) inside: Vec<NodeId>,
+    containers: BTreeMap<NodeId, Arc<Container>>,
     /// Those of them whose `workdir` is their data directory, which then is that of the commands too.
     start_in_data: Vec<NodeId>,
     /// The nodes whose addresses they get.
@@ -47,10 +46,25 @@ pub(super) struct Launch {
 impl Launch {
     pub(super) fn new(plan: &Plan, commands: &Commands, cluster: &Arc<RunCluster>) -> anyhow::Result<Self> {
         let paths = RunPaths::new(std::path::absolute(&cluster.paths.dir)?);
-        files::create_folder(&paths.dir.join(STATE))?;
 
         let role = commands.inside.as_deref().and_then(|role| cluster.roles.named(role));
-        let inside = role.map(|role| role.nodes.clone()).unwrap_or_default();
+        let mut inside = role.map(|role| role.nodes.clone()).unwrap_or_default();
+        let containers = plan.nodes.iter().filter_map(|node| Some((node.id.clone(), node.container()?.clone())));
+        let containers = BTreeMap::from_iter(containers);
+
+        if let Source::Template { folder, names } = &commands.source
+            && commands.is_in_images
+        {
+            if role.is_none() {
+                inside = plan.node_ids();
+            }
+            let holds = |node: &NodeId, name: &String| has_file(containers.get(node), &folder.join(name));
+            if let Some(name) = names.iter().find(|name| !inside.iter().any(|node| holds(node, name))) {
+                bail!("no node in which commands run has {}", folder.join(name).display());
+            }
+            inside.retain(|node| names.iter().any(|name| holds(node, name)));
+        }
+
         let starts_in_data = |node: &&Node| inside.contains(&node.id) && node.process().starts_in_data;
 
         let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
@@ -69,6 +83,7 @@ impl Launch {
             cluster: cluster.clone(),
             start_in_data: plan.nodes.iter().filter(starts_in_data).map(|node| node.id.clone()).collect(),
             inside,
+            containers,
             serving: plan.client_nodes(),
             inherited,
             paths,
@@ -77,8 +92,14 @@ impl Launch {
     }
 
     /// The nodes that an execution can be for, beginning with the one that its seed prefers.
-    pub(super) fn nodes(&self, seed: u64) -> Vec<NodeId> {
+    pub(super) fn nodes(&self, command: &Command, seed: u64) -> Vec<NodeId> {
         let mut nodes = if self.inside.is_empty() { self.serving.clone() } else { self.inside.clone() };
+        if let Source::Template { folder, .. } = &self.commands.source
+            && self.commands.is_in_images
+        {
+            nodes.retain(|node| has_file(self.containers.get(node), &folder.join(&command.name)));
+        }
+
         let first = (seed % nodes.len() as u64) as usize;
         nodes.rotate_left(first);
         nodes
@@ -95,6 +116,15 @@ impl Launch {
         let placeholders = self.placeholders(node, seed, &reached);
 
         let words = self.words(command, &placeholders, &reached);
+        if self.container_of(node).is_some() {
+            let variables = self.variables(placeholders, reached).into_iter();
+            let is_wanted = |(name, value): &(String, String)| name.starts_with("SHAKEDOWN_") && !value.is_empty();
+
+            // The variables of tools would replace those that the service was given for its own use.
+            let environment = variables.filter(is_wanted).collect();
+            return Ok(SpawnCommand { environment, ..SpawnCommand::new(OpenExecutable::default(), words) });
+        }
+
         let name = &words[0];
         let path = if name.contains('/') { shown(&self.commands.folder.join(name)) } else { name.clone() };
         let path = located(&path).with_context(|| format!("there is no executable program {name}"))?;
@@ -102,16 +132,13 @@ impl Launch {
         let executable = self.cluster.processes.open(&program.executable).await?;
 
         let mut environment = self.inherited.clone();
-        for (name, value) in self.target.tool_variables(&self.of_tools(reached)) {
+        for (name, value) in self.variables(placeholders, reached) {
             if value.is_empty() {
                 environment.remove(&name)
             } else {
                 environment.insert(name, value)
             };
         }
-        let is_variable = |name: &str| ["addresses", "seed", "state", "data"].contains(&name);
-        let own = placeholders.into_iter().filter(|(name, _)| is_variable(name));
-        environment.extend(own.map(|(name, value)| (format!("SHAKEDOWN_{}", name.to_uppercase()), value)));
 
         let directory = match self.start_in_data.contains(node) {
             true => self.paths.node(node).join("data"),
@@ -124,6 +151,21 @@ impl Launch {
             directory,
             ..SpawnCommand::new(executable, [&program.words, &words[1..]].concat())
         })
+    }
+
+    /// The container in which a command for a node runs.
+    fn container_of(&self, node: &NodeId) -> Option<&Container> {
+        self.containers.get(node).filter(|_| self.inside.contains(node)).map(|container| &**container)
+    }
+
+    /// The variables of an execution. An empty one is to be removed.
+    fn variables(&self, placeholders: Vec<(&str, String)>, reached: BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
+        let is_variable = |name: &str| ["addresses", "seed", "state", "data"].contains(&name);
+        let own = placeholders.into_iter().filter(|(name, _)| is_variable(name));
+
+        let mut variables = self.target.tool_variables(&self.of_tools(reached));
+        variables.extend(own.map(|(name, value)| (format!("SHAKEDOWN_{}", name.to_uppercase()), value)));
+        variables
     }
 
     /// Leaves out the nodes that `--clients` excludes. The variables of a role do not depend on it.
@@ -143,6 +185,8 @@ impl Launch {
         let addresses = Vec::from_iter(self.serving.iter().map(|node| reached[node].to_string()));
         let role = self.cluster.roles.of(node).expect("invariant: every node has a role");
         let index0 = role.nodes.iter().position(|other| other == node).unwrap_or_default();
+        let container = self.container_of(node);
+        let paths = container.map_or_else(|| self.paths.clone(), |_| RunPaths::new(guardian::Container::RUN));
 
         let mut placeholders = vec![
             ("addresses", addresses.join(",")),
@@ -153,11 +197,13 @@ impl Launch {
             ("index", (index0 + 1).to_string()),
             ("index0", index0.to_string()),
             ("seed", seed.to_string()),
-            ("state", shown(&self.paths.dir.join(STATE))),
+            ("state", shown(&paths.dir.join(STATE))),
         ];
         if self.inside.contains(node) {
-            let directory = self.paths.node(node);
-            placeholders.extend([("data", shown(&directory.join("data"))), ("dir", shown(&directory))]);
+            let directory = paths.node(node);
+            let volume = container.and_then(|container| container.volumes().first().map(|(path, _)| shown(path)));
+            let data = volume.unwrap_or_else(|| shown(&directory.join("data")));
+            placeholders.extend([("data", data), ("dir", shown(&directory))]);
         }
         placeholders
     }
@@ -202,6 +248,10 @@ impl Launch {
             "The test may be talking to some other database; let it connect to the address in {variables}"
         )
     }
+}
+
+fn has_file(container: Option<&Arc<Container>>, path: &Path) -> bool {
+    container.is_some_and(|container| container.resolve(path).is_some())
 }
 
 fn shown(path: &Path) -> String {

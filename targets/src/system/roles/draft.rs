@@ -170,10 +170,12 @@ pub(super) fn node_keys<'i>(top: &DeTable<'i>) -> DeTable<'i> {
 
 /// Moves `args` to the end of `command`.
 pub(super) fn append_args(table: &mut DeTable<'_>) -> Result<(), TextError> {
+    // Without a command they are for an image, or a mistake that is reported when they are read.
+    if !table.contains_key("command") {
+        return Ok(());
+    }
     let Some(args) = table.remove("args") else { return Ok(()) };
-    let Some(command) = table.remove("command") else {
-        return Err(TextError::at(args.span(), "these are added to a command; write `command` or `from`"));
-    };
+    let command = table.remove("command").expect("invariant: it is there");
 
     // A command of another type is reported when it is read.
     let command = if command.get_ref().is_array() { table::merged(command, args) } else { command };

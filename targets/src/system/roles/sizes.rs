@@ -146,6 +146,7 @@ impl System {
             nodes.extend(provided.into_iter().zip(1..).map(|(node, number)| Node {
                 id: names::node(&role.name, number),
                 role: role.name.clone(),
+                server: Some(Arc::new(system.for_node(&names::node(&role.name, number)))),
                 ..node
             }));
         }
@@ -166,6 +167,14 @@ impl System {
             role.after.clone_from(&outline.after);
             role.serves_clients = outline.name == self.role_name();
             role.keeps_data = outline.keeps_data;
+
+            let Some(system) = self.of_role(&outline.name) else { return role };
+            let context = &system.description.role;
+            role.is_spared = context.is_spared;
+            if context.keeps_data.is_none() && system.containers.iter().any(|one| !one.volumes().is_empty()) {
+                role.keeps_data = true;
+                role.min_up = context.min_up;
+            }
             role
         };
         Roles::new(self.description.role.all.iter().map(described).collect())

@@ -20,6 +20,8 @@ pub(crate) type FileDigests = BTreeMap<(NodeId, PathBuf), Option<String>>;
 impl RunCluster {
     /// Begins to collect the evidence. Fails if a server is not a process of its node.
     pub(crate) fn watch_storage(&self) -> Option<String> {
+        self.launcher.containers().inspect(|containers| containers.remember_files());
+
         let mut outside = None;
         for (node, launch) in &self.launches {
             if self.processes.begin_load(node, launch.client_listen) == ServerLocation::Outside {

@@ -23,6 +23,13 @@ impl Disks {
 
     pub(super) fn unreached_by(&self, nemesis: &Nemesis, roles: &Roles) -> Option<Unreached> {
         let aimed = nemesis.aim().and_then(|aim| aim.role(roles));
+
+        // Also a role without volumes, which disk faults skip.
+        let mut meant = self.0.iter().filter(|(role, _)| aimed.is_none_or(|aimed| aimed == role));
+        if let Some((role, unreached)) = meant.find_map(|(role, storage)| Some((role, storage.unreached_in_containers()?))) {
+            return Some(in_role(role, unreached));
+        }
+
         let is_hit = |role: &Role| role.keeps_data && aimed.is_none_or(|aimed| aimed == role);
         let hit: Vec<_> = self.0.iter().filter(|(role, _)| is_hit(role)).collect();
 
@@ -34,11 +41,7 @@ impl Disks {
             return Some(Unreached { cause: "no role keeps data".to_owned(), fix: "give {data} to a role" });
         };
 
-        let mut unreached = storage.unreached_by(nemesis)?;
-        if !role.name.is_empty() {
-            unreached.cause = format!("in the role `{}`, {}", role.name, unreached.cause);
-        }
-        Some(unreached)
+        Some(in_role(role, storage.unreached_by(nemesis)?))
     }
 
     pub(super) fn loss_hints(&self) -> impl Iterator<Item = Caveat> {
@@ -60,6 +63,13 @@ impl Disks {
             Some(Caveat::Remark { detail: about(role, sentence) })
         })
     }
+}
+
+fn in_role(role: &Role, mut unreached: Unreached) -> Unreached {
+    if !role.name.is_empty() {
+        unreached.cause = format!("in the role `{}`, {}", role.name, unreached.cause);
+    }
+    unreached
 }
 
 fn about(role: &Role, sentence: String) -> String {

@@ -12,9 +12,11 @@ use std::time::SystemTime;
 use history::NodeId;
 use nemesis::disk::{FileUse, UNSEEN_SYNCS};
 use nemesis::{Kind, Nemesis, procfs};
+use targets::Container;
 
 use super::Unreached;
 use crate::run::cluster::RunCluster;
+use crate::run::cluster::containers::holds_no_data;
 use crate::run::logs;
 
 /// The number of files that a message names.
@@ -37,6 +39,8 @@ pub(super) struct Storage {
     is_simulated: bool,
     /// The other files that have changed, by their path from the node's directory if they are in it.
     beside: BTreeSet<PathBuf>,
+    /// Those that containers have changed outside their volumes, by their paths in there.
+    escaped: BTreeSet<PathBuf>,
 }
 
 impl Storage {
@@ -51,6 +55,21 @@ impl Storage {
         !self.beside.is_empty() && self.why_unused().is_some()
     }
 
+    /// An image decides by itself where its data goes, so anything outside its volumes may be data.
+    pub(super) fn unreached_in_containers(&self) -> Option<Unreached> {
+        // A server has its data in one tree, which the first file stands for.
+        let first = self.escaped.first()?;
+        let top = first.ancestors().filter(|folder| folder.parent().is_some()).last()?;
+        let files = BTreeSet::from_iter(self.escaped.iter().filter(|file| file.starts_with(top)).cloned());
+        let folder = first.ancestors().skip(1).find(|folder| files.iter().all(|file| file.starts_with(folder)))?;
+
+        let shown = names(&[folder.to_owned()].into());
+        Some(Unreached {
+            cause: format!("the folder {shown} is on no simulated disk, and {} changed during the load", names(&self.escaped)),
+            fix: "add the folder to `volumes`; name logs in `logs`, and other files without data in `scratch`",
+        })
+    }
+
     /// The names of all files that have changed, if there are any.
     pub(super) fn changed(&self) -> Option<String> {
         let mut files = self.beside.clone();
@@ -62,6 +81,7 @@ impl Storage {
     pub(super) fn beside_disks(mut self) -> BTreeSet<PathBuf> {
         let unsimulated = self.written.iter().filter(|_| !self.is_simulated);
         self.beside.extend(unsimulated.map(|(file, _)| Path::new("data").join(file)));
+        self.beside.extend(self.escaped);
         self.beside
     }
 
@@ -71,7 +91,11 @@ impl Storage {
         let directory = canonical(cluster.paths.node(node));
         let data = directory.join("data");
         let tree = cluster.processes.tree(node);
-        let open = Vec::from_iter(tree.iter().flat_map(|process| procfs::open_files(process.pid)));
+        let container = cluster.planned[node].container();
+
+        // The open files of a container have paths that mean something else here.
+        let on_machine = tree.iter().filter(|_| container.is_none());
+        let open = Vec::from_iter(on_machine.flat_map(|process| procfs::open_files(process.pid)));
 
         let mut logs = logs::of_node(&cluster.paths, node, cluster.server(node));
         logs.push(cluster.launches[node].trace.clone());
@@ -99,8 +123,18 @@ impl Storage {
         let elsewhere = open.into_iter().map(|(_, file)| file).filter(is_elsewhere);
         let mut beside = changed_files(&directory, since, &own);
         beside.extend(elsewhere.filter(|file| has_changed(file, since)));
-        self.beside
-            .extend(beside.iter().filter(|file| holds_data(file)).map(|file| relative(file, &directory)));
+        beside.retain(|file| holds_data(file));
+
+        if let Some((container, all)) = container.zip(cluster.launcher.containers()).filter(|(one, _)| !one.is_stateless) {
+            let of_logs = Container::log_path("/".as_ref(), &directory);
+            let beside_logs = beside.extract_if(.., |file| file.starts_with(&of_logs));
+            let mut changed = Vec::from_iter(beside_logs.map(|file| (Path::new("/").join(relative(&file, &of_logs)), file)));
+            changed.extend(all.changed_files(node));
+
+            changed.retain(|(inner, stored)| !is_lock(inner) && !holds_no_data(container, inner, stored));
+            self.escaped.extend(changed.into_iter().map(|(inner, _)| inner));
+        }
+        self.beside.extend(beside.iter().map(|file| relative(file, &directory)));
     }
 
     pub(super) fn unreached_by(&self, nemesis: &Nemesis) -> Option<Unreached> {

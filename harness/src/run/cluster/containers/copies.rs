@@ -1,0 +1,113 @@
+//! The copies that stand in for bind mounts, so that no node can write to their sources.
+
+use std::fs::{self, Metadata, Permissions};
+use std::io;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+
+use crate::exit::usage;
+use crate::files;
+
+/// Each node gets a copy of its own.
+const LIMIT_MIB: u64 = 512;
+const ENTRIES_LIMIT: usize = 200_000;
+
+/// Copies a file or a folder, without sockets, devices and the folders in `skipped`. Links stay links.
+pub(super) fn copy(source: &Path, target: &Path, skipped: &[&Path]) -> anyhow::Result<()> {
+    // Docker creates a missing source as a folder.
+    let Ok(source) = source.canonicalize() else { return files::create_folder(target) };
+    let skipped = Vec::from_iter(skipped.iter().filter_map(|folder| folder.canonicalize().ok()));
+
+    for (path, metadata) in entries(&source, &skipped)? {
+        let rest = path.strip_prefix(&source).expect("invariant: it is below it");
+        let copy: PathBuf = target.components().chain(rest.components()).collect();
+        copy_entry(&path, &copy, &metadata).with_context(|| format!("cannot copy {}", path.display()))?;
+    }
+    Ok(())
+}
+
+/// A folder comes before its entries.
+fn entries(source: &Path, skipped: &[PathBuf]) -> anyhow::Result<Vec<(PathBuf, Metadata)>> {
+    let mut all = Vec::new();
+    let mut bytes = 0;
+    let mut unread = vec![source.to_owned()];
+
+    while let Some(path) = unread.pop() {
+        let failed = || format!("cannot read {}", path.display());
+        let metadata = path.symlink_metadata().with_context(failed)?;
+        if metadata.is_dir() {
+            for entry in fs::read_dir(&path).with_context(failed)? {
+                unread.extend(Some(entry.with_context(failed)?.path()).filter(|inner| !skipped.contains(inner)));
+            }
+        }
+
+        bytes += if metadata.is_file() { metadata.len() } else { 0 };
+        all.push((path, metadata));
+        ensure!(
+            bytes <= LIMIT_MIB << 20 && all.len() + unread.len() <= ENTRIES_LIMIT,
+            usage(format!(
+                "the bind mount {} has more than {LIMIT_MIB} MiB or {ENTRIES_LIMIT} files, and each node gets a copy; \
+                 mount less, or put the files into the image",
+                source.display()
+            ))
+        );
+    }
+    Ok(all)
+}
+
+fn copy_entry(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<()> {
+    if metadata.is_dir() {
+        fs::create_dir_all(target)?;
+        fs::set_permissions(target, Permissions::from_mode(metadata.permissions().mode() | 0o700))
+    } else if metadata.is_symlink() {
+        symlink(fs::read_link(source)?, target)
+    } else if metadata.is_file() {
+        fs::copy(source, target)?;
+        fs::File::open(target)?.set_modified(metadata.modified()?)
+    } else {
+        Ok(())
+    }
+}
+
+/// Writes a file of the key `files`. It is executable if it is a script.
+pub(super) fn write_script_or_text(file: &Path, text: &str) -> anyhow::Result<()> {
+    files::write(file, text)?;
+    let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
+    Ok(fs::set_permissions(file, Permissions::from_mode(mode))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn copy_has_files_and_links_but_no_sockets_and_no_runs() {
+        let dir = tempfile::tempdir().unwrap();
+        let [source, target] = ["source", "target"].map(|name| dir.path().join(name));
+        for file in ["a/b.conf", "store/run/history"] {
+            files::write(&source.join(file), "text").unwrap();
+        }
+        symlink("/etc", source.join("link")).unwrap();
+        let _socket = UnixListener::bind(source.join("socket")).unwrap();
+
+        copy(&source, &target, &[&source.join("store")]).unwrap();
+
+        let copied = nemesis::disk::tree::entries(&target).unwrap().into_keys();
+        assert_eq!(Vec::from_iter(copied), ["a", "a/b.conf", "link"].map(PathBuf::from));
+    }
+
+    #[test]
+    fn source_past_the_limit_is_refused_before_anything_is_copied() {
+        let dir = tempfile::tempdir().unwrap();
+        let [source, target] = ["source", "target"].map(|name| dir.path().join(name));
+        fs::File::create(&source).unwrap().set_len((LIMIT_MIB << 20) + 1).unwrap();
+
+        let error = copy(&source, &target, &[]).unwrap_err().to_string();
+
+        assert!(error.contains("more than 512 MiB") && !target.exists(), "{error}");
+    }
+}
