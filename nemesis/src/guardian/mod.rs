@@ -50,7 +50,7 @@ use wire::{Answer, Request};
 pub use container::{Container, ContainerMount};
 pub use server::serve;
 pub use supervisor::supervise;
-pub(crate) use wire::commands_host;
+pub use wire::commands_host;
 pub use wire::{Account, ExitClass, ExitStatus, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
 
 /// The capacity for requests that wait for the control socket.

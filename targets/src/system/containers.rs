@@ -10,14 +10,13 @@ mod templates;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use history::NodeId;
-use images::{Image, Mount, MountSource, Service};
+use images::{Image, ImageError, Mount, MountSource, Service};
 use toml::Spanned;
 
 use super::System;
 use super::file::{Description, TextError};
 use super::joins::Workdir;
-use super::template::{Values, index};
+use super::template::Values;
 use crate::{Configuration, Container, ImageChoice, Server};
 
 /// The characters of a pattern that match more than themselves.
@@ -81,15 +80,14 @@ impl System {
         self.services().into_iter().map(|service| service.image).filter(|name| !name.is_empty())
     }
 
-    /// The container of its nodes. A role with several services has one for each; see [`Self::for_node`].
+    /// The container of its nodes. A role with several services has one for each; see [`Self::at_position`].
     pub(super) fn own_container(&self) -> Option<&Arc<Container>> {
         self.containers.first()
     }
 
     /// The role as one of its nodes has it.
-    pub(super) fn for_node(&self, node: &NodeId) -> Self {
-        let position = index(node).parse::<usize>().ok().and_then(|number| number.checked_sub(1));
-        let own = position.and_then(|position| self.containers.get(position)).or(self.own_container());
+    pub(super) fn at_position(&self, position: usize) -> Self {
+        let own = self.containers.get(position).or(self.own_container());
         Self { containers: Vec::from_iter(own.cloned()), ..self.clone() }
     }
 
@@ -144,7 +142,12 @@ impl System {
                     image.clone()
                 }
                 None if service.image.is_empty() => continue,
-                None => choice.load(&service.image, &self.here).map_err(|error| error.to_string())?,
+                None => choice.load(&service.image, &self.here).map_err(|error| match error {
+                    ImageError::NotFound(reason) if service.is_built => {
+                        format!("{reason}\nThe Compose file builds this image: run `docker compose build` first")
+                    }
+                    error => error.to_string(),
+                })?,
             };
 
             let container = match self.description.describes_container() {

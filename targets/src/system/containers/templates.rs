@@ -54,7 +54,7 @@ impl System {
         let is_shared = |own: &Arc<Container>| {
             others().flat_map(|other| &other.containers).any(|other| other.image.id == own.image.id)
         };
-        let has_ports = false;
+        let has_ports = role.description.role.services.iter().any(|service| !service.ports.is_empty());
         let is_used = self.description.role.is_needed(role.role_name()) || has_ports;
 
         role.containers.iter().all(|container| is_idle(container) || !is_used && !is_shared(container))
