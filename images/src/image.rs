@@ -1,15 +1,27 @@
 //! An unpacked image: its files, and how its author wants it to be run.
 
+use std::fs;
+use std::io::ErrorKind::{InvalidInput, NotADirectory, NotFound};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-#[derive(Debug, Clone)]
+use crate::account::Owners;
+use crate::paths;
+
+#[derive(Clone, derive_more::Debug)]
 pub struct Image {
     /// `sha256:` and the digest of its configuration, as `docker images --no-trunc` shows it.
     pub id: String,
     /// The folder with its files. Nothing may write to it.
     pub root: PathBuf,
     pub config: Config,
+    #[debug(skip)]
+    pub(crate) owners: Arc<Owners>,
+    /// A shared lock, which keeps the image in the cache.
+    #[debug(skip)]
+    pub(crate) _lock: Arc<fs::File>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,29 +51,32 @@ pub struct HealthCheck {
     pub patience: Duration,
 }
 
-/// The account of the processes in a container.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Account {
-    pub uid: u32,
-    pub gid: u32,
-    pub home: PathBuf,
-}
-
 impl Image {
     /// Where this machine has a path of the image, if it exists. Symbolic links are followed inside the image.
     pub fn resolve(&self, inner: &Path) -> Option<PathBuf> {
-        Some(self.root.join(inner.strip_prefix("/").ok()?)).filter(|path| path.exists())
+        let path = self.root.join(self.without_links(inner)?);
+        path.symlink_metadata().is_ok().then_some(path)
+    }
+
+    /// The absolute path inside the image to which a path leads. It need not exist. `None` means a cycle of links.
+    pub fn canonical(&self, inner: &Path) -> Option<PathBuf> {
+        Some(Path::new("/").join(self.without_links(inner)?))
     }
 
     /// The path inside the image of an executable file with this name, in the folders of a value of `PATH`.
     pub fn find_program(&self, name: &str, search_path: &str) -> Option<PathBuf> {
+        let is_executable = |file: fs::Metadata| file.is_file() && file.mode() & 0o111 != 0;
         let mut paths = search_path.split(':').map(|folder| Path::new(folder).join(name));
-        paths.find(|path| self.resolve(path).is_some())
+        paths.find(|path| self.resolve(path).is_some_and(|path| path.metadata().is_ok_and(is_executable)))
     }
 
-    /// The account for `user` (`NAME`, `UID`, `NAME:GROUP` or `UID:GID`), or else for the image's `USER`. Without both, it is
-    /// the first owner of one of these volumes who is not root, and otherwise root.
-    pub fn account(&self, _user: Option<&str>, _volumes: &[PathBuf]) -> Result<Account, String> {
-        Ok(Account { uid: 0, gid: 0, home: "/root".into() })
+    /// Relative to the root.
+    pub(crate) fn without_links(&self, inner: &Path) -> Option<PathBuf> {
+        let read_link = |path: &Path| match fs::read_link(self.root.join(path)) {
+            Ok(target) => Ok(Some(target)),
+            Err(error) if matches!(error.kind(), InvalidInput | NotFound | NotADirectory) => Ok(None),
+            Err(error) => Err(error),
+        };
+        paths::follow_links(inner, read_link).ok()
     }
 }

@@ -4,13 +4,28 @@
 //!
 //! This crate starts no node, and has no registry client.
 
+mod account;
+mod archive;
 mod cache;
 pub mod compose;
+mod compression;
+mod config;
+mod digest;
+mod engine;
+mod entry;
+mod error;
 mod image;
+mod limits;
+mod manifest;
+mod paths;
 mod service;
 mod source;
+mod unpack;
 
-pub use self::cache::{Cache, ImageError};
-pub use self::image::{Account, Config, HealthCheck, Image};
+pub use self::account::Account;
+pub use self::cache::Cache;
+pub use self::entry::Entry;
+pub use self::error::ImageError;
+pub use self::image::{Config, HealthCheck, Image};
 pub use self::service::{Condition, Mount, MountSource, Service};
 pub use self::source::Source;
