@@ -102,6 +102,11 @@ pub(super) struct RoleContext {
     pub(super) services: Vec<images::Service>,
     /// What the user should know about that file. Only the main role has them.
     pub(super) notes: Vec<String>,
+    /// The keys `data` and `min_up`, if it has them. Otherwise they also depend on the volumes of its image.
+    pub(super) keeps_data: Option<bool>,
+    min_up: Option<usize>,
+    /// Whether it only holds commands.
+    pub(super) is_spared: bool,
 }
 
 impl RoleContext {
@@ -112,6 +117,11 @@ impl RoleContext {
     /// The names of all roles, in the order in which they start; empty without roles. Jobs are left out.
     pub(super) fn names(&self) -> Vec<&str> {
         self.all.iter().filter(|role| !role.is_job).map(|role| role.name.as_str()).collect()
+    }
+
+    /// Whether any role needs the one with this name.
+    pub(super) fn is_needed(&self, name: &str) -> bool {
+        self.all.iter().any(|role| role.needs.iter().any(|needed| needed == name))
     }
 
     /// Whether its nodes know each other's addresses, and so may connect to any port.
@@ -195,6 +205,9 @@ fn describe(
         shipped: draft.shipped.clone(),
         services: draft.services.clone(),
         notes: Vec::new(),
+        keeps_data: table::get(&draft.table, "data")?,
+        min_up: table::get(&draft.table, "min_up")?,
+        is_spared: false,
     };
 
     let port = all.iter().find(|outline| outline.name == role.name).and_then(|outline| outline.port);

@@ -193,6 +193,7 @@ impl System {
         let named = |(position, node): (usize, Node)| Node {
             id: names::node(&role.name, position + 1),
             role: role.name.clone(),
+            server: Some(Arc::new(self.at_position(position))),
             first_start: self.first_start(role, position),
             ..node
         };
@@ -237,6 +238,14 @@ impl System {
             role.after.clone_from(&outline.after);
             role.serves_clients = outline.name == self.role_name();
             role.keeps_data = outline.keeps_data;
+
+            let Some(system) = self.of_role(&outline.name) else { return role };
+            let context = &system.description.role;
+            role.is_spared = context.is_spared;
+            if context.keeps_data.is_none() && system.containers.iter().any(|one| !one.volumes().is_empty()) {
+                role.keeps_data = true;
+                role.min_up = context.min_up;
+            }
             role
         };
         Roles::new(self.description.role.all.iter().filter(|role| !role.is_job).map(described).collect())
