@@ -177,6 +177,8 @@ pub enum Situation<'a> {
     SlowStart,
     /// A node has exited with status 0 at its start.
     EarlyExit,
+    /// A node without a port has exited with status 0 after its start.
+    LateExit,
     /// All nodes run, but no write succeeds. `arguments` name the target and its setting in a shell.
     NoWrite { arguments: &'a str },
     /// A fault needs proxies or a switch between the nodes.

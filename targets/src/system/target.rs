@@ -200,7 +200,9 @@ impl Target for System {
     fn hint(&self, situation: Situation<'_>) -> Option<String> {
         let hint = match situation {
             Situation::SlowStart => "start_timeout",
-            Situation::EarlyExit => &self.advice_on_early_exit(),
+            // Only a Compose file leaves open whether a program is meant to stay.
+            Situation::LateExit if self.description.role.services.is_empty() => return None,
+            Situation::EarlyExit | Situation::LateExit => &self.advice_on_early_exit(),
             Situation::NoWrite { arguments } => &format!(
                 "`shakedown try {arguments}` tests the client; `start_timeout` gives a slow start more time"
             ),

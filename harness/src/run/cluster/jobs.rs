@@ -6,8 +6,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Instant;
 
 use anyhow::{Context, bail};
+use history::NodeId;
 use nemesis::guardian::{ExitClass, ExitStatus, SpawnCommand, commands_host};
-use targets::{Launch, Node};
+use targets::{Launch, Node, Situation};
 
 use super::RunCluster;
 use super::network::NO_PORT;
@@ -47,6 +48,20 @@ impl RunCluster {
             None => format!("If it is not meant to exit, write `once = false` in [role.{role}]. "),
         };
         bail!("the job {id} {failure}. {advice}{}", logs::end(&self.paths, id, job.server.as_deref()))
+    }
+
+    /// A sentence about each node whose crash may be the end of a job that the description does not call one.
+    pub(crate) fn possible_jobs(&self) -> Vec<String> {
+        let has_completed = |node: &&NodeId| {
+            self.launches[node].client_listen.port() == NO_PORT
+                && self.processes.has_crashed(node)
+                && matches!(self.processes.last_end(node), Some((_, ExitStatus::Code(0))))
+        };
+        let sentence = |node: &NodeId| {
+            let hint = self.part_of(node).hint(Situation::LateExit)?;
+            Some(format!("{node} exited with status 0. {hint}."))
+        };
+        self.nodes.iter().filter(has_completed).filter_map(sentence).collect()
     }
 
     /// A job reaches the nodes as they reach each other, and has no address at which they could reach it.
