@@ -25,7 +25,7 @@ pub(super) fn draft(file: &Path, name: Option<&str>) -> anyhow::Result<(Draft, S
     let mut draft = Draft::default();
     draft.add(&path, description(&name, &Path::new("..").join(file), &project.images()));
     draft.steps = vec![
-        "get the images with `docker compose pull` and `docker compose build`".to_owned(),
+        "make sure that Docker or Podman has the images; shakedown does not pull or build them".to_owned(),
         format!("{path}: add a client or a workload, unless the images have a template of test commands"),
         format!("shakedown run {path}: tests your system under faults"),
     ];

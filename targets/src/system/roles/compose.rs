@@ -84,11 +84,13 @@ pub(super) fn roles<'i>(
     let mut roles: Vec<RoleTable<'i>> = groups.into_iter().map(|group| group.role).collect();
     for role in roles.iter_mut().filter(|role| !role.services.is_empty()) {
         notes.extend(mark_job(role, &selection.services)?);
+        notes.extend(note_on_nodes(role));
         add_defaults(role, top)?;
     }
     check_size(&roles).map_err(wrong)?;
 
-    let notes = notes.iter().map(|note| format!("{}: {note}", file.get_ref())).collect();
+    let file_name = path.file_name().unwrap_or_default().display();
+    let notes = notes.iter().map(|note| format!("{file_name}: {note}")).collect();
     Ok(Composition { roles, notes })
 }
 
@@ -193,6 +195,17 @@ fn rename(groups: &mut [Group<'_>]) -> Option<String> {
         taken.push(name);
     }
     (!changes.is_empty()).then(|| format!("some services have other names as roles: {}", changes.join(", ")))
+}
+
+/// Reports name nodes, and logs name services. This tells which is which, if a role groups them under other names.
+fn note_on_nodes(role: &RoleTable<'_>) -> Option<String> {
+    let services: Vec<&str> = role.services.iter().map(|service| service.name.as_str()).collect();
+    let nodes: Vec<String> = (1..=services.len()).map(|number| names::node(role.name.get_ref(), number).0).collect();
+
+    let is_group = services.iter().any(|name| *name != services[0]);
+    (is_group && nodes != services).then(|| {
+        format!("the nodes {} to {} are the services {}", nodes[0], nodes[nodes.len() - 1], services.join(", "))
+    })
 }
 
 /// Sets `once` for services that run once. Returns a note if that is a guess.

@@ -72,7 +72,8 @@ fn services_become_roles_and_jobs() {
         api1: ports [8000], awaits ["schema1 has completed"], retried
         api2: ports [8000], awaits ["schema1 has completed"], retried
         schema1: ports [], awaits ["db1 is ready"]
-        compose.json: these keys are ignored: ports"#]]
+        compose.json: these keys are ignored: ports
+        compose.json: the nodes db1 to db2 are the services pg1, pg2"#]]
     .assert_eq(&summary(&system));
     assert_eq!(system.kept_files(), [std::path::Path::new("shop.toml")]);
     assert_eq!(
