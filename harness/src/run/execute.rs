@@ -297,7 +297,9 @@ impl Run<'_> {
         let is_cut_off = result.as_ref().is_err_and(anyhow::Error::is::<CutOff>);
         let result = if is_cut_off { Ok(()) } else { result };
         self.cluster.report_disk_limits(self.sink);
-        for detail in self.cluster.possible_jobs() {
+
+        // The error of a failed start has the same advice.
+        for detail in self.cluster.possible_jobs().into_iter().filter(|_| result.is_ok()) {
             self.sink.caveat(Caveat::Remark { detail });
         }
         self.record_early_end(is_cut_off).await;
