@@ -19,7 +19,10 @@ use crate::clock::{Area, Movement, NodeClock, probe};
 use crate::disk::{Disk, Promises, cut_files};
 use crate::fault::{list, until};
 use crate::faults::description::Need;
-use crate::guardian::{Account, Container, Guardian, GuardianError, GuardianEvent, Mounter, NodeSignal, OpenExecutable, SpawnCommand};
+use crate::guardian::{
+    Account, Container, Guardian, GuardianError, GuardianEvent, Mounter, NodeSignal, OpenExecutable,
+    SpawnCommand,
+};
 use crate::links::netlink::SockDiag;
 use crate::links::{FaultId, Rule};
 use crate::process::procfs::{self, Identity, TaskCount};
@@ -377,13 +380,16 @@ pub enum Root {
 /// # Errors
 /// The reason why this machine does not support them.
 pub fn containers(guardian: Command, folder: &Path) -> Answer<'_, Result<Root, String>> {
-    Box::pin(async { try_containers(guardian, folder).await.map_err(|reason| format!("{reason}{}", forbidden_by_setting())) })
+    Box::pin(async {
+        try_containers(guardian, folder).await.map_err(|reason| format!("{reason}{}", forbidden_by_setting()))
+    })
 }
 
 async fn try_containers(guardian: Command, folder: &Path) -> Result<Root, Failure> {
     let directory = tempfile::tempdir_in(folder)?;
     let image = directory.path().join("empty");
-    let container = Container { folder: directory.path().to_owned(), directory: "/".into(), ..Container::default() };
+    let container =
+        Container { folder: directory.path().to_owned(), directory: "/".into(), ..Container::default() };
     fs::create_dir(&image)?;
     fs::create_dir(container.layer())?;
     fs::write(container.label(), "")?;

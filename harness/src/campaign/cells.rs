@@ -192,9 +192,7 @@ impl Cells {
                 (Some(named), _) => named,
                 (None, None) => binaries.tested_digest()?,
                 // The program may be a tool that builds the server, and then only the description shows a change.
-                (None, Some(files)) => {
-                    digest::of_texts([&*binaries.tested_digest()?, &files.digest()])
-                }
+                (None, Some(files)) => digest::of_texts([&*binaries.tested_digest()?, &files.digest()]),
             };
             self.builds.insert(target.to_owned(), digest);
         }

@@ -47,9 +47,13 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     }
     let has_image = |target: &dyn Target| matches!(target.provider().executable(), Executable::Image(_));
     let has_images = args.options.iter().any(|option| option.starts_with("--image"))
-        || targets.iter().any(|target| has_image(&**target) || target.parts().iter().any(|(_, part)| has_image(*part)));
+        || targets
+            .iter()
+            .any(|target| has_image(&**target) || target.parts().iter().any(|(_, part)| has_image(*part)));
     let is_needed = |probe: &Probe| {
-        probe.is_needed(None) || has_images && probe.is_for_images() || kinds.iter().any(|kind| probe.is_needed(Some(*kind)))
+        probe.is_needed(None)
+            || has_images && probe.is_for_images()
+            || kinds.iter().any(|kind| probe.is_needed(Some(*kind)))
     };
     let own = files::this_executable()?;
     let guardian = || {

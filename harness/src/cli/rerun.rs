@@ -75,7 +75,10 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 
     for (name, id) in containers::image_ids(&*plan.target) {
         if record.images.get(&name).is_some_and(|recorded| *recorded != id) {
-            eprintln!("{:>12} the cache no longer has the image that {name} was in this run; using the present one", "note:");
+            eprintln!(
+                "{:>12} the cache no longer has the image that {name} was in this run; using the present one",
+                "note:"
+            );
         }
     }
 

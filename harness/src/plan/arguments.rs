@@ -170,7 +170,9 @@ pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arg
         let typed = [&[format!("--setting={setting}")], typed].concat();
         return completed(parsed(&typed)?, &typed);
     }
-    let is_same = all.binary == args.binary && all.options.image == args.options.image && all.options.access == args.options.access;
+    let is_same = all.binary == args.binary
+        && all.options.image == args.options.image
+        && all.options.access == args.options.access;
     let target = if is_same { target } else { all.chosen_target()? };
     binary::installed(&*target)?;
     let mut all = Arguments { target, is_nemesis_described: args.nemesis.is_empty(), ..all };

@@ -80,11 +80,20 @@ impl Binaries {
                 )
             );
         }
-        Ok(Self { tested: server.unwrap_or_else(|| target.clone()), target, of_nodes, upgrade, container, upgraded })
+        Ok(Self {
+            tested: server.unwrap_or_else(|| target.clone()),
+            target,
+            of_nodes,
+            upgrade,
+            container,
+            upgraded,
+        })
     }
 
     pub(crate) fn tested_digest(&self) -> anyhow::Result<String> {
-        self.container.as_deref().map_or_else(|| digest::of_file(&self.tested), |container| Ok(digest_of(container)))
+        self.container
+            .as_deref()
+            .map_or_else(|| digest::of_file(&self.tested), |container| Ok(digest_of(container)))
     }
 
     pub(crate) fn upgrade_digest(&self) -> anyhow::Result<Option<String>> {

@@ -56,7 +56,9 @@ fn of_container(container: &Container, target: &dyn Target) -> String {
     let secrets = target.configuration().secrets();
     let variables = container.environment.iter().flat_map(|(name, value)| [name, value]);
     let texts = [&container.image.id].into_iter().chain(&container.entrypoint).chain(variables);
-    digest::of_texts(texts.map(String::as_str).filter(|text| !secrets.iter().any(|secret| text.contains(secret))))
+    digest::of_texts(
+        texts.map(String::as_str).filter(|text| !secrets.iter().any(|secret| text.contains(secret))),
+    )
 }
 
 /// The files that the nodes of one role run; `None` if its command does not say.

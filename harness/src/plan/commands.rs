@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use serde::Serialize;
-use targets::{Container, Target};
 use targets::search::is_executable;
+use targets::{Container, Target};
 use workloads::commands::{AssertionMode, Commands, Prefix, Source, TEST};
 use workloads::{Reads, Rng, Workload};
 

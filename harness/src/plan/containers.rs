@@ -33,7 +33,10 @@ pub(crate) fn check(plan: &Plan) -> anyhow::Result<Option<Root>> {
     let Some(first) = containers.first() else { return Ok(None) };
 
     let lacking = |cause: &str| {
-        let message = format!("cannot run the image {}: images need namespaces, and {cause}. {ALTERNATIVE}", first.name);
+        let message = format!(
+            "cannot run the image {}: images need namespaces, and {cause}. {ALTERNATIVE}",
+            first.name
+        );
         exit::with(exit::INFRASTRUCTURE, message)
     };
     let root = root()?.map_err(|reason| lacking(&format!("this machine does not allow them ({reason})")))?;

@@ -10,11 +10,11 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::Serialize;
-use targets::{ImageChoice, Target};
 use targets::maelstrom::{self, Maelstrom};
 use targets::program::ProgramCommand;
 use targets::shipped::Shipped;
 use targets::system::{System, is_path};
+use targets::{ImageChoice, Target};
 use workloads::Workload;
 use workloads::commands::Commands;
 use workloads::register::Register;
@@ -75,7 +75,11 @@ impl Named<dyn Target> {
     }
 
     /// The target with its images, and with another one for its main role. `earlier` has the ids that a recorded run had.
-    pub(crate) fn loaded(&self, replacement: Option<&str>, earlier: BTreeMap<String, String>) -> Result<Self, String> {
+    pub(crate) fn loaded(
+        &self,
+        replacement: Option<&str>,
+        earlier: BTreeMap<String, String>,
+    ) -> Result<Self, String> {
         let choice = ImageChoice { replacement: replacement.map(str::to_owned), earlier };
         Ok(self.replaced(self.with_images(&choice)?))
     }

@@ -103,7 +103,8 @@ impl Plan {
 
         let target = recorded_target(record, paths).map_err(invalid)?;
         let options = Options::of_record(record).map_err(invalid)?;
-        let binary = recorded_binary(record, &*target).filter(|_| options.access.at.is_empty() && options.image.is_none());
+        let binary = recorded_binary(record, &*target)
+            .filter(|_| options.access.at.is_empty() && options.image.is_none());
         let target = target.with_choice(options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
         let target = target.reached_by(&options.access).map_err(usage)?;
         let target = target.swept(record.crashes.is_some()).map_err(usage)?;

@@ -145,7 +145,8 @@ impl RunCluster {
         }
 
         if links.are_switched() {
-            let addresses = network.listens.iter().map(|(node, listens)| (node.clone(), listens.clients.ip()));
+            let addresses =
+                network.listens.iter().map(|(node, listens)| (node.clone(), listens.clients.ip()));
             launcher.name_hosts(&host_names::lines(&plan.nodes, &addresses.collect())).await?;
         }
 

@@ -102,6 +102,15 @@ fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
     for group in MissingFault::grouped(&plan.left_out) {
         progress.line("Left out", &group);
     }
+    for role in plan.roles().all().iter().filter(|role| role.is_spared && !plan.nemesis.is_empty()) {
+        let name = &role.name;
+        progress.line(
+            "note:",
+            &format!(
+                "`{name}` only holds commands, so it gets only the faults that name it, such as 'kill {name}'"
+            ),
+        );
+    }
     if plan.target.configuration().skips_verification() {
         progress.line("Warning", plan::access::UNVERIFIED);
     }

@@ -25,7 +25,8 @@ pub(super) async fn begin(
 ) -> anyhow::Result<(OpenRun, Record)> {
     let suite = files::this_executable()?;
     let suite_digest = digest::of_file(&suite)?;
-    let target_digest = if binaries.tested == suite { suite_digest.clone() } else { binaries.tested_digest()? };
+    let target_digest =
+        if binaries.tested == suite { suite_digest.clone() } else { binaries.tested_digest()? };
     let upgrade_digest = binaries.upgrade_digest()?.unwrap_or_default();
 
     let files = build_digest::system_files(&*plan.target)?;

@@ -4,10 +4,10 @@
 //! the program has no say over its mounts, its host name or its network, also as root. This is not a sandbox.
 
 use std::ffi::CString;
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::CWD;
@@ -81,7 +81,9 @@ impl Container {
     /// How its processes name a path that may be below the run directory.
     pub fn inner_path(&self, outer: &Path) -> PathBuf {
         match outer.strip_prefix(&self.run) {
-            Ok(rest) if !rest.as_os_str().is_empty() && outer.is_absolute() => Path::new(Self::RUN).join(rest),
+            Ok(rest) if !rest.as_os_str().is_empty() && outer.is_absolute() => {
+                Path::new(Self::RUN).join(rest)
+            }
             _ => outer.to_owned(),
         }
     }
@@ -108,13 +110,19 @@ impl Container {
         let mounts = self.detached_mounts()?;
 
         // With `chroot` the disks of other nodes would stay mounted here, and their power failures would never end.
-        let changed = chdir(&root).and_then(|()| pivot_root(".", ".")).and_then(|()| unmount(".", UnmountFlags::DETACH));
+        let changed = chdir(&root)
+            .and_then(|()| pivot_root(".", "."))
+            .and_then(|()| unmount(".", UnmountFlags::DETACH));
         changed.context("cannot change the root directory")?;
 
         // From here on no link of the image leads out of it.
         for (source, target) in &mounts {
             attach(source, target).context(&format!("cannot mount {}", target.display()))?;
         }
+
+        // In a sticky folder, `> /dev/null` fails because another account owns the device.
+        fs::set_permissions("/dev", Permissions::from_mode(0o755))
+            .context("cannot change the mode of /dev")?;
         for (link, target) in DEVICE_LINKS {
             symlink(target, link).context(&format!("cannot create {link}"))?;
         }
@@ -164,16 +172,19 @@ impl Container {
 
         // Descriptors need no escapes for the commas and colons of paths.
         let folders = [File::open(image)?, File::open(self.layer())?, File::open(&work)?];
-        let [lower, upper, work] = folders.each_ref().map(|folder| format!("/proc/self/fd/{}", folder.as_raw_fd()));
+        let [lower, upper, work] =
+            folders.each_ref().map(|folder| format!("/proc/self/fd/{}", folder.as_raw_fd()));
 
         // Without `volatile`, each exit of a node would sync the whole file system of the layer.
-        let options = format!("userxattr,volatile,index=off,lowerdir={lower},upperdir={upper},workdir={work}");
+        let options =
+            format!("userxattr,volatile,index=off,lowerdir={lower},upperdir={upper},workdir={work}");
         Ok(mount("overlay", root, "overlay", MountFlags::empty(), &*CString::new(options)?)?)
     }
 
     /// All mounts with their targets, outer ones first. They are made while the files of the machine can still be named.
     fn detached_mounts(&self) -> Result<Vec<(OwnedFd, PathBuf)>, String> {
-        let of_machine = DEVICES.into_iter().chain(["/sys"]).map(|path| (Some(Path::new(path)), Path::new(path)));
+        let of_machine =
+            DEVICES.into_iter().chain(["/sys"]).map(|path| (Some(Path::new(path)), Path::new(path)));
         let in_memory = ["/dev", "/dev/shm"].map(|path| (None, Path::new(path)));
         let label = self.label();
         let own = self.mounts.iter().map(|mount| (mount.source.as_deref(), &*mount.target));
@@ -181,8 +192,11 @@ impl Container {
 
         let mut mounts = vec![(new_file_system("proc").context("cannot mount /proc")?, "/proc".into())];
         for (source, target) in all {
-            let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC | OpenTreeFlags::AT_RECURSIVE;
-            let mount = source.map_or_else(|| new_file_system("tmpfs"), |source| open_tree(CWD, source, flags));
+            let flags = OpenTreeFlags::OPEN_TREE_CLONE
+                | OpenTreeFlags::OPEN_TREE_CLOEXEC
+                | OpenTreeFlags::AT_RECURSIVE;
+            let mount =
+                source.map_or_else(|| new_file_system("tmpfs"), |source| open_tree(CWD, source, flags));
             mounts.push((mount.context(&format!("cannot mount {}", target.display()))?, target.to_owned()));
         }
 
@@ -232,9 +246,20 @@ mod tests {
     fn own_variables_replace_those_of_the_image_and_get_inner_paths() {
         let environment = variables(&[("PATH", "/bin"), ("MODE", "a")]);
         let container = Container { environment, run: "/store/run".into(), ..Container::default() };
-        let own = variables(&[("MODE", "b/"), ("OUT", "/store/run/state"), ("RUN", "/store/run"), ("X", "/store/run2")]);
+        let own = variables(&[
+            ("MODE", "b/"),
+            ("OUT", "/store/run/state"),
+            ("RUN", "/store/run"),
+            ("X", "/store/run2"),
+        ]);
 
-        let expected = [("PATH", "/bin"), ("MODE", "b/"), ("OUT", "/.shakedown/state"), ("RUN", "/store/run"), ("X", "/store/run2")];
+        let expected = [
+            ("PATH", "/bin"),
+            ("MODE", "b/"),
+            ("OUT", "/.shakedown/state"),
+            ("RUN", "/store/run"),
+            ("X", "/store/run2"),
+        ];
         assert_eq!(container.environment_with(&own), variables(&expected));
     }
 }

@@ -70,7 +70,16 @@ pub(super) fn move_beside(init: BorrowedFd<'_>, mut pid: PipeWriter) -> Result<(
 /// A fork with flags. Returns `None` in the child.
 fn clone(flags: libc::c_int) -> io::Result<Option<Pid>> {
     // SAFETY: without a stack and without shared memory this is a fork, and the caller has one thread.
-    match unsafe { libc::syscall(libc::SYS_clone, libc::c_long::from(flags | libc::SIGCHLD), 0_usize, 0_usize, 0_usize, 0_usize) } {
+    match unsafe {
+        libc::syscall(
+            libc::SYS_clone,
+            libc::c_long::from(flags | libc::SIGCHLD),
+            0_usize,
+            0_usize,
+            0_usize,
+            0_usize,
+        )
+    } {
         -1 => Err(io::Error::last_os_error()),
         pid => Ok(Pid::from_raw(pid as i32)),
     }

@@ -19,7 +19,9 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount};
+use rustix::mount::{
+    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount,
+};
 use rustix::process::{getegid, geteuid};
 use rustix::thread::UnshareFlags;
 
@@ -71,7 +73,8 @@ impl Mounts {
 
 /// Mounts a file over `/etc/hosts`, for the guardian and its later children alone.
 pub(super) fn replace_hosts(file: &Path) -> Result<(), String> {
-    let replace = || leave_namespace().and_then(|()| mount_bind(file, "/etc/hosts").context("cannot mount /etc/hosts"));
+    let replace =
+        || leave_namespace().and_then(|()| mount_bind(file, "/etc/hosts").context("cannot mount /etc/hosts"));
     sys::open_in_child(0, &|| replace().map(|()| Vec::new()))?;
     replace()
 }

@@ -194,7 +194,9 @@ impl Server {
         };
 
         let place = match &command.container {
-            None => Place::Machine(self.programs.get(command.executable).ok_or("the executable was never opened")?),
+            None => Place::Machine(
+                self.programs.get(command.executable).ok_or("the executable was never opened")?,
+            ),
             Some(container) => Place::Container {
                 container,
                 init: self.inits.of(&container.folder)?,

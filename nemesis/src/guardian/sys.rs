@@ -224,7 +224,12 @@ fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
     }
 }
 
-fn execute_on_machine(node: &NodeId, command: &SpawnCommand, program: &Program, guardian: Pid) -> Result<(), String> {
+fn execute_on_machine(
+    node: &NodeId,
+    command: &SpawnCommand,
+    program: &Program,
+    guardian: Pid,
+) -> Result<(), String> {
     rustix::process::chdir(&command.directory).context("cannot enter the working directory")?;
     if program.is_script {
         fcntl_setfd(&program.file, FdFlags::empty()).context("cannot pass the script on")?;

@@ -117,7 +117,9 @@ impl RunningCommand {
 
 impl Drop for RunningCommand {
     fn drop(&mut self) {
-        if let Some((_, identity)) = self.inside.as_ref().filter(|_| self.is_work && !self.has_lost_its_node()) {
+        if let Some((_, identity)) =
+            self.inside.as_ref().filter(|_| self.is_work && !self.has_lost_its_node())
+        {
             self.processes.registry.commands.lock().entry(*identity).and_modify(|running| *running -= 1);
         }
         self.processes.state.send_modify(|state| _ = state.commands.remove(&self.name));

@@ -124,7 +124,8 @@ pub(super) fn interrupted_work(cluster: &dyn Cluster, stopped: &Running) -> Opti
         }
 
         // Commands inside other nodes may be the only users of the main role.
-        let has_clients = |role: &Role| role.serves_clients && (roles.is_uniform() || requested(cluster, &role.nodes) > 0);
+        let has_clients =
+            |role: &Role| role.serves_clients && (roles.is_uniform() || requested(cluster, &role.nodes) > 0);
         let role = roles.of(node).filter(|role| !has_clients(role))?;
         let is_needed = roles.all().iter().any(|other| other.needs.contains(&role.name));
         let Traffic { received, sent } = traffic(cluster, node);

@@ -153,7 +153,9 @@ pub(crate) fn mapped_offsets(pid: i32, file: &Path) -> Vec<u64> {
     let is_file = |path: &Path| path.iter().rev().take(2).eq(file.iter().rev().take(2));
 
     let maps = parsed::<MemoryMaps>(pid, "maps").into_iter().flatten();
-    maps.filter(|map| matches!(&map.pathname, MMapPath::Path(path) if is_file(path))).map(|map| map.offset).collect()
+    maps.filter(|map| matches!(&map.pathname, MMapPath::Path(path) if is_file(path)))
+        .map(|map| map.offset)
+        .collect()
 }
 
 /// The process that has this pid at this moment.
@@ -195,9 +197,11 @@ pub(crate) fn tree(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity
 /// The processes of a node outside the tree of its main process.
 pub(crate) fn strays(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
     let is_stray = |&pid: &i32| pid != main && belongs(pid, node, main);
-    let is_init = |pid| pid != main && stat(pid).is_some_and(|stat| stat.comm.as_bytes() == INIT_NAME.to_bytes());
+    let is_init =
+        |pid| pid != main && stat(pid).is_some_and(|stat| stat.comm.as_bytes() == INIT_NAME.to_bytes());
 
-    let adopted = children(guardian).into_iter().flat_map(|pid| if is_init(pid) { children(pid) } else { vec![pid] });
+    let adopted =
+        children(guardian).into_iter().flat_map(|pid| if is_init(pid) { children(pid) } else { vec![pid] });
     with_descendants(adopted.filter(is_stray).collect())
 }
 

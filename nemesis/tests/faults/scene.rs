@@ -378,7 +378,15 @@ impl Scene {
         std::fs::copy(&own, &path).unwrap();
         let (from, image) = (self.processes.open(&own).await.unwrap(), Image::of_file(&path).unwrap());
         let to = self.processes.open(&path).await.unwrap();
-        self.system().upgrade = Some(Upgrade { from, to, file: image, path, name: None, refusals: &[REFUSAL], containers: [].into() });
+        self.system().upgrade = Some(Upgrade {
+            from,
+            to,
+            file: image,
+            path,
+            name: None,
+            refusals: &[REFUSAL],
+            containers: [].into(),
+        });
         image
     }
 

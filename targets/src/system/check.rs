@@ -262,7 +262,8 @@ pub(super) fn logs(description: &Description) -> Result<(), TextError> {
     let values = Values::default().of(&NodeId::numbered(1)).with("dir", "/dir").with("data", "/dir/data");
     for log in &description.logs {
         let filled = values.fill(log.get_ref());
-        let is_own = filled.starts_with("/dir/") || filled.starts_with('/') && description.describes_container();
+        let is_own =
+            filled.starts_with("/dir/") || filled.starts_with('/') && description.describes_container();
         if !is_own || filled.split('/').any(|part| part == "..") {
             return Err(TextError::at(log.span(), "write a path that begins with `{dir}/` or `{data}/`"));
         }

@@ -38,7 +38,8 @@ impl Configuration for System {
         let description = &self.description;
         let file = self.path.file_name().map(PathBuf::from).unwrap_or_default();
         // The first is `command`, whose words name files of the image if there is one.
-        let commands = check::commands(description).into_iter().skip(description.describes_container().into());
+        let commands =
+            check::commands(description).into_iter().skip(description.describes_container().into());
         let words = commands.flat_map(|(words, _)| words);
         let mut values = self.basic();
         values.texts.retain(|name, _| own_value(name).is_some());

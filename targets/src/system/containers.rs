@@ -39,7 +39,9 @@ impl Description {
                 ("scratch", !self.scratch.is_empty()),
             ];
             let key = given.into_iter().find(|(_, is_given)| *is_given).map(|(key, _)| key).or(inner_workdir);
-            return key.map_or(Ok(()), |key| Err(format!("{key}: this needs the key `image`, without `from`").into()));
+            return key.map_or(Ok(()), |key| {
+                Err(format!("{key}: this needs the key `image`, without `from`").into())
+            });
         }
 
         let of_programs = [
@@ -54,11 +56,18 @@ impl Description {
             return Err(format!("{key}: this is for a program of this machine, and not for an image").into());
         }
 
-        if let Some(volume) = self.volumes.iter().flatten().find(|volume| !is_inner_path(volume.get_ref().as_ref())) {
-            return Err(TextError::at(volume.span(), "write an absolute path of the image, such as /var/lib/mykv"));
+        if let Some(volume) =
+            self.volumes.iter().flatten().find(|volume| !is_inner_path(volume.get_ref().as_ref()))
+        {
+            return Err(TextError::at(
+                volume.span(),
+                "write an absolute path of the image, such as /var/lib/mykv",
+            ));
         }
         match self.files.keys().find(|name| name.get_ref().starts_with("data/")) {
-            Some(name) => Err(TextError::at(name.span(), "write the absolute path that the file has in the image")),
+            Some(name) => {
+                Err(TextError::at(name.span(), "write the absolute path that the file has in the image"))
+            }
             None => Ok(()),
         }
     }
@@ -66,7 +75,9 @@ impl Description {
 
 /// Whether a path is absolute, is not the root, and has no `..`.
 pub(super) fn is_inner_path(path: &Path) -> bool {
-    path.is_absolute() && path.parent().is_some() && path.components().all(|part| part != Component::ParentDir)
+    path.is_absolute()
+        && path.parent().is_some()
+        && path.components().all(|part| part != Component::ParentDir)
 }
 
 impl System {
@@ -144,7 +155,9 @@ impl System {
                 None if service.image.is_empty() => continue,
                 None => choice.load(&service.image, &self.here).map_err(|error| match error {
                     ImageError::NotFound(reason) if service.is_built => {
-                        format!("{reason}\nThe Compose file builds this image: run `docker compose build` first")
+                        format!(
+                            "{reason}\nThe Compose file builds this image: run `docker compose build` first"
+                        )
                     }
                     error => error.to_string(),
                 })?,
@@ -180,7 +193,8 @@ impl System {
             }
 
             let volumes = description.volumes.iter().flatten().map(|volume| PathBuf::from(volume.get_ref()));
-            let mut mounts = Vec::from_iter(volumes.map(|target| Mount { target, source: MountSource::Volume }));
+            let mut mounts =
+                Vec::from_iter(volumes.map(|target| Mount { target, source: MountSource::Volume }));
             service.mounts.retain(|own| mounts.iter().all(|volume| volume.target != own.target));
             mounts.append(&mut service.mounts);
             service.mounts = mounts;
@@ -197,13 +211,18 @@ impl System {
 
         let mut container = Container::of_service(service, image)?;
         if container.entrypoint.is_empty() && description.command.get_ref().is_empty() {
-            return Err(format!("{} has neither an entrypoint nor a command; write `command`", container.name));
+            return Err(format!(
+                "{} has neither an entrypoint nor a command; write `command`",
+                container.name
+            ));
         }
 
         match &description.workdir {
             None => {}
             Some(Workdir::Inner(path)) => container.directory = Some(path.clone()),
-            Some(Workdir::Data) => container.directory = container.volumes().first().map(|(path, _)| path.into()),
+            Some(Workdir::Data) => {
+                container.directory = container.volumes().first().map(|(path, _)| path.into())
+            }
             Some(Workdir::Node | Workdir::Here) => container.directory = None,
         }
         container.health_check.take_if(|_| description.ready.is_some());
@@ -222,8 +241,10 @@ impl System {
                 continue;
             }
 
-            let is_plain = |folder: &&Path| !folder.to_string_lossy().contains(|c| WILDCARDS.contains(&c) || c == '{');
-            let folder = Path::new(&pattern).ancestors().skip(1).find(is_plain).filter(|folder| is_inner_path(folder));
+            let is_plain =
+                |folder: &&Path| !folder.to_string_lossy().contains(|c| WILDCARDS.contains(&c) || c == '{');
+            let folder =
+                Path::new(&pattern).ancestors().skip(1).find(is_plain).filter(|folder| is_inner_path(folder));
             folders.push(folder.ok_or_else(|| format!("logs: {pattern} has to be in a folder"))?.to_owned());
         }
         Ok(internal::lists::distinct(folders))
@@ -242,14 +263,16 @@ impl System {
         let process = self.process();
         let mut container = Container::adopting(name, image, process)?;
 
-        let server = container.program(&self.server_name()).map_err(|reason| format!("{reason}; {ALTERNATIVE}"))?;
+        let server =
+            container.program(&self.server_name()).map_err(|reason| format!("{reason}; {ALTERNATIVE}"))?;
         let copy = |file: PathBuf| {
             let path = self.here.join(file);
             Mount { target: path.clone(), source: MountSource::Copy { path, is_writable: false } }
         };
         container.mounts.extend(self.kept_files().into_iter().skip(1).map(copy));
 
-        let first = self.words(self.description.command.get_ref(), &self.basic().with("server", server.display()));
+        let first =
+            self.words(self.description.command.get_ref(), &self.basic().with("server", server.display()));
         let program = match self.description.server.is_some() && self.description.role.built_in.is_none() {
             true => container.program(&first[0]).map_err(|reason| format!("{reason}; {ALTERNATIVE}"))?,
             false => server,

@@ -21,7 +21,8 @@ impl Control for System {
             .endpoints
             .iter()
             .map(|(node, asked)| (*asked, (node.clone(), routes.advertised[node].ip())));
-        let probe = self.probe(self.access.connector(routes), advertised.collect(), routes.containers.clone());
+        let probe =
+            self.probe(self.access.connector(routes), advertised.collect(), routes.containers.clone());
 
         match &self.description.client {
             Client::Program(words) if self.client_names_leader() => Box::new(ProgramProbe {

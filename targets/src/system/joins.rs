@@ -56,7 +56,10 @@ impl Description {
         } else if self.describes_container() {
             self.command = args;
         } else {
-            return Err(TextError::at(args.span(), "these are added to a command; write `command`, `image` or `from`"));
+            return Err(TextError::at(
+                args.span(),
+                "these are added to a command; write `command`, `image` or `from`",
+            ));
         }
         Ok(())
     }
@@ -85,7 +88,9 @@ impl Description {
     /// Checks that `{start_args...}` occurs only where it can be replaced by any number of arguments.
     pub(super) fn check_start_args(&self) -> Result<(), TextError> {
         let command = self.command.get_ref().iter().enumerate();
-        let partial = command.filter(|(at, word)| *at == 0 && self.replaces_entrypoint || word.get_ref().0.as_name().is_none());
+        let partial = command.filter(|(at, word)| {
+            *at == 0 && self.replaces_entrypoint || word.get_ref().0.as_name().is_none()
+        });
         let further = self.start_arguments().into_iter().flat_map(|(_, words)| words);
 
         for word in partial.map(|(_, word)| word).chain(further).chain(self.env.values()) {

@@ -75,7 +75,8 @@ impl Description {
     pub(super) fn check_nodes(&self) -> Result<(), String> {
         if let Nodes::Started(_) = self.nodes {
             // A library needs only a node to run in.
-            let runs_inside = self.describes_container() || self.workload.values().any(OwnWorkload::runs_inside);
+            let runs_inside =
+                self.describes_container() || self.workload.values().any(OwnWorkload::runs_inside);
             let holds_commands = self.lacks_client() && runs_inside;
             let missing = [
                 ("command", self.lacks_command() && !self.describes_container()),

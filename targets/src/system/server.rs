@@ -97,7 +97,8 @@ impl Server for System {
         let volume = self.own_container().and_then(|container| container.volumes().into_iter().next());
         let first_volume = volume.map_or_else(|| data.to_owned(), |(_, name)| data.join(name));
 
-        let mut values = self.common().of(node).with("dir", directory.display()).with("data", first_volume.display());
+        let mut values =
+            self.common().of(node).with("dir", directory.display()).with("data", first_volume.display());
         values.texts.values_mut().for_each(|value| *value = glob::Pattern::escape(value));
 
         // `{dir}/data/` is another name of `{data}/`.
@@ -110,7 +111,8 @@ impl Server for System {
             let mut filled = values.fill(template.get_ref()).replacen(&below_directory, &stored, 1);
             if let Some(container) = self.own_container().filter(|_| pattern.starts_with('/')) {
                 let in_volume = container.stored_path(filled.as_ref(), data.as_ref());
-                let path = in_volume.unwrap_or_else(|| Container::log_path(filled.as_ref(), directory.as_ref()));
+                let path =
+                    in_volume.unwrap_or_else(|| Container::log_path(filled.as_ref(), directory.as_ref()));
                 filled = path.display().to_string();
             }
 

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use history::NodeId;
-use internal::cluster::Reply;
 use internal::cluster::RequestError::Unanswered;
+use internal::cluster::{Reply, moved_port};
 use internal::text::shortened;
 use parking_lot::Mutex;
 use reqwest::Method;
@@ -150,7 +150,9 @@ impl Probe {
                 sent = Instant::now();
                 let inside = self.advertised.get(&node).and_then(|(name, _)| self.containers.get(name));
                 let limit = status.timeout.unwrap_or(COMMAND_LIMIT);
-                run_about(inside, words, &self.values(node), &self.here, limit).await.map_err(|error| error.to_string())
+                run_about(inside, words, &self.values(node), &self.here, limit)
+                    .await
+                    .map_err(|error| error.to_string())
             }
         };
         if let Ok(response) = &answer {
@@ -271,6 +273,9 @@ impl StatusProbe for Arc<Probe> {
         match &self.ready {
             Some(Ready::Http(url)) => self.get(node, &self.values(node).fill(url), self.limit).await.is_ok(),
             Some(Ready::Tcp(place)) => match self.values(node).fill(place).parse() {
+                Ok(address) if moved_port(SocketAddr::port(&address)) == Some(node.port()) => {
+                    accepts(node).await
+                }
                 Ok(address) => accepts(address).await,
                 Err(_) => false,
             },

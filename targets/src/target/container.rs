@@ -91,7 +91,8 @@ impl ImageChoice {
     /// The image of [`Self::replacement`], with its name.
     pub(crate) fn load_replacement(&self) -> Result<Option<(&str, Image)>, String> {
         let Some(name) = &self.replacement else { return Ok(None) };
-        let folder = std::env::current_dir().map_err(|error| format!("cannot find the current folder: {error}"))?;
+        let folder =
+            std::env::current_dir().map_err(|error| format!("cannot find the current folder: {error}"))?;
         let image = self.load(name, &folder).map_err(|error| error.to_string())?;
         Ok(Some((name, image)))
     }
@@ -127,7 +128,11 @@ impl Container {
             hostname: service.hostname.clone(),
             host_names: service.host_names.clone(),
             health_check: health_check.filter(|check| !check.command.is_empty()).cloned(),
-            stop_signal: service.stop_signal.as_deref().or(config.stop_signal.as_deref()).and_then(stop_signal),
+            stop_signal: service
+                .stop_signal
+                .as_deref()
+                .or(config.stop_signal.as_deref())
+                .and_then(stop_signal),
             log_folders: Vec::new(),
             scratch: Vec::new(),
             is_stateless: false,
@@ -172,7 +177,8 @@ impl Container {
         let search_path = &self.environment["PATH"];
         if !name.contains('/') {
             let found = self.image.find_program(name, search_path);
-            return found.ok_or_else(|| format!("{} has no program `{name}` in its PATH ({search_path})", self.name));
+            return found
+                .ok_or_else(|| format!("{} has no program `{name}` in its PATH ({search_path})", self.name));
         }
 
         let path = self.directory.as_deref().unwrap_or("/".as_ref()).join(name);
@@ -183,7 +189,9 @@ impl Container {
     /// description.
     pub fn is_place_of(&self, words: &[String]) -> bool {
         let is_beside = |word: &String| {
-            self.here.as_ref().is_some_and(|here| here.join(word).starts_with(here) && here.join(word).is_file())
+            self.here
+                .as_ref()
+                .is_some_and(|here| here.join(word).starts_with(here) && here.join(word).is_file())
         };
         words.first().is_some_and(|name| self.program(name).is_ok()) && !words.iter().any(is_beside)
     }
@@ -195,7 +203,8 @@ impl Container {
             _ => None,
         });
         match copies.min_by_key(|(_, rest)| rest.components().count()) {
-            Some((path, rest)) => Some(path.components().chain(rest.components()).collect::<PathBuf>()).filter(|path| path.exists()),
+            Some((path, rest)) => Some(path.components().chain(rest.components()).collect::<PathBuf>())
+                .filter(|path| path.exists()),
             None => self.image.resolve(inner),
         }
     }
@@ -204,10 +213,14 @@ impl Container {
     pub fn entries(&self, inner: &Path) -> BTreeMap<OsString, PathBuf> {
         let stored = self.resolve(inner).and_then(|folder| std::fs::read_dir(folder).ok());
         let stored = stored.into_iter().flatten().flatten().map(|entry| entry.file_name());
-        let mut entries = BTreeMap::from_iter(stored.filter_map(|name| Some((name.clone(), self.resolve(&inner.join(name))?))));
+        let mut entries = BTreeMap::from_iter(
+            stored.filter_map(|name| Some((name.clone(), self.resolve(&inner.join(name))?))),
+        );
 
         // A folder on the way to a mount exists only in the container, so the root of the image stands in for it.
-        for name in self.mounts.iter().filter_map(|mount| mount.target.strip_prefix(inner).ok()?.iter().next()) {
+        for name in
+            self.mounts.iter().filter_map(|mount| mount.target.strip_prefix(inner).ok()?.iter().next())
+        {
             let file = self.resolve(&inner.join(name)).unwrap_or_else(|| self.image.root.clone());
             entries.insert(name.to_owned(), file);
         }

@@ -21,8 +21,8 @@ use nemesis::guardian::{self, ContainerMount};
 use parking_lot::Mutex;
 use targets::Container;
 
-pub(super) use self::changes::holds_no_data;
 use self::changes::Watched;
+pub(super) use self::changes::holds_no_data;
 use self::folder::PrivateFolder;
 use crate::files;
 use crate::run::{assertions, commands};
@@ -89,7 +89,8 @@ impl Containers {
 
         files::write(&started.label(), &format!("{}\n", container.image.id))?;
         let layer = started.layer();
-        renew_layer(&layer, &container.image, self.root).with_context(|| format!("cannot create {}", layer.display()))?;
+        renew_layer(&layer, &container.image, self.root)
+            .with_context(|| format!("cannot create {}", layer.display()))?;
 
         let mut watched = vec![Watched::new(&layer, "/".as_ref())];
         started.mounts = self.usual_mounts(node, &started)?;
@@ -110,7 +111,11 @@ impl Containers {
     }
 
     /// Those that every container has. It gets no other node's directory, because it would keep that node's disk mounted.
-    fn usual_mounts(&self, node: &NodeId, started: &guardian::Container) -> anyhow::Result<Vec<ContainerMount>> {
+    fn usual_mounts(
+        &self,
+        node: &NodeId,
+        started: &guardian::Container,
+    ) -> anyhow::Result<Vec<ContainerMount>> {
         let hostname = started.folder.join("hostname");
         files::write(&hostname, &format!("{}\n", started.hostname))?;
         let mut mounts = vec![
@@ -120,7 +125,8 @@ impl Containers {
         ];
 
         let of_commands = [commands::STATE, assertions::FOLDER].map(|name| self.paths.dir.join(name));
-        for folder in of_commands.into_iter().filter(|folder| folder.is_dir()).chain([self.paths.node(node)]) {
+        for folder in of_commands.into_iter().filter(|folder| folder.is_dir()).chain([self.paths.node(node)])
+        {
             mounts.push(mount(folder.clone(), started.inner_path(&folder)));
         }
         Ok(mounts)
@@ -135,11 +141,13 @@ impl Containers {
     ) -> anyhow::Result<Vec<ContainerMount>> {
         let directory = self.paths.node(node);
         let volumes = container.volumes().into_iter();
-        let mut mounts = Vec::from_iter(volumes.map(|(target, name)| mount(directory.join("data").join(name), target)));
+        let mut mounts =
+            Vec::from_iter(volumes.map(|(target, name)| mount(directory.join("data").join(name), target)));
 
         for inner in &container.log_folders {
             let logs = Container::log_path(inner, &directory);
-            fill(&logs, &container.image, inner).with_context(|| format!("cannot create {}", logs.display()))?;
+            fill(&logs, &container.image, inner)
+                .with_context(|| format!("cannot create {}", logs.display()))?;
             mounts.push(mount(logs, inner));
         }
 
@@ -149,7 +157,8 @@ impl Containers {
                 MountSource::Memory => None,
                 MountSource::Shared(name) => {
                     let shared = self.private.path().join("shared").join(name.replace('/', "%"));
-                    fill(&shared, &container.image, target).with_context(|| format!("cannot create the volume {name}"))?;
+                    fill(&shared, &container.image, target)
+                        .with_context(|| format!("cannot create the volume {name}"))?;
                     Some(shared)
                 }
                 MountSource::Copy { path, .. } => {
@@ -205,7 +214,10 @@ fn renew_layer(layer: &Path, image: &Image, root: Root) -> io::Result<()> {
 
 /// Gives the volumes of a container in a data directory what the image has at their paths.
 pub(super) fn fill_volumes(container: &Arc<Container>, data: &Path) -> io::Result<()> {
-    container.volumes().into_iter().try_for_each(|(target, name)| fill(&data.join(name), &container.image, target))
+    container
+        .volumes()
+        .into_iter()
+        .try_for_each(|(target, name)| fill(&data.join(name), &container.image, target))
 }
 
 /// Creates a folder with the contents of one in an image, unless it exists.

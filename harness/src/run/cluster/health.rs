@@ -41,7 +41,9 @@ struct Start {
 impl RunCluster {
     /// Whether a node that runs is up as its image defines that. This holds for every plain program.
     pub(super) fn is_up(&self, node: &NodeId) -> bool {
-        let Some(inside) = self.insides.get(node).filter(|inside| !inside.container.is_adopted) else { return true };
+        let Some(inside) = self.insides.get(node).filter(|inside| !inside.container.is_adopted) else {
+            return true;
+        };
         let Some(process) = self.processes.identity(node) else { return false };
 
         let mut starts = self.health.0.lock();
@@ -61,7 +63,8 @@ impl RunCluster {
         let is_healthy = start.checked.lock().is_ok();
 
         let is_late = start.began.elapsed() > PATIENCE;
-        start.is_up = is_healthy && (listens || !start.should_listen) || is_late && (is_healthy || !start.is_first);
+        start.is_up =
+            is_healthy && (listens || !start.should_listen) || is_late && (is_healthy || !start.is_first);
         if start.is_up && start.is_first {
             start.should_listen = listens;
         }
@@ -99,7 +102,11 @@ impl Start {
     }
 }
 
-async fn check_until_passed(shell: Arc<dyn ContainerShell>, check: HealthCheck, checked: Arc<Mutex<Result<(), String>>>) {
+async fn check_until_passed(
+    shell: Arc<dyn ContainerShell>,
+    check: HealthCheck,
+    checked: Arc<Mutex<Result<(), String>>>,
+) {
     while let Err(error) = shell.run(&check.command, check.timeout).await {
         *checked.lock() = Err(error.to_string());
         tokio::time::sleep(CHECK_PAUSE).await;

@@ -11,7 +11,10 @@ use targets::Node;
 pub(super) fn lines(nodes: &[Node], addresses: &BTreeMap<NodeId, IpAddr>) -> String {
     let of_container = |node: &Node| -> Vec<String> {
         let container = node.container().into_iter();
-        container.flat_map(|container| container.hostname.iter().chain(&container.host_names)).cloned().collect()
+        container
+            .flat_map(|container| container.hostname.iter().chain(&container.host_names))
+            .cloned()
+            .collect()
     };
 
     // A service `db1` keeps its name beside a role `db`.
@@ -25,5 +28,7 @@ pub(super) fn lines(nodes: &[Node], addresses: &BTreeMap<NodeId, IpAddr>) -> Str
 }
 
 fn is_host_name(name: &str) -> bool {
-    !name.is_empty() && name != "localhost" && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+    !name.is_empty()
+        && name != "localhost"
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }

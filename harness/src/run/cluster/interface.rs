@@ -18,7 +18,12 @@ impl RunCluster {
     /// The addresses of a node for membership changes.
     pub(super) fn peer(&self, node: &NodeId) -> Result<Peer, String> {
         let client = self.address(node).ok_or_else(|| format!("{node} is not a node of this cluster"))?;
-        Ok(Peer { client, address: self.launches[node].peers[node], node: node.clone(), inside: self.insides.get(node).cloned() })
+        Ok(Peer {
+            client,
+            address: self.launches[node].peers[node],
+            node: node.clone(),
+            inside: self.insides.get(node).cloned(),
+        })
     }
 
     fn membership(&self, node: &NodeId) -> Result<&dyn Membership, &'static str> {

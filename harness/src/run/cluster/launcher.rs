@@ -16,8 +16,8 @@ use targets::{Container, Launch, NodeCommand, Server, Start, StopSignal, Transpo
 
 use super::containers::{Containers, fill_volumes};
 use crate::files;
-use crate::plan::{Plan, containers};
 use crate::plan::binary::{Binaries, interpreter};
+use crate::plan::{Plan, containers};
 use crate::run::short_path::ShortPath;
 
 /// The environment variable that identifies all processes of a run.
@@ -112,7 +112,10 @@ impl Launcher {
 
         // The mount outlives the name of the file.
         let file = tempfile::NamedTempFile::new_in(&self.paths.dir).context("cannot write the host names")?;
-        files::write(file.path(), &format!("{lines}{}", std::fs::read_to_string("/etc/hosts").unwrap_or_default()))?;
+        files::write(
+            file.path(),
+            &format!("{lines}{}", std::fs::read_to_string("/etc/hosts").unwrap_or_default()),
+        )?;
         std::fs::set_permissions(&file, PermissionsExt::from_mode(0o644))?;
 
         // A machine may allow a switch and no mounts. Plain programs then have only their addresses.
@@ -156,7 +159,8 @@ impl Launcher {
 
         let container = started.server.container();
         if let Some(container) = container {
-            fill_volumes(container, &launch.data).with_context(|| format!("cannot create the volumes of {}", launch.node))?;
+            fill_volumes(container, &launch.data)
+                .with_context(|| format!("cannot create the volumes of {}", launch.node))?;
         }
 
         let options = started.server.process();
@@ -173,7 +177,11 @@ impl Launcher {
         })
     }
 
-    fn prepare_container(&self, launch: &Launch, container: &Container) -> anyhow::Result<guardian::Container> {
+    fn prepare_container(
+        &self,
+        launch: &Launch,
+        container: &Container,
+    ) -> anyhow::Result<guardian::Container> {
         let node = &launch.node;
         let starts_in_data = self.nodes[node].server.process().starts_in_data;
         let containers = self.containers.as_ref().expect("invariant: the plan has an image");
@@ -199,7 +207,10 @@ impl Launcher {
         let renew_layers = self.containers.as_ref().map(|containers| containers.renewal(&launch.node));
 
         Box::new(move |data| {
-            given.iter().try_for_each(|(name, text)| files::write(&data.join(name), text)).map_err(io::Error::other)?;
+            given
+                .iter()
+                .try_for_each(|(name, text)| files::write(&data.join(name), text))
+                .map_err(io::Error::other)?;
             container.iter().try_for_each(|container| fill_volumes(container, data))?;
             renew_layers.map_or(Ok(()), |renew| renew())
         })
@@ -302,7 +313,7 @@ impl Launcher {
         all.into_iter().collect()
     }
 
-    fn command(&self, launch: &Launch) -> NodeCommand {
+    pub(super) fn command(&self, launch: &Launch) -> NodeCommand {
         let server = &self.nodes[&launch.node].server;
         let seen = server.container().and(self.containers.as_ref()).map(Containers::seen);
 

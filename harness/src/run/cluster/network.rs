@@ -155,7 +155,10 @@ impl Host<'_> {
 
     /// Where this process offers a port of the node. On a switch a node may listen on port 80, which this process may not.
     fn outside(&self, side: Side, port: u16) -> SocketAddr {
-        let is_denied = || TcpListener::bind(self.at(Side::Own, port)).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+        let is_denied = || {
+            TcpListener::bind(self.at(Side::Own, port))
+                .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+        };
         let moved = moved_port(port).filter(|_| self.links.are_switched() && is_denied());
         self.at(side, moved.unwrap_or(port))
     }

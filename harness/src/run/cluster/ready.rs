@@ -192,7 +192,7 @@ impl RunCluster {
             return format!("{hint}. ");
         }
 
-        if let Some(advice) = self.advice_on_account(node) {
+        if let Some(advice) = self.advice_on_account(node).or_else(|| self.advice_on_directory(node)) {
             return advice;
         }
 
@@ -212,13 +212,29 @@ impl RunCluster {
 
     /// A container has one account, so an entrypoint that runs as root cannot change to another, or give files to it.
     fn advice_on_account(&self, node: &NodeId) -> Option<String> {
-        const CHANGES: [&str; 8] = ["chown", "gosu", "su-exec", "setpriv", "setuid", "setgid", "setgroups", "failed switching to"];
+        const CHANGES: [&str; 8] =
+            ["chown", "gosu", "su-exec", "setpriv", "setuid", "setgid", "setgroups", "failed switching to"];
         self.insides.get(node).filter(|inside| inside.container.account.uid == 0)?;
 
         let log = self.log_end(node);
         CHANGES.iter().any(|change| log.contains(change)).then(|| {
             "It runs as root, and a container has no second account to change to; name the account of the server in `user`. "
                 .to_owned()
+        })
+    }
+
+    /// `python3 -m app` and `npm start` look for the project in the working directory.
+    fn advice_on_directory(&self, node: &NodeId) -> Option<String> {
+        const NOT_FOUND: [&str; 5] =
+            ["No module named", "Could not import module", "Cannot find module", "package.json", "go.mod"];
+        let is_described = self.target.configuration().folder().is_some() && !self.insides.contains_key(node);
+        if !is_described || self.launcher.command(&self.launches[node]).directory.is_some() {
+            return None;
+        }
+
+        let log = self.log_end(node);
+        NOT_FOUND.iter().any(|text| log.contains(text)).then(|| {
+            "A node starts in a directory of its own; `workdir = \"{here}\"` starts it beside the description. ".to_owned()
         })
     }
 

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::Context;
 use history::NodeId;
-use targets::{Launch, ProbeFailure, ProcessOptions};
+use targets::{Container, Launch, ProbeFailure, ProcessOptions};
 
 use super::RunCluster;
 use crate::files;
@@ -23,6 +24,12 @@ pub(crate) struct NodeStart {
     pub(crate) run_directory: PathBuf,
     pub(crate) options: ProcessOptions,
     pub(crate) address: SocketAddr,
+    /// The working directory, if it is not one of the node's own.
+    pub(crate) directory: Option<PathBuf>,
+    pub(crate) container: Option<Arc<Container>>,
+    /// The files of the description, and the text of `/etc/hosts` in a container.
+    pub(crate) files: BTreeMap<PathBuf, String>,
+    pub(crate) hosts: String,
 }
 
 impl RunCluster {
@@ -149,7 +156,13 @@ impl RunCluster {
     pub(crate) fn starts(&self) -> BTreeMap<&NodeId, NodeStart> {
         let start = |first: &Launch| {
             let launch = Launch { is_empty: false, ..first.clone() };
+            let command = self.launcher.command(&launch);
+            let hosts = self.launcher.containers().and_then(|all| fs::read_to_string(all.hosts_file()).ok());
             NodeStart {
+                directory: command.directory,
+                container: self.planned[&launch.node].container().cloned(),
+                files: command.files,
+                hosts: hosts.unwrap_or_default(),
                 arguments: self.launcher.arguments(&launch),
                 environment: self.launcher.environment(&launch),
                 run_directory: self.launcher.run_directory().to_owned(),

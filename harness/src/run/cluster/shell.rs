@@ -36,11 +36,13 @@ impl ContainerShell for NodeShell {
 
         // A task of its own kills a late command, also if the caller has given up by then.
         let run = tokio::spawn(async move {
-            let started = processes.start_tool(name, command, Some(&node)).await.map_err(|error| error.to_string())?;
+            let started =
+                processes.start_tool(name, command, Some(&node)).await.map_err(|error| error.to_string())?;
             let (running, pipe) = started.ok_or_else(|| format!("{node} is down or paused"))?;
             let pipe = Receiver::from_owned_fd(pipe).map_err(|error| error.to_string())?;
 
-            let ended = tokio::time::timeout(limit, async { tokio::join!(running.ended(), read(pipe)) }).await;
+            let ended =
+                tokio::time::timeout(limit, async { tokio::join!(running.ended(), read(pipe)) }).await;
             match ended {
                 Ok((Some(ExitStatus::Code(0)), output)) => Ok(output),
                 Ok((Some(status), output)) if !running.has_lost_its_node() => {

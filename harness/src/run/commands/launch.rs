@@ -49,7 +49,8 @@ impl Launch {
 
         let role = commands.inside.as_deref().and_then(|role| cluster.roles.named(role));
         let mut inside = role.map(|role| role.nodes.clone()).unwrap_or_default();
-        let containers = plan.nodes.iter().filter_map(|node| Some((node.id.clone(), node.container()?.clone())));
+        let containers =
+            plan.nodes.iter().filter_map(|node| Some((node.id.clone(), node.container()?.clone())));
         let containers = BTreeMap::from_iter(containers);
 
         if let Source::Template { folder, names } = &commands.source
@@ -118,7 +119,8 @@ impl Launch {
         let words = self.words(command, &placeholders, &reached);
         if self.container_of(node).is_some() {
             let variables = self.variables(placeholders, reached).into_iter();
-            let is_wanted = |(name, value): &(String, String)| name.starts_with("SHAKEDOWN_") && !value.is_empty();
+            let is_wanted =
+                |(name, value): &(String, String)| name.starts_with("SHAKEDOWN_") && !value.is_empty();
 
             // The variables of tools would replace those that the service was given for its own use.
             let environment = variables.filter(is_wanted).collect();
@@ -159,7 +161,11 @@ impl Launch {
     }
 
     /// The variables of an execution. An empty one is to be removed.
-    fn variables(&self, placeholders: Vec<(&str, String)>, reached: BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
+    fn variables(
+        &self,
+        placeholders: Vec<(&str, String)>,
+        reached: BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<(String, String)> {
         let is_variable = |name: &str| ["addresses", "seed", "state", "data"].contains(&name);
         let own = placeholders.into_iter().filter(|(name, _)| is_variable(name));
 
@@ -201,7 +207,8 @@ impl Launch {
         ];
         if self.inside.contains(node) {
             let directory = paths.node(node);
-            let volume = container.and_then(|container| container.volumes().first().map(|(path, _)| shown(path)));
+            let volume =
+                container.and_then(|container| container.volumes().first().map(|(path, _)| shown(path)));
             let data = volume.unwrap_or_else(|| shown(&directory.join("data")));
             placeholders.extend([("data", data), ("dir", shown(&directory))]);
         }

@@ -4,6 +4,7 @@
 #   sh start.sh [NODE...]              the nodes to start
 #   SERVER=/other/build sh start.sh    another build of the server
 #   SYSTEM=/other/folder sh start.sh   another version of the scripts beside the description
+#   IMAGE=/other/root sh start.sh      the unpacked files of an image, for nodes that have one
 set -eu
 finding=$(cd "$(dirname "$0")" && pwd)
 
@@ -11,6 +12,12 @@ finding=$(cd "$(dirname "$0")" && pwd)
 choose_system() {
   changed=$(cd "$finding/$2" && find . -type f ! -name '*.pyc' ! -exec cmp -s {} "$1/{}" ';' -print)
   if [ -z "$changed" ]; then system=${SYSTEM:-$1}; else system=${SYSTEM:-$finding/$2}; fi
+}
+
+# A node from an image runs in a copy of its files. Nodes that listen on all addresses can only run one at a time.
+copy_image() {
+  bwrap=$(command -v bwrap) || { echo "a node from an image needs bwrap; install bubblewrap" >&2; exit 2; }
+  cp -a "${IMAGE:-$1}" "$2"
 }
 
 #VARIABLES

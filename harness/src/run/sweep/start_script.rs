@@ -1,6 +1,8 @@
 //! Writes the `start.sh` of a finding. It has the commands of the nodes, with variables in place of the paths that
 //! are different on another machine, or gone after the sweep.
 
+mod container;
+
 use std::fs::{self, Permissions};
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -67,6 +69,12 @@ impl Job<'_> {
 
         let mut variables = vec![format!("server=${{SERVER:-{}}}", quoted_path(server))];
         let mut parts = vec![(text(server), r#""$server""#.to_owned())];
+
+        // The name of an image is no path.
+        if self.plan.main_node().container().is_some() {
+            variables.clear();
+            parts.clear();
+        }
         for directory in starts.values().map(|start| &start.run_directory).chain([&self.paths.dir]) {
             parts.push((text(directory), r#""$work""#.to_owned()));
         }
@@ -144,6 +152,18 @@ impl Job<'_> {
 
     /// The branch of `case` that runs a node.
     fn case(&self, node: &NodeId, start: &NodeStart, words: &Words) -> String {
+        let address = words.of(&start.address.to_string());
+        let mut lines = vec![format!(
+            "echo {node} listens on {address}, with its data in \"$work\"/nodes/{node}/data >&2"
+        )];
+        lines.extend(match &start.container {
+            Some(image) => container::lines(node, start, image, words),
+            None => self.lines_of_program(node, start, words),
+        });
+        format!("    {node})\n      {}", lines.join("\n      "))
+    }
+
+    fn lines_of_program(&self, node: &NodeId, start: &NodeStart, words: &Words) -> Vec<String> {
         let mut arguments = start.arguments.clone();
         if start.options.start == Start::ByName {
             arguments[0] = self.shared.binaries.of_nodes[node].display().to_string();
@@ -161,19 +181,16 @@ impl Job<'_> {
         let variables = variables.collect::<Vec<_>>().join(" ");
         let command = arguments.iter().map(|argument| words.of(argument)).collect::<Vec<_>>().join(" ");
         let account = if start.options.refuses_root { "$ordinary_user " } else { "" };
-        let directory = if start.options.starts_in_data { "/data" } else { "" };
-        let address = words.of(&start.address.to_string());
+        let directory = match &start.directory {
+            Some(directory) => words.of(&directory.to_string_lossy()),
+            None => format!("nodes/{node}{}", if start.options.starts_in_data { "/data" } else { "" }),
+        };
 
-        [
-            format!("    {node})"),
-            format!(
-                "      echo {node} listens on {address}, with its data in \"$work\"/nodes/{node}/data >&2"
-            ),
-            format!("      cd nodes/{node}{directory}"),
-            format!("      exec {account}env -i {variables} \\"),
-            format!("        {command} ;;"),
+        vec![
+            format!("cd {directory}"),
+            format!("exec {account}env -i {variables} \\"),
+            format!("  {command} ;;"),
         ]
-        .join("\n")
     }
 }
 

@@ -55,7 +55,16 @@ mod tests {
         for path in [here.clone(), here.join("absent"), "/etc/passwd".into()] {
             assert!(is_accepted(&path, &here), "{}", path.display());
         }
-        for path in ["/", "/etc", "/usr/share", "/dev/null", "/proc/cpuinfo", "/var/run/absent.sock", "socket", "link"] {
+        for path in [
+            "/",
+            "/etc",
+            "/usr/share",
+            "/dev/null",
+            "/proc/cpuinfo",
+            "/var/run/absent.sock",
+            "socket",
+            "link",
+        ] {
             assert!(!is_accepted(here.join(path), &here), "{path}");
         }
     }

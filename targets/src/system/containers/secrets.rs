@@ -7,7 +7,8 @@ use reqwest::Url;
 
 use crate::system::System;
 
-const SECRET_WORDS: [&str; 9] = ["AUTH", "CREDENTIAL", "KEY", "PASS", "PRIVATE", "PWD", "SALT", "SECRET", "TOKEN"];
+const SECRET_WORDS: [&str; 9] =
+    ["AUTH", "CREDENTIAL", "KEY", "PASS", "PRIVATE", "PWD", "SALT", "SECRET", "TOKEN"];
 /// The values of settings such as `AUTH_ENABLED`.
 const PLAIN_VALUES: [&str; 6] = ["disabled", "enabled", "false", "none", "true", "trust"];
 /// A shorter word of letters and digits is more likely a name.
@@ -15,12 +16,14 @@ const LEAST_KEY_CHARS: usize = 10;
 
 impl System {
     pub(super) fn add_secrets_of_services(&mut self) {
-        let services = Vec::from_iter(self.each_role().flat_map(|role| role.description.role.services.clone()));
+        let services =
+            Vec::from_iter(self.each_role().flat_map(|role| role.description.role.services.clone()));
         let names = services.iter().flat_map(|service| service.host_names.iter().chain([&service.image]));
         let names = Vec::from_iter(names.map(String::as_str));
 
         for service in &services {
-            let variables = service.environment.iter().filter(|(name, _)| !self.description.public_env.contains(name));
+            let variables =
+                service.environment.iter().filter(|(name, _)| !self.description.public_env.contains(name));
             for (name, value) in variables {
                 let key = format!("{name} of {}", service.name);
                 self.secrets.0.extend(secret_in(name, value, &names).map(|secret| (key, secret)));
@@ -62,7 +65,11 @@ mod tests {
             ("KEY_FILE", "/run/secrets/key1", None),
             ("MODE", "cluster", None),
         ] {
-            assert_eq!(secret_in(variable, value, &["db", "postgres:17"]).as_deref(), secret, "{variable}={value}");
+            assert_eq!(
+                secret_in(variable, value, &["db", "postgres:17"]).as_deref(),
+                secret,
+                "{variable}={value}"
+            );
         }
     }
 }

@@ -45,7 +45,8 @@ impl System {
     /// have the same image.
     fn only_holds_commands(&self, role: &Self) -> bool {
         let workloads = self.description.workload.values().filter_map(|workload| workload.commands.as_ref());
-        let mut folders = workloads.map(|folder| self.common().fill(folder.get_ref())).chain([FOLDER.to_owned()]);
+        let mut folders =
+            workloads.map(|folder| self.common().fill(folder.get_ref())).chain([FOLDER.to_owned()]);
         if !folders.any(|folder| role.holds(folder.as_ref())) || role.description.port.is_some() {
             return false;
         }

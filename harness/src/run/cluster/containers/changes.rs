@@ -18,7 +18,8 @@ const SAMPLE_BYTES: u64 = 4096;
 /// What is there need not survive a reboot, by the Filesystem Hierarchy Standard; or it is a log.
 const VOLATILE_FOLDERS: [&str; 5] = ["/run", "/var/run", "/var/lock", "/var/cache", "/var/log"];
 /// How the folders begin in which runtimes keep compiled code and counters.
-const CACHE_FOLDERS: [&str; 6] = [".cache", "__pycache__", "hsperfdata_", ".npm", "node-compile-cache", "v8-compile-cache"];
+const CACHE_FOLDERS: [&str; 6] =
+    [".cache", "__pycache__", "hsperfdata_", ".npm", "node-compile-cache", "v8-compile-cache"];
 /// Java unpacks native libraries at each start.
 const CACHE_EXTENSIONS: [&str; 2] = ["pyc", "so"];
 
@@ -38,7 +39,8 @@ struct Version {
 
 impl Watched {
     pub(super) fn new(stored: &Path, inner: &Path) -> Self {
-        let mut watched = Self { stored: stored.to_owned(), inner: inner.to_owned(), remembered: BTreeMap::new() };
+        let mut watched =
+            Self { stored: stored.to_owned(), inner: inner.to_owned(), remembered: BTreeMap::new() };
 
         // It may be the copy of a whole image, which is not worth reading.
         let version = |(file, changed)| (file, Version { changed, digest: None });
@@ -64,7 +66,11 @@ impl Watched {
             let rest = file.strip_prefix(&self.stored).expect("invariant: it is below it");
             (self.inner.components().chain(rest.components()).collect(), file)
         };
-        self.files().into_iter().filter(|(file, changed)| !is_same(file, *changed)).map(with_inner_path).collect()
+        self.files()
+            .into_iter()
+            .filter(|(file, changed)| !is_same(file, *changed))
+            .map(with_inner_path)
+            .collect()
     }
 
     /// With the times of their last change. Empty files hold no data; the mount points of files are among them.
@@ -87,12 +93,16 @@ impl Watched {
 }
 
 fn small_digest(file: &Path) -> Option<String> {
-    file.metadata().ok().filter(|metadata| metadata.len() <= COMPARED_BYTES).and_then(|_| digest::of_file(file).ok())
+    file.metadata()
+        .ok()
+        .filter(|metadata| metadata.len() <= COMPARED_BYTES)
+        .and_then(|_| digest::of_file(file).ok())
 }
 
 /// Whether a file is a log or a cache, or the description says that it is scratch. `stored` is its path on this machine.
 pub(in crate::run::cluster) fn holds_no_data(container: &Container, inner: &Path, stored: &Path) -> bool {
-    let is_cache_folder = |name: &std::ffi::OsStr| CACHE_FOLDERS.iter().any(|cache| name.to_string_lossy().starts_with(cache));
+    let is_cache_folder =
+        |name: &std::ffi::OsStr| CACHE_FOLDERS.iter().any(|cache| name.to_string_lossy().starts_with(cache));
 
     VOLATILE_FOLDERS.iter().any(|folder| inner.starts_with(folder))
         || inner.iter().any(is_cache_folder)
@@ -104,11 +114,13 @@ pub(in crate::run::cluster) fn holds_no_data(container: &Container, inner: &Path
 /// The name alone does not tell: write-ahead logs end in `.log` too. But these are binary, or lie beside other data.
 fn is_log(inner: &Path, stored: &Path) -> bool {
     let name = crate::files::name(inner);
-    let is_in_log_folder = inner.parent().is_some_and(|folder| folder.ends_with("logs") || folder.ends_with("log"));
+    let is_in_log_folder =
+        inner.parent().is_some_and(|folder| folder.ends_with("logs") || folder.ends_with("log"));
     let has_log_name = name.contains(".log") || [".out", ".err"].iter().any(|end| name.ends_with(end));
 
     let mut sample = Vec::new();
-    let is_read = File::open(stored).and_then(|file| file.take(SAMPLE_BYTES).read_to_end(&mut sample)).is_ok();
+    let is_read =
+        File::open(stored).and_then(|file| file.take(SAMPLE_BYTES).read_to_end(&mut sample)).is_ok();
     is_in_log_folder && has_log_name && is_read && !sample.contains(&0)
 }
 
@@ -128,7 +140,11 @@ mod tests {
         watched.remember();
 
         // The clock of file times is coarse.
-        watched.remembered.values_mut().filter(|known| known.digest.is_some()).for_each(|known| known.changed.0 -= 1);
+        watched
+            .remembered
+            .values_mut()
+            .filter(|known| known.digest.is_some())
+            .for_each(|known| known.changed.0 -= 1);
         write("server.conf", "a");
         write("wal/1", "b");
         write("wal/2", "a");

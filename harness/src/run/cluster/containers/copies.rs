@@ -39,7 +39,9 @@ fn entries(source: &Path, skipped: &[PathBuf]) -> anyhow::Result<Vec<(PathBuf, M
         let metadata = path.symlink_metadata().with_context(failed)?;
         if metadata.is_dir() {
             for entry in fs::read_dir(&path).with_context(failed)? {
-                unread.extend(Some(entry.with_context(failed)?.path()).filter(|inner| !skipped.contains(inner)));
+                unread.extend(
+                    Some(entry.with_context(failed)?.path()).filter(|inner| !skipped.contains(inner)),
+                );
             }
         }
 

@@ -25,7 +25,8 @@ impl PrivateFolder {
         files::entries(&parent).iter().for_each(|other| remove_if_abandoned(other));
 
         let create = || {
-            let path = tempfile::Builder::new().prefix("").permissions(owner_only()).tempdir_in(&parent)?.keep();
+            let path =
+                tempfile::Builder::new().prefix("").permissions(owner_only()).tempdir_in(&parent)?.keep();
             let lock = File::open(&path)?;
             lock.lock()?;
             std::io::Result::Ok(Self { path, _lock: lock })
@@ -50,7 +51,8 @@ fn owner_only() -> std::fs::Permissions {
 
 fn remove_if_abandoned(folder: &Path) {
     let Ok(lock) = File::open(folder) else { return };
-    let age = lock.metadata().and_then(|metadata| metadata.modified()).ok().and_then(|time| time.elapsed().ok());
+    let age =
+        lock.metadata().and_then(|metadata| metadata.modified()).ok().and_then(|time| time.elapsed().ok());
 
     if age.is_some_and(|age| age > LOCK_DELAY) && lock.try_lock().is_ok() {
         let _left_to_the_next_run = tree::remove(folder);

@@ -26,7 +26,9 @@ impl Disks {
 
         // Also a role without volumes, which disk faults skip.
         let mut meant = self.0.iter().filter(|(role, _)| aimed.is_none_or(|aimed| aimed == role));
-        if let Some((role, unreached)) = meant.find_map(|(role, storage)| Some((role, storage.unreached_in_containers()?))) {
+        if let Some((role, unreached)) =
+            meant.find_map(|(role, storage)| Some((role, storage.unreached_in_containers()?)))
+        {
             return Some(in_role(role, unreached));
         }
 

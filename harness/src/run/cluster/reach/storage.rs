@@ -61,11 +61,15 @@ impl Storage {
         let first = self.escaped.first()?;
         let top = first.ancestors().filter(|folder| folder.parent().is_some()).last()?;
         let files = BTreeSet::from_iter(self.escaped.iter().filter(|file| file.starts_with(top)).cloned());
-        let folder = first.ancestors().skip(1).find(|folder| files.iter().all(|file| file.starts_with(folder)))?;
+        let folder =
+            first.ancestors().skip(1).find(|folder| files.iter().all(|file| file.starts_with(folder)))?;
 
         let shown = names(&[folder.to_owned()].into());
         Some(Unreached {
-            cause: format!("the folder {shown} is on no simulated disk, and {} changed during the load", names(&self.escaped)),
+            cause: format!(
+                "the folder {shown} is on no simulated disk, and {} changed during the load",
+                names(&self.escaped)
+            ),
             fix: "add the folder to `volumes`; name logs in `logs`, and other files without data in `scratch`",
         })
     }
@@ -125,10 +129,14 @@ impl Storage {
         beside.extend(elsewhere.filter(|file| has_changed(file, since)));
         beside.retain(|file| holds_data(file));
 
-        if let Some((container, all)) = container.zip(cluster.launcher.containers()).filter(|(one, _)| !one.is_stateless) {
+        if let Some((container, all)) =
+            container.zip(cluster.launcher.containers()).filter(|(one, _)| !one.is_stateless)
+        {
             let of_logs = Container::log_path("/".as_ref(), &directory);
             let beside_logs = beside.extract_if(.., |file| file.starts_with(&of_logs));
-            let mut changed = Vec::from_iter(beside_logs.map(|file| (Path::new("/").join(relative(&file, &of_logs)), file)));
+            let mut changed = Vec::from_iter(
+                beside_logs.map(|file| (Path::new("/").join(relative(&file, &of_logs)), file)),
+            );
             changed.extend(all.changed_files(node));
 
             changed.retain(|(inner, stored)| !is_lock(inner) && !holds_no_data(container, inner, stored));
