@@ -26,7 +26,7 @@ use workloads::{Feature, Workload};
 
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
 pub use self::configuration::Configuration;
-pub use self::container::{Container, ContainerShell, ImageChoice, Inside};
+pub use self::container::{Container, ContainerShell, ImageChoice, Inside, image_cache};
 pub use self::control::{
     CatchUp, Control, Joins, Leadership, Membership, NodeProcess, Operator, Peer, Replica, ReportedStatus,
     StatusFields, StatusPoll, StatusProbe, Terms,

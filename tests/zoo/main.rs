@@ -4,6 +4,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod containers;
 mod crashes;
 mod endings;
 mod evidence;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use anyhow::{Context, anyhow};
-use history::{Caveat, RunInfo, RunPaths};
+use history::{Caveat, RunInfo, RunPaths, UpgradeInfo};
 use reports::{Origin, Promise};
 use targets::Target;
 use workloads::{Feature, evidence};
@@ -135,7 +135,7 @@ impl Plan {
             schedule: of_the_load(info),
             expect: parse(&info.expect).map_err(invalid)?,
             binary,
-            upgrade_to: info.upgrade.as_ref().map(|upgrade| PathBuf::from(&upgrade.binary)),
+            upgrade_to: info.upgrade.as_ref().map(|upgrade| recorded_upgrade(record, upgrade)),
             fail_fast: false,
             sought_kind: None,
             labels: Labels::default(),
@@ -178,6 +178,13 @@ fn recorded_target(record: &Record, paths: &RunPaths) -> Result<Named<dyn Target
         || targets::system::has_compose_file(&kept);
     let description = if is_present_meant { files.at_present(&paths.dir) } else { kept };
     description.to_string_lossy().parse()
+}
+
+/// The other build of a run. Of an image that is the same one, as long as the cache has it.
+fn recorded_upgrade(record: &Record, upgrade: &UpgradeInfo) -> PathBuf {
+    let id = format!("sha256:{}", upgrade.digest);
+    let is_cached = !record.images.is_empty() && targets::image_cache().load(&images::Source::Id(id.clone())).is_ok();
+    if is_cached { id.into() } else { upgrade.binary.clone().into() }
 }
 
 /// The executable of a run, unless the target is to find its own.

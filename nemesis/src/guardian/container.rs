@@ -10,14 +10,14 @@ use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::CWD;
+use rustix::fs::{CWD, Mode};
 use rustix::io::Errno;
 use rustix::mount::{
     FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags,
     OpenTreeFlags, UnmountFlags, fsconfig_create, fsmount, fsopen, mount, mount_bind, mount_change,
     move_mount, open_tree, unmount,
 };
-use rustix::process::{chdir, pivot_root};
+use rustix::process::{chdir, pivot_root, umask};
 use rustix::thread::{ThreadNameSpaceType, UnshareFlags, move_into_thread_name_spaces};
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,11 @@ const DEVICE_LINKS: [(&str, &str); 4] = [
     ("/dev/stdout", "/proc/self/fd/1"),
     ("/dev/stderr", "/proc/self/fd/2"),
 ];
+
+/// The mask of new files, as in Docker.
+const SERVER_UMASK: u32 = 0o022;
+/// That of commands. A container has one account, so the bits for others mean nothing, and can mark a file.
+const COMMAND_UMASK: u32 = 0o062;
 
 /// The surroundings of a node that runs from an image.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -76,6 +81,12 @@ impl Container {
     /// A file of its own, by which `/proc` shows that a process is in this container.
     pub fn label(&self) -> PathBuf {
         self.folder.join("image")
+    }
+
+    /// Whether a command has created a file with this mode: others may read it, and the group may not. Nothing else shows an
+    /// ordinary user which process has written a file.
+    pub fn is_mode_of_command(mode: u32) -> bool {
+        mode & 0o044 == 0o044 & !COMMAND_UMASK
     }
 
     /// How its processes name a path that may be below the run directory.
@@ -127,6 +138,7 @@ impl Container {
             symlink(target, link).context(&format!("cannot create {link}"))?;
         }
 
+        umask(Mode::from_raw_mode(SERVER_UMASK));
         let (uid, gid) = self.account;
         sys::leave_as(UnshareFlags::NEWUSER, uid, gid).context("cannot enter a user namespace")?;
         self.enter_directory()
@@ -145,6 +157,8 @@ impl Container {
                 entered => entered.context("cannot enter the container")?,
             }
         }
+
+        umask(Mode::from_raw_mode(COMMAND_UMASK));
         self.enter_directory()
     }
 

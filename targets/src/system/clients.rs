@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use internal::lists::distinct;
 use internal::text::LEAST_SECRET_CHARS;
 use parking_lot::Mutex;
 use workloads::Prefixed;
@@ -137,7 +138,14 @@ impl System {
             let advertised = routes.hosts.current(node, *routes.advertised.get(node).unwrap_or(reached));
             format!("{}={}", advertised.ip(), routes.hosts.current(node, *reached).ip())
         };
-        let addresses: Vec<String> = routes.endpoints.iter().map(pair).collect();
+        let mut addresses: Vec<String> = routes.endpoints.iter().map(pair).collect();
+
+        // Servers in images often advertise host names, which resolve only on the switch.
+        for (node, inside) in routes.containers.iter().filter(|(_, inside)| !inside.container.is_adopted) {
+            let Some(reached) = routes.endpoints.get(node) else { continue };
+            let names = distinct(inside.container.names().chain([&node.0]));
+            addresses.extend(names.into_iter().map(|name| format!("{name}={}", reached.ip())));
+        }
 
         let mut commands = BTreeMap::new();
         for (node, address) in &routes.endpoints {

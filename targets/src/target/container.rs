@@ -80,10 +80,15 @@ pub struct Inside {
     pub shell: Arc<dyn ContainerShell>,
 }
 
+/// The unpacked images of this user.
+pub fn image_cache() -> Cache {
+    Cache::new(packages().join("images"))
+}
+
 impl ImageChoice {
     /// The image with a name. A path is relative to `folder`.
     pub(crate) fn load(&self, name: &str, folder: &Path) -> Result<Image, ImageError> {
-        let cache = Cache::new(packages().join("images"));
+        let cache = image_cache();
         let earlier = self.earlier.get(name).and_then(|id| cache.load(&Source::Id(id.clone())).ok());
         earlier.map_or_else(|| cache.load(&Source::of(name, folder)), Ok)
     }
@@ -194,6 +199,11 @@ impl Container {
                 .is_some_and(|here| here.join(word).starts_with(here) && here.join(word).is_file())
         };
         words.first().is_some_and(|name| self.program(name).is_ok()) && !words.iter().any(is_beside)
+    }
+
+    /// The host names that it has beside that of its node.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.hostname.iter().chain(&self.host_names)
     }
 
     /// Where this machine has the file that the container has at a path when it starts.

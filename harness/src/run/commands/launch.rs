@@ -99,6 +99,12 @@ impl Launch {
             && self.commands.is_in_images
         {
             nodes.retain(|node| has_file(self.containers.get(node), &folder.join(&command.name)));
+
+            // A server may have the same image as the service for the commands, but not its variables and volumes.
+            let is_for_commands = |node: &NodeId| self.cluster.role_of(node).is_spared;
+            if nodes.iter().any(is_for_commands) {
+                nodes.retain(is_for_commands);
+            }
         }
 
         let first = (seed % nodes.len() as u64) as usize;

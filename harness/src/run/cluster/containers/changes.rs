@@ -6,6 +6,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use nemesis::guardian;
 use targets::Container;
 
 use crate::digest;
@@ -99,7 +100,8 @@ fn small_digest(file: &Path) -> Option<String> {
         .and_then(|_| digest::of_file(file).ok())
 }
 
-/// Whether a file is a log or a cache, or the description says that it is scratch. `stored` is its path on this machine.
+/// Whether a file is a log, a cache or the state of a command, or the description says that it is scratch.
+/// `stored` is its path on this machine.
 pub(in crate::run::cluster) fn holds_no_data(container: &Container, inner: &Path, stored: &Path) -> bool {
     let is_cache_folder =
         |name: &std::ffi::OsStr| CACHE_FOLDERS.iter().any(|cache| name.to_string_lossy().starts_with(cache));
@@ -109,6 +111,7 @@ pub(in crate::run::cluster) fn holds_no_data(container: &Container, inner: &Path
         || inner.extension().is_some_and(|extension| CACHE_EXTENSIONS.iter().any(|cache| extension == *cache))
         || container.scratch.iter().any(|pattern| pattern.matches(inner))
         || is_log(inner, stored)
+        || stored.metadata().is_ok_and(|file| guardian::Container::is_mode_of_command(file.mode()))
 }
 
 /// The name alone does not tell: write-ahead logs end in `.log` too. But these are binary, or lie beside other data.

@@ -1,0 +1,173 @@
+//! What a node finds in its container, and what it can change outside. The server is `contained.py` in an image with Python.
+
+use std::process::Command;
+
+use history::RunEvent;
+use serde_json::{Value, json};
+
+use crate::common::{ROOT, assert_has, ended};
+use crate::machine::{CLIENT, Machine, Rights};
+
+const SHORT: &str = "--time-limit 3s --extend 90s --nemesis-interval fixed:2s --seed 1";
+const WITHOUT_FAULTS: &str = "--time-limit 1s --extend 90s --rate 200 --nemesis none --seed 1";
+
+const SERVER: &str = r#"
+image   = "python.tar"
+command = ["python3", "/srv/contained.py", "{data}"]
+files   = { "/srv/contained.py" = "contained.py" }
+volumes = ["/var/lib/kv"]
+port    = 80
+"#;
+
+fn with_python(rights: Rights) -> Option<Machine> {
+    if !rights.are_available_with_disks() {
+        return None;
+    }
+    let machine = Machine::with_empty_cache(rights);
+    machine.dir.write("contained.py", include_str!("contained.py"));
+
+    let mut build = Command::new("python3");
+    build.args(["-B", &format!("{ROOT}/examples/images/build.py"), ".", "python"]);
+    ended(0, &build.current_dir(machine.dir.path()).output().unwrap());
+    Some(machine)
+}
+
+fn describe(machine: &Machine, keys: &str) {
+    machine.dir.write("kv.toml", &format!("name = 'kv'\nelection_timeout = '300ms'\n{keys}\n{CLIENT}"));
+}
+
+#[test]
+fn container_has_its_own_names_processes_and_low_ports() {
+    let Some(machine) = with_python(Rights::User) else { return };
+    let inspect = r#"
+import os, socket
+open("/dev/null", "w").close()
+programs = [open(f"/proc/{pid}/cmdline").read() for pid in os.listdir("/proc") if pid.isdigit()]
+print("name", socket.gethostname(), "of", os.getuid())
+print("other is", socket.gethostbyname("other1") == socket.gethostbyname("other") == "{other.ip}")
+print("servers", sum(program.startswith("python3\0/srv/") for program in programs))
+print("disks", open("/proc/mounts").read().count("/nodes/other1"))
+"#;
+    let keys = format!(
+        r#"clients = "kv"
+        [role.other]{SERVER}
+        [role.kv]{SERVER}
+        user  = "1234"
+        after = ["other"]
+        ready = "http://{{ip}}:80/"
+        init  = ["python3", "-c", '''{inspect}''']
+        logs  = ["/srv/output/*.txt"]
+        env   = {{ ALSO_WRITES = "/srv/output/requests.txt /var/log/kv /opt/kv/logs/gc.log /tmp/hsperfdata_kv/1 /tmp/sessions" }}
+        scratch = ["/tmp/sess*"]
+        status  = {{ ask = ["python3", "-c", "print(open('/etc/hostname').read())"], leader = "kv1" }}"#
+    );
+    describe(&machine, &keys);
+
+    machine.run(&[0], &format!("run kv.toml {SHORT} --rate 200 --nemesis power"));
+
+    assert_has(&machine.dir.read("store/latest/init-kv.log"), &["name kv1 of 1234", "other is True", "servers 1", "disks 0"]);
+    assert_eq!(machine.missing_faults(), [""; 0]);
+    assert!(machine.dir.events().iter().any(|event| matches!(event, RunEvent::Leader { node: Some(_), .. })));
+    assert!(machine.dir.join("store/latest/nodes/kv1/logs/srv/output").is_dir());
+}
+
+#[test]
+fn entrypoint_that_needs_a_second_account_gets_advice() {
+    let Some(machine) = with_python(Rights::Own) else { return };
+    describe(&machine, "image = 'python.tar'\nnodes = 1\nport = 80\ncommand = ['sh', '-ec', 'chown 999 /tmp; sleep 60']");
+    assert_has(&machine.run(&[5], "run kv.toml"), &["Invalid argument", "in `user`"]);
+}
+
+#[test]
+fn image_is_copied_where_the_layers_would_be_on_an_overlay() {
+    let Some(machine) = with_python(Rights::Own) else { return };
+    describe(&machine, &format!("nodes = 1{SERVER}"));
+
+    let layers = crate::common::Folder::new();
+    let path = layers.path().display();
+    let inside = format!(
+        "mount -t tmpfs none {path} && mkdir {path}/{{lower,upper,work,home}} && \
+         mount -t overlay overlay -o lowerdir={path}/lower,upperdir={path}/upper,workdir={path}/work {path}/home && \
+         export XDG_DATA_HOME={path}/home && TMPDIR=$XDG_DATA_HOME $0 doctor kv.toml && $0 run kv.toml {WITHOUT_FAULTS}"
+    );
+    let text = machine.dir.bash(0, &format!("unshare --map-root-user --mount bash -c '{inside}' $0"));
+    assert_has(&text, &["entered a copy of an image", "VALID"]);
+}
+
+/// A server and a service that holds a template. Both have the volume `state`, in which the commands count their calls.
+fn composed(also_writes: &str) -> Option<Machine> {
+    let machine = with_python(Rights::User)?;
+    let driver = "#!/bin/sh\nset -e\necho $$ >> /state/calls\npython3 -c \"import urllib.request as u; u.urlopen('http://db/k=1')\" || true\n";
+    machine.dir.write("tests/main/parallel_driver_write", driver);
+    machine.dir.write("conf/settings", "text of the source\n");
+
+    let bind = |source: &str, target: &str| json!({ "type": "bind", "source": machine.dir.join(source), "target": target });
+    let volume = |name: &str, target: &str| json!({ "type": "volume", "source": name, "target": target });
+    let project: Value = json!({
+        "name": "kv",
+        "services": {
+            "db": {
+                "image": "python.tar",
+                "command": ["sh", "-ec", "echo changed > /conf/settings; exec python3 /contained.py /data"],
+                "environment": { "DB_PASSWORD": "hunter-two", "ALSO_WRITES": also_writes },
+                "healthcheck": { "test": ["CMD", "python3", "-c", "import socket; socket.create_connection(('db', 80))"] },
+                "volumes": [bind("contained.py", "/contained.py"), bind("conf", "/conf"), bind("absent", "/data"), volume("state", "/state")],
+            },
+            "tester": {
+                "image": "python.tar",
+                "command": ["sleep", "infinity"],
+                "depends_on": { "db": { "condition": "service_healthy" } },
+                "volumes": [bind("tests", "/opt/antithesis/test/v1"), volume("state", "/state")],
+            },
+        },
+        "volumes": { "state": { "name": "kv_state" } },
+    });
+    machine.dir.write("compose.json", &project.to_string());
+    machine.dir.write("kv.toml", "name = 'kv'\ncompose = 'compose.json'\n");
+    Some(machine)
+}
+
+#[test]
+fn template_of_a_service_runs_and_no_source_or_secret_is_touched() {
+    let Some(machine) = composed("") else { return };
+    machine.run(&[0], &format!("run kv.toml {SHORT} --rate 3 --nemesis kill,power"));
+    assert_eq!(machine.missing_faults(), [""; 0]);
+
+    let starts = |name: &str| {
+        let events = machine.dir.events().into_iter();
+        events.filter(|event| matches!(event, RunEvent::Started { node, .. } if node.0 == name)).count()
+    };
+    assert!(starts("db1") > 1 && starts("tester1") == 1);
+
+    assert_eq!(machine.dir.read("conf/settings"), "text of the source\n");
+    assert!(!machine.dir.join("absent").exists());
+    assert_has(&machine.dir.read("store/latest/nodes/db1/stdout.log"), &["started with [removed]"]);
+    machine.dir.bash(0, "! find store -type f -exec zcat -f {} + | grep -a -e hunter-two -e 'text of the source' -e 'class Registers'");
+}
+
+#[test]
+fn server_that_writes_to_a_shared_volume_makes_disk_faults_missing() {
+    let Some(machine) = composed("/state/index/keys") else { return };
+    let text = machine.run(&[3], &format!("run kv.toml {SHORT} --rate 3 --nemesis power"));
+
+    assert_eq!(machine.missing_faults(), ["power"]);
+    assert!(!text.contains("/state/calls"), "{text}");
+    assert_has(&machine.dir.verdict().reason, &["role `db`", "the folder `/state/index`"]);
+}
+
+#[test]
+fn plain_program_finds_nodes_by_name_and_starts_beside_its_description() {
+    if !Rights::User.are_available() {
+        return;
+    }
+    let machine = Machine::new(Rights::User, "", "");
+    let start = "import runpy, socket, sys\nassert socket.gethostbyname('n1') == sys.argv[2]\nrunpy.run_path('store.py', run_name='__main__')";
+    machine.dir.write("project/__main__.py", start);
+    let description = machine.dir.read("store.toml").replace("'store.py'", "'-B', '-m', 'project'");
+
+    machine.dir.write("store.toml", &description);
+    assert_has(&machine.run(&[5], "run store.toml --nodes 1"), &["workdir = \"{here}\""]);
+
+    machine.dir.write("store.toml", &format!("workdir = '{{here}}'\n{description}"));
+    machine.run(&[0], &format!("run store.toml --nodes 1 {WITHOUT_FAULTS}"));
+}
