@@ -17,12 +17,19 @@ import subprocess
 import sys
 import sysconfig
 import tarfile
+import tempfile
+import tomllib
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from fnmatch import fnmatch
 from pathlib import Path, PurePosixPath
+from typing import NoReturn
 
 HERE = Path(__file__).resolve().parent
+EXAMPLES = HERE.parent
+
+# The exit status if this machine lacks a program or a package.
+UNAVAILABLE = 3
 
 SERVICE_ID = 999
 TOOLS = ["bash", "cat", "chmod", "chown", "env", "hostname", "id", "ls", "mkdir", "rm", "setpriv", "sh", "sleep"]
@@ -31,12 +38,12 @@ UNUSED_IN_PYTHON = ("test", "idlelib", "*tkinter*", "ensurepip", "lib2to3", "sit
 
 
 class Layer:
-    """Entries by their path in the image. The content of a file is bytes, or the installed file that has them."""
+    """Entries and their contents, by their path in the image."""
 
     def __init__(self) -> None:
-        self.entries: dict[str, tuple[tarfile.TarInfo, bytes | Path]] = {}
+        self.entries: dict[str, tuple[tarfile.TarInfo, bytes]] = {}
 
-    def add(self, path: str, kind: bytes, mode: int, content: bytes | Path = b"") -> tarfile.TarInfo:
+    def add(self, path: str, kind: bytes, mode: int, content: bytes = b"") -> tarfile.TarInfo:
         parent = str(PurePosixPath(path).parent)
         if parent != "/" and parent not in self.entries:
             self.folder(parent)
@@ -44,6 +51,7 @@ class Layer:
         entry = tarfile.TarInfo(path.lstrip("/"))
         entry.type = kind
         entry.mode = mode
+        entry.size = len(content)
         self.entries[path] = (entry, content)
         return entry
 
@@ -65,7 +73,7 @@ class Layer:
                     self.copy(child, f"{path}/{child.name}", without)
             return
 
-        entry = self.add(path, tarfile.REGTYPE, 0o755 if os.access(source, os.X_OK) else 0o644, source)
+        entry = self.add(path, tarfile.REGTYPE, 0o755 if os.access(source, os.X_OK) else 0o644, source.read_bytes())
         # Python uses a compiled module only if its source has the recorded time.
         entry.mtime = int(source.stat().st_mtime)
 
@@ -86,9 +94,7 @@ class Layer:
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as archive:
             for _, (entry, content) in sorted(self.entries.items()):
-                data = content.read_bytes() if isinstance(content, Path) else content
-                entry.size = len(data)
-                archive.addfile(entry, io.BytesIO(data))
+                archive.addfile(entry, io.BytesIO(content))
         return buffer.getvalue()
 
 
@@ -141,10 +147,15 @@ def sha256(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
+def unavailable(reason: str) -> NoReturn:
+    print(f"cannot build the image: {reason}", file=sys.stderr)
+    sys.exit(UNAVAILABLE)
+
+
 def installed(program: str) -> Path:
     path = shutil.which(program)
     if path is None:
-        sys.exit(f"cannot build the image: {program} is not in PATH")
+        unavailable(f"{program} is not in PATH")
     return Path(path)
 
 
@@ -192,7 +203,7 @@ def redis() -> Image:
 def postgres() -> Image:
     homes = [program.parents[1] for program in Path("/usr/lib/postgresql").glob("*/bin/postgres")]
     if not homes:
-        sys.exit("cannot build the image: PostgreSQL is not in /usr/lib/postgresql")
+        unavailable("PostgreSQL is not in /usr/lib/postgresql")
     home = max(homes, key=lambda home: float(home.name))
 
     programs = [home / "bin" / name for name in ["postgres", "initdb", "pg_ctl", "pg_isready", "psql"]]
@@ -226,10 +237,56 @@ def python() -> Image:
     layer.copy(library, str(library), without=UNUSED_IN_PYTHON)
     extensions = [Path(path) for path in layer.entries if path.endswith(".so")]
     layer.libraries_of(interpreter, *extensions)
+
+    # Wheels expect these, although the C library has taken over their contents.
+    libc = next(Path(path) for path in layer.entries if path.endswith("/libc.so.6"))
+    for name in ["libdl.so.2", "libpthread.so.0", "libresolv.so.2", "librt.so.1"]:
+        layer.copy(libc.with_name(name), str(libc.with_name(name)))
+
     return Image([base("app"), layer], ["python3"], env={"PYTHONUNBUFFERED": "1"})
 
 
-IMAGES: dict[str, Callable[[], Image]] = {"etcd": etcd, "redis": redis, "postgres": postgres, "python": python}
+def shop() -> Image:
+    """The application of examples/stack, with its packages from pip."""
+    stack = EXAMPLES / "stack"
+    requirements = tomllib.loads((stack / "stack.toml").read_text())["python"]
+
+    layer = Layer()
+    with tempfile.TemporaryDirectory() as packages:
+        pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--root-user-action=ignore"]
+        if subprocess.run([*pip, "--target", packages, *requirements]).returncode != 0:
+            unavailable(f"pip did not install {', '.join(requirements)}")
+        layer.copy(Path(packages), "/opt/packages")
+    for name in ["api.py", "backends.py", "worker.py"]:
+        layer.copy(stack / name, f"/app/{name}")
+
+    image = python()
+    image.layers.append(layer)
+    image.env["PYTHONPATH"] = "/opt/packages"
+    image.workdir = "/app"
+    return image
+
+
+def shop_tests() -> Image:
+    """The test commands of examples/compose."""
+    template = "/opt/antithesis/test/v1/orders"
+    layer = Layer()
+    layer.copy(EXAMPLES / "compose/template", template, without=("__pycache__",))
+    layer.copy(EXAMPLES / "test-commands/template/helper_assertions.py", f"{template}/helper_assertions.py")
+
+    image = python()
+    image.layers.append(layer)
+    return image
+
+
+IMAGES: dict[str, Callable[[], Image]] = {
+    "etcd": etcd,
+    "redis": redis,
+    "postgres": postgres,
+    "python": python,
+    "shop": shop,
+    "shop-tests": shop_tests,
+}
 
 
 def main() -> None:
