@@ -70,7 +70,11 @@ impl Hits {
         names.dedup();
 
         let counts = |name: &String| self.count(&|hit| hit.nodes.iter().any(|node| name_of(node) == *name));
-        names.iter().map(|name| (name.clone(), counts(name))).collect()
+        let all = names.iter().map(|name| (name.clone(), counts(name)));
+
+        // It is no gap that a role was not hit which only holds commands.
+        let is_spared = |name: &str| roles.named(name).is_some_and(|role| role.is_spared);
+        all.filter(|(name, counts)| !counts.is_empty() || !is_spared(name)).collect()
     }
 
     /// For each link between them that has carried traffic during the load.

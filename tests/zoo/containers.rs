@@ -65,7 +65,10 @@ print("disks", open("/proc/mounts").read().count("/nodes/other1"))
 
     machine.run(&[0], &format!("run kv.toml {SHORT} --rate 200 --nemesis power"));
 
-    assert_has(&machine.dir.read("store/latest/init-kv.log"), &["name kv1 of 1234", "other is True", "servers 1", "disks 0"]);
+    assert_has(
+        &machine.dir.read("store/latest/init-kv.log"),
+        &["name kv1 of 1234", "other is True", "servers 1", "disks 0"],
+    );
     assert_eq!(machine.missing_faults(), [""; 0]);
     assert!(machine.dir.events().iter().any(|event| matches!(event, RunEvent::Leader { node: Some(_), .. })));
     assert!(machine.dir.join("store/latest/nodes/kv1/logs/srv/output").is_dir());
@@ -74,7 +77,10 @@ print("disks", open("/proc/mounts").read().count("/nodes/other1"))
 #[test]
 fn entrypoint_that_needs_a_second_account_gets_advice() {
     let Some(machine) = with_python(Rights::Own) else { return };
-    describe(&machine, "image = 'python.tar'\nnodes = 1\nport = 80\ncommand = ['sh', '-ec', 'chown 999 /tmp; sleep 60']");
+    describe(
+        &machine,
+        "image = 'python.tar'\nnodes = 1\nport = 80\ncommand = ['sh', '-ec', 'chown 999 /tmp; sleep 60']",
+    );
     assert_has(&machine.run(&[5], "run kv.toml"), &["Invalid argument", "in `user`"]);
 }
 

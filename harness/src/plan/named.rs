@@ -8,6 +8,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use serde::Serialize;
 use targets::maelstrom::{self, Maelstrom};
@@ -21,10 +23,12 @@ use workloads::register::Register;
 
 use super::access::AccessArguments;
 use super::own_workload;
-use crate::spelling;
+use crate::{print, spelling};
 
 /// The length of the random part of a run's name.
 const RUN_DIGITS: usize = 12;
+/// Images that take longer are not from the cache.
+const SILENT_LOAD: Duration = Duration::from_secs(2);
 
 /// Whether a file can be named as a target: a description or a program.
 pub(crate) fn is_target_file(path: &Path) -> bool {
@@ -81,7 +85,19 @@ impl Named<dyn Target> {
         earlier: BTreeMap<String, String>,
     ) -> Result<Self, String> {
         let choice = ImageChoice { replacement: replacement.map(str::to_owned), earlier };
-        Ok(self.replaced(self.with_images(&choice)?))
+
+        let (is_loading, loading) = mpsc::channel::<()>();
+        let loaded = std::thread::scope(|scope| {
+            scope.spawn(move || {
+                if loading.recv_timeout(SILENT_LOAD) == Err(RecvTimeoutError::Timeout) {
+                    print::notice("Unpacking", "images; later runs take them from the cache");
+                }
+            });
+
+            let _is_loading = is_loading;
+            self.with_images(&choice)
+        });
+        Ok(self.replaced(loaded?))
     }
 
     /// The target as a sweep uses it, or unchanged.

@@ -183,7 +183,8 @@ fn recorded_target(record: &Record, paths: &RunPaths) -> Result<Named<dyn Target
 /// The other build of a run. Of an image that is the same one, as long as the cache has it.
 fn recorded_upgrade(record: &Record, upgrade: &UpgradeInfo) -> PathBuf {
     let id = format!("sha256:{}", upgrade.digest);
-    let is_cached = !record.images.is_empty() && targets::image_cache().load(&images::Source::Id(id.clone())).is_ok();
+    let is_cached =
+        !record.images.is_empty() && targets::image_cache().load(&images::Source::Id(id.clone())).is_ok();
     if is_cached { id.into() } else { upgrade.binary.clone().into() }
 }
 

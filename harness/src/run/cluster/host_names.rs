@@ -9,7 +9,8 @@ use targets::Node;
 
 /// The lines of that file. A node has the names of its container, its own, and that of its role.
 pub(super) fn lines(nodes: &[Node], addresses: &BTreeMap<NodeId, IpAddr>) -> String {
-    let of_container = |node: &Node| Vec::from_iter(node.container().into_iter().flat_map(|one| one.names()).cloned());
+    let of_container =
+        |node: &Node| Vec::from_iter(node.container().into_iter().flat_map(|one| one.names()).cloned());
 
     // A service `db1` keeps its name beside a role `db`.
     let taken = Vec::from_iter(nodes.iter().flat_map(of_container));

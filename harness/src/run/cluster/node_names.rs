@@ -29,7 +29,8 @@ impl RunCluster {
 
             let mut addresses: Vec<String> = own.iter().chain(of_peers).map(ToString::to_string).collect();
             addresses.extend(self.planned[&node].fixed_address().map(str::to_owned));
-            addresses.extend(self.planned[&node].container().into_iter().flat_map(|one| one.names()).cloned());
+            addresses
+                .extend(self.planned[&node].container().into_iter().flat_map(|one| one.names()).cloned());
             KnownNode::new(node, position, self.clients.name_in_hints(position), &addresses)
         };
         NodeNames(self.roles.serving_nodes().into_iter().enumerate().map(known).collect())
