@@ -259,12 +259,16 @@ impl System {
 
     /// The container that runs its command with the server of an image. Scripts beside the description keep their paths.
     fn adopted_container(&self, name: &str, image: Image) -> Result<Container, String> {
-        const ALTERNATIVE: &str = "describe the image in a file of your own, with the key `image`";
+        let refused = |reason| {
+            format!(
+                "{reason}. --image can replace a server that is one program; for others, describe the image in a file of \
+                 your own, with the key `image`"
+            )
+        };
         let process = self.process();
         let mut container = Container::adopting(name, image, process)?;
 
-        let server =
-            container.program(&self.server_name()).map_err(|reason| format!("{reason}; {ALTERNATIVE}"))?;
+        let server = container.program(&self.server_name()).map_err(refused)?;
         let copy = |file: PathBuf| {
             let path = self.here.join(file);
             Mount { target: path.clone(), source: MountSource::Copy { path, is_writable: false } }
@@ -274,7 +278,7 @@ impl System {
         let first =
             self.words(self.description.command.get_ref(), &self.basic().with("server", server.display()));
         let program = match self.description.server.is_some() && self.description.role.built_in.is_none() {
-            true => container.program(&first[0]).map_err(|reason| format!("{reason}; {ALTERNATIVE}"))?,
+            true => container.program(&first[0]).map_err(refused)?,
             false => server,
         };
         container.starting(&program, process.start)

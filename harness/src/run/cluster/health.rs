@@ -1,7 +1,7 @@
 //! When the container of a node is up: its health check has passed, and it listens if its image says that it does.
 //!
-//! Only the first start has to pass the check, as in Compose. After a restart the node gets some time for it, but may rightly
-//! fail it for longer: many checks need other services, which a fault may hold.
+//! The check has to pass at the first start, and after all faults have ended. A restart in between waits for it, but goes on
+//! without it in the end: many checks need other services, which a fault may hold.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,11 +16,14 @@ use tokio::task::JoinSet;
 
 use super::RunCluster;
 use super::network::NO_PORT;
+use crate::run::stall::Patience;
 
 /// The pause between two executions of a check that fails.
 const CHECK_PAUSE: Duration = Duration::from_millis(250);
-/// How long a container is waited for if it does not have to be healthy, or to listen.
+/// How long a container is waited for if it may never listen, or if its check may need a node that is down.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// The part of `start_timeout` after which any restart goes on, so that it does not count as failed.
+const LONGEST_WAIT: f64 = 0.9;
 
 #[derive(Default)]
 pub(super) struct Health(Mutex<BTreeMap<NodeId, Start>>);
@@ -62,13 +65,41 @@ impl RunCluster {
         let listens = addresses.iter().any(|address| !address.ip().to_canonical().is_loopback());
         let is_healthy = start.checked.lock().is_ok();
 
-        let is_late = start.began.elapsed() > PATIENCE;
-        start.is_up =
-            is_healthy && (listens || !start.should_listen) || is_late && (is_healthy || !start.is_first);
+        let waited = start.began.elapsed();
+        start.is_up = match is_healthy {
+            true => listens || !start.should_listen || waited > PATIENCE,
+            false => !start.is_first && waited > self.patience_with_check(node),
+        };
         if start.is_up && start.is_first {
             start.should_listen = listens;
         }
         start.is_up
+    }
+
+    /// The nodes that start after it are down because they wait for it, so its check cannot need them.
+    fn patience_with_check(&self, node: &NodeId) -> Duration {
+        let role = self.role_of(node);
+        let waits = |other: &NodeId| self.roles.needed_by(self.role_of(other)).contains(&role);
+        let longest = self.part_of(node).start_timeout().mul_f64(LONGEST_WAIT);
+
+        let may_lack_one = self.nodes.iter().any(|other| !self.processes.is_active(other) && !waits(other));
+        if may_lack_one { PATIENCE.min(longest) } else { longest }
+    }
+
+    /// Waits until every running node has passed its health check since its last start. No fault may be active.
+    pub(crate) async fn until_healthy(&self) -> Result<(), String> {
+        for node in self.insides.keys() {
+            let mut patience = Patience::new(self.part_of(node).start_timeout());
+            while self.processes.is_running(node) {
+                let _starts_its_check = self.is_up(node);
+                let Some(failure) = self.failed_health_check(node) else { break };
+                if patience.is_over() {
+                    return Err(format!("On {node}, {failure}."));
+                }
+                tokio::time::sleep(CHECK_PAUSE).await;
+            }
+        }
+        Ok(())
     }
 
     /// What the health check of a node has said, if it fails.

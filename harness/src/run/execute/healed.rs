@@ -38,8 +38,8 @@ impl Run<'_> {
 
         // The harness could not tell whether a function of the user refuses its request rightly.
         let mut asked = self.cluster.asked();
-        let mut result = Ok(());
-        if !repeats_functions || !self.cluster.probes_with_own_functions() {
+        let mut result = self.cluster.until_healthy().await;
+        if result.is_ok() && !(repeats_functions && self.cluster.probes_with_own_functions()) {
             let probed = self.cluster.recovery(limit).await;
             result = probed.map(drop).map_err(|error| format!("In the last attempts, {error}."));
         }
