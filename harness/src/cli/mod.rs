@@ -8,6 +8,7 @@ mod ctl;
 mod doctor;
 mod export;
 mod generate;
+mod help;
 mod install;
 mod liar;
 mod list;
@@ -29,7 +30,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::exit::{self, Failure, usage};
 use crate::plan::arguments::{Arguments, wrong_value};
@@ -48,41 +49,41 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a workload against a cluster under faults, check the history, write a report
+    /// Test a system under faults: run a workload, check the history, write a report
     Run(Box<Arguments>),
-    /// Record a server, then restart it from the states that a crash could have left
+    /// Describe your own system, or write a nightly CI job
+    New(new::Args),
+    /// Start your own system once, and test its client
+    Try(try_file::Args),
+    /// Restart a server from the states that a crash could have left
     #[command(mut_args(crate::plan::sweep::for_help), long_about = None)]
     Crashes(Box<Arguments>),
-    /// Run many combinations of targets, workloads and faults, and write one report
+    /// Make many runs with one report: all combinations of targets, workloads and faults
     Campaign(Box<campaign::Args>),
-    /// Compare two campaigns or runs: failures, latency, throughput, time without service
-    Compare(compare::Args),
-    /// Write a description and a client program for your own system, or a nightly CI job
-    New(new::Args),
-    /// Start your own system once, show what its client does, and test the client
-    Try(try_file::Args),
     /// Check recorded histories, of this suite or of other tools
     Check(check::Args),
+    /// Repeat a run, or search for a smaller one with the same violation
+    Rerun(rerun::Args),
+    /// Show what happened in a run: logs, faults, leader changes and operations, merged by time
+    Logs(logs::Args),
+    /// Check what works on this machine: targets and faults, and how to enable the others
+    Doctor(doctor::Args),
+    /// List targets, workloads, faults, models or consistency models
+    List(list::Args),
+    /// Compare two campaigns or runs: failures, latency, throughput, time without service
+    Compare(compare::Args),
     /// Generate a history of a simulated object, correct or with violations, to measure and test checkers
     Generate(generate::Args),
     /// Convert a history for Knossos and Elle, or a run to a trace for Perfetto
     Export(export::Args),
     /// Write the report of a run, or of any history
     Report(report::Args),
-    /// Show the node logs, faults, leader changes and operations of a run, merged on its clock
-    Logs(logs::Args),
-    /// Repeat a run with the same operations and faults, or search for a smaller one with the same violation
-    Rerun(rerun::Args),
     /// Run a Maelstrom command line, such as those of the Gossip Glomers challenges
     Maelstrom(maelstrom::Args),
     /// Show documented bugs of released servers, such as a stale read of etcd
     Reproduce(reproduce::Args),
     /// Count stored runs, and remove old ones
     Prune(prune::Args),
-    /// List targets, workloads, faults, models or consistency models
-    List(list::Args),
-    /// Check which targets and faults work on this machine, and how to enable the others
-    Doctor(doctor::Args),
     /// Install the server and the driver of a system
     Install(install::Args),
     /// Print a script with which a shell completes commands, options and names
@@ -144,7 +145,13 @@ pub fn main(server: Server) -> u8 {
 }
 
 fn parse() -> anyhow::Result<Command> {
-    Cli::try_parse().map(|cli| cli.command).or_else(|error| match wrong_value(&error) {
+    let words = Vec::from_iter(std::env::args_os());
+    let wants_summary = words.len() == 1 || words.iter().any(|word| word == "-h");
+    let command = if wants_summary { help::short(Cli::command()) } else { help::long(Cli::command()) };
+
+    let parsed =
+        command.try_get_matches_from(words).and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
+    parsed.map(|cli| cli.command).or_else(|error| match wrong_value(&error) {
         Some(message) => Err(usage(message)),
         None => error.exit(),
     })
@@ -180,7 +187,7 @@ fn perform(command: Command) -> anyhow::Result<u8> {
         Command::Liar(args) => liar::main(&args),
         Command::ManualPages { folder } => {
             std::fs::create_dir_all(&folder)?;
-            Ok(clap_mangen::generate_to(Cli::command(), &folder).map(|()| exit::VALID)?)
+            Ok(clap_mangen::generate_to(help::long(Cli::command()), &folder).map(|()| exit::VALID)?)
         }
         Command::Overhead(args) => overhead::main(&args),
     }
