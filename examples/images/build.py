@@ -32,7 +32,7 @@ EXAMPLES = HERE.parent
 UNAVAILABLE = 3
 
 SERVICE_ID = 999
-TOOLS = ["bash", "cat", "chmod", "chown", "env", "hostname", "id", "ls", "mkdir", "rm", "setpriv", "sh", "sleep"]
+TOOLS = "bash cat chmod chown env find hostname id ls mkdir mv rm setpriv sh sleep sync"
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 UNUSED_IN_PYTHON = ("test", "idlelib", "*tkinter*", "ensurepip", "lib2to3", "site-packages", "config-*", "*.opt-?.pyc")
 
@@ -162,7 +162,7 @@ def installed(program: str) -> Path:
 def base(account: str) -> Layer:
     """A shell, some tools, and a service account."""
     layer = Layer()
-    layer.programs(*TOOLS)
+    layer.programs(*TOOLS.split())
     layer.link("/bin", "usr/bin")
     layer.folder("/tmp", mode=0o1777)
     layer.folder("/run")
