@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use anyhow::{Context, anyhow};
-use history::{Caveat, RunInfo, RunPaths};
+use history::{Caveat, RunInfo, RunPaths, UpgradeInfo};
 use reports::{Origin, Promise};
 use targets::Target;
 use workloads::{Feature, evidence};
@@ -103,7 +103,8 @@ impl Plan {
 
         let target = recorded_target(record, paths).map_err(invalid)?;
         let options = Options::of_record(record).map_err(invalid)?;
-        let binary = recorded_binary(record, &*target).filter(|_| options.access.at.is_empty() && options.image.is_none());
+        let binary = recorded_binary(record, &*target)
+            .filter(|_| options.access.at.is_empty() && options.image.is_none());
         let target = target.with_choice(options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
         let target = target.reached_by(&options.access).map_err(usage)?;
         let target = target.swept(record.crashes.is_some()).map_err(usage)?;
@@ -134,7 +135,7 @@ impl Plan {
             schedule: of_the_load(info),
             expect: parse(&info.expect).map_err(invalid)?,
             binary,
-            upgrade_to: info.upgrade.as_ref().map(|upgrade| PathBuf::from(&upgrade.binary)),
+            upgrade_to: info.upgrade.as_ref().map(|upgrade| recorded_upgrade(record, upgrade)),
             fail_fast: false,
             sought_kind: None,
             labels: Labels::default(),
@@ -177,6 +178,14 @@ fn recorded_target(record: &Record, paths: &RunPaths) -> Result<Named<dyn Target
         || targets::system::has_compose_file(&kept);
     let description = if is_present_meant { files.at_present(&paths.dir) } else { kept };
     description.to_string_lossy().parse()
+}
+
+/// The other build of a run. Of an image that is the same one, as long as the cache has it.
+fn recorded_upgrade(record: &Record, upgrade: &UpgradeInfo) -> PathBuf {
+    let id = format!("sha256:{}", upgrade.digest);
+    let is_cached =
+        !record.images.is_empty() && targets::image_cache().load(&images::Source::Id(id.clone())).is_ok();
+    if is_cached { id.into() } else { upgrade.binary.clone().into() }
 }
 
 /// The executable of a run, unless the target is to find its own.
