@@ -140,7 +140,9 @@ mod tests {
 
         for Page { command, options, .. } in PAGES {
             let (_, defined) = all.iter().find(|(path, _)| path == command).expect(command);
-            options.into_iter().flatten().for_each(|name| assert!(has(defined, name), "{command} --{name}"));
+            for name in options.unwrap_or_default() {
+                assert!(has(defined, name), "{command} --{name}");
+            }
         }
         for name in HEADINGS.iter().flat_map(|(_, names)| *names) {
             assert!(all.iter().any(|(_, command)| has(command, name)), "--{name}");
@@ -149,6 +151,35 @@ mod tests {
 
     #[test]
     fn short_help_of_run() {
-        expect_test::expect![[r#""#]].assert_eq(&short_help("run"));
+        expect_test::expect![[r#"
+            Test a system under faults
+
+            Usage: shakedown run [OPTIONS] [TARGET]
+
+            Arguments:
+              [TARGET]  The system under test [default: raft]
+
+            Options:
+                  --workload <WORKLOAD>  The operations of the clients and the checks of the
+                                         history
+                  --nemesis <NEMESIS>    The faults, separated by commas
+                  --nodes <NODES>        The number of nodes
+                  --time-limit <TIME>    How long the load lasts [default: 30s]
+                  --seed <SEED>          The seed of operations and faults
+                  --binary <PATH>        The executable of the target, or the folder of its
+                                         programs
+                  --setting <NAME>       A setting of a system that a file describes
+                  --image <IMAGE>        A container image with the server
+                  --at <URL>...          Test an existing cluster with nodes at these URLs
+                                         or HOST:PORT
+                  --test <COMMAND>       Run your own test as the workload, again and again
+                  --dry-run              Print what would be run, and which events faults
+                                         can wait for
+              -h, --help                 Print help (see more with '--help')
+
+            Example: shakedown run etcd --nemesis kill,partition
+            Exit: 0 valid, 1 violation, 2 usage, 3 unknown, 5 infrastructure
+            More: shakedown run --help
+        "#]].assert_eq(&short_help("run"));
     }
 }

@@ -24,8 +24,8 @@ pub(super) struct Args {
     /// The name of your system: lower-case letters, digits and hyphens. The files are written to a folder of that name
     #[arg(required_unless_present_any = ["from", "target"])]
     name: Option<String>,
-    /// Copy the files of a system that comes with shakedown, such as `mongodb`, to change them. For a Compose file, such as
-    /// `compose.yaml`, write a description that refers to it
+    /// Begin with a Compose file, or with a system that comes with shakedown. The description refers to a file such as
+    /// `compose.yaml`; the files of a system such as `mongodb` are copied, to be changed
     #[arg(long, value_name = "SYSTEM")]
     from: Option<String>,
     /// Write a description without a client, whose workload is this line for `sh -c`, such as 'pytest -q'
