@@ -180,6 +180,7 @@ mod tests {
             Example: shakedown run etcd --nemesis kill,partition
             Exit: 0 valid, 1 violation, 2 usage, 3 unknown, 5 infrastructure
             More: shakedown run --help
-        "#]].assert_eq(&short_help("run"));
+        "#]]
+        .assert_eq(&short_help("run"));
     }
 }

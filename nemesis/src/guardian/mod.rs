@@ -143,7 +143,8 @@ impl Guardian {
         node: &NodeId,
         command: SpawnCommand,
     ) -> Result<(Identity, Option<Pipes>), GuardianError> {
-        let (identity, pipes) = self.exchange(Request::Spawn { node: node.clone(), command }).await?;
+        let (identity, pipes) =
+            self.exchange(Request::Spawn { node: node.clone(), command: Box::new(command) }).await?;
         Ok((serde_json::from_value(identity).expect("invariant: it is an identity"), pipes.try_into().ok()))
     }
 
@@ -154,7 +155,8 @@ impl Guardian {
         name: &NodeId,
         command: SpawnCommand,
     ) -> Result<Option<Pipes>, GuardianError> {
-        let (_, pipes) = self.exchange(Request::Spawn { node: name.clone(), command }).await?;
+        let (_, pipes) =
+            self.exchange(Request::Spawn { node: name.clone(), command: Box::new(command) }).await?;
         Ok(pipes.try_into().ok())
     }
 

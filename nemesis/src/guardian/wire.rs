@@ -195,7 +195,7 @@ pub(super) enum Request {
     /// Starts the process of a node: its [`crate::process::procfs::Identity`].
     Spawn {
         node: NodeId,
-        command: SpawnCommand,
+        command: Box<SpawnCommand>,
     },
     /// Opens a pipe for the rest of the run, and sends its read end: the path of its write end.
     Pipe,

@@ -102,6 +102,12 @@ impl System {
         Self { containers: Vec::from_iter(own.cloned()), ..self.clone() }
     }
 
+    /// Where this machine has `{data}` of a node with this data directory.
+    pub(super) fn stored_data(&self, data: &Path) -> PathBuf {
+        let volume = self.own_container().and_then(|container| container.volumes().into_iter().next());
+        volume.map_or_else(|| data.to_owned(), |(_, name)| data.join(name))
+    }
+
     /// Loads the images of all roles.
     pub(super) fn load_images(&mut self, choice: &ImageChoice) -> Result<(), String> {
         if self.addresses().is_some() {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use internal::lists::distinct;
 use serde::Deserialize;
 
 use super::System;
@@ -46,7 +47,11 @@ impl System {
         let table = &self.description.crashes;
         let built_in = self.each_role().filter_map(|role| role.description.role.built_in);
 
-        let mut scratch = table.scratch.clone();
+        let folders = distinct(self.each_role().map(|role| role.stored_data("data".as_ref())));
+        let in_each =
+            |pattern: &FilePattern| Vec::from_iter(folders.iter().map(|folder| pattern.with_data(folder)));
+
+        let mut scratch = Vec::from_iter(table.scratch.iter().flat_map(in_each));
         scratch.extend(built_in.flat_map(|server| server.target().crash_policy("").scratch));
         CrashPolicy {
             scratch,

@@ -116,8 +116,8 @@ impl System {
             values = values.existing_at(addresses.get(number - 1)?);
         }
         if let Some(NodeProcess { pid, data }) = process {
-            values =
-                values.with("pid", pid).with("data", data.display()).with("dir", data.parent()?.display());
+            values = values.with("pid", pid).with("data", self.stored_data(data).display());
+            values = values.with("dir", data.parent()?.display());
         }
 
         // They run in the folder of the description, and their arguments may name files of another machine.

@@ -94,9 +94,7 @@ impl Server for System {
     }
 
     fn own_logs(&self, node: &NodeId, directory: &Path, data: &Path) -> Vec<(String, PathBuf)> {
-        let volume = self.own_container().and_then(|container| container.volumes().into_iter().next());
-        let first_volume = volume.map_or_else(|| data.to_owned(), |(_, name)| data.join(name));
-
+        let first_volume = self.stored_data(data);
         let mut values =
             self.common().of(node).with("dir", directory.display()).with("data", first_volume.display());
         values.texts.values_mut().for_each(|value| *value = glob::Pattern::escape(value));

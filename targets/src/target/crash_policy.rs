@@ -34,6 +34,13 @@ impl CrashPolicy {
 pub struct FilePattern(glob::Pattern);
 
 impl FilePattern {
+    /// The same pattern for a node whose `{data}` is this folder of its directory.
+    pub(crate) fn with_data(&self, folder: &Path) -> Self {
+        let Some(rest) = self.0.as_str().strip_prefix("data/") else { return self.clone() };
+        let folder = glob::Pattern::escape(&folder.to_string_lossy());
+        Self(glob::Pattern::new(&format!("{folder}/{rest}")).expect("invariant: both parts are patterns"))
+    }
+
     pub fn matches(&self, file: &Path) -> bool {
         self.0.matches_path(file)
     }
