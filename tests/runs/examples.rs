@@ -7,7 +7,7 @@ use checker::RunOutcome::{Valid, Violation};
 use checker::{Budget, CheckOutcome, RunOutcome, Verdict, linearizable_register};
 use history::{FaultPhase, NodeId, RunEvent};
 
-use crate::common::{Folder, ROOT, has_server};
+use crate::common::{Folder, ROOT, has, has_server, is_available, said};
 
 /// The faults of this seed hit the first node, which is the primary.
 const SEED: &str = "2";
@@ -164,4 +164,38 @@ fn template_finds_identifiers_that_repeat_after_a_restart() {
         "{}",
         verdict.reason
     );
+}
+
+/// The exit status of `examples/images/build.py` if a server or a package of pip is missing.
+const IMAGE_UNAVAILABLE: i32 = 3;
+
+fn has_compose() -> bool {
+    // Version 1 of Compose cannot print JSON.
+    let line = "{ docker compose config --help; docker-compose config --help; } | grep -e --format";
+    let output = Command::new("sh").args(["-c", line]).output().unwrap();
+    is_available(output.status.success(), "Docker Compose 2 not found (install docker-compose)")
+}
+
+#[test]
+fn shop_from_a_compose_file_passes_the_commands_in_its_image() {
+    if !has("containers") || !has("network namespaces (switch)") || !has_compose() {
+        return;
+    }
+    let dir = Folder::new();
+    let files = "compose/compose.yaml compose/shop.toml stack/schema.sql";
+    dir.bash(0, &format!("tar -c -C '{ROOT}/examples' {files} | tar -x"));
+
+    let mut build = Command::new(Path::new(ROOT).join("examples/images/build.py"));
+    build.arg(dir.join("compose/images")).args(["postgres", "redis", "shop", "shop-tests"]);
+    let built = build.output().unwrap();
+    if !is_available(built.status.code() != Some(IMAGE_UNAVAILABLE), &said(&built)) {
+        return;
+    }
+    assert!(built.status.success(), "{}", said(&built));
+
+    // Each build gives other images, which must not stay in the cache of the user.
+    let options = format!("--seed {SEED} --time-limit {LOAD_WITH_FAULTS} --extend 60s --nemesis kill");
+    dir.bash(0, &format!("XDG_DATA_HOME=$PWD/share \"$0\" run compose/shop.toml {options}"));
+    assert_eq!(dir.verdict().outcome, Valid);
+    assert!(dir.read("store/latest/assertions.jsonl").contains("every paid order is shipped"));
 }
