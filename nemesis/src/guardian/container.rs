@@ -4,20 +4,20 @@
 //! the program has no say over its mounts, its host name or its network, also as root. This is not a sandbox.
 
 use std::ffi::CString;
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::CWD;
+use rustix::fs::{CWD, Mode};
 use rustix::io::Errno;
 use rustix::mount::{
     FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags,
     OpenTreeFlags, UnmountFlags, fsconfig_create, fsmount, fsopen, mount, mount_bind, mount_change,
     move_mount, open_tree, unmount,
 };
-use rustix::process::{chdir, pivot_root};
+use rustix::process::{chdir, pivot_root, umask};
 use rustix::thread::{ThreadNameSpaceType, UnshareFlags, move_into_thread_name_spaces};
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,11 @@ const DEVICE_LINKS: [(&str, &str); 4] = [
     ("/dev/stdout", "/proc/self/fd/1"),
     ("/dev/stderr", "/proc/self/fd/2"),
 ];
+
+/// The mask of new files, as in Docker.
+const SERVER_UMASK: u32 = 0o022;
+/// That of commands. A container has one account, so the bits for others mean nothing, and can mark a file.
+const COMMAND_UMASK: u32 = 0o062;
 
 /// The surroundings of a node that runs from an image.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -78,10 +83,18 @@ impl Container {
         self.folder.join("image")
     }
 
+    /// Whether a command has created a file with this mode: others may read it, and the group may not. Nothing else shows an
+    /// ordinary user which process has written a file.
+    pub fn is_mode_of_command(mode: u32) -> bool {
+        mode & 0o044 == 0o044 & !COMMAND_UMASK
+    }
+
     /// How its processes name a path that may be below the run directory.
     pub fn inner_path(&self, outer: &Path) -> PathBuf {
         match outer.strip_prefix(&self.run) {
-            Ok(rest) if !rest.as_os_str().is_empty() && outer.is_absolute() => Path::new(Self::RUN).join(rest),
+            Ok(rest) if !rest.as_os_str().is_empty() && outer.is_absolute() => {
+                Path::new(Self::RUN).join(rest)
+            }
             _ => outer.to_owned(),
         }
     }
@@ -108,17 +121,24 @@ impl Container {
         let mounts = self.detached_mounts()?;
 
         // With `chroot` the disks of other nodes would stay mounted here, and their power failures would never end.
-        let changed = chdir(&root).and_then(|()| pivot_root(".", ".")).and_then(|()| unmount(".", UnmountFlags::DETACH));
+        let changed = chdir(&root)
+            .and_then(|()| pivot_root(".", "."))
+            .and_then(|()| unmount(".", UnmountFlags::DETACH));
         changed.context("cannot change the root directory")?;
 
         // From here on no link of the image leads out of it.
         for (source, target) in &mounts {
             attach(source, target).context(&format!("cannot mount {}", target.display()))?;
         }
+
+        // In a sticky folder, `> /dev/null` fails because another account owns the device.
+        fs::set_permissions("/dev", Permissions::from_mode(0o755))
+            .context("cannot change the mode of /dev")?;
         for (link, target) in DEVICE_LINKS {
             symlink(target, link).context(&format!("cannot create {link}"))?;
         }
 
+        umask(Mode::from_raw_mode(SERVER_UMASK));
         let (uid, gid) = self.account;
         sys::leave_as(UnshareFlags::NEWUSER, uid, gid).context("cannot enter a user namespace")?;
         self.enter_directory()
@@ -137,6 +157,8 @@ impl Container {
                 entered => entered.context("cannot enter the container")?,
             }
         }
+
+        umask(Mode::from_raw_mode(COMMAND_UMASK));
         self.enter_directory()
     }
 
@@ -164,16 +186,19 @@ impl Container {
 
         // Descriptors need no escapes for the commas and colons of paths.
         let folders = [File::open(image)?, File::open(self.layer())?, File::open(&work)?];
-        let [lower, upper, work] = folders.each_ref().map(|folder| format!("/proc/self/fd/{}", folder.as_raw_fd()));
+        let [lower, upper, work] =
+            folders.each_ref().map(|folder| format!("/proc/self/fd/{}", folder.as_raw_fd()));
 
         // Without `volatile`, each exit of a node would sync the whole file system of the layer.
-        let options = format!("userxattr,volatile,index=off,lowerdir={lower},upperdir={upper},workdir={work}");
+        let options =
+            format!("userxattr,volatile,index=off,lowerdir={lower},upperdir={upper},workdir={work}");
         Ok(mount("overlay", root, "overlay", MountFlags::empty(), &*CString::new(options)?)?)
     }
 
     /// All mounts with their targets, outer ones first. They are made while the files of the machine can still be named.
     fn detached_mounts(&self) -> Result<Vec<(OwnedFd, PathBuf)>, String> {
-        let of_machine = DEVICES.into_iter().chain(["/sys"]).map(|path| (Some(Path::new(path)), Path::new(path)));
+        let of_machine =
+            DEVICES.into_iter().chain(["/sys"]).map(|path| (Some(Path::new(path)), Path::new(path)));
         let in_memory = ["/dev", "/dev/shm"].map(|path| (None, Path::new(path)));
         let label = self.label();
         let own = self.mounts.iter().map(|mount| (mount.source.as_deref(), &*mount.target));
@@ -181,8 +206,11 @@ impl Container {
 
         let mut mounts = vec![(new_file_system("proc").context("cannot mount /proc")?, "/proc".into())];
         for (source, target) in all {
-            let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC | OpenTreeFlags::AT_RECURSIVE;
-            let mount = source.map_or_else(|| new_file_system("tmpfs"), |source| open_tree(CWD, source, flags));
+            let flags = OpenTreeFlags::OPEN_TREE_CLONE
+                | OpenTreeFlags::OPEN_TREE_CLOEXEC
+                | OpenTreeFlags::AT_RECURSIVE;
+            let mount =
+                source.map_or_else(|| new_file_system("tmpfs"), |source| open_tree(CWD, source, flags));
             mounts.push((mount.context(&format!("cannot mount {}", target.display()))?, target.to_owned()));
         }
 
@@ -232,9 +260,20 @@ mod tests {
     fn own_variables_replace_those_of_the_image_and_get_inner_paths() {
         let environment = variables(&[("PATH", "/bin"), ("MODE", "a")]);
         let container = Container { environment, run: "/store/run".into(), ..Container::default() };
-        let own = variables(&[("MODE", "b/"), ("OUT", "/store/run/state"), ("RUN", "/store/run"), ("X", "/store/run2")]);
+        let own = variables(&[
+            ("MODE", "b/"),
+            ("OUT", "/store/run/state"),
+            ("RUN", "/store/run"),
+            ("X", "/store/run2"),
+        ]);
 
-        let expected = [("PATH", "/bin"), ("MODE", "b/"), ("OUT", "/.shakedown/state"), ("RUN", "/store/run"), ("X", "/store/run2")];
+        let expected = [
+            ("PATH", "/bin"),
+            ("MODE", "b/"),
+            ("OUT", "/.shakedown/state"),
+            ("RUN", "/store/run"),
+            ("X", "/store/run2"),
+        ];
         assert_eq!(container.environment_with(&own), variables(&expected));
     }
 }

@@ -80,10 +80,15 @@ pub struct Inside {
     pub shell: Arc<dyn ContainerShell>,
 }
 
+/// The unpacked images of this user.
+pub fn image_cache() -> Cache {
+    Cache::new(packages().join("images"))
+}
+
 impl ImageChoice {
     /// The image with a name. A path is relative to `folder`.
     pub(crate) fn load(&self, name: &str, folder: &Path) -> Result<Image, ImageError> {
-        let cache = Cache::new(packages().join("images"));
+        let cache = image_cache();
         let earlier = self.earlier.get(name).and_then(|id| cache.load(&Source::Id(id.clone())).ok());
         earlier.map_or_else(|| cache.load(&Source::of(name, folder)), Ok)
     }
@@ -91,7 +96,8 @@ impl ImageChoice {
     /// The image of [`Self::replacement`], with its name.
     pub(crate) fn load_replacement(&self) -> Result<Option<(&str, Image)>, String> {
         let Some(name) = &self.replacement else { return Ok(None) };
-        let folder = std::env::current_dir().map_err(|error| format!("cannot find the current folder: {error}"))?;
+        let folder =
+            std::env::current_dir().map_err(|error| format!("cannot find the current folder: {error}"))?;
         let image = self.load(name, &folder).map_err(|error| error.to_string())?;
         Ok(Some((name, image)))
     }
@@ -127,7 +133,11 @@ impl Container {
             hostname: service.hostname.clone(),
             host_names: service.host_names.clone(),
             health_check: health_check.filter(|check| !check.command.is_empty()).cloned(),
-            stop_signal: service.stop_signal.as_deref().or(config.stop_signal.as_deref()).and_then(stop_signal),
+            stop_signal: service
+                .stop_signal
+                .as_deref()
+                .or(config.stop_signal.as_deref())
+                .and_then(stop_signal),
             log_folders: Vec::new(),
             scratch: Vec::new(),
             is_stateless: false,
@@ -172,7 +182,8 @@ impl Container {
         let search_path = &self.environment["PATH"];
         if !name.contains('/') {
             let found = self.image.find_program(name, search_path);
-            return found.ok_or_else(|| format!("{} has no program `{name}` in its PATH ({search_path})", self.name));
+            return found
+                .ok_or_else(|| format!("{} has no program `{name}` in its PATH ({search_path})", self.name));
         }
 
         let path = self.directory.as_deref().unwrap_or("/".as_ref()).join(name);
@@ -183,9 +194,16 @@ impl Container {
     /// description.
     pub fn is_place_of(&self, words: &[String]) -> bool {
         let is_beside = |word: &String| {
-            self.here.as_ref().is_some_and(|here| here.join(word).starts_with(here) && here.join(word).is_file())
+            self.here
+                .as_ref()
+                .is_some_and(|here| here.join(word).starts_with(here) && here.join(word).is_file())
         };
         words.first().is_some_and(|name| self.program(name).is_ok()) && !words.iter().any(is_beside)
+    }
+
+    /// The host names that it has beside that of its node.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.hostname.iter().chain(&self.host_names)
     }
 
     /// Where this machine has the file that the container has at a path when it starts.
@@ -195,7 +213,8 @@ impl Container {
             _ => None,
         });
         match copies.min_by_key(|(_, rest)| rest.components().count()) {
-            Some((path, rest)) => Some(path.components().chain(rest.components()).collect::<PathBuf>()).filter(|path| path.exists()),
+            Some((path, rest)) => Some(path.components().chain(rest.components()).collect::<PathBuf>())
+                .filter(|path| path.exists()),
             None => self.image.resolve(inner),
         }
     }
@@ -204,10 +223,14 @@ impl Container {
     pub fn entries(&self, inner: &Path) -> BTreeMap<OsString, PathBuf> {
         let stored = self.resolve(inner).and_then(|folder| std::fs::read_dir(folder).ok());
         let stored = stored.into_iter().flatten().flatten().map(|entry| entry.file_name());
-        let mut entries = BTreeMap::from_iter(stored.filter_map(|name| Some((name.clone(), self.resolve(&inner.join(name))?))));
+        let mut entries = BTreeMap::from_iter(
+            stored.filter_map(|name| Some((name.clone(), self.resolve(&inner.join(name))?))),
+        );
 
         // A folder on the way to a mount exists only in the container, so the root of the image stands in for it.
-        for name in self.mounts.iter().filter_map(|mount| mount.target.strip_prefix(inner).ok()?.iter().next()) {
+        for name in
+            self.mounts.iter().filter_map(|mount| mount.target.strip_prefix(inner).ok()?.iter().next())
+        {
             let file = self.resolve(&inner.join(name)).unwrap_or_else(|| self.image.root.clone());
             entries.insert(name.to_owned(), file);
         }
