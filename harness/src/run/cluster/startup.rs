@@ -86,7 +86,7 @@ impl RunCluster {
             progress.reach(Milestone::Completed(job.id.clone()));
             anyhow::Ok(())
         };
-        try_join_all(jobs.iter().map(|job| run(job))).await?;
+        try_join_all(jobs.iter().map(run)).await?;
 
         progress.reach(Milestone::RoleReady(jobs[0].role.clone()));
         Ok(())
@@ -136,7 +136,7 @@ impl RunCluster {
         };
 
         let started = role.nodes.iter().filter(|node| self.server(node).is_some());
-        try_join_all(started.map(|node| launch(node))).await.map(drop)
+        try_join_all(started.map(launch)).await.map(drop)
     }
 
     /// Waits until the nodes that may fail during the start are ready, and have kept their processes for a while.

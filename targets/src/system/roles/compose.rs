@@ -200,11 +200,17 @@ fn rename(groups: &mut [Group<'_>]) -> Option<String> {
 /// Reports name nodes, and logs name services. This tells which is which, if a role groups them under other names.
 fn note_on_nodes(role: &RoleTable<'_>) -> Option<String> {
     let services: Vec<&str> = role.services.iter().map(|service| service.name.as_str()).collect();
-    let nodes: Vec<String> = (1..=services.len()).map(|number| names::node(role.name.get_ref(), number).0).collect();
+    let nodes: Vec<String> =
+        (1..=services.len()).map(|number| names::node(role.name.get_ref(), number).0).collect();
 
     let is_group = services.iter().any(|name| *name != services[0]);
     (is_group && nodes != services).then(|| {
-        format!("the nodes {} to {} are the services {}", nodes[0], nodes[nodes.len() - 1], services.join(", "))
+        format!(
+            "the nodes {} to {} are the services {}",
+            nodes[0],
+            nodes[nodes.len() - 1],
+            services.join(", ")
+        )
     })
 }
 
