@@ -359,7 +359,9 @@ fn too_few_nodes(nemesis: &Nemesis, setting: &Setting) -> &'static str {
         None if nemesis.kind() == Kind::Scenario => {
             "the role that serves clients has too few nodes (--nodes)"
         }
-        None if nemesis.needs_disks() => "no role keeps data and has enough nodes for this fault",
+        None if nemesis.needs_disks() => {
+            "no role keeps data (in {data}, or in `volumes` of its image) and has enough nodes for this fault"
+        }
         None => "no role offers this fault and has enough nodes for it",
     }
 }

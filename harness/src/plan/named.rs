@@ -27,7 +27,7 @@ use crate::{print, spelling};
 
 /// The length of the random part of a run's name.
 const RUN_DIGITS: usize = 12;
-/// Images that take longer are not from the cache.
+/// How long images may take to load without a message.
 const SILENT_LOAD: Duration = Duration::from_secs(2);
 
 /// Whether a file can be named as a target: a description or a program.
@@ -90,7 +90,7 @@ impl Named<dyn Target> {
         let loaded = std::thread::scope(|scope| {
             scope.spawn(move || {
                 if loading.recv_timeout(SILENT_LOAD) == Err(RecvTimeoutError::Timeout) {
-                    print::notice("Unpacking", "images; later runs take them from the cache");
+                    print::notice("Loading", "images; the first run with an image unpacks it");
                 }
             });
 
