@@ -3,6 +3,8 @@
 //!
 //! Runs that are being written are left alone, and so is the newest one that has ended. A run directory gets another name before it
 //! is deleted, so that other processes see either all of it or nothing.
+//!
+//! The user's unpacked images belong to no store, so only the limit of age applies to them.
 
 use std::cmp::Reverse;
 use std::fs;
@@ -13,6 +15,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, ensure};
 use checker::RunOutcome;
 use history::RunPaths;
+use images::{Cache, Entry};
 use internal::text;
 use serde::Deserialize;
 
@@ -44,7 +47,7 @@ pub(super) struct Args {
 /// What may stay.
 #[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args)]
 struct Limits {
-    /// Remove runs that are older, such as 30d
+    /// Remove runs that are older, such as 30d, and cached images that were not used for so long
     #[arg(long, value_parser = age, value_name = "TIME")]
     older_than: Option<Duration>,
     /// Keep at most so many runs; those with violations are kept longest
@@ -64,9 +67,46 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         surplus.iter().try_for_each(remove)?;
     }
     if !surplus.is_empty() || args.limits != Limits::default() {
-        print(if args.dry_run { "surplus:" } else { "removed:" }, &surplus);
+        print(args.surplus_title(), &surplus);
+    }
+
+    if let Some(limit) = args.limits.older_than {
+        prune_images(&Cache::new(targets::system::packages().join("images")), limit, args)?;
     }
     Ok(exit::VALID)
+}
+
+impl Args {
+    fn surplus_title(&self) -> &'static str {
+        if self.dry_run { "surplus:" } else { "removed:" }
+    }
+}
+
+fn prune_images(cache: &Cache, limit: Duration, args: &Args) -> anyhow::Result<()> {
+    if !args.dry_run {
+        cache.remove_remains();
+    }
+    let cached = cache.entries();
+    if cached.is_empty() {
+        return Ok(());
+    }
+    print_images("cached:", &cached);
+
+    let is_too_old = |image: &Entry| image.last_use.elapsed().is_ok_and(|age| age > limit);
+    let mut surplus = Vec::new();
+    for image in cached.into_iter().filter(|image| is_too_old(image) && !image.is_in_use) {
+        // A run can have loaded it since it was listed.
+        if args.dry_run || cache.remove(&image)? {
+            surplus.push(image);
+        }
+    }
+    print_images(args.surplus_title(), &surplus);
+    Ok(())
+}
+
+fn print_images(title: &str, images: &[Entry]) {
+    let mebibytes = images.iter().map(|image| image.size_bytes).sum::<u64>() >> 20;
+    println!("{title:>12} {}, {mebibytes} MiB", text::count(images.len(), "image"));
 }
 
 fn print(title: &str, runs: &[Stored]) {
