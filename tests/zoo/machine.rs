@@ -92,6 +92,8 @@ pub(crate) struct Machine {
     pub(crate) dir: Folder,
     /// Has a copy of shakedown, because the folders above a checkout are often closed to other accounts.
     programs: Folder,
+    /// Replaces the user's folder of packages and unpacked images.
+    data_home: Option<Folder>,
     rights: Rights,
 }
 
@@ -144,7 +146,21 @@ impl Machine {
         // A process that another test starts meanwhile would inherit a descriptor for writing, and the copy could
         // not be executed.
         assert!(Command::new("cp").arg(SHAKEDOWN).arg(programs.path()).status().unwrap().success());
-        Self { dir, programs, rights }
+        Self { dir, programs, data_home: None, rights }
+    }
+
+    /// The same with an empty cache of images on a real disk, and with engines that have no images.
+    pub(crate) fn with_empty_cache(rights: Rights) -> Self {
+        let data_home = Folder::new();
+        if rights.is_other_account() {
+            chown(data_home.path(), Some(ACCOUNT), Some(ACCOUNT)).unwrap();
+        }
+
+        // No test may ask the engines of the real machine.
+        for engine in ["docker", "podman", "skopeo"] {
+            data_home.write(&format!("bin/{engine}"), "#!/bin/sh\nexit 1\n");
+        }
+        Self { data_home: Some(data_home), ..Self::without_server(rights) }
     }
 
     /// A command that runs a program in the folder, with the rights of this machine.
@@ -155,11 +171,18 @@ impl Machine {
         }
         command.arg(program).current_dir(self.dir.path());
 
+        let mut path = std::env::var("PATH").unwrap();
         if self.rights.is_other_account() {
             chown(self.dir.path(), Some(ACCOUNT), Some(ACCOUNT)).unwrap();
             command.uid(ACCOUNT).gid(ACCOUNT);
-            command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path());
+            command.env_clear().env("HOME", self.dir.path());
+            path = "/usr/bin:/bin".to_owned();
         }
+        if let Some(data_home) = &self.data_home {
+            command.env("XDG_DATA_HOME", data_home.path());
+            path = format!("{}:{path}", data_home.join("bin").display());
+        }
+        command.env("PATH", path);
         command
     }
 

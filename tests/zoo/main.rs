@@ -8,6 +8,7 @@ mod crashes;
 mod endings;
 mod evidence;
 mod harm;
+mod images;
 mod joins;
 mod latency;
 mod machine;

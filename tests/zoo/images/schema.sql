@@ -1,0 +1,1 @@
+CREATE TABLE registers (key text PRIMARY KEY, value bigint);
