@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::common::{ROOT, assert_has, ended};
 use crate::machine::{CLIENT, Machine, Rights};
 
-const SHORT: &str = "--time-limit 3s --extend 90s --nemesis-interval fixed:2s --seed 1";
+const SHORT: &str = "--time-limit 6s --extend 90s --nemesis-interval fixed:2s --seed 1";
 const WITHOUT_FAULTS: &str = "--time-limit 1s --extend 90s --rate 200 --nemesis none --seed 1";
 
 const SERVER: &str = r#"
@@ -42,11 +42,11 @@ fn container_has_its_own_names_processes_and_low_ports() {
     let inspect = r#"
 import os, socket
 open("/dev/null", "w").close()
-programs = [open(f"/proc/{pid}/cmdline").read() for pid in os.listdir("/proc") if pid.isdigit()]
+programs = [open("/proc/" + pid + "/cmdline").read() for pid in os.listdir("/proc") if pid.isdigit()]
 print("name", socket.gethostname(), "of", os.getuid())
 print("other is", socket.gethostbyname("other1") == socket.gethostbyname("other") == "{other.ip}")
 print("servers", sum(program.startswith("python3\0/srv/") for program in programs))
-print("disks", open("/proc/mounts").read().count("/nodes/other1"))
+print("disks", len(set(line.split()[2] for line in open("/proc/self/mountinfo") if "fuse.shakedown" in line)))
 "#;
     let keys = format!(
         r#"clients = "kv"
@@ -67,7 +67,7 @@ print("disks", open("/proc/mounts").read().count("/nodes/other1"))
 
     assert_has(
         &machine.dir.read("store/latest/init-kv.log"),
-        &["name kv1 of 1234", "other is True", "servers 1", "disks 0"],
+        &["name kv1 of 1234", "other is True", "servers 1", "disks 1"],
     );
     assert_eq!(machine.missing_faults(), [""; 0]);
     assert!(machine.dir.events().iter().any(|event| matches!(event, RunEvent::Leader { node: Some(_), .. })));
