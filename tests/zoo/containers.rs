@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::common::{ROOT, assert_has, ended};
 use crate::machine::{CLIENT, Machine, Rights};
 
-const SHORT: &str = "--time-limit 6s --extend 90s --nemesis-interval fixed:2s --seed 1";
+const SHORT: &str = "--time-limit 5s --extend 90s --seed 1";
 const WITHOUT_FAULTS: &str = "--time-limit 1s --extend 90s --rate 200 --nemesis none --seed 1";
 
 const SERVER: &str = r#"
@@ -103,7 +103,10 @@ fn image_is_copied_where_the_layers_would_be_on_an_overlay() {
 /// A server and a service that holds a template. Both have the volume `state`, in which the commands count their calls.
 fn composed(also_writes: &str) -> Option<Machine> {
     let machine = with_python(Rights::User)?;
-    let driver = "#!/bin/sh\nset -e\necho $$ >> /state/calls\npython3 -c \"import urllib.request as u; u.urlopen('http://db/k=1')\" || true\n";
+    let driver = r#"#!/bin/sh
+echo $$ >> /state/calls
+until python3 -c "import urllib.request as u; u.urlopen('http://db/k=1', timeout=2)"; do sleep 1; done
+"#;
     machine.dir.write("tests/main/parallel_driver_write", driver);
     machine.dir.write("conf/settings", "text of the source\n");
 
@@ -129,7 +132,7 @@ fn composed(also_writes: &str) -> Option<Machine> {
         "volumes": { "state": { "name": "kv_state" } },
     });
     machine.dir.write("compose.json", &project.to_string());
-    machine.dir.write("kv.toml", "name = 'kv'\ncompose = 'compose.json'\n");
+    machine.dir.write("kv.toml", "name = 'kv'\ncompose = 'compose.json'\nelection_timeout = '300ms'");
     Some(machine)
 }
 
