@@ -11,7 +11,7 @@ use crate::files::entries;
 use crate::process::execute;
 use crate::python::{LINTERS, Tools};
 
-const PYTHON: [&str; 4] = ["examples", "tests/clients", "tests/runs/tls", "tests/zoo"];
+const PYTHON: [&str; 5] = ["bench/images", "examples", "tests/clients", "tests/runs/tls", "tests/zoo"];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
 

@@ -95,6 +95,8 @@ enum Benchmark {
     Commands(bench::commands::Arguments),
     /// shakedown's own CPU time per operation of a run, beside another build
     Cpu(bench::cpu::Arguments),
+    /// Unpacking an image, compared with `tar`, and how much later a node starts from it
+    Images(bench::images::Arguments),
     /// The Raft server and etcd
     Node(node::Arguments),
     /// The cost of links, disks and clocks, and how much later a cluster starts

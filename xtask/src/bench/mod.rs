@@ -7,6 +7,7 @@ pub(crate) mod checker;
 pub(crate) mod commands;
 pub(crate) mod cpu;
 pub(crate) mod crashes;
+pub(crate) mod images;
 pub(crate) mod logs;
 pub(crate) mod mistakes;
 pub(crate) mod nemesis;
@@ -31,7 +32,10 @@ const OBSERVATION_PAUSE: Duration = Duration::from_millis(100);
 /// Runs a benchmark, in an optimized build unless it only watches other programs.
 pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
     if cfg!(debug_assertions)
-        && !matches!(benchmark, Benchmark::Commands(_) | Benchmark::Cpu(_) | Benchmark::Mistakes(_))
+        && !matches!(
+            benchmark,
+            Benchmark::Commands(_) | Benchmark::Cpu(_) | Benchmark::Images(_) | Benchmark::Mistakes(_)
+        )
     {
         let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         command.args(["run", "--release", "--quiet", "--package", "xtask", "--manifest-path"]);
@@ -44,6 +48,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
         Benchmark::Checker(arguments) => checker::run(root, arguments),
         Benchmark::Commands(arguments) => commands::run(root, arguments),
         Benchmark::Cpu(arguments) => cpu::run(root, arguments),
+        Benchmark::Images(arguments) => images::run(root, arguments),
         Benchmark::Node(_) => node::run(),
         Benchmark::Nemesis => nemesis::run(root),
         Benchmark::Transactions(arguments) => transactions::run(root, arguments),
