@@ -40,6 +40,7 @@ fn with_image(rights: Rights, server: &str) -> Option<Machine> {
     for (name, text) in FILES {
         machine.dir.write(name, text);
     }
+    std::fs::copy(format!("{ROOT}/targets/systems/redis/node.sh"), machine.dir.join("node.sh")).unwrap();
     build(&machine, server, &format!("{server}.tar"));
     Some(machine)
 }
@@ -105,9 +106,8 @@ fn etcd_without_fsync_loses_writes_at_power_failures() {
 #[test]
 fn redis_ends_leases_early_when_its_clock_jumps() {
     let Some(machine) = with_image(Rights::User, "redis") else { return };
-    let run =
-        "run redis.toml --workload lease --time-limit 2m --nemesis-interval fixed:2s --fail-fast --seed 2";
-    let text = machine.run(&[1], &format!("{run} --nemesis clock"));
+    let run = "run redis.toml --setting no-log --workload lease --time-limit 2m --fail-fast --seed 2";
+    let text = machine.run(&[1], &format!("{run} --nemesis clock --nemesis-interval fixed:2s"));
     assert_has(&machine.dir.verdict().reason, &["lease"]);
     assert!(!text.contains("crashed"), "{text}");
 }
@@ -175,7 +175,7 @@ fn upgrade_restarts_nodes_into_another_image() {
 #[test]
 fn sweep_starts_the_image_from_crash_states() {
     let Some(machine) = with_image(Rights::User, "redis") else { return };
-    machine.run(&[0], "crashes redis.toml --time-limit 500ms --budget 10m --seed 1 --jobs 1 --states 18");
+    machine.run(&[0], "crashes redis.toml --time-limit 500ms --budget 10m --seed 1 --jobs 1 --states 32");
     assert_eq!(machine.dir.verdict().outcome, RunOutcome::Valid);
 }
 
