@@ -108,6 +108,9 @@ echo $$ >> /state/calls
 until python3 -c "import urllib.request as u; u.urlopen('http://db/k=1', timeout=2)"; do sleep 1; done
 "#;
     machine.dir.write("tests/main/parallel_driver_write", driver);
+
+    // Python compiles its modules at their first use, and the first fault would come before the first request.
+    machine.dir.write("tests/main/first_write", driver);
     machine.dir.write("conf/settings", "text of the source\n");
 
     let bind = |source: &str, target: &str| json!({ "type": "bind", "source": machine.dir.join(source), "target": target });
