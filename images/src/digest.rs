@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use sha2::{Digest as _, Sha256};
+use aws_lc_rs::digest::{Context, SHA256};
 
 use crate::ImageError;
 use crate::error::Result;
@@ -15,11 +15,17 @@ pub(crate) struct Digest(String);
 
 impl Digest {
     pub(crate) fn of(bytes: impl AsRef<[u8]>) -> Self {
-        Self::finish(Sha256::new_with_prefix(bytes))
+        let mut hash = Self::begin();
+        hash.update(bytes.as_ref());
+        Self::finish(hash)
     }
 
-    pub(crate) fn finish(hash: Sha256) -> Self {
-        Self(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+    pub(crate) fn begin() -> Context {
+        Context::new(&SHA256)
+    }
+
+    pub(crate) fn finish(hash: Context) -> Self {
+        Self(hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
     }
 
     /// Reads `sha256:HEX`.

@@ -7,8 +7,6 @@ use std::io::{self, Cursor, Read};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 
-use sha2::{Digest as _, Sha256};
-
 use crate::archive::Archive;
 use crate::digest::Digest;
 use crate::error::Result;
@@ -79,14 +77,14 @@ fn decompress(archive: &Archive, layers: &[Layer], limit_mib: u64, output: &Sync
 /// Replaces the end of a layer with an error if its digest is wrong.
 fn verify(layers: &[Layer], input: &Receiver<Chunk>, output: &SyncSender<Chunk>) {
     let mut layers = layers.iter();
-    let mut hash = Sha256::new();
+    let mut hash = Digest::begin();
 
     for chunk in input {
         let chunk = chunk.and_then(|bytes| {
             hash.update(&bytes);
             if bytes.is_empty() {
                 let layer = layers.next().expect("invariant: each layer has one end");
-                layer.diff_id.verify(&Digest::finish(std::mem::take(&mut hash)))?;
+                layer.diff_id.verify(&Digest::finish(std::mem::replace(&mut hash, Digest::begin())))?;
             }
             Ok(bytes)
         });
