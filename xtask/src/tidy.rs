@@ -26,7 +26,7 @@ const LAYERS: [(&str, &[&str]); 12] = [
         "harness",
         &["internal", "history", "images", "checker", "workloads", "targets", "nemesis", "reports", "liar"],
     ),
-    ("xtask", &["internal", "history", "images", "checker"]),
+    ("xtask", &["internal", "history", "checker"]),
 ];
 
 /// Crates that may not know a runtime or a network.

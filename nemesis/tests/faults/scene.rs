@@ -376,18 +376,10 @@ impl Scene {
     pub(crate) async fn offer_upgrade(&self) -> Image {
         let (own, path) = (std::env::current_exe().unwrap(), self.directory.join("other"));
         std::fs::copy(&own, &path).unwrap();
-        let (from, image) = (self.processes.open(&own).await.unwrap(), Image::of_file(&path).unwrap());
-        let to = self.processes.open(&path).await.unwrap();
-        self.system().upgrade = Some(Upgrade {
-            from,
-            to,
-            file: image,
-            path,
-            name: None,
-            refusals: &[REFUSAL],
-            containers: [].into(),
-        });
-        image
+        let (from, to) = tokio::try_join!(self.processes.open(&own), self.processes.open(&path)).unwrap();
+        let (file, refusals, containers) = (Image::of_file(&path).unwrap(), &[REFUSAL], [].into());
+        self.system().upgrade = Some(Upgrade { from, to, file, path, name: None, refusals, containers });
+        file
     }
 
     /// Waits until further bytes flow over every link between nodes.

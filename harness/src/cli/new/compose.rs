@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use images::compose::Project;
-use targets::Configuration;
-use targets::system::{System, check_name, role_name_like};
+use targets::Target;
+use targets::system::{check_name, role_name_like};
 
 use super::Draft;
 use crate::exit::usage;
+use crate::plan::Named;
 use crate::print;
 
 /// The name of a system whose project has none that a system can have.
@@ -37,8 +38,8 @@ pub(super) fn draft(file: &Path, name: Option<&str>) -> anyhow::Result<(Draft, S
 /// # Errors
 /// The keys that are refused. The description stays, so that it can leave their services out.
 pub(super) fn check(description: &str) -> anyhow::Result<()> {
-    let system = System::read(description.as_ref(), None).map_err(usage)?;
-    system.notes().iter().for_each(|note| print::line("note:", note));
+    let target: Named<dyn Target> = description.parse().map_err(usage)?;
+    target.configuration().notes().iter().for_each(|note| print::line("note:", note));
     Ok(())
 }
 
