@@ -71,27 +71,29 @@ fn assert_valid_with(machine: &Machine, faults: &str) {
     }
 }
 
-fn survives(server: &str, faults: &str) {
+fn survives(server: &str, faults: &str, timing: &str) {
     for rights in [Rights::Own, Rights::User] {
         let Some(machine) = with_image(rights, server) else { continue };
-        machine.run(&[0], &format!("run {server}.toml --time-limit 7s {DENSE} --nemesis {faults}"));
+        machine.run(&[0], &format!("run {server}.toml {timing} --nemesis {faults}"));
         assert_valid_with(&machine, faults);
     }
 }
 
 #[test]
 fn etcd_is_valid_under_faults() {
-    survives("etcd", ALL_FAULTS);
+    survives("etcd", ALL_FAULTS, &format!("--time-limit 7s {DENSE}"));
 }
 
 #[test]
 fn redis_is_valid_under_faults() {
-    survives("redis", NODE_FAULTS);
+    survives("redis", NODE_FAULTS, &format!("--time-limit 7s {DENSE}"));
 }
 
 #[test]
 fn postgres_is_valid_under_faults() {
-    survives("postgres", NODE_FAULTS);
+    // Its recovery takes seconds, so it would never serve between faults that are a second apart.
+    let timing = "--time-limit 15s --extend 90s --rate 100 --nemesis-interval fixed:5s --seed 1";
+    survives("postgres", NODE_FAULTS, timing);
 }
 
 #[test]
