@@ -168,6 +168,24 @@ fn server_that_writes_to_a_shared_volume_makes_disk_faults_missing() {
 }
 
 #[test]
+fn service_that_ends_during_the_load_has_crashed_only_if_it_is_meant_to_stay() {
+    let Some(machine) = composed("") else { return };
+    let mut project: Value = serde_json::from_str(&machine.dir.read("compose.json")).unwrap();
+    project["services"]["report"] = json!({
+        "image": "python.tar",
+        "command": ["sh", "-c", "until [ -e /state/calls ]; do sleep 0.1; done"],
+        "volumes": [{ "type": "volume", "source": "state", "target": "/state" }],
+    });
+    machine.dir.write("compose.json", &project.to_string());
+
+    let run = "run kv.toml --time-limit 3s --rate 3 --nemesis none";
+    assert_has(&machine.run(&[5], run), &["report1 exited with status 0", "`once = true`"]);
+
+    machine.dir.write("kv.toml", &format!("{}\nrole.report.once = false", machine.dir.read("kv.toml")));
+    assert_has(&machine.run(&[1], run), &["report1"]);
+}
+
+#[test]
 fn plain_program_finds_nodes_by_name_and_starts_beside_its_description() {
     if !Rights::User.are_available() {
         return;

@@ -299,8 +299,8 @@ impl Run<'_> {
         self.cluster.report_disk_limits(self.sink);
 
         // The error of a failed start has the same advice.
-        for detail in self.cluster.possible_jobs().into_iter().filter(|_| result.is_ok()) {
-            self.sink.caveat(Caveat::Remark { detail });
+        for caveat in self.cluster.possible_jobs().into_iter().filter(|_| result.is_ok()) {
+            self.sink.caveat(caveat);
         }
         self.record_early_end(is_cut_off).await;
 

@@ -105,6 +105,8 @@ pub(super) struct RoleContext {
     /// The keys `data` and `min_up`, if it has them. Otherwise they also depend on the volumes of its image.
     pub(super) keeps_data: Option<bool>,
     min_up: Option<usize>,
+    /// Whether it is a service that may be meant to exit: nothing says that it stays.
+    pub(super) may_be_job: bool,
     /// Whether it only holds commands.
     pub(super) is_spared: bool,
 }
@@ -207,6 +209,11 @@ fn describe(
         notes: Vec::new(),
         keeps_data: table::get(&draft.table, "data")?,
         min_up: table::get(&draft.table, "min_up")?,
+        may_be_job: !draft.table.contains_key("once")
+            && draft
+                .services
+                .iter()
+                .any(|service| service.ports.is_empty() && service.health_check.is_none()),
         is_spared: false,
     };
 

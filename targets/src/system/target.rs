@@ -201,8 +201,11 @@ impl Target for System {
         let hint = match situation {
             Situation::SlowStart => "start_timeout",
             // Only a Compose file leaves open whether a program is meant to stay.
-            Situation::LateExit if self.description.role.services.is_empty() => return None,
-            Situation::EarlyExit | Situation::LateExit => &self.advice_on_early_exit(),
+            Situation::LateExit if !self.description.role.may_be_job => return None,
+            Situation::LateExit => {
+                &format!("{}; with `once = false` such an exit is a crash", self.advice_on_early_exit())
+            }
+            Situation::EarlyExit => &self.advice_on_early_exit(),
             Situation::NoWrite { arguments } => &format!(
                 "`shakedown try {arguments}` tests the client; `start_timeout` gives a slow start more time"
             ),

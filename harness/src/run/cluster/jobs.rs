@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Instant;
 
 use anyhow::{Context, bail};
-use history::NodeId;
+use history::{Caveat, Nanos, NodeId};
 use nemesis::guardian::{ExitClass, ExitStatus, SpawnCommand, commands_host};
 use targets::{Launch, Node, Situation};
 
@@ -50,18 +50,19 @@ impl RunCluster {
         bail!("the job {id} {failure}. {advice}{}", logs::end(&self.paths, id, job.server.as_deref()))
     }
 
-    /// A sentence about each node whose crash may be the end of a job that the description does not call one.
-    pub(crate) fn possible_jobs(&self) -> Vec<String> {
+    /// The nodes whose crash may be the end of a job that the description does not call one. That is not a violation.
+    pub(crate) fn possible_jobs(&self) -> Vec<Caveat> {
         let has_completed = |node: &&NodeId| {
             self.launches[node].client_listen.port() == NO_PORT
                 && self.processes.has_crashed(node)
                 && matches!(self.processes.last_end(node), Some((_, ExitStatus::Code(0))))
         };
-        let sentence = |node: &NodeId| {
+        let caveat = |node: &NodeId| {
             let hint = self.part_of(node).hint(Situation::LateExit)?;
-            Some(format!("{node} exited with status 0. {hint}."))
+            let detail = format!("{node} exited with status 0. {hint}");
+            Some(Caveat::MachineFailure { time: Nanos::default(), node: Some(node.clone()), detail })
         };
-        self.nodes.iter().filter(has_completed).filter_map(sentence).collect()
+        self.nodes.iter().filter(has_completed).filter_map(caveat).collect()
     }
 
     /// A job reaches the nodes as they reach each other, and has no address at which they could reach it.
