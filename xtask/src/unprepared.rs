@@ -20,8 +20,9 @@ use crate::unprivileged::ACCOUNT;
 pub(crate) const INSIDE: &str = "unprepared-inside";
 
 /// What `.ci/run` installs, by the names that tests look for.
-const PROGRAMS: [&str; 14] = [
+const PROGRAMS: [&str; 16] = [
     "chromium",
+    "docker-compose",
     "etcd",
     "etcdctl",
     "fish",
@@ -34,6 +35,7 @@ const PROGRAMS: [&str; 14] = [
     "redis-cli",
     "redis-server",
     "shellcheck",
+    "skopeo",
     "zsh",
 ];
 const POSTGRES: &str = "/usr/lib/postgresql";
