@@ -25,6 +25,7 @@ pub(crate) mod own_workload;
 mod recorded;
 mod situations;
 pub(crate) mod sweep;
+pub(crate) mod variations;
 
 use std::path::PathBuf;
 use std::str::FromStr;

@@ -43,6 +43,7 @@ mod set;
 pub mod template;
 mod unique_ids;
 mod update;
+mod variation;
 mod watch;
 mod workload;
 mod write_skew;
@@ -53,6 +54,7 @@ pub use prefixed::Prefixed;
 pub use request::{Call, Feature, Guard, Request, Shape, Step};
 pub use template::{Invocation, Template};
 pub use update::{Decision, Update};
+pub use variation::Variation;
 use workload::Simple;
 pub use workload::{Check, Promised, Properties, Run, Workload};
 

@@ -26,6 +26,7 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
         custom_faults,
         clients,
         keys,
+        super::variations::check,
         target_options,
         network,
         fault_options,

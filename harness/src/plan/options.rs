@@ -13,7 +13,7 @@ use nemesis::schedule::{Interval, Quiet, Quorum};
 use serde::Serialize;
 use serde_json::Value;
 use targets::maelstrom::topology::Topology;
-use workloads::Reads;
+use workloads::{Reads, Variation};
 
 use super::access::AccessArguments;
 use super::commands::CommandOptions;
@@ -95,6 +95,11 @@ pub(crate) struct Options {
     /// Use only these keys, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) keys: Vec<String>,
+    /// How data and clients differ from small numbers, few keys and an even mix, separated by commas: `values`, `key-names`,
+    /// `many-keys`, `hot-key`, `split-clients`, `bursts`
+    #[arg(long, value_delimiter = ',', value_name = "WAYS")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) vary: Vec<Named<Variation>>,
     /// The mean latency of messages between the nodes of a program that speaks Maelstrom's protocol, such as 100ms [default: 0]
     #[arg(long, value_name = "TIME")]
     pub(crate) latency: Option<Named<Mean>>,

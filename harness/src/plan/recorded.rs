@@ -220,6 +220,7 @@ impl Options {
             availability,
             settle,
             keys,
+            vary,
             latency,
             latency_dist,
             topology,
@@ -256,6 +257,7 @@ impl Options {
             accept_missing,
             settle: name(settle),
             situations,
+            vary: vary.iter().map(ToString::to_string).collect(),
             latency: name(latency),
             latency_dist: name(latency_dist),
             topology: name(topology),
@@ -289,6 +291,7 @@ impl Options {
             availability: optional(info.availability.as_deref())?,
             settle: optional(options.settle.as_deref())?,
             keys: info.keys.clone(),
+            vary: options.vary.iter().map(|typed| parse(typed)).collect::<Result<_, _>>()?,
             latency: optional(options.latency.as_deref())?,
             latency_dist: optional(options.latency_dist.as_deref())?,
             topology: optional(options.topology.as_deref())?,
@@ -325,7 +328,7 @@ mod tests {
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
         --settle=2s --situations=40 --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --assertions \
-        --topology=line --node-arg=-v --node-env=A=1 --mutant=B1";
+        --vary=values,bursts --topology=line --node-arg=-v --node-env=A=1 --mutant=B1";
 
     fn repeated(written: Value) -> Plan {
         Plan::of_run(&serde_json::from_value(written).unwrap(), &RunPaths::new("run")).unwrap()

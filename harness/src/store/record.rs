@@ -154,6 +154,9 @@ pub(crate) struct RecordedOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) situations: Option<u32>,
 
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) vary: Vec<String>,
+
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) latency: Option<String>,
 

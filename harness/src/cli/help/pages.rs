@@ -85,7 +85,17 @@ pub(super) const HEADINGS: &[(&str, &[&str])] = &[
     ("Server", &["binary", "image", "upgrade-to", "setting", "net", "node-arg", "node-env", "mutant"]),
     (
         "Load",
-        &["rate", "concurrency", "extend", "clients", "keys", "read-consistency", "isolation", "settle"],
+        &[
+            "rate",
+            "concurrency",
+            "extend",
+            "clients",
+            "keys",
+            "vary",
+            "read-consistency",
+            "isolation",
+            "settle",
+        ],
     ),
     ("Faults", &["nemesis", "accept-missing", "nemesis-interval", "quiet", "quorum", "situations", "disk"]),
     ("Your own tests", &["test", "expects-faults", "inconclusive", "test-timeout", "assertions"]),
