@@ -158,23 +158,26 @@ impl Member<'_> {
                 self.start().await?;
                 Ok("; it was added twice, because the first new member exited and then hung")
             }
-            started => started.map(|()| ""),
+            started => started.map(|_exits| ""),
         }
     }
 
-    async fn start(self) -> Result<(), FaultError> {
+    /// Returns how often the node exited before it answered.
+    async fn start(self) -> Result<usize, FaultError> {
         let deadline = Deadline::after(READY_LIMIT);
+        let mut exits = 0;
         while let Err(error) = bring_up(self.cluster, self.node).await {
             match error {
                 // A new member may exit when another fault cuts it off from the others; then it is started again.
                 FaultError::NotReady(..) if !self.cluster.processes().is_running(self.node) => {
+                    exits += 1;
                     deadline.wait_or(error).await?
                 }
                 FaultError::Alone(..) => return Err(RequestError::Refused(error.to_string()).into()),
                 error => return Err(error),
             }
         }
-        Ok(())
+        Ok(exits)
     }
 
     /// One exit of a new member is no crash: it may have replayed the removal of the old one, or heard of it from a
@@ -204,8 +207,8 @@ impl Member<'_> {
         while !is_over.load(Ordering::Relaxed) {
             tokio::time::sleep(POLL_INTERVAL).await;
             if !self.cluster.processes().is_running(self.node) {
-                exits += 1;
-                self.start().await?;
+                // In a fast crash loop most exits come before the start has seen an answer.
+                exits += 1 + self.start().await?;
             }
         }
         Ok(exits)
