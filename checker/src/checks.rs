@@ -27,6 +27,7 @@ pub mod total_queue;
 pub mod unique_ids;
 pub mod watch;
 pub mod write_skew;
+pub mod wrong_bytes;
 
 mod final_reads;
 pub(crate) mod inspection;

@@ -53,7 +53,7 @@ pub mod simulation;
 pub mod spec;
 
 #[doc(hidden)]
-pub use checks::{assertions, commands};
+pub use checks::{assertions, commands, wrong_bytes};
 pub use checks::{
     availability, bank, broadcast, causal_reverse, check, delivery_order, durability, echo, etcd,
     insert_order, lease, lock, log, long_fork, membership, owned_lock, pn_counter, raft_trace, run_health,

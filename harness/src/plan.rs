@@ -10,6 +10,7 @@ pub(crate) mod applicable;
 pub(crate) mod arguments;
 pub(crate) mod binary;
 pub(crate) mod build_digest;
+mod bytes;
 pub(crate) mod commands;
 pub(crate) mod containers;
 mod failover;

@@ -75,6 +75,11 @@ pub enum Caveat {
         /// The error of the last attempt.
         error: String,
     },
+    /// Before the load, a built-in client wrote a value and read something else. That is a violation.
+    WrongBytes {
+        /// Complete sentences.
+        detail: String,
+    },
     /// shakedown chose these faults, and not the user. It is enough that one of them has an effect.
     ChosenFaults {
         /// The faults, as named on the command line.

@@ -20,6 +20,7 @@ const MEANINGS: &[(&[&str], &str)] = &[
     ),
     (&["nodes-disagree"], "one node returns a write, and another still lacks it after the time to settle."),
     (&["garbage-read"], "something was read that no operation had written."),
+    (&["wrong-bytes"], "a value came back with other bytes than those that were written."),
     (&["aborted-read"], "something was read whose write had failed."),
     (&["future-read"], "something was read before it was written."),
     (&["lost-update"], "two clients replaced the same value, each without seeing the other."),

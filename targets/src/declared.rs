@@ -21,7 +21,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use toml::Spanned;
 use workloads::own::interned;
-use workloads::{Client, Feature, Request};
+use workloads::{Client, Feature, Request, TextAccess};
 
 use self::ambiguous::AmbiguousResponses;
 use self::http::{CommonHeaders, Headers, HttpCall, HttpClient, LeaderHint};
@@ -181,7 +181,9 @@ impl Table {
         let mut argument = sized::argument(request, self.texts);
         // A history records these two as a compare-and-set from `null`, and as a read.
         let (name, argument) = match request {
-            Request::Create { .. } => ("create", argument[1].take()),
+            Request::Create { .. } | Request::Text { access: TextAccess::Cas { expected: None, .. }, .. } => {
+                ("create", argument[1].take())
+            }
             Request::ReadAll => ("elements", argument),
             other => (other.function(), argument),
         };
@@ -193,7 +195,8 @@ impl Table {
         };
         arguments.extend(request.key().map(|key| ("key", Value::from(key))));
 
-        let function = Function { reads: request.is_read(), ..*function };
+        let is_text = matches!(request, Request::Text { .. });
+        let function = Function { reads: request.is_read(), is_text, ..*function };
         Some((function, call, Values { constants: &self.constants, arguments }))
     }
 }
@@ -263,6 +266,8 @@ pub(crate) struct Function {
     returns: Returns,
     /// Whether the workload says that it changes nothing.
     reads: bool,
+    /// Whether its result is a text as it has arrived, and not the number in it.
+    is_text: bool,
 }
 
 /// What the answer of a function says.
@@ -307,7 +312,7 @@ const FEATURES: [(Feature, &[&str]); 7] = [
 
 impl Function {
     const fn new(name: &'static str, placeholders: &'static [&'static str], returns: Returns) -> Self {
-        Self { name, placeholders, returns, reads: false }
+        Self { name, placeholders, returns, reads: false, is_text: false }
     }
 
     /// The function with this key in the table.

@@ -30,9 +30,9 @@ use self::login::{EtcdClients, Token};
 use crate::access::{Access, AccessOptions, Connector, HttpPool, Wire};
 use crate::existing::{Existing, Shareable};
 use crate::{
-    ClientOptions, Clients, Control, CrashPolicy, Executable, IsolationLevel, Launch, Leadership, Membership,
-    NodeCommand, Operator, Peer, Peering, ProcessOptions, Promise, Properties, Provider, Replica, Routes,
-    Server, StatusFields, StatusProbe, Target, http,
+    ClientOptions, ClientProperties, Clients, Control, CrashPolicy, Executable, IsolationLevel, Launch,
+    Leadership, Membership, NodeCommand, Operator, Peer, Peering, ProcessOptions, Promise, Properties,
+    Provider, Replica, Routes, Server, StatusFields, StatusProbe, Target, http,
 };
 
 /// With the default heartbeat interval of 100 ms, short runs would spend most of their time in elections.
@@ -53,7 +53,7 @@ const CATCH_UP_ENTRIES: [&str; 2] =
     ["ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES", "ETCD_SNAPSHOT_CATCHUP_ENTRIES"];
 /// Timeout of a status request on loopback.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
-/// Keys per request for a digest. Workloads have short keys and values, so a response has a few hundred KiB at most.
+/// Keys per request for a digest. Most values are short, so a response has a few MiB at most.
 const PAGE_KEYS: usize = 1000;
 /// Timeout of such a request.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -88,6 +88,7 @@ impl Target for Etcd {
                 Feature::Leases,
             ],
             has_local_reads: true,
+            clients: ClientProperties::ANY_BYTES,
             ..Properties::USUAL
         }
     }

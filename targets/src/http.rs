@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use internal::cluster::{Reply, RequestError};
 use internal::text::shortened;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, ClientBuilder, RequestBuilder};
 use serde::de::DeserializeOwned;
@@ -15,6 +15,10 @@ pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remo
 
 /// The longest wait for a connection on loopback.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub(crate) fn percent_encoded(text: &str) -> String {
+    utf8_percent_encode(text, RESERVED).to_string()
+}
 
 /// A client that sends each request at most once, and only to the address of the request.
 pub fn client(timeout: Duration) -> Client {

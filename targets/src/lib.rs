@@ -15,6 +15,7 @@ pub mod liar;
 pub mod maelstrom;
 pub mod postgres;
 pub mod program;
+pub mod quota;
 pub mod raft;
 pub mod search;
 pub mod shipped;

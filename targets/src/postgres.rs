@@ -16,6 +16,7 @@
 //! only if the server reports a rollback. After a closed connection or an internal error of the server the outcome is unknown.
 
 mod connection;
+mod texts;
 mod tools;
 
 use std::collections::BTreeMap;
@@ -28,9 +29,9 @@ pub(crate) use self::tools::tool_variables;
 use crate::access::{Access, AccessOptions, Connector, Destination, Wire};
 use crate::existing::{Existing, Shareable};
 use crate::{
-    ClientOptions, Clients, Control, CrashPolicy, Executable, IsolationLevel, Launch, Leadership,
-    NodeCommand, Operator, Peer, Peering, ProcessOptions, Promise, Properties, Provider, Routes, Server,
-    Start, StatusFields, StatusProbe, Target,
+    ClientOptions, ClientProperties, Clients, Control, CrashPolicy, Executable, IsolationLevel, Launch,
+    Leadership, NodeCommand, Operator, Peer, Peering, ProcessOptions, Promise, Properties, Provider, Routes,
+    Server, Start, StatusFields, StatusProbe, Target,
 };
 use async_trait::async_trait;
 use checker::Isolation;
@@ -92,6 +93,7 @@ impl Target for Postgres {
             ],
             isolation_levels: &LEVELS,
             default_nodes: 1,
+            clients: ClientProperties::ANY_BYTES,
             ..Properties::USUAL
         }
     }
@@ -360,6 +362,7 @@ async fn observe(session: &Session, request: &Request) -> Result<Value, Error> {
             let parameters: Parameters<'_> = &[(key, Type::TEXT), (value, Type::INT8)];
             Ok(json!(!session.query_typed(CREATE, parameters).await?.is_empty()))
         }
+        Request::Text { key, access } => texts::observe(session, key, access).await,
         Request::Delete { key } => {
             session.query_typed(DELETE, &[(key, Type::TEXT)]).await.map(|_| Value::Null)
         }

@@ -16,8 +16,8 @@ mod protocol;
 mod tests;
 
 pub use pool::ClientPrograms;
+pub(crate) use protocol::{ANY_KEY, ANY_VALUE, InvalidResult, result as validated};
 pub use protocol::{Functions, Offer};
-pub(crate) use protocol::{InvalidResult, result as validated};
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;

@@ -28,9 +28,9 @@ use crate::access::{AccessOptions, Connector, HttpPool, Wire};
 use crate::existing::{Existing, Shareable};
 use crate::http::{self, Answer};
 use crate::{
-    ClientOptions, Clients, Control, DefaultFaults, Executable, FaultPolicy, IsolationLevel, Launch,
-    Leadership, Membership, NodeCommand, Operator, Peer, Peering, Promise, Properties, Provider, Replica,
-    Routes, Server, StatusFields, StatusProbe, Target,
+    ClientOptions, ClientProperties, Clients, Control, DefaultFaults, Executable, FaultPolicy,
+    IsolationLevel, Launch, Leadership, Membership, NodeCommand, Operator, Peer, Peering, Promise,
+    Properties, Provider, Replica, Routes, Server, StatusFields, StatusProbe, Target,
 };
 
 /// Timeout of a status request on loopback.
@@ -75,6 +75,7 @@ impl Target for Raft {
                 Feature::Members,
             ],
             has_local_reads: true,
+            clients: ClientProperties::ANY_BYTES,
             ..Properties::USUAL
         }
     }

@@ -22,6 +22,7 @@ use std::time::Duration;
 use checker::{AvailabilityLimits, Claim, Isolation};
 use history::{Framing, NodeId, Roles};
 use serde::Serialize;
+use workloads::bytes::Limits;
 use workloads::{Feature, Workload};
 
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
@@ -141,6 +142,8 @@ impl Properties<'static> {
             is_concurrent: false,
             shares_set: false,
             lacks_absent: false,
+            sends_any_value: false,
+            sends_any_key: false,
         },
     };
 }
@@ -283,6 +286,11 @@ pub trait Target: Send + Sync {
     /// `version` is what the server prints.
     fn crash_policy(&self, _version: &str) -> CrashPolicy {
         CrashPolicy::default()
+    }
+
+    /// What the system is known not to accept. A run finds the other limits itself.
+    fn limits(&self) -> Limits {
+        Limits::default()
     }
 
     /// What all keys of that run begin with, if others may have data in the cluster.

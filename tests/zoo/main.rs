@@ -1,9 +1,10 @@
 //! Verdicts on servers unlike our own, with the rights that users have. The servers are `store.py`,
-//! `replica.py` for weaker claims, and `journal.py` for crash sweeps.
+//! `replica.py` for weaker claims, `blobs.py` for varied data, and `journal.py` for crash sweeps.
 
 #[path = "../common/mod.rs"]
 mod common;
 
+mod bytes;
 mod containers;
 mod crashes;
 mod endings;

@@ -10,6 +10,7 @@
 mod agreement;
 pub mod availability;
 mod bank;
+pub mod bytes;
 mod calls;
 pub mod client;
 pub mod cold_keys;
@@ -51,7 +52,7 @@ mod write_skew;
 pub use client::{Client, Completion, Pending, Reads, Transcript};
 pub use generator::Rng;
 pub use prefixed::Prefixed;
-pub use request::{Call, Feature, Guard, Request, Shape, Step};
+pub use request::{Call, Feature, Guard, Request, Shape, Step, TextAccess};
 pub use template::{Invocation, Template};
 pub use update::{Decision, Update};
 pub use variation::Variation;

@@ -161,6 +161,7 @@ impl Data {
             Request::Add { element } => done(self.set.insert(element)),
             Request::ReadAll => json!(self.set),
             Request::Own { function, .. } => unreachable!("there is no workload with `{function}`"),
+            Request::Text { .. } => unreachable!("workloads have numbers"),
             Request::Leader => json!([1, "n1"]),
             Request::Members => {
                 let all = ["n1", "n2", "n3"];

@@ -16,6 +16,8 @@ const NO_ANSWER: &str = "no-answer";
 const UNREADABLE: &str = "unreadable";
 const CUT_OFF: &str = "empty without Content-Length, perhaps cut off";
 const COMPACTED: &str = "compacted";
+const WRONG_BYTES: &str = "wrong-bytes";
+const UNKNOWN_NUMBER: &str = "?";
 const OLDEST_REVISION: &str = "the oldest revision is ";
 
 /// How an exchange ended. Its text is the reason that a history records; [`Self::parse`] reads it.
@@ -39,6 +41,9 @@ pub enum Exchange {
     /// A watch was refused or ended, because the node has only the changes from this revision on.
     #[display("{COMPACTED}: {OLDEST_REVISION}{_0}")]
     Compacted(i64),
+    /// A value that is not the [text](crate::bytes) of a number: the number that it begins with, and how it differs.
+    #[display("{WRONG_BYTES}: {}: {_1}", _0.map_or(UNKNOWN_NUMBER.to_owned(), |number| number.to_string()))]
+    WrongBytes(Option<i64>, String),
 }
 
 impl Exchange {
@@ -50,6 +55,10 @@ impl Exchange {
             (UNREADABLE, CUT_OFF) => Self::CutOff,
             (UNREADABLE, detail) => Self::Unreadable(detail.to_owned()),
             (COMPACTED, detail) => Self::Compacted(detail.strip_prefix(OLDEST_REVISION)?.parse().ok()?),
+            (WRONG_BYTES, detail) => {
+                let (number, difference) = detail.split_once(": ")?;
+                Self::WrongBytes(number.parse().ok(), difference.to_owned())
+            }
             (status, detail) => Self::Rejected(status.parse().ok()?, detail.to_owned()),
         })
     }
@@ -59,7 +68,9 @@ impl Exchange {
 pub fn completion(is_read: bool, exchange: Exchange) -> Completion {
     let definite = match exchange {
         Exchange::NotConnected(_) | Exchange::Compacted(_) => true,
-        Exchange::NoAnswer(_) | Exchange::Unreadable(_) | Exchange::CutOff => false,
+        Exchange::NoAnswer(_) | Exchange::Unreadable(_) | Exchange::CutOff | Exchange::WrongBytes(..) => {
+            false
+        }
         Exchange::Rejected(status, _) => is_definite(status),
     };
     let why = exchange.to_string();
@@ -69,6 +80,14 @@ pub fn completion(is_read: bool, exchange: Exchange) -> Completion {
 /// Whether the reason of a completion is that of an exchange without a response.
 pub fn is_silence(why: &str) -> bool {
     matches!(Exchange::parse(why), Some(Exchange::NotConnected(_) | Exchange::NoAnswer(_)))
+}
+
+/// The parts of the reason of a completion, if it is [`Exchange::WrongBytes`].
+pub fn wrong_bytes(why: &str) -> Option<(Option<i64>, String)> {
+    match Exchange::parse(why)? {
+        Exchange::WrongBytes(number, difference) => Some((number, difference)),
+        _ => None,
+    }
 }
 
 /// A doubt about a run in which reads got complete answers without a value. No check sees them, and they may be corrupt data.
@@ -137,6 +156,8 @@ mod tests {
                 Exchange::NotConnected(detail.clone()),
                 Exchange::NoAnswer(detail.clone()),
                 Exchange::Unreadable(detail.clone()),
+                Exchange::WrongBytes(None, detail.clone()),
+                Exchange::WrongBytes(Some(status.into()), detail.clone()),
                 Exchange::Rejected(status, detail),
             ] {
                 proptest::prop_assert_eq!(Exchange::parse(&exchange.to_string()), Some(exchange));

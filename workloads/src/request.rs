@@ -85,6 +85,8 @@ pub enum Request {
     Delete { key: String },
     /// Sets an absent register. Recorded as a compare-and-set from `null`.
     Create { key: String, value: i64 },
+    /// Uses a register whose values are texts. Only [`Expanded`](crate::bytes::Expanded) makes it, so no history has it.
+    Text { key: String, access: TextAccess },
     /// Adds an element to the set.
     Add { element: i64 },
     /// Reads the whole set, atomically.
@@ -128,6 +130,19 @@ pub enum Request {
     Own { function: &'static str, key: Option<String>, value: Value, reads: bool },
     /// Executes all steps atomically if all guards hold, else none.
     Transaction { guards: Vec<Guard>, steps: Vec<Step> },
+}
+
+/// What a [`Request::Text`] does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TextAccess {
+    /// Returns the text as it has arrived, or `null` if the key is absent. Bytes that are not UTF-8 become U+FFFD.
+    Read,
+    Write(String),
+    /// Returns whether it matched, or else the previous value as a read does. Without `expected`, the key must be absent.
+    Cas {
+        expected: Option<String>,
+        new: String,
+    },
 }
 
 /// A message of Maelstrom's protocol, which a program answers with one whose type ends with `_ok`.
@@ -238,6 +253,7 @@ impl Request {
             | Self::Cas { key, .. }
             | Self::Delete { key }
             | Self::Create { key, .. }
+            | Self::Text { key, .. }
             | Self::Scan { key }
             | Self::Put { key, .. }
             | Self::Remove { key }
@@ -287,6 +303,12 @@ impl Request {
             Self::Cas { key, .. } => ("cas", Some(key), Feature::CompareAndSet),
             Self::Delete { key } | Self::Remove { key } => ("delete", Some(key), Feature::Deletes),
             Self::Create { key, .. } => ("cas", Some(key), Feature::Creates),
+            Self::Text { key, access } => match access {
+                TextAccess::Read => ("read", Some(key), Feature::Registers),
+                TextAccess::Write(_) => ("write", Some(key), Feature::Registers),
+                TextAccess::Cas { expected: Some(_), .. } => ("cas", Some(key), Feature::CompareAndSet),
+                TextAccess::Cas { expected: None, .. } => ("cas", Some(key), Feature::Creates),
+            },
             Self::Add { .. } => ("add", None, Feature::Set),
             Self::ReadAll => ("read", None, Feature::Set),
             Self::Scan { key } => ("read", Some(key), Feature::Watches),
@@ -332,6 +354,11 @@ impl Request {
             Self::Own { value, .. } => value.clone(),
             Self::Cas { expected, new, .. } => json!([expected, new]),
             Self::Create { value, .. } => json!([null, value]),
+            Self::Text { access, .. } => match access {
+                TextAccess::Read => Value::Null,
+                TextAccess::Write(text) => json!(text),
+                TextAccess::Cas { expected, new } => json!([expected, new]),
+            },
             Self::Add { element } => json!(element),
             Self::Transaction { steps, .. } => steps.iter().map(|step| step.recorded(&Value::Null)).collect(),
             Self::AppendOnce { key, element, .. } => json!([["append", key, element]]),
@@ -351,6 +378,7 @@ impl Request {
             | Self::Members
             | Self::Poll { .. } => true,
             Self::Transaction { steps, .. } => steps.iter().all(|step| matches!(step, Step::Read { .. })),
+            Self::Text { access, .. } => *access == TextAccess::Read,
             Self::Call(call) => call.result.is_some(),
             // Of all names, only this one says what a function does.
             Self::Own { function, reads, .. } => *reads || *function == "read",

@@ -7,11 +7,12 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use checker::coverage::faults_without_writes;
+use checker::wrong_bytes::wrong_bytes;
 use checker::{Budget, CheckError, Claim, Decision, Finding, Requirements, RunOutcome, Verdict};
 use history::{Caveat, History, Nanos, Operation, RunEvent, RunInfo, RunPaths};
 use reports::KnownKinds;
 use workloads::commands::Commands;
-use workloads::outcome::unreadable_reads;
+use workloads::outcome::{self, unreadable_reads};
 use workloads::{Promised, Run, Workload};
 
 use super::criterion::Criterion;
@@ -80,6 +81,8 @@ struct LoadDemands {
     chosen_faults: Vec<String>,
     needs_failover: bool,
     offers_registers: bool,
+    /// Whether clients compared the bytes of values.
+    has_texts: bool,
     election_timeout: Option<Nanos>,
 }
 
@@ -103,6 +106,7 @@ impl Judge {
             chosen_faults: record.chosen_faults.clone(),
             needs_failover: record.needs_failover,
             offers_registers: record.offers_registers,
+            has_texts: record.limits.as_ref().is_some_and(workloads::bytes::Limits::has_texts),
             election_timeout: record.origin.election_timeout_ms.map(Nanos::from_millis),
         });
         Ok(judge)
@@ -196,8 +200,21 @@ impl Judge {
             journal::add_facts(messages, operations, &mut findings);
         }
         findings.extend(unreadable_reads(operations));
+        findings.extend(self.bytes(observed, budget));
         findings.extend_from_slice(&observed.other_findings);
         Ok(findings)
+    }
+
+    /// Only a load with varied values has to show that bytes were compared.
+    fn bytes(&self, observed: &Observed, budget: &Budget) -> Option<Finding> {
+        let before = observed.caveats.iter().find_map(|caveat| match caveat {
+            Caveat::WrongBytes { detail } => Some(&**detail),
+            _ => None,
+        });
+        let finding = wrong_bytes(&observed.history, budget, outcome::wrong_bytes, before);
+
+        let is_required = self.load.as_ref().is_some_and(|load| load.has_texts);
+        (is_required || !finding.anomalies.is_empty()).then_some(finding)
     }
 
     fn gaps(&self, load: &LoadDemands, run: &Run<'_>) -> Gaps {

@@ -18,7 +18,8 @@ pub(crate) fn obstacle(plan: &Plan, variation: Variation) -> Option<String> {
     }
 
     match variation {
-        Variation::Values | Variation::KeyNames => None,
+        Variation::Values => plan.obstacle_to_values(),
+        Variation::KeyNames => plan.obstacle_to_key_names(),
 
         Variation::ManyKeys | Variation::HotKey | Variation::SplitClients | Variation::Bursts => None,
     }

@@ -32,7 +32,7 @@ mod terms;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -56,6 +56,7 @@ use self::own_requests::own_requests;
 use self::ready_logs::ReadyLogs;
 use self::shell::NodeShell;
 use super::assertions::Assertions;
+use super::limits::VariedData;
 use super::logs::{self, RunLogs};
 use super::scenario_client::ScenarioClient;
 use crate::files;
@@ -89,6 +90,8 @@ pub(crate) struct RunCluster {
     pub(crate) logs: RunLogs,
     ready_logs: ReadyLogs,
     pub(crate) clients: Arc<dyn Clients>,
+    /// Set before the load, if values or names of keys are varied.
+    pub(super) data: OnceLock<VariedData>,
     /// Set during the load.
     pub(super) scenario_client: Mutex<Weak<ScenarioClient>>,
     /// By the name of the role.
@@ -183,6 +186,7 @@ impl RunCluster {
             jobs: plan.target.jobs(),
             is_retrying: AtomicBool::new(false),
             direct: network.direct,
+            data: OnceLock::new(),
             scenario_client: Mutex::default(),
             leaders: Mutex::default(),
             own_requests: own_requests(plan),

@@ -2,6 +2,7 @@
 //!
 //! Each phase is one function, in that order. Whatever ends a run early says so through [`Stop`].
 
+mod data;
 mod faults;
 mod findings;
 mod healed;
@@ -113,12 +114,13 @@ impl Run<'_> {
             self.phases.run("Running", "the commands before the load", commands.prepare()).await??;
         }
 
-        let judging = watcher::start(self.plan, self.paths, &self.stop, self.progress)?;
+        let judging = watcher::start(self.plan, self.paths, &self.cluster, &self.stop, self.progress)?;
         let mut watchers = self.start_watchers();
         let result = self.with_terms(Box::pin(self.test(baseline, stalls))).await;
         watchers.abort_all();
         drop(judging);
 
+        self.report_data();
         self.record_message_counts().await;
         self.report_client_problems().await;
         result
@@ -181,6 +183,7 @@ impl Run<'_> {
         }
         self.recorder.run_event(RunEvent::FirstAcknowledged { time: self.recorder.clock.now() }).await;
         self.recorder.phase(RunPhase::Ready).await;
+        self.vary_data().await?;
 
         let load = Load::new(self.plan, cluster, self.recorder);
         let properties = load.workload.properties();

@@ -22,8 +22,10 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use workloads::bytes::Expanded;
 use workloads::generator::{Pace, caught_up};
 use workloads::log::Action;
+use workloads::outcome::wrong_bytes;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Invocation, Template, Workload};
 
@@ -95,9 +97,11 @@ impl Load {
         let endpoints = cluster.endpoints.clone();
         let reads = *plan.options.read_consistency;
         let isolation = plan.isolation();
+        let data = cluster.data.get().map(|varied| varied.data.clone());
         let connect = move |home: &NodeId, follow_hints| {
             let endpoints = endpoints.clone();
-            clients.client(&ClientOptions { home: home.clone(), endpoints, reads, isolation, follow_hints })
+            let options = ClientOptions { home: home.clone(), endpoints, reads, isolation, follow_hints };
+            Expanded::around(clients.client(&options), data.clone())
         };
 
         let fitted = plan.workload.fitted(&plan.target.strict_features());
@@ -366,6 +370,8 @@ impl Session {
             match self.perform(invocation, self.load.recorder.clock.now(), is_final).await {
                 Completion::Ok(result) if !self.observed.may_have_more() => return Some(result),
                 Completion::Ok(_) => parts += 1,
+                // The node has answered, and the judge reports what.
+                Completion::Fail(why) if wrong_bytes(&why).is_some() => return Some(why.into()),
                 Completion::Fail(why) | Completion::Info(why) => {
                     attempts += 1;
                     if attempts == PATIENT_ATTEMPTS || patience.is_over() || gives_up(&why) {

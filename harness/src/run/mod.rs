@@ -11,6 +11,7 @@ mod convergence;
 mod execute;
 mod final_reads;
 mod home;
+mod limits;
 mod load;
 mod load_extension;
 mod load_progress;

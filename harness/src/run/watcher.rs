@@ -11,7 +11,9 @@ use anyhow::Context;
 use checker::{Budget, CheckOutcome, Claim, RunOutcome, Spec, Verdict, raft_trace, run_health};
 use history::assertions::{self, Entry, State};
 use history::{RunPaths, read_run_events};
+use workloads::bytes::Data;
 
+use super::cluster::RunCluster;
 use super::stop::{Reason, Stop};
 use crate::judge::follow::Follow;
 use crate::judge::{self, CheckReport};
@@ -35,6 +37,8 @@ struct Watcher {
     ignores_traces: bool,
     /// Whether the operations are commands. They are too few to wait for the history to grow.
     runs_commands: bool,
+    /// The incremental check does not see the reads with wrong bytes.
+    data: Option<Arc<Data>>,
     budget: Budget,
     stop: Stop,
 }
@@ -43,6 +47,7 @@ struct Watcher {
 pub(super) fn start(
     plan: &Plan,
     paths: &RunPaths,
+    cluster: &RunCluster,
     stop: &Stop,
     progress: &Progress,
 ) -> anyhow::Result<Watching> {
@@ -57,6 +62,7 @@ pub(super) fn start(
         sought_kind: plan.sought_kind.clone(),
         ignores_traces: plan.options.ignore_traces && plan.sought_kind.is_none(),
         runs_commands: plan.claim() == checker::commands::NAME,
+        data: cluster.data.get().map(|varied| varied.data.clone()),
         budget: Budget { time, ..Budget::default() },
         stop: stop.clone(),
     };
@@ -122,14 +128,16 @@ impl Watcher {
         }
     }
 
-    /// Judges a load of any length: when its history has grown enough, and when a node has crashed or an assertion
-    /// has failed.
+    /// Judges a load of any length: when its history has grown enough, and when a node has crashed, an assertion
+    /// has failed or a value has wrong bytes.
     fn follow(&self, model: Option<Spec>) -> anyhow::Result<()> {
         let mut due = Instant::now();
         let mut search_failures = |_, _| {
             let began = Instant::now();
             if began >= due {
-                let is_suspect = self.runs_commands || self.has_crash() || self.has_failed_assertion();
+                let has_wrong_bytes = self.data.as_ref().is_some_and(|data| data.has_wrong_bytes());
+                let is_suspect =
+                    self.runs_commands || has_wrong_bytes || self.has_crash() || self.has_failed_assertion();
                 if is_suspect && self.is_violated() {
                     self.stop.request(Reason::Violated);
                 }

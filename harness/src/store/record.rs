@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use history::{Caveat, MissingFault, RunInfo, RunPaths};
 use reports::Origin;
 use serde::{Deserialize, Serialize};
+use workloads::bytes::Limits;
 use workloads::commands::{AssertionMode, Commands};
 use workloads::own::Definition;
 
@@ -57,6 +58,10 @@ pub(crate) struct Record {
     /// What all keys of the run begin with. Only runs on an existing cluster have it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) key_prefix: Option<String>,
+
+    /// The limits that the load kept to, with its budget, if values or names of keys were varied.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) limits: Option<Limits>,
 
     /// The workload, if the description defines it.
     #[serde(skip_serializing_if = "Option::is_none")]

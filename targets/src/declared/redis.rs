@@ -216,7 +216,11 @@ fn begins_like_error(reply: &Reply, fail: &[String]) -> bool {
 fn observed(function: Function, reply: &Reply) -> Option<Value> {
     match (function.returns, reply) {
         (Returns::Integer, Reply::Nil) => Some(Value::Null),
-        (Returns::Integer, reply) => reply.integer().map(Value::from),
+        (Returns::Integer, Reply::Bulk(text)) if function.is_text => {
+            Some(String::from_utf8_lossy(text).into())
+        }
+        (Returns::Integer, Reply::Simple(text)) if function.is_text => Some(text.as_str().into()),
+        (Returns::Integer, reply) if !function.is_text => reply.integer().map(Value::from),
         (Returns::Elements, Reply::Array(elements)) => {
             elements.iter().map(|element| element.integer().map(Value::from)).collect()
         }

@@ -4,11 +4,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use percent_encoding::utf8_percent_encode;
 use serde_json::Value;
 use workloads::Completion;
 
-use crate::http::RESERVED;
+pub(super) use crate::http::percent_encoded;
 use crate::template::{RUN, Secrets, Template, own_value, variable};
 
 /// The suffix of placeholders whose value is encoded.
@@ -28,6 +27,8 @@ pub(super) enum Unsendable {
     Header(String),
     #[error("`.` and `..` cannot be a segment of a path")]
     DotSegment,
+    #[error("the URL is too long")]
+    LongUrl,
 }
 
 impl From<Unsendable> for Completion {
@@ -111,10 +112,6 @@ pub(super) fn as_text(value: &Value) -> String {
 pub(super) fn json_escaped(text: &str) -> String {
     let quoted = Value::from(text).to_string();
     quoted[1..quoted.len() - 1].to_owned()
-}
-
-pub(super) fn percent_encoded(text: &str) -> String {
-    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 /// The names of the placeholders in a text, without their suffix.

@@ -13,20 +13,18 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use workloads::outcome::{Exchange, completion};
-use workloads::{Client, Completion, Guard, Request, Step};
+use workloads::{Client, Completion, Guard, Request, Step, TextAccess};
 
 use super::login::Token;
 use crate::access::HttpServer;
 use crate::http::{self, Answer, unreadable};
-use crate::sized;
 use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
+use crate::{quota, sized};
 
 /// Set elements are keys with this prefix.
 const SET_PREFIX: &str = "set/";
 /// The elements per request. etcd needs seconds to return a hundred thousand, longer than the timeout of a request.
 const PAGE_KEYS: usize = 10_000;
-/// etcd's error when the database is larger than `--quota-backend-bytes`.
-const QUOTA_EXCEEDED: &str = "database space exceeded";
 
 pub(super) struct EtcdClient {
     pub(super) server: HttpServer,
@@ -173,12 +171,33 @@ fn body(request: &Request, prefix: &str, serializable: bool) -> (&'static str, V
         Request::Delete { key } | Request::Remove { key } => ("deleterange", json!({ "key": encode(key) })),
         Request::Cas { key, expected, new } => ("txn", write_if(key, Some(*expected), *new)),
         Request::Create { key, value } => ("txn", write_if(key, None, *value)),
+        Request::Text { key, access } => text_body(key, access, serializable),
         Request::Add { element } => (
             "put",
             json!({ "key": encode(format!("{prefix}{SET_PREFIX}{element}")), "value": encode(element) }),
         ),
         Request::Transaction { guards, steps } => ("txn", transaction(guards, steps, serializable)),
         _ => unreachable!("invariant: other requests need several calls, or are not offered"),
+    }
+}
+
+fn text_body(key: &str, access: &TextAccess, serializable: bool) -> (&'static str, Value) {
+    let put = |text: &String| json!({ "key": encode(key), "value": encode(text) });
+    match access {
+        TextAccess::Read => ("range", range(key, serializable)),
+        TextAccess::Write(text) => ("put", put(text)),
+        TextAccess::Cas { expected, new } => (
+            "txn",
+            json!({ "compare": [comparison(key, expected.clone())], "success": [{ "requestPut": put(new) }] }),
+        ),
+    }
+}
+
+/// The condition that a key has a value, or is absent.
+fn comparison(key: &str, expected: Option<String>) -> Value {
+    match expected {
+        Some(text) => json!({ "target": "VALUE", "key": encode(key), "value": encode(text) }),
+        None => json!({ "target": "CREATE", "key": encode(key), "create_revision": "0" }),
     }
 }
 
@@ -191,10 +210,7 @@ fn put(key: &str, value: i64) -> Value {
 }
 
 fn transaction(guards: &[Guard], steps: &[Step], serializable: bool) -> Value {
-    let compare = |Guard { key, expected }: &Guard| match expected {
-        Some(value) => json!({ "target": "VALUE", "key": encode(key), "value": encode(sized::text(*value)) }),
-        None => json!({ "target": "CREATE", "key": encode(key), "create_revision": "0" }),
-    };
+    let compare = |Guard { key, expected }: &Guard| comparison(key, expected.map(sized::text));
     let step = |step: &Step| match step {
         Step::Read { key } => json!({ "requestRange": range(key, serializable) }),
         Step::Write { key, value } => json!({ "requestPut": put(key, *value) }),
@@ -276,7 +292,7 @@ fn read_answer(request: &Request, answer: &Answer) -> Result<Value, Exchange> {
 fn response(answer: &Answer) -> Result<Response, Exchange> {
     answer.json().map_err(|failed| match failed {
         // etcd applies the write that exceeds the quota, although it returns an error.
-        Exchange::Rejected(_, why) if why.contains(QUOTA_EXCEEDED) => Exchange::NoAnswer(why),
+        Exchange::Rejected(_, why) if why.contains(quota::ETCD) => Exchange::NoAnswer(why),
         failed => failed,
     })
 }
@@ -289,6 +305,13 @@ fn observed(request: &Request, response: &Response) -> Option<Value> {
         Request::Remove { .. } if response.deleted.is_none() => Some(Value::Bool(false)),
         Request::Put { .. } | Request::Remove { .. } => response.revision().map(Value::from),
         Request::Cas { .. } | Request::Create { .. } => Some(Value::Bool(response.succeeded)),
+        Request::Text { access, .. } => Some(match (access, response.kvs.first()) {
+            (TextAccess::Read, Some(found)) => {
+                String::from_utf8_lossy(&BASE64.decode(&found.value).ok()?).into()
+            }
+            (TextAccess::Read | TextAccess::Write(_), _) => Value::Null,
+            (TextAccess::Cas { .. }, _) => response.succeeded.into(),
+        }),
         Request::Transaction { .. } if !response.succeeded => Some(Value::Bool(false)),
         Request::Transaction { steps, .. } if steps.len() == response.responses.len() => {
             let recorded = |(step, response): (&Step, &StepResponse)| {

@@ -85,7 +85,7 @@ impl Schema {
         let statements = format!(
             "create schema if not exists {name};
              create table if not exists {name}.objects
-                 (key text primary key, value bigint, elements bigint[]);
+                 (key text primary key, value bigint, elements bigint[], content bytea);
              create table if not exists {name}.members (element bigint primary key)"
         );
         self.created.get_or_try_init(|| session.batch_execute(&statements)).await?;

@@ -37,7 +37,7 @@ END
 update pg_database set datistemplate = false;
 drop database template0;
 drop database template1;
-create table objects (key text primary key, value bigint, elements bigint[]);
+create table objects (key text primary key, value bigint, elements bigint[], content bytea);
 create table members (element bigint primary key);
 END
   fi

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 use workloads::log::Positions;
-use workloads::{Completion, Feature, Guard, Request, Step};
+use workloads::{Completion, Feature, Guard, Request, Step, TextAccess};
 
 use crate::sized;
 
@@ -31,6 +31,10 @@ const LEADER: &str = "leader";
 const USUAL_BYTES: usize = 96;
 /// Makes the values of registers texts of different lengths.
 pub(super) const TEXT: &str = "text";
+/// Says that the values of registers may be any strings, for `--vary values`.
+pub(crate) const ANY_VALUE: &str = "any-value";
+/// Says that keys may be any strings, for `--vary key-names`.
+pub(crate) const ANY_KEY: &str = "any-key";
 
 /// What a client program says in its greeting.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -55,7 +59,12 @@ impl Functions {
 
     /// Every function of the protocol.
     pub fn all() -> BTreeSet<&'static str> {
-        FEATURES.iter().flat_map(|(_, names)| *names).copied().chain([LEADER, TEXT]).collect()
+        FEATURES
+            .iter()
+            .flat_map(|(_, names)| *names)
+            .copied()
+            .chain([LEADER, TEXT, ANY_VALUE, ANY_KEY])
+            .collect()
     }
 
     /// The functions that a client program must offer for a feature; empty if client programs cannot offer it.
@@ -219,6 +228,14 @@ pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, I
         | Request::Grant { .. }
         | Request::Enqueue { .. }
         | Request::Publish { .. } => Ok(Value::Null),
+        Request::Text { access, .. } => match access {
+            TextAccess::Read => {
+                let is_text = |value: &Value| value.is_string() || value.is_null();
+                expect(value, is_text, "a string, or null if the key is absent")
+            }
+            TextAccess::Write(_) => Ok(Value::Null),
+            TextAccess::Cas { .. } => expect(value, Value::is_boolean, "true or false"),
+        },
         Request::Own { .. } => Ok(value.unwrap_or_default()),
         Request::Read { .. } => expect(value, is_register, "an integer, or null if the key is absent"),
         Request::Dequeue { .. } | Request::Deliver(_) => {

@@ -1,6 +1,6 @@
 //! A client of the Raft server: translates requests to HTTP, and responses to recorded values.
 //!
-//! Keys, values and elements are words and numbers, so nothing is percent-encoded.
+//! Keys and texts are percent-encoded, also in JSON. Numbers need no encoding.
 //!
 //! A numbered write has a session and a sequence number, and is sent more than once. The server guarantees that it is executed once,
 //! whichever nodes receive its copies and in whatever order. So the client retries it after an unknown outcome, as it does with no
@@ -18,11 +18,11 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use workloads::outcome::{Exchange, completion};
 use workloads::request::Copies;
-use workloads::{Client, Completion, Guard, Request, Step};
+use workloads::{Client, Completion, Guard, Request, Step, TextAccess};
 
 use super::{Members, OWN_KEY, Status};
 use crate::access::{HttpPool, HttpServer};
-use crate::http::{self, Answer, unreadable};
+use crate::http::{self, Answer, percent_encoded, unreadable};
 use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
 use crate::{ClientOptions, sized};
 
@@ -104,8 +104,11 @@ impl RaftClient {
     fn build(&self, request: &Request, server: &HttpServer) -> RequestBuilder {
         let set = &self.set;
         let consistency = self.options.reads.name();
-        let get = |key: &str| server.request(Method::GET, &format!("/kv/{key}?consistency={consistency}"));
-        let put = |key: &str, query: &str| server.request(Method::PUT, &format!("/kv/{key}{query}"));
+        let on_key = |method, key: &str, query: &str| {
+            server.request(method, &format!("/kv/{}{query}", percent_encoded(key)))
+        };
+        let get = |key: &str| on_key(Method::GET, key, &format!("?consistency={consistency}"));
+        let put = |key: &str, query: &str| on_key(Method::PUT, key, query);
         let transact = |body: Value| server.request(Method::POST, "/txn").json(&body);
         match request {
             Request::Read { key } | Request::Scan { key } => get(key),
@@ -116,9 +119,19 @@ impl RaftClient {
                 put(key, &format!("?expect={}", sized::text(*expected))).body(sized::text(*new))
             }
             Request::Create { key, value } => put(key, "?expect_absent=true").body(sized::text(*value)),
-            Request::Delete { key } => server.request(Method::DELETE, &format!("/kv/{key}")),
+            Request::Text { key, access } => match access {
+                TextAccess::Read => get(key),
+                TextAccess::Write(text) => put(key, "").body(text.clone()),
+                TextAccess::Cas { expected: None, new } => put(key, "?expect_absent=true").body(new.clone()),
+                // A URL has no room for a large value.
+                TextAccess::Cas { expected: Some(expected), new } => transact(json!({
+                    "guards": [{ "key": percent_encoded(key), "value": percent_encoded(expected) }],
+                    "then": [{ "put": percent_encoded(key), "value": percent_encoded(new) }],
+                })),
+            },
+            Request::Delete { key } => on_key(Method::DELETE, key, ""),
             // Only a transaction tells whether the key existed.
-            Request::Remove { key } => transact(json!({ "then": [{ "delete": key }] })),
+            Request::Remove { key } => transact(json!({ "then": [{ "delete": percent_encoded(key) }] })),
             Request::Add { element } => put(&format!("{set}{element}"), "").body(element.to_string()),
             Request::ReadAll => {
                 server.request(Method::GET, &format!("/kv?prefix={set}&consistency={consistency}"))
@@ -197,13 +210,15 @@ fn store_revision(answer: &Answer) -> Option<i64> {
 /// The body of `POST /txn`.
 fn transaction(guards: &[Guard], steps: &[Step]) -> Value {
     let guard = |Guard { key, expected }: &Guard| match expected {
-        Some(value) => json!({ "key": key, "value": sized::text(*value) }),
-        None => json!({ "key": key, "absent": true }),
+        Some(value) => json!({ "key": percent_encoded(key), "value": sized::text(*value) }),
+        None => json!({ "key": percent_encoded(key), "absent": true }),
     };
     let step = |step: &Step| match step {
-        Step::Read { key } => json!({ "read": key }),
-        Step::Write { key, value } => json!({ "put": key, "value": sized::text(*value) }),
-        Step::Append { key, element } => json!({ "append": key, "value": element.to_string() }),
+        Step::Read { key } => json!({ "read": percent_encoded(key) }),
+        Step::Write { key, value } => json!({ "put": percent_encoded(key), "value": sized::text(*value) }),
+        Step::Append { key, element } => {
+            json!({ "append": percent_encoded(key), "value": element.to_string() })
+        }
     };
     let guards: Value = guards.iter().map(guard).collect();
     json!({ "guards": guards, "then": steps.iter().map(step).collect::<Value>() })
@@ -238,6 +253,12 @@ fn read_answer(request: &Request, answer: &Answer) -> Result<Value, Exchange> {
     let observed = match (request, answer.status) {
         (Request::Read { .. }, 404) => Some(Value::Null),
         (Request::Read { .. }, 200) => std::str::from_utf8(&answer.body).ok().and_then(integer),
+        (Request::Text { access: TextAccess::Read, .. }, 404) => Some(Value::Null),
+        (Request::Text { access, .. }, 200) => match access {
+            TextAccess::Read => Some(String::from_utf8_lossy(&answer.body).into()),
+            TextAccess::Write(_) => Some(Value::Null),
+            TextAccess::Cas { .. } => Some(answer.json::<Written>()?.matched.into()),
+        },
         (Request::Scan { .. }, 404) => store_revision(answer).map(|revision| json!([revision, null])),
         (Request::Scan { .. }, 200) => {
             let value = std::str::from_utf8(&answer.body).ok().and_then(integer);
@@ -306,7 +327,7 @@ struct Changed {
 impl Watches for RaftClient {
     fn watch_request(&self, key: &str, after: i64) -> RequestBuilder {
         let server = self.http.to(&self.options.home, self.options.endpoints[&self.options.home]);
-        server.request(Method::GET, &format!("/watch?key={key}&from={}", after + 1))
+        server.request(Method::GET, &format!("/watch?key={}&from={}", percent_encoded(key), after + 1))
     }
 
     fn changes(line: &str) -> Result<Vec<Change>, Exchange> {

@@ -14,6 +14,7 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::Spanned;
 use toml::de::DeTable;
+use workloads::bytes::Limits;
 use workloads::own::Operation;
 
 use super::access::ClientAccess;
@@ -159,6 +160,9 @@ pub(super) struct Description {
     pub(super) operations: Operations,
     #[serde(default)]
     pub(super) crashes: Crashes,
+    /// The values and keys that the system accepts.
+    #[serde(default)]
+    pub(super) limits: Limits,
     /// The workloads of the user.
     #[serde(default)]
     pub(super) workload: BTreeMap<Spanned<String>, OwnWorkload>,

@@ -59,6 +59,7 @@ const SYSTEM_KEYS: &[&str] = &[
     "settle",
     "never_run",
     "crashes",
+    "limits",
 ];
 
 /// What all roles know about one of them.

@@ -7,12 +7,14 @@ use std::sync::Arc;
 
 use history::{NodeId, Roles};
 use toml::Spanned;
+use workloads::bytes::Limits;
 
 use super::file::{Client, Ready};
 use super::running::Nodes;
 use super::setting::Choice;
 use super::{Missing, System, is_path};
 use crate::access::AccessOptions;
+use crate::program::{ANY_KEY, ANY_VALUE};
 use crate::search::absolute_with_name;
 use crate::shipped::Shipped;
 use crate::template::RUN;
@@ -23,6 +25,7 @@ use crate::{
 
 impl Target for System {
     fn properties(&self) -> Properties<'_> {
+        let is_table = matches!(self.description.client, Client::Table(_));
         Properties {
             name: self.description.name.get_ref(),
             description: &self.description.description,
@@ -49,6 +52,8 @@ impl Target for System {
                 is_concurrent: self.offer.is_concurrent,
                 shares_set: self.shares_set,
                 lacks_absent: matches!(&self.description.client, Client::Table(table) if table.lacks_absent()),
+                sends_any_value: is_table || self.offer.functions.has(ANY_VALUE),
+                sends_any_key: is_table || self.offer.functions.has(ANY_KEY),
             },
             ..Properties::USUAL
         }
@@ -100,6 +105,10 @@ impl Target for System {
 
     fn configuration(&self) -> &dyn Configuration {
         self
+    }
+
+    fn limits(&self) -> Limits {
+        self.description.limits.clone()
     }
 
     fn faults(&self) -> FaultPolicy {

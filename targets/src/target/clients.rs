@@ -82,6 +82,16 @@ pub struct ClientProperties {
     pub shares_set: bool,
     /// Whether they may take the response for an absent key for an error.
     pub lacks_absent: bool,
+    /// Whether they can send [`Request::Text`](workloads::Request::Text).
+    pub sends_any_value: bool,
+    /// Whether they can send keys of any length and with any characters.
+    pub sends_any_key: bool,
+}
+
+impl ClientProperties {
+    /// Those of built-in clients that pass on any bytes.
+    pub(crate) const ANY_BYTES: Self =
+        Self { sends_any_value: true, sends_any_key: true, ..super::Properties::USUAL.clients };
 }
 
 /// Why a request did not succeed that tests whether a node serves.

@@ -53,7 +53,7 @@ impl RunCluster {
         requests_of_own_key(&*self.target, self.attempts.fetch_add(1, Ordering::Relaxed)).into_iter().nth(at)
     }
 
-    pub(super) fn own_options(&self, node: &NodeId) -> ClientOptions {
+    pub(crate) fn own_options(&self, node: &NodeId) -> ClientOptions {
         let home = node.clone();
         let endpoints = self.endpoints.clone();
         ClientOptions { home, endpoints, reads: Reads::Linearizable, isolation: None, follow_hints: true }

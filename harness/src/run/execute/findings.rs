@@ -31,6 +31,7 @@ impl Run<'_> {
         record.info.load_ms = load_ms;
         record.info.schedule = schedule;
         record.origin.hits = hits;
+        record.limits = self.cluster.data.get().map(|varied| varied.limits.clone());
         record.write(self.paths)
     }
 

@@ -57,6 +57,10 @@ impl Run<'_> {
             Ok(()) => RunEvent::Recovered { time, after: began.elapsed().into() },
             Err(detail) => {
                 self.sink.caveat(Caveat::NotRecovered { detail: detail.clone() });
+                self.cluster
+                    .exhausted_quota(time, detail)
+                    .into_iter()
+                    .for_each(|full| self.sink.caveat(full));
                 RunEvent::NotRecovered { time, limit: limit.into() }
             }
         };

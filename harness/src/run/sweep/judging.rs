@@ -100,6 +100,7 @@ impl Job<'_> {
                 events.push(RunEvent::Asked { time: now, functions: Vec::new() });
                 events.push(RunEvent::NotRecovered { time: now, limit: (*limit).into() });
                 caveats.push(Caveat::NotRecovered { detail: halt.sentence() });
+                caveats.extend(self.cluster.exhausted_quota(Nanos::default(), &halt.sentence()));
             }
             _ => events.push(RunEvent::Recovered { time: now, after: Nanos::default() }),
         }

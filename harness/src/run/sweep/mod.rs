@@ -37,6 +37,7 @@ use targets::CrashPolicy;
 use tokio::sync::watch;
 
 use self::tally::Tally;
+use super::limits::FoundLimits;
 use super::stop::{Reason, Stop};
 use crate::plan::Plan;
 use crate::plan::binary::Binaries;
@@ -81,6 +82,8 @@ struct Shared<'a> {
     room: OnceLock<Room>,
     /// Whether a second cluster could start beside it.
     can_share_machine: OnceLock<bool>,
+    /// What the first job has found, if values or names of keys are varied.
+    limits: OnceLock<FoundLimits>,
     /// The start of the budget.
     began: OnceLock<Instant>,
 }
@@ -116,6 +119,7 @@ pub(super) fn sweep(
         sweeping: AtomicUsize::new(0),
         room: OnceLock::new(),
         can_share_machine: OnceLock::new(),
+        limits: OnceLock::new(),
         began: OnceLock::new(),
     };
     shared.store()?;

@@ -19,7 +19,9 @@ use super::tally::Symptom;
 use crate::files;
 use crate::judge::FinalState;
 use crate::run::final_reads::follower_refusals;
+use crate::run::limits::FoundLimits;
 use crate::run::load::Load;
+use crate::store::Record;
 
 /// The new files that are named for each step.
 const NAMED_FILES: usize = 8;
@@ -139,12 +141,32 @@ impl Job<'_> {
             self.shared.tally.lock().untested(doubt);
         }
         cluster.prepare_clients(plan.concurrency).await?;
+        self.vary_data().await?;
 
         let load = Load::new(plan, cluster, &self.memory.recorder);
         let refusals =
             if cluster.serving.len() > 1 { follower_refusals(&load, cluster).await } else { Vec::new() };
         load.open(&cluster.serving, &refusals).await?;
         Ok(refusals.is_empty())
+    }
+
+    /// Only the first recording has the probes for limits.
+    async fn vary_data(&self) -> anyhow::Result<()> {
+        let Self { cluster, plan, shared, .. } = self;
+        if !plan.varies_bytes() {
+            return Ok(());
+        }
+
+        if shared.limits.get().is_none() {
+            let found = FoundLimits::probe(plan, cluster).await;
+            let summary = found.summary(plan);
+            shared.progress.line("Varying", &summary);
+            shared.tally.lock().remark(format!("Each recording had {summary}."));
+            Record::update(shared.paths, |record| record.limits = Some(found.limits.clone()))?;
+            shared.limits.get_or_init(|| found);
+        }
+        shared.limits.get().into_iter().for_each(|found| cluster.vary_data(plan, &found.limits));
+        Ok(())
     }
 
     /// The first acknowledgement in the history, unless the harness has written before.
@@ -176,8 +198,11 @@ impl Job<'_> {
         failure: Option<Failure>,
         obstacle: Option<String>,
     ) -> anyhow::Result<bool> {
-        let nodes = self.observe(Period::default(), None).await?;
+        let mut nodes = self.observe(Period::default(), None).await?;
         if self.is_first {
+            nodes
+                .caveats
+                .extend(self.shared.limits.get().into_iter().flat_map(|found| found.caveats.clone()));
             self.report_recording(recorded, &nodes.caveats, obstacle.as_deref());
         }
 

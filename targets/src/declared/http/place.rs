@@ -50,6 +50,10 @@ impl Place {
         self.pointer.is_some() && !self.is_optional
     }
 
+    pub(super) fn is_body(&self) -> bool {
+        self.pointer.is_none()
+    }
+
     /// Its name in a sentence.
     pub(super) fn name(&self, values: &Values<'_>) -> String {
         match self.pointer.as_ref().map(|pointer| values.fill(pointer, pointer_escaped)) {
@@ -111,6 +115,12 @@ pub(super) fn integer(value: &Value) -> Option<Value> {
         }
         _ => None,
     }
+}
+
+/// A text that begins with a digit, from base64 if it is in that.
+pub(super) fn decoded(text: String) -> String {
+    let bytes = BASE64.decode(&text).ok().filter(|bytes| bytes.first().is_some_and(u8::is_ascii_digit));
+    bytes.map_or(text, |bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// A name as one step of a JSON pointer (RFC 6901, section 3).

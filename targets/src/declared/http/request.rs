@@ -13,6 +13,8 @@ use crate::template::{Secrets, Template};
 
 const JSON: &str = "application/json";
 const FORM: &str = "application/x-www-form-urlencoded";
+/// The HTTP library takes URLs of up to 65,534 bytes, with their origin.
+const MOST_PATH_BYTES: usize = 65_000;
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(try_from = "BTreeMap<String, Template>")]
@@ -119,6 +121,9 @@ impl HttpCall {
         let path = values.fill(&self.send.path, percent_encoded);
         if has_dot_segment(&path) && !has_dot_segment(&self.send.path.fill(|_| None)) {
             return Err(Unsendable::DotSegment);
+        }
+        if path.len() > MOST_PATH_BYTES {
+            return Err(Unsendable::LongUrl);
         }
 
         let mut headers = HeaderMap::new();

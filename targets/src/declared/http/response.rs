@@ -5,13 +5,14 @@ use std::ops::Range;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use reqwest::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
-use serde_json::Value;
+use serde_json::{Value, json};
 use workloads::Completion;
+use workloads::bytes::UNTERMINATED;
 use workloads::outcome::{Exchange, completion};
 
 use super::HttpCall;
 use super::patterns::{Answers, occurrences};
-use super::place::{Place, integer};
+use super::place::{Place, decoded, integer};
 use crate::declared::values::{Values, as_text};
 use crate::declared::{Function, Returns, Table};
 use crate::http::{Answer, unreadable};
@@ -187,6 +188,10 @@ impl Response<'_> {
             return Err(Exchange::CutOff);
         }
 
+        if self.function.is_text {
+            return self.text(&place);
+        }
+
         let found = match self.function.returns {
             Returns::Condition => self.has_matched(&place).map(Value::from),
             Returns::Elements => place.elements(&answer.body, values),
@@ -194,6 +199,22 @@ impl Response<'_> {
             Returns::Anything | Returns::Nothing => place.result(&answer.body, values),
         };
         found.ok_or_else(|| unreadable(&answer.body))
+    }
+
+    /// The value or the previous value of a register with texts.
+    fn text(&self, place: &Place) -> Result<Value, Exchange> {
+        let Self { answer, values, .. } = self;
+        let is_lacking = self.function.returns == Returns::Condition && place.is_required_field();
+        let found = place.find(String::from_utf8_lossy(&answer.body).as_bytes(), values);
+
+        match found.filter(|_| !(is_lacking && answer.body.trim_ascii().is_empty())) {
+            Some(Value::Null) => Ok(Value::Null),
+            Some(found) if has_known_end(answer) || !place.is_body() => Ok(decoded(as_text(&found)).into()),
+            Some(found) => Ok(json!({ UNTERMINATED: decoded(as_text(&found)) })),
+            None if has_known_end(answer) => Err(unreadable(&answer.body)),
+            // A large response has many packets, and its server may be killed between them.
+            None => Err(Exchange::CutOff),
+        }
     }
 
     /// Whether the previous value is the expected one; `None` if the response does not have it.

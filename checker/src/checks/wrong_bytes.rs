@@ -1,0 +1,70 @@
+//! Every value comes back with the bytes that were written.
+//!
+//! A history has numbers, so only the client can compare the bytes. It records a difference as the error of its operation.
+//!
+//! * `wrong-bytes`: a read, or a compare-and-set that returns the previous value, got other bytes.
+
+use history::{History, Operations, Outcome};
+
+use crate::checks::inspection::{Inspection, Proof};
+use crate::{Anomaly, Budget, Finding};
+
+const NAME: &str = "bytes";
+const KIND: &str = "wrong-bytes";
+
+/// Reads an error: the number that the bytes resemble, and a clause about the difference.
+pub type Difference = fn(&str) -> Option<(Option<i64>, String)>;
+
+/// Reports the differences in a history, and one that was seen before it, which `before` describes in sentences.
+pub fn wrong_bytes(
+    history: &History,
+    budget: &Budget,
+    difference: Difference,
+    before: Option<&str>,
+) -> Finding {
+    let operations = &history.operations;
+    let read = operations.names().find("read");
+    let mut inspection = Inspection::start(NAME, history, budget);
+    let mut compared = 0;
+
+    for at in 0..operations.len() {
+        if operations.outcome(at) == Outcome::Ok {
+            let has_value = Some(operations.function(at)) == read && !operations.output(at).is_absent();
+            compared += u64::from(has_value && operations.key(at) != history::NameId::NONE);
+            continue;
+        }
+        let Some((number, clause)) = operations.get(at).error.as_deref().and_then(difference) else {
+            continue;
+        };
+
+        compared += 1;
+        inspection.report(KIND, at, |text| {
+            let write = number.and_then(|number| writer(operations, at, number));
+            let what = match (number, write) {
+                (Some(number), Some(write)) => format!("{} wrote {number}, and ", text.who(write)),
+                (Some(number), None) => format!("no operation wrote {number} to this key, but "),
+                (None, _) => String::new(),
+            };
+            let explanation = format!("{what}{} got wrong bytes: {clause}", text.who_when(at));
+            let proof = Vec::from_iter(write.into_iter().chain([at]));
+            Proof::by(&proof, explanation).of_key(operations.key(at)).of_many("responses have wrong bytes")
+        });
+    }
+
+    let mut anomalies = inspection.finish(Ok(None)).anomalies;
+    anomalies.extend(before.map(|sentences| Anomaly::new(KIND, None, sentences, Vec::new())));
+    Finding::new(NAME, compared, anomalies, None)
+}
+
+/// The last operation that may have written a number to the key of a read.
+fn writer(operations: &Operations, read: usize, number: i64) -> Option<usize> {
+    let is_writer = |at: &usize| {
+        let input = operations.get(*at).input;
+        *input.get(1).unwrap_or(&input) == number
+    };
+    let is_in_time = |at: &usize| operations.ret(read).is_none_or(|end| operations.call(*at) <= end);
+
+    let of_key =
+        (0..operations.len()).filter(|at| *at != read && operations.key(*at) == operations.key(read));
+    of_key.filter(is_in_time).rfind(is_writer)
+}

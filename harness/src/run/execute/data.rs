@@ -1,0 +1,40 @@
+//! Varied values and names of keys in a run: the limits before the load, and what was sent after it.
+
+use history::Caveat;
+use internal::text::count;
+
+use super::Run;
+use crate::run::limits::{FoundLimits, mebibytes};
+use crate::run::stop::Reason;
+use crate::store::Record;
+
+impl Run<'_> {
+    pub(super) async fn vary_data(&self) -> anyhow::Result<()> {
+        let Self { plan, cluster, sink, .. } = self;
+        if !plan.varies_bytes() {
+            return Ok(());
+        }
+
+        let found = FoundLimits::probe(plan, cluster).await;
+        let summary = found.summary(plan);
+        self.progress.line("Varying", &summary);
+        cluster.vary_data(plan, &found.limits);
+
+        sink.caveat(Caveat::Remark { detail: format!("The load had {summary}.") });
+        for caveat in found.caveats {
+            if plan.fail_fast && matches!(caveat, Caveat::WrongBytes { .. }) {
+                self.stop.request(Reason::Violated);
+            }
+            sink.caveat(caveat);
+        }
+        Record::update(self.paths, |record| record.limits = Some(found.limits))
+    }
+
+    pub(super) fn report_data(&self) {
+        let Some(varied) = self.cluster.data.get().filter(|varied| varied.limits.has_texts()) else { return };
+
+        let (values, bytes) = varied.data.spent();
+        let detail = format!("Clients sent {} with {}.", count(values, "large value"), mebibytes(bytes));
+        self.sink.caveat(Caveat::Remark { detail });
+    }
+}
