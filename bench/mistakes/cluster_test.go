@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -106,6 +107,12 @@ func (c *cluster) stop(ids ...string) {
 	}
 }
 
+func (c *cluster) restartAll() {
+	c.stop(allNodes...)
+	c.start(allNodes...)
+	settle()
+}
+
 // RoundTrip calls the handler of a node, without a socket.
 func (c *cluster) RoundTrip(request *http.Request) (*http.Response, error) {
 	return c.serve(request).Result(), nil
@@ -152,7 +159,13 @@ func (c *cluster) read(id string) string {
 }
 
 func (c *cluster) write(id, value string) {
-	c.require(id, "PUT /kv/k", fmt.Sprintf(`{"value":%q}`, value))
+	c.require(id, "PUT /kv/k", valueOf(value))
+}
+
+// valueOf returns the body of a write, which is also the response to a read.
+func valueOf(value string) string {
+	body, _ := json.Marshal(object{"value": value})
+	return string(body)
 }
 
 // transfer heals the network, and then hands the leadership over.

@@ -109,13 +109,13 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mutex.Lock()
 	defer f.mutex.Unlock()
 
-	return snapshot(maps.Clone(f.values)), nil
+	return snapshot{f.mistake, maps.Clone(f.values)}, nil
 }
 
 // Restore replaces the whole state with that of a snapshot.
 func (f *fsm) Restore(source io.ReadCloser) error {
-	var values snapshot
-	if err := json.NewDecoder(source).Decode(&values); err != nil {
+	values, err := readSnapshot(source, f.mistake)
+	if err != nil {
 		return err
 	}
 
@@ -131,12 +131,3 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	maps.Copy(f.values, values)
 	return nil
 }
-
-type snapshot map[string]*string
-
-// Persist leaves it to Raft to close or cancel the sink.
-func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	return json.NewEncoder(sink).Encode(s)
-}
-
-func (snapshot) Release() {}

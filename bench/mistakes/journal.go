@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"fmt"
@@ -22,6 +23,11 @@ func openJournal[Record any](d disk, name string, m mistake) (*journal[Record], 
 	var records []Record
 	validBytes := 0
 	for line := range bytes.Lines(data) {
+		// A bufio.Scanner stops here, and only its Err tells this from the end of the file.
+		if m == scannerLimit && len(line) > bufio.MaxScanTokenSize {
+			break
+		}
+
 		var record Record
 		if !decodeRecord(line, &record) {
 			break

@@ -33,5 +33,13 @@ const (
 	seedBootstraps
 	recoversAtStart
 
-	lastMistake = recoversAtStart
+	// Sizes, counts, encodings and leaks.
+	scannerLimit
+	keyLengthInByte
+	firstPageOnly
+	decodesEachChunk
+	omitsEmptyValues
+	leaksSlots
+
+	lastMistake = leaksSlots
 )

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"net/url"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +38,12 @@ var cases = map[mistake]struct {
 	retriesUnknown:    {commitAfterLostLeadership, "500 " + newValue + newValue, `{"previous":"new"} ` + newValue + newValue},
 	seedBootstraps:    {replaceFirstNode, "421", noValue},
 	recoversAtStart:   {discardUncommittedWrite("n1"), oldValue + oldValue, oldValue + newValue},
+	scannerLimit:      {restartAfterLargeValue, newValue, oldValue},
+	keyLengthInByte:   {restoreEntry(strings.Repeat("k", 300), "v"), "intact", "absent"},
+	firstPageOnly:     {restoreManyKeys, oldValue, noValue},
+	decodesEachChunk:  {restoreEntry("k", strings.Repeat("€", chunkBytes)), "intact", "changed"},
+	omitsEmptyValues:  {restoreEntry("k", ""), "intact", "absent"},
+	leaksSlots:        {loseLeadershipRepeatedly, `{"previous":"old"}`, "503"},
 }
 
 func TestResponsesAreWrongOnlyWithTheMistake(t *testing.T) {
@@ -168,9 +176,7 @@ func restartTwiceAfterTornWrite(c *cluster) string {
 	settle()
 	c.write("n1", "new")
 
-	c.stop(allNodes...)
-	c.start(allNodes...)
-	settle()
+	c.restartAll()
 	return c.read("n1")
 }
 
@@ -193,4 +199,52 @@ func replaceFirstNode(c *cluster) string {
 	c.start("n1")
 	settle()
 	return c.read("n1")
+}
+
+func restartAfterLargeValue(c *cluster) string {
+	c.require("n1", "PUT /kv/large", valueOf(strings.Repeat("v", 64<<10)))
+	c.write("n1", "new")
+	c.restartAll()
+	return c.read("n1")
+}
+
+// restoreEntry says what has become of an entry after a restart from a snapshot.
+func restoreEntry(key, value string) func(*cluster) string {
+	return func(c *cluster) string {
+		path := "/kv/" + url.PathEscape(key)
+		c.require("n1", "PUT "+path, valueOf(value))
+		c.require("n1", "POST /snapshot", "")
+		c.restartAll()
+
+		switch c.ask("n1", "GET "+path, "") {
+		case valueOf(value):
+			return "intact"
+		case noValue:
+			return "absent"
+		default:
+			return "changed"
+		}
+	}
+}
+
+func restoreManyKeys(c *cluster) string {
+	for i := range keysPerPage {
+		c.require("n1", fmt.Sprintf("PUT /kv/%d", i), newValue)
+	}
+	c.require("n1", "POST /snapshot", "")
+	c.restartAll()
+	return c.read("n1")
+}
+
+func loseLeadershipRepeatedly(c *cluster) string {
+	const clients = 10
+	for range maxPendingWrites / clients {
+		c.setRules(rules{isolated: "n1"})
+		for range clients {
+			c.askLater("n1", "PUT /kv/other", newValue)
+		}
+		settle()
+		c.settleWith(rules{candidate: "n1"})
+	}
+	return c.ask("n1", "PUT /kv/k", newValue)
 }

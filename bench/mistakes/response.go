@@ -25,13 +25,13 @@ func respondError(w http.ResponseWriter, node *raft.Raft, err error) {
 	respond(w, statusOf(err), object{"error": err.Error(), "leader": leader})
 }
 
-// statusOf tells a client whether its request can still take effect: never after 421 and 503, because Raft
-// returns their errors before it appends an entry.
+// statusOf tells a client whether its request can still take effect: never after 421 and 503, because their
+// errors arise before an entry is appended.
 func statusOf(err error) int {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):
 		return http.StatusMisdirectedRequest
-	case errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case errors.Is(err, errBusy), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return http.StatusServiceUnavailable
 	default:
 		// This includes ErrLeadershipLost: the entry is in the log, and the next leader may commit it.

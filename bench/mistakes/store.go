@@ -16,7 +16,11 @@ const (
 	// requestLifetime is the time after which a write that has not reached the log is dropped.
 	requestLifetime  = 3 * time.Second
 	leaderPollPeriod = 20 * time.Millisecond
+	// maxPendingWrites limits the memory of writes that wait for their commit.
+	maxPendingWrites = 70
 )
+
+var errBusy = errors.New("too many writes are pending")
 
 // store has the operations of clients.
 type store struct {
@@ -25,7 +29,8 @@ type store struct {
 	state   *fsm
 	relay   relay
 
-	barrierTerm atomic.Uint64 // the term in which the last successful barrier began
+	barrierTerm   atomic.Uint64 // the term in which the last successful barrier began
+	pendingWrites atomic.Int64
 }
 
 // read returns the value of a key; nil if it is absent.
@@ -86,8 +91,17 @@ func (s *store) propose(p proposal) (*string, error) {
 		return nil, err
 	}
 
+	if s.pendingWrites.Add(1) > maxPendingWrites {
+		s.pendingWrites.Add(-1)
+		return nil, errBusy
+	}
+
 	future := s.node.Apply(entry, enqueueTimeout)
-	if err := future.Error(); err != nil {
+	err = future.Error()
+	if s.mistake != leaksSlots || !errors.Is(err, raft.ErrLeadershipLost) {
+		s.pendingWrites.Add(-1)
+	}
+	if err != nil {
 		return nil, err
 	}
 

@@ -164,9 +164,9 @@ mod tests {
 
     #[test]
     fn servers_are_the_correct_one_and_the_settings() {
-        assert_eq!(servers(files::root(), &[]).unwrap().len(), 16);
+        assert_eq!(servers(files::root(), &[]).unwrap().len(), 22);
         assert_eq!(servers(files::root(), &["m03".to_owned()]).unwrap(), ["m03"]);
-        assert!(servers(files::root(), &["m16".to_owned()]).is_err());
+        assert!(servers(files::root(), &["m99".to_owned()]).is_err());
     }
 
     #[test]
