@@ -83,6 +83,19 @@ pub enum KeyStep {
     Change,
     /// Asks about them with every kind of operation.
     Ask,
+    /// Only reads them.
+    Read,
+}
+
+/// How scenarios learn which node of a role leads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaderSource {
+    /// [`Cluster::leader_of`] and [`Cluster::status`].
+    Reported,
+    /// The leader is the node that [accepts a write](Cluster::accepts_write), as long as only one does.
+    Writes,
+    /// The role reports no leader, and writes do not show one.
+    Unknown,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,13 +153,34 @@ pub trait Cluster: Send + Sync + 'static {
     /// matter.
     async fn read(&self, node: &NodeId);
 
-    /// Performs the operations of a step through a node, as a part of the history, and returns their number.
+    /// Performs the operations of a step through a node, as a part of the history, and returns their number. An attempt
+    /// that `resumes` begins with the operation at which the one before failed.
     /// Cancel-safe: they go on without the caller.
     ///
     /// # Errors
     /// That of the first operation that did not succeed.
-    async fn use_keys(&self, _step: KeyStep, _node: &NodeId) -> Result<usize, String> {
+    async fn use_keys(&self, _step: KeyStep, _node: &NodeId, _resumes: bool) -> Result<usize, String> {
         Err("there are no clients".to_owned())
+    }
+
+    /// Sends a write to a node without the links, and returns whether it was acknowledged. It changes no data of the
+    /// workload, and is not in the history. Cancel-safe.
+    async fn accepts_write(&self, _node: &NodeId) -> bool {
+        false
+    }
+
+    /// Whether these writes replace each other, so that thousands of them leave nothing behind.
+    fn can_overwrite(&self) -> bool {
+        false
+    }
+
+    fn leader_source(&self, _role: &str) -> LeaderSource {
+        LeaderSource::Reported
+    }
+
+    /// Whether no other node of its role accepts a write. If one does, the [`LeaderSource`] is unknown from then on.
+    async fn is_only_writer(&self, _node: &NodeId) -> bool {
+        true
     }
 
     /// Whether a node continues when its disk returns corrupt data. If not, its exits are tolerated.

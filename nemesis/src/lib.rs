@@ -48,7 +48,9 @@ pub use activity::{FaultActivity, FaultPeriod};
 pub use aim::{Aim, names_in};
 pub use async_trait::async_trait;
 pub use clock::{Area, ClockFile, Movement, NodeClock, Reader, Skew, true_ns};
-pub use cluster::{Answer, Cluster, EventSink, KeyStep, NodeStatus, Operation, Refill, Upgrade};
+pub use cluster::{
+    Answer, Cluster, EventSink, KeyStep, LeaderSource, NodeStatus, Operation, Refill, Upgrade,
+};
 pub use disk::{Disk, Promises};
 pub use fault::FaultError;
 pub use faults::{Kind, scenario};

@@ -180,14 +180,19 @@ pub(crate) fn is_idle(cluster: &dyn Cluster) -> bool {
     members(cluster).serving_nodes().iter().all(is_cut_off)
 }
 
-/// Whether clients can expect answers: their own links and those of every quorum are undisturbed.
+/// Whether clients can expect answers: they run, and their own links and the links and disks of every quorum are
+/// undisturbed.
 pub(crate) fn is_undisturbed(cluster: &dyn Cluster) -> bool {
     let roles = members(cluster);
     let is_disturbed = |link: &Link| cluster.links().rule(link) != Rule::OPEN;
     let reaches_clients = |node: &NodeId| !Link::both(node, Endpoint::Clients).iter().any(is_disturbed);
 
-    roles.serving_nodes().iter().all(reaches_clients)
-        && serves(&roles, &|node| cluster.processes().is_active(node), &is_disturbed)
+    let processes = cluster.processes();
+    let has_failing_disk = |node: &NodeId| processes.disk(node).is_some_and(|disk| disk.failures.are_fatal());
+
+    !cluster.links().operations().are_paused()
+        && roles.serving_nodes().iter().all(reaches_clients)
+        && serves(&roles, &|node| processes.is_active(node) && !has_failing_disk(node), &is_disturbed)
 }
 
 #[cfg(test)]

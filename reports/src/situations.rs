@@ -68,11 +68,12 @@ fn result(
 
     let not_reached = match begun.first() {
         _ if completed > 0 => None,
-        Some(case) => {
+        // Only a case that begins can show that the system has no leader.
+        Some(case) if obstacle.is_none() => {
             let detail = case.details(FaultPhase::Skipped) + &case.details(FaultPhase::Failed);
             Some(Reason { cause: Cause::NotCompleted, detail })
         }
-        None => obstacle.or_else(|| {
+        _ => obstacle.or_else(|| {
             let detail = "use the next seed, a longer `--time-limit` or more `--situations`".to_owned();
             Some(Reason { cause: Cause::NoTime, detail })
         }),

@@ -28,8 +28,8 @@ pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients,
 pub use self::configuration::Configuration;
 pub use self::container::{Container, ContainerShell, ImageChoice, Inside, image_cache};
 pub use self::control::{
-    CatchUp, Control, Joins, Leadership, Membership, NodeProcess, Operator, Peer, Replica, ReportedStatus,
-    StatusFields, StatusPoll, StatusProbe, Terms,
+    CatchUp, Control, Joins, LeaderLine, Leadership, Membership, NodeProcess, Operator, Peer, Replica,
+    ReportedStatus, StatusFields, StatusPoll, StatusProbe, Terms,
 };
 pub use self::crash_policy::{CrashPolicy, FilePattern};
 pub use self::executable::{Diagnosis, Executable, NotFound};

@@ -49,11 +49,32 @@ fn script_chooses_the_leader() {
 }
 
 #[test]
+fn paused_clients_send_nothing_while_the_script_reads_and_writes() {
+    let dir = Folder::in_memory();
+    let errors = if has("disks (FUSE)") { "inject disk-error at n1 n2; heal injected" } else { "" };
+    let script = format!(
+        "write keys; pause clients; write 50 times within 60s; sleep 300ms; read keys at n1 n2 n3; resume clients; {errors}"
+    );
+    dir.write("quiet.scenario", &script);
+    dir.run(0, &format!("{RUN} --nemesis scenario:quiet.scenario --time-limit 4s --extend 90s"));
+
+    let time_of = |step: &str| {
+        let is_step =
+            |event: &RunEvent| matches!(event, RunEvent::Fault { detail, .. } if detail.starts_with(step));
+        dir.events().into_iter().find(is_step).unwrap_or_else(|| panic!("{step}: {}", steps(&dir))).time()
+    };
+    let pause = time_of("pause clients")..time_of("sleep 300ms");
+    let operations = dir.history().operations;
+    assert!((0..operations.len()).all(|at| !pause.contains(&operations.get(at).call)));
+    assert_has(&steps(&dir), &["within 60s: 5", "served 4 operations", "steps were done"]);
+}
+
+#[test]
 fn cases_overlap_with_nothing_are_reported_and_are_repeated() {
     let dir = Folder::in_memory();
     let said =
         dir.run(0, &format!("{RUN} --nemesis kill,partition --situations 70 --time-limit 14s --extend 90s"));
-    assert_has(&said, &["of 13 situations", "not requested: 3"]);
+    assert_has(&said, &["of 15 situations", "not requested: 4"]);
     assert_has(&dir.read("store/latest/report.html"), &["<strong>not requested</strong>"]);
 
     let mut active = Vec::new();

@@ -1,8 +1,24 @@
-//! Generated scenarios on a server that reports no leader.
+//! Scenarios on servers without a status request, and behind a gateway.
 
+use history::RunEvent;
 use serde_json::Value;
 
-use crate::machine::{Machine, PROXIES, Rights};
+use crate::common::assert_has;
+use crate::machine::{CLIENT, Machine, PROXIES, Rights};
+
+/// In `store.py` the running node with the lowest number leads.
+const FAILOVER: &str = "write keys; wait leader as L; kill L; wait new leader as N; change keys at N";
+
+fn steps_of(machine: &Machine, script: &str) -> String {
+    machine.dir.write("a.scenario", script);
+    machine.run(&[0], "run store.toml --nemesis scenario:a.scenario --time-limit 4s --extend 90s --rate 100");
+
+    let detail = |event| match event {
+        RunEvent::Fault { detail, .. } => Some(detail + "\n"),
+        _ => None,
+    };
+    machine.dir.events().into_iter().filter_map(detail).collect()
+}
 
 #[test]
 fn container_reaches_the_situations_that_need_no_leader() {
@@ -14,6 +30,45 @@ fn container_reaches_the_situations_that_need_no_leader() {
 
     let metrics: Value = serde_json::from_str(&machine.dir.read("store/latest/metrics.json")).unwrap();
     let rows = metrics["situations"].as_array().unwrap();
-    assert_eq!(rows[0]["not_reached"]["detail"], "the system reports no leader (see `[status]`)");
+    let detail = "the system reports no leader (see `[status]`), and writes do not show one";
+    assert_eq!(rows[0]["not_reached"]["detail"], detail);
     assert!(rows.iter().any(|row| row["not_reached"].is_null()), "{rows:?}");
+
+    let without_leader = rows.iter().filter(|row| row["not_reached"]["detail"] == detail);
+    assert!(without_leader.clone().all(|row| row["completed"] == 0), "{rows:?}");
+}
+
+#[test]
+fn only_node_that_accepts_writes_is_the_leader() {
+    if !Rights::Own.are_available() {
+        return;
+    }
+    let machine = Machine::new(Rights::Own, "--followers=refuse", PROXIES);
+    assert_has(&steps_of(&machine, FAILOVER), &["L is n1", "wait new leader as N: n2 leads", "all 5 steps"]);
+}
+
+#[test]
+fn log_shows_the_leader_behind_a_gateway() {
+    if !Rights::Own.are_available() {
+        return;
+    }
+
+    // The gateway uses the first node, which is never killed here.
+    let keys = format!(
+        "{CLIENT}
+         [role.api]
+         command = ['python3', 'front.py', '{{ip}}', '{{kv.ip}}', '{{kv.port}}']
+         port    = 8000
+         after   = ['kv']
+
+         [role.kv]
+         {PROXIES}
+         status.leader_log = 'became leader'"
+    );
+    let machine = Machine::new(Rights::Own, "--announce", &keys);
+    machine.dir.write("front.py", include_str!("front.py"));
+
+    let script =
+        "write keys; wait leader of kv as L; pick follower of kv as F; pause F; change keys at L; ask F";
+    assert_has(&steps_of(&machine, script), &["change keys at L: api1 served", "ask F: api1 served"]);
 }

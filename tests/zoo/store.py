@@ -134,7 +134,12 @@ class Node:
 
     async def watch(self) -> None:
         offset = time.time() - time.monotonic()
+        leads = False
         while True:
+            led, leads = leads, self.leader() == self.options.index
+            if self.options.announce and leads and not led:
+                print("became leader", flush=True)
+
             has_jumped = abs(time.time() - time.monotonic() - offset) > 1
             self.is_alone |= self.bug == "wall-clock" and has_jumped
             self.is_alone |= self.bug == "split-brain" and len(self.live_peers()) < len(self.heard)
@@ -224,6 +229,7 @@ def main() -> None:
     parser.add_argument("--responses", choices=["status", "always-200"], default="status")
     parser.add_argument("--start", choices=["direct", "supervised"], default="direct")
     parser.add_argument("--log", default="none", help="a file that every start empties")
+    parser.add_argument("--announce", action="store_true", help="prints a line when the node begins to lead")
     parser.add_argument("--delay", type=float, default=0, help="seconds before every response")
     parser.add_argument("--stall", type=float, default=0, help="seconds without any response, once")
     parser.add_argument("--bug", choices=BUGS, default="none", help=str(BUGS))

@@ -97,22 +97,53 @@ pub(super) fn family(plan: &Plan) -> Vec<PlannedSituation> {
             name: situation.name.to_owned(),
             summary: situation.summary.to_owned(),
             cases: cases.as_ref().map_or(0, Vec::len),
-            obstacle: cases.err().map(|obstacle| reason(obstacle, plan, &survived)),
+            obstacle: cases.err().map(|obstacle| reason(obstacle, plan, &setting, &survived)),
         }
     });
     planned.collect()
 }
 
-fn reason(obstacle: Obstacle, plan: &Plan, survived: &[Nemesis]) -> Reason {
-    let (cause, detail) = match obstacle {
-        Obstacle::Fault(kind) => return without_fault(kind, plan, survived),
-        Obstacle::Quorum => (Cause::NotPromised, "it breaks the quorum (`--quorum never`)".to_owned()),
-        Obstacle::TooFewNodes(least) => (Cause::NotPossible, format!("it needs {least} nodes")),
-        Obstacle::TooManyNodes(most) => (Cause::NotPossible, format!("it works with at most {most} nodes")),
-        Obstacle::Leader => (Cause::NotPossible, "the system reports no leader (see `[status]`)".to_owned()),
-        Obstacle::Role => (Cause::NotPossible, "the role that serves clients has no elections".to_owned()),
+impl Plan {
+    /// Corrects the [`family`] of a run in which writes have not shown a leader.
+    pub(crate) fn rule_out_leader(&self, family: &mut [PlannedSituation]) {
+        let Some(setting) = self.setting().ok().filter(situations::may_lack_leader) else { return };
+        for (planned, situation) in family.iter_mut().zip(situations::ALL) {
+            if planned.obstacle.is_none() && situation.needs_leader(&self.nemesis, &setting) {
+                planned.cases = 0;
+                planned.obstacle = Some(reason(Obstacle::Leader, self, &setting, &[]));
+            }
+        }
+    }
+}
+
+fn reason(obstacle: Obstacle, plan: &Plan, setting: &schedule::Setting, survived: &[Nemesis]) -> Reason {
+    let role = situations::role(setting);
+    let nodes = role.nodes.len();
+    let subject = match role.name.as_str() {
+        "" => "the system".to_owned(),
+        name => format!("the role `{name}`"),
     };
-    Reason { cause, detail }
+
+    let detail = match obstacle {
+        Obstacle::Fault(kind) if plan.nemesis.contains(&kind.into()) => {
+            format!("it needs `{kind}`, which does not apply to {subject}")
+        }
+        Obstacle::Fault(kind) => return without_fault(kind, plan, survived),
+        Obstacle::Quorum => {
+            let detail = "it breaks the quorum (`--quorum never`)".to_owned();
+            return Reason { cause: Cause::NotPromised, detail };
+        }
+        Obstacle::TooFewNodes(least) => format!("it needs {least} nodes, and {subject} has {nodes}"),
+        Obstacle::TooManyNodes(most) => {
+            format!("it works with at most {most} nodes, and {subject} has {nodes}")
+        }
+        Obstacle::Leader if situations::may_lack_leader(setting) => {
+            format!("{subject} reports no leader (see `[status]`), and writes do not show one")
+        }
+        Obstacle::Leader => format!("{subject} reports no leader (see `[status]`)"),
+        Obstacle::Role => format!("{subject} has no elections"),
+    };
+    Reason { cause: Cause::NotPossible, detail }
 }
 
 fn without_fault(kind: Kind, plan: &Plan, survived: &[Nemesis]) -> Reason {

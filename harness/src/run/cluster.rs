@@ -14,6 +14,7 @@ mod jobs;
 mod joins;
 pub(super) mod launcher;
 mod leader;
+mod leader_lines;
 mod lookups;
 mod network;
 pub(super) mod node_client;
@@ -28,6 +29,7 @@ mod retries;
 mod shell;
 mod startup;
 mod terms;
+mod writers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -51,10 +53,12 @@ use self::controls::RoleControl;
 use self::health::Health;
 use self::launcher::{Launcher, RUN_VARIABLE};
 use self::leader::KnownLeader;
+use self::leader_lines::LeaderLines;
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::own_requests::own_requests;
 use self::ready_logs::ReadyLogs;
 use self::shell::NodeShell;
+use self::writers::Writers;
 use super::assertions::Assertions;
 use super::logs::{self, RunLogs};
 use super::scenario_client::ScenarioClient;
@@ -93,6 +97,9 @@ pub(crate) struct RunCluster {
     pub(super) scenario_client: Mutex<Weak<ScenarioClient>>,
     /// By the name of the role.
     leaders: Mutex<BTreeMap<String, KnownLeader>>,
+    /// The same, for roles whose logs show the leader.
+    leader_lines: Mutex<BTreeMap<String, LeaderLines>>,
+    writers: Writers,
     upgrade: Option<Upgrade>,
     launches: BTreeMap<NodeId, Launch>,
     launcher: Launcher,
@@ -185,6 +192,8 @@ impl RunCluster {
             direct: network.direct,
             scenario_client: Mutex::default(),
             leaders: Mutex::default(),
+            leader_lines: Mutex::default(),
+            writers: Writers::default(),
             own_requests: own_requests(plan),
             attempts: AtomicU64::new(0),
             paths: paths.clone(),

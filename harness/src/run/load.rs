@@ -142,6 +142,7 @@ impl Load {
             if intended >= self.end || !self.wait_until(intended, &mut alarm, &stop).await? {
                 break;
             }
+            let _turn = self.operations.turn().await;
             // A worker that lags behind does not extend the load.
             if self.recorder.clock.now() >= self.end {
                 break;

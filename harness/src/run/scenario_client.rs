@@ -1,4 +1,4 @@
-//! The client of scenarios: it performs `write keys`, `change keys` and `ask` as two more processes of the history.
+//! The client of scenarios: it performs `write keys`, `change keys`, `read keys` and `ask` as two more processes of the history.
 //!
 //! With registers it uses [`ColdKeys`]. For the other data of a workload it repeats reads that the workers were given
 //! since `write keys`, which are about what they changed meanwhile.
@@ -33,15 +33,26 @@ pub(super) struct ScenarioClient {
 }
 
 struct State {
-    /// Opened at the first step, because a client may be a process.
-    session: Option<Session>,
+    main: Sender,
     /// For [`ColdKeys::ask_by_reads`].
-    reader: Option<Session>,
+    reader: Sender,
+    /// The one that the senders have worked on last.
+    step: Option<KeyStep>,
     keys: Option<ColdKeys>,
     /// The template that the workers had reached at `write keys`.
     first_template: u64,
     /// Whether the workload has templates. Commands make their own requests.
     has_templates: bool,
+}
+
+/// One process of the client.
+#[derive(Default)]
+struct Sender {
+    /// Opened at the first step, because a client may be a process.
+    session: Option<Session>,
+    /// How many templates of the step are done, and how many of these were served and not skipped.
+    done: usize,
+    served: usize,
 }
 
 impl ScenarioClient {
@@ -54,13 +65,28 @@ impl ScenarioClient {
         let written = (lacks_absent && keys.is_some()).then(parking_lot::Mutex::default);
 
         let has_templates = plan.commands.is_none();
-        let state = Mutex::new(State { session: None, reader: None, keys, first_template: 0, has_templates });
+        let state = Mutex::new(State {
+            main: Sender::default(),
+            reader: Sender::default(),
+            step: None,
+            keys,
+            first_template: 0,
+            has_templates,
+        });
         Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), written, state })
     }
 
     /// Returns the number of operations, or the error of the first that did not succeed. It must not be cancelled: the
     /// process would be left with an open operation.
-    pub(super) async fn perform(self: Arc<Self>, step: KeyStep, node: NodeId) -> Result<usize, String> {
+    ///
+    /// An attempt that `resumes` leaves out what the ones before have served. Its values are new, because an earlier
+    /// write may still take effect.
+    pub(super) async fn perform(
+        self: Arc<Self>,
+        step: KeyStep,
+        node: NodeId,
+        resumes: bool,
+    ) -> Result<usize, String> {
         let load = &self.load;
         if !load.client_nodes.contains(&node) {
             return Err("--clients does not name it".to_owned());
@@ -68,25 +94,31 @@ impl ScenarioClient {
 
         let mut state = self.state.lock().await;
         let templates = state.templates(step, load);
-        let State { session, reader, keys, .. } = &mut *state;
+        let State { main, reader, keys, step: last, .. } = &mut *state;
+        if last.replace(step) != Some(step) || !resumes {
+            for sender in [&mut *main, &mut *reader] {
+                sender.done = 0;
+                sender.served = 0;
+            }
+        }
         let reads = keys.as_ref().filter(|_| step == KeyStep::Ask).map(ColdKeys::ask_by_reads);
 
         let (read, served) = tokio::join!(
             self.send(reader, FIRST_GENERATION + 1, &node, reads.unwrap_or_default()),
-            self.send(session, FIRST_GENERATION, &node, templates),
+            self.send(main, FIRST_GENERATION, &node, templates),
         );
         Ok(read? + served?)
     }
 
     async fn send(
         &self,
-        session: &mut Option<Session>,
+        Sender { session, done, served }: &mut Sender,
         generation: u32,
         node: &NodeId,
         templates: Vec<Template>,
     ) -> Result<usize, String> {
-        if templates.is_empty() {
-            return Ok(0);
+        if templates.len() <= *done {
+            return Ok(*served);
         }
 
         let process = self.load.process_stride * generation - 1;
@@ -97,24 +129,22 @@ impl ScenarioClient {
             session.go_to(node.clone());
         }
 
-        let mut served = 0;
-        for template in &templates {
-            if !self.can_read(template) {
-                continue;
-            }
+        for template in &templates[*done..] {
             if self.is_closed.load(Ordering::Relaxed) {
                 return Err("the load is over".to_owned());
             }
-            match session.perform_once(template).await {
+            let performed = if self.can_read(template) { session.perform_once(template).await } else { None };
+            match performed {
                 Some((_, Completion::Ok(_))) => {
-                    served += 1;
+                    *served += 1;
                     self.note_write(template);
                 }
                 Some((_, Completion::Fail(why) | Completion::Info(why))) => return Err(why),
                 None => {}
             }
+            *done += 1;
         }
-        Ok(served)
+        Ok(*served)
     }
 
     fn can_read(&self, template: &Template) -> bool {
@@ -135,8 +165,8 @@ impl ScenarioClient {
         self.is_closed.store(true, Ordering::Relaxed);
 
         let mut state = self.state.lock().await;
-        state.session = None;
-        state.reader = None;
+        state.main.session = None;
+        state.reader.session = None;
         let mut reads = state.keys.as_ref().map(ColdKeys::final_templates).unwrap_or_default();
         reads.retain(|read| self.can_read(read));
         reads
@@ -153,6 +183,9 @@ impl State {
             }
             KeyStep::Change => keys.map(ColdKeys::change).unwrap_or_default(),
             KeyStep::Ask => [keys.map(ColdKeys::ask).unwrap_or_default(), self.earlier_reads(load)].concat(),
+            KeyStep::Read => {
+                [keys.map(|keys| keys.ask_by_reads()).unwrap_or_default(), self.earlier_reads(load)].concat()
+            }
         }
     }
 

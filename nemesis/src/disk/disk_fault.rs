@@ -51,6 +51,8 @@ pub(crate) const SLOW_DISK: Description = Description {
     ..Description::new("slow-disk", "makes the fsyncs of nodes slow", resolve::<DiskFault>)
 };
 
+/// The variant of `disk-error` in which all writes fail, or all fsyncs.
+pub(crate) const ALWAYS: &str = "always";
 /// The failure probabilities: one in so many operations.
 const ONE_IN: [usize; 4] = [1, 1, 4, 16];
 /// The range of the longest fsync, in election timeouts. The shortest takes half as long.
@@ -83,7 +85,10 @@ impl Fault for DiskFault {
         let victims = Victims::active(request, cluster).await?;
         let mut rng = request.rng();
         let files = request.argument.map(Regex::new).transpose()?;
-        let (failure, words) = draw(request.kind, files, cluster.election_timeout(), &mut rng);
+        let (failure, words) = match request.variant {
+            ALWAYS => draw_certain(files, &mut rng),
+            _ => draw(request.kind, files, cluster.election_timeout(), &mut rng),
+        };
         let gone: &[NodeId] = if failure.is_fatal() { &victims.nodes } else { &[] };
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, gone).with(words);
         let disks = victims.nodes.iter().filter_map(|node| processes.disk(node)).collect();
@@ -201,6 +206,12 @@ async fn write(cluster: &dyn Cluster, node: &NodeId, writes: u32) -> Result<Prob
         true => Ok(output.took / writes),
         false => Err(output.printed.lines().next().unwrap_or("failed").to_owned()),
     })
+}
+
+fn draw_certain(files: Option<Regex>, rng: &mut SeededRng) -> (Failure, String) {
+    let (of, name) = if rng.one_in(2) { (Operation::Write, "write") } else { (Operation::Sync, "fsync") };
+    let files = files.map_or(Files::All, Files::Matching);
+    (Failure::Errors { of, one_in: 1, files }, format!("every {name} fails"))
 }
 
 fn draw(kind: Kind, files: Option<Regex>, unit: Duration, rng: &mut SeededRng) -> (Failure, String) {

@@ -141,6 +141,11 @@ impl Failures {
         self.state.lock().activity.retain(|active| active.fault != fault);
     }
 
+    /// Whether an active failure can keep a node from saving data.
+    pub(crate) fn are_fatal(&self) -> bool {
+        self.state.lock().activity.iter().any(|active| active.failure.is_fatal())
+    }
+
     /// How many operations it has affected so far.
     pub(crate) fn hits(&self, fault: FaultId) -> u64 {
         self.state.lock().activity.iter().find(|active| active.fault == fault).map_or(0, |active| active.hits)

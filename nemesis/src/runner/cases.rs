@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::Record;
 use crate::scenario::Script;
-use crate::situations::usual_duration;
+use crate::situations::{lacks_leader, usual_duration};
 
 /// A case begins only if this part of its usual duration is left.
 const LEAST_SHARE: f64 = 0.8;
@@ -17,6 +17,9 @@ impl Record<'_> {
     /// leaves no event.
     pub(super) fn fit_into_window(&mut self) -> bool {
         let Some(end) = self.window_end else { return true };
+        if lacks_leader(self.cluster, &self.scheduled) {
+            return false;
+        }
         let unit = self.cluster.election_timeout();
 
         let nodes = self.cluster.roles().serving_nodes().len();

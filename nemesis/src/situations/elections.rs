@@ -15,6 +15,12 @@ pub(super) const RIVALS: Situation = Situation {
     scripts: rivals,
 };
 
+pub(super) const LATE_VOTES: Situation = Situation {
+    name: "late-votes",
+    summary: "the replies to a candidate arrive after its election, when the voter has moved on",
+    scripts: late_votes,
+};
+
 pub(super) const MOVED_MAJORITY: Situation = Situation {
     name: "moved-majority",
     summary: "the majority moves to a new leader and back, and the node that is in both restarts",
@@ -78,11 +84,24 @@ fn rivals(means: &Means) -> Cases {
     ]))
 }
 
+fn late_votes(means: &Means) -> Cases {
+    let Sides { opening, near, far } = means.sides_of_election()?;
+
+    // Without writes the logs stay equal, so V can vote for F. Its replies come one election late, or several.
+    let split = format!("{opening}; pause clients; cut {near} <-> {far} V");
+    let delays = [format!("slow V -> {far} by 2 units"), format!("cut V -> {far}; sleep 2.5 units")];
+
+    // V forms a majority with the other side, whose writes F must not undo.
+    let succession = format!("cut {far} -> V; heal {near} <-> V; resume clients; change keys at {near} V");
+    let exposure = format!("heal V -> {far}; sleep 0.25 units; try ask F; heal links; ask {far} V {near}");
+    Ok(product(&[&[split], &delays, &[succession], &[exposure]]))
+}
+
 fn moved_majority(means: &Means) -> Cases {
     let Sides { opening, near, far } = means.sides_of_election()?;
 
     // V falls behind, and F is the only other node that reaches a majority. An even cluster cannot commit without V.
-    let writes = if means.setting.nodes % 2 == 1 { "change keys at L" } else { "sleep 0.25 units" };
+    let writes = if means.nodes() % 2 == 1 { "change keys at L" } else { "sleep 0.25 units" };
     let split = format!("{opening}; cut {near} {far} -> V; {writes}; cut {near} <-> {far} V");
 
     // V has only voted for F, or has also stored its writes.
@@ -96,7 +115,7 @@ fn moved_majority(means: &Means) -> Cases {
         moves.push(leave);
     }
 
-    let back = format!("heal {near} <-> V; sleep 2 units; ask {near} V; heal links");
+    let back = format!("heal {near} <-> V; ask {near} V; heal links");
     Ok(product(&[&[split], &moments, &moves, &[back]]))
 }
 
@@ -119,6 +138,11 @@ fn deposed_leader(means: &Means) -> Cases {
         cases.push(format!("{}; {succession}", late(steps, "L", &rest)));
         cases.push(format!("{}; {succession}", late(steps, &near, &majority)));
     }
+
+    // A leader may refuse reads only while it has a write that it cannot commit.
+    cases.push(format!(
+        "pause clients; cut {near} <-> {majority}; wait new leader as N; change keys at N; try read keys at L"
+    ));
     if means.has(Kind::Pause) {
         cases.push(format!("pause L; isolate L; {succession}; resume L"));
     }

@@ -6,6 +6,10 @@ use super::means::{Means, Sides};
 use super::{Cases, Obstacle, Situation, product};
 use crate::Kind;
 
+/// Many systems take a snapshot after 1,000 entries, and many others after at most 10,000.
+const ABSENCE: &str = "write 1100 times within 3s";
+const LONG_ABSENCE: &str = "write 11000 times within 5s";
+
 pub(super) const BEHIND: Situation = Situation {
     name: "behind",
     summary: "a node misses few or many writes, catches up by log or snapshot, and has to serve",
@@ -16,6 +20,12 @@ pub(super) const LATE_RESTART: Situation = Situation {
     name: "late-restart",
     summary: "all nodes restart, some late, and these form a majority with one that was early",
     scripts: late_restart,
+};
+
+pub(super) const FAILED_WRITES: Situation = Situation {
+    name: "failed-writes",
+    summary: "the disks of a majority fail during writes, and these nodes restart and have to serve",
+    scripts: failed_writes,
 };
 
 pub(super) const MAINTENANCE: Situation = Situation {
@@ -59,13 +69,12 @@ fn behind(means: &Means) -> Cases {
     // The sleep before the change lets the first request to F get stuck, so that the change is not among those that a
     // link holds. No system says how many writes it keeps in its log, so there are several lengths.
     let compaction = means.operations("L").join("; ");
-    let mut missed = vec!["change keys".to_owned()];
-    missed.extend(
-        ["600ms", "1.5s"].map(|time| format!("sleep 0.5 units; change keys; sleep {time}; {compaction}")),
-    );
+    let away = |length: &str| format!("sleep 0.5 units; change keys; {length}; {compaction}");
 
     let exposures = means.exposures_around_restart("F", &sides);
-    let cases = absences.into_iter().flat_map(|(leave, comeback)| {
+    let cases = absences.into_iter().enumerate().flat_map(|(position, (leave, comeback))| {
+        let mut missed = vec!["change keys".to_owned(), away("sleep 600ms"), away(ABSENCE)];
+        missed.extend((position == 0).then(|| away(LONG_ABSENCE)));
         product(&[from_ref(&sides.opening), &[leave], &missed, &[comeback], from_ref(&exposures)])
     });
     Ok(cases.collect())
@@ -97,6 +106,25 @@ fn late_restart(means: &Means) -> Cases {
     Ok(product(&[&[opening], &crashes, &sequels]))
 }
 
+fn failed_writes(means: &Means) -> Cases {
+    let Sides { opening, near, far } = means.sides()?;
+    means.need(Kind::DiskError)?;
+    let majority = format!("{near} V");
+    let restart = means.restart(&majority).ok_or(Obstacle::Fault(Kind::Kill))?;
+
+    // The other nodes must not get a copy. Clients wait until all disks fail, because the first error may end a node.
+    let absence = means.with(Kind::Partition, &format!("cut {majority} <-> {far}"));
+    let errors = format!("pause clients; {absence}; inject disk-error at {majority}; resume clients");
+
+    // A node that ignores the errors may leave a gap in its log, which only later entries make visible.
+    let sequels = [String::new(), format!("ask {majority}")];
+    Ok(product(&[
+        &[format!("{opening}; {errors}; try change keys at L; sleep 0.5 units; heal injected")],
+        &sequels,
+        &[format!("{restart}; ask {majority}; heal links")],
+    ]))
+}
+
 fn maintenance(means: &Means) -> Cases {
     let operations = means.operations("L");
     if operations.is_empty() {
@@ -115,7 +143,7 @@ fn maintenance(means: &Means) -> Cases {
 
     let (opening, exposure) = match means.sides() {
         Ok(sides) => (sides.opening.clone(), means.exposure("L", &sides)),
-        Err(_) if means.setting.nodes == 1 => (means.opening().to_owned(), "ask L".to_owned()),
+        Err(_) if means.nodes() == 1 => (means.opening().to_owned(), "ask L".to_owned()),
         Err(_) => (format!("{}; others as V", means.opening()), "ask L V".to_owned()),
     };
     Ok(product(&[&[opening], &steps, &restarts, &[exposure]]))
@@ -157,7 +185,7 @@ fn member_replaced(means: &Means) -> Cases {
             "remove F; change keys; isolate F; try start F; sleep 3 units; try ask F; heal links; add F";
         let promotion = means.promotion("F").unwrap_or_default();
         let case = |node| format!("write keys; pick {node} as F; others as V; {alone}; {promotion}; ask F V");
-        cases.extend(["n1", "n2"].map(case));
+        cases.extend(means.role.nodes.iter().take(2).map(case));
     }
     Ok(cases)
 }
@@ -173,7 +201,7 @@ fn member_change_cut(means: &Means) -> Cases {
     let mut cases = vec![format!("cut {near} <-> {far} V; {removals}; {succession}")];
 
     // So would L with nodes that are not voters yet. The others need a majority without L.
-    if means.setting.nodes > 3 {
+    if means.nodes() > 3 {
         let removed = each(&|node| format!("remove {node}"));
         let added = each(&|node| format!("try add {node} at L; sleep 2 units"));
         let voters = near.replacen('L', "V", 1);

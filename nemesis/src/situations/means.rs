@@ -1,6 +1,8 @@
 //! What the cases of a run may use, and the steps that several situations share.
 
-use super::Obstacle;
+use history::Role;
+
+use super::{FEWEST_NODES, Obstacle};
 use crate::quorum::minority;
 use crate::schedule::{Quorum, Setting};
 use crate::{Kind, Nemesis};
@@ -10,7 +12,9 @@ const MOST_NODES: usize = 10;
 
 pub(super) struct Means<'a> {
     faults: Vec<&'a Nemesis>,
-    pub(super) setting: &'a Setting,
+    setting: &'a Setting,
+    /// The one that cases act on.
+    pub(super) role: &'a Role,
     pub(super) has_leader: bool,
 }
 
@@ -18,27 +22,28 @@ pub(super) struct Means<'a> {
 pub(super) struct Sides {
     /// The steps that write the keys and give the names. `V` is the rest: one node, or two in an even cluster.
     pub(super) opening: String,
-    /// `L`, which leads if the system reports that, and its companions.
+    /// `L`, which leads if that can be known, and its companions.
     pub(super) near: String,
     /// `F` and its companions.
     pub(super) far: String,
 }
 
 impl<'a> Means<'a> {
-    pub(super) fn of(faults: &'a [Nemesis], setting: &'a Setting) -> Self {
-        let main = setting.roles.main();
-        let offers = main.and_then(|role| setting.offers.get(&role.name));
-        let keeps_data = main.is_some_and(|role| role.keeps_data);
+    pub(super) fn of(faults: &'a [Nemesis], setting: &'a Setting, role: &'a Role, has_leader: bool) -> Self {
+        let offers = setting.offers.get(&role.name);
 
         // A fault with an aim or a pattern does not say that the system survives it anywhere else.
         let applies = |fault: &&Nemesis| {
             fault.aim().is_none()
                 && (fault.argument().is_none() || fault.kind() == Kind::Operation)
-                && (keeps_data || !fault.needs_disks())
+                && (role.keeps_data || !fault.needs_disks())
                 && offers.is_none_or(|offers| !offers.unsupported.contains(fault))
         };
-        let has_leader = main.is_some_and(|role| setting.reports_leader(role));
-        Self { faults: faults.iter().filter(applies).collect(), setting, has_leader }
+        Self { faults: faults.iter().filter(applies).collect(), setting, role, has_leader }
+    }
+
+    pub(super) fn nodes(&self) -> usize {
+        self.role.nodes.len()
     }
 
     pub(super) fn has(&self, kind: Kind) -> bool {
@@ -55,17 +60,16 @@ impl<'a> Means<'a> {
     }
 
     pub(super) fn sides(&self) -> Result<Sides, Obstacle> {
-        let setting = self.setting;
-        match setting.nodes {
-            ..3 => return Err(Obstacle::TooFewNodes(3)),
-            3..=MOST_NODES => {}
+        match self.nodes() {
+            ..FEWEST_NODES => return Err(Obstacle::TooFewNodes(FEWEST_NODES)),
+            FEWEST_NODES..=MOST_NODES => {}
             _ => return Err(Obstacle::TooManyNodes(MOST_NODES)),
         }
-        if !setting.roles.main().is_some_and(|role| setting.elects(role)) {
+        if !self.setting.elects(self.role) {
             return Err(Obstacle::Role);
         }
 
-        let size = minority(setting.nodes);
+        let size = minority(self.nodes());
         let companions = |name: &str| String::from_iter((2..=size).map(|number| format!(" {name}{number}")));
         let far = format!("F{}", companions("F"));
         let followers = format!("pick {} followers as {far}{}", 2 * size - 1, companions("L"));
@@ -85,7 +89,7 @@ impl<'a> Means<'a> {
     pub(super) fn opening(&self) -> &'static str {
         match self.has_leader {
             true => "write keys; wait leader as L",
-            false if self.setting.nodes == 1 => "write keys; others as L",
+            false if self.nodes() == 1 => "write keys; others as L",
             false => "write keys; pick follower as L",
         }
     }
@@ -116,7 +120,11 @@ impl<'a> Means<'a> {
 
     /// The steps that keep all clients away, and that let them return.
     pub(super) fn idleness(&self, Sides { near, far, .. }: &Sides) -> (String, String) {
-        let step = |verb: &str| format!("{verb} clients -> {near} {far} V");
+        let serving = match self.setting.roles.main().filter(|main| *main != self.role) {
+            Some(gateway) => gateway.name.clone(),
+            None => format!("{near} {far} V"),
+        };
+        let step = |verb: &str| format!("{verb} clients -> {serving}");
         if self.setting.cuts_clients { (step("cut"), step("heal")) } else { Default::default() }
     }
 
@@ -142,7 +150,7 @@ impl<'a> Means<'a> {
         let (own, other) = if node == "L" { (near, far) } else { (far, near) };
         let isolation = self.has(Kind::Partition).then(|| format!("isolate {other}"));
         match isolation.or(self.crashes(other).pop()).filter(|_| self.may_break_quorum()) {
-            Some(removal) => format!("sleep 1 unit; ask {own} V {other}; {removal}; ask {own} V"),
+            Some(removal) => format!("ask {own} V {other}; {removal}; ask {own} V"),
             None => format!("sleep 1 unit; ask {own} V {other}"),
         }
     }

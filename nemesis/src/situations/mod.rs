@@ -17,11 +17,16 @@ mod walk;
 pub(crate) use walk::usual_duration;
 pub use walk::{POSITIONS, plan};
 
+use history::{Role, ScheduledFault};
+
 use self::means::Means;
 use crate::quorum::minority;
-use crate::scenario::Script;
+use crate::scenario::{Script, may_have_one_writer};
 use crate::schedule::{Quorum, Setting};
-use crate::{Kind, Nemesis};
+use crate::{Cluster, Kind, Nemesis};
+
+/// A smaller cluster has no majority without one of its nodes.
+const FEWEST_NODES: usize = 3;
 
 pub struct Situation {
     pub name: &'static str,
@@ -41,9 +46,9 @@ pub enum Obstacle {
     TooFewNodes(usize),
     /// Scripts can name at most so many.
     TooManyNodes(usize),
-    /// The system does not report its leader.
+    /// The role reports no leader, and writes cannot show one.
     Leader,
-    /// The nodes that serve clients do not form a majority among themselves.
+    /// The nodes of the role do not form a majority among themselves.
     Role,
     /// Every case would break the quorum.
     Quorum,
@@ -52,6 +57,7 @@ pub enum Obstacle {
 /// In the order of reports. The names of those that change members begin with `member-`.
 pub const ALL: &[Situation] = &[
     elections::RIVALS,
+    elections::LATE_VOTES,
     elections::MOVED_MAJORITY,
     elections::DEPOSED_LEADER,
     elections::SLOW_TAKEOVER,
@@ -60,24 +66,91 @@ pub const ALL: &[Situation] = &[
     elections::UNKNOWN_OUTCOME,
     lives::BEHIND,
     lives::LATE_RESTART,
+    lives::FAILED_WRITES,
     lives::MAINTENANCE,
     lives::HANDOVER,
     lives::MEMBER_REPLACED,
     lives::MEMBER_CHANGE_CUT,
 ];
 
+/// The kinds of faults that some case uses.
+pub const FAULTS: &[Kind] = &[
+    Kind::Kill,
+    Kind::Pause,
+    Kind::Partition,
+    Kind::BlackHole,
+    Kind::Power,
+    Kind::Term,
+    Kind::Clock,
+    Kind::SlowDisk,
+    Kind::DiskError,
+    Kind::Transfer,
+    Kind::Membership,
+    Kind::Operation,
+];
+
+/// The role on which cases act: the cluster nearest to the clients that reports a leader, or else that has elections.
+/// Without one, it is the role that could become one.
+///
+/// # Panics
+/// If the setting has no role.
+pub fn role(setting: &Setting) -> &Role {
+    let roles = &setting.roles;
+    let main = roles.main().or(roles.all().first()).expect("invariant: a cluster has a role");
+    let nearest = [main].into_iter().chain(roles.needed_by(main)).chain(roles.all());
+
+    let distance = |role: &&Role| {
+        let is_cluster = role.nodes.len() >= FEWEST_NODES && setting.elects(role);
+        (role.is_spared, !is_cluster, !setting.reports_leader(role))
+    };
+    nearest.min_by_key(distance).unwrap_or(main)
+}
+
+/// Whether only the running cluster shows if the cases that need a leader are possible.
+pub fn may_lack_leader(setting: &Setting) -> bool {
+    let role = role(setting);
+    !setting.reports_leader(role) && may_have_one_writer(role)
+}
+
+/// Whether a case needs a leader, and the cluster has turned out to have none that can be known.
+pub fn lacks_leader(cluster: &dyn Cluster, case: &ScheduledFault) -> bool {
+    Script::parse("", &case.selector).is_ok_and(|script| script.lacks_leader(cluster))
+}
+
 impl Situation {
     /// Its cases in a run with these faults: at least one.
     ///
     /// # Errors
-    /// Why there is none.
+    /// Why there is none in the [`role`].
     pub fn cases(&self, faults: &[Nemesis], setting: &Setting) -> Cases {
-        let texts = (self.scripts)(&Means::of(faults, setting))?;
+        // A single server in front of a cluster has its maintenance too.
+        self.cases_in(role(setting), faults, setting).or_else(|obstacle| {
+            let main = setting.roles.main().ok_or(obstacle)?;
+            self.cases_in(main, faults, setting).map_err(|_| obstacle)
+        })
+    }
+
+    /// Whether all its cases need a leader.
+    pub fn needs_leader(&self, faults: &[Nemesis], setting: &Setting) -> bool {
+        (self.scripts)(&Means::of(faults, setting, role(setting), false)) == Err(Obstacle::Leader)
+    }
+
+    fn cases_in(&self, role: &Role, faults: &[Nemesis], setting: &Setting) -> Cases {
+        let scripts = |has_leader| (self.scripts)(&Means::of(faults, setting, role, has_leader));
+        let texts = match setting.reports_leader(role) {
+            false if may_have_one_writer(role) && setting.elects(role) => {
+                [scripts(true)?, scripts(false).unwrap_or_default()].concat()
+            }
+            has_leader => scripts(has_leader)?,
+        };
+
+        let texts = Vec::from_iter(texts.into_iter().map(|text| in_role(text, role, setting)));
         let parse =
             |text: &String| Script::parse(self.name, text).expect("invariant: cases are valid scripts");
         let mut scripts: Vec<Script> = texts.iter().map(parse).collect();
 
-        let breaks_quorum = |script: &Script| script.harms(setting.nodes) > minority(setting.nodes);
+        let nodes = role.nodes.len();
+        let breaks_quorum = |script: &Script| script.harms(nodes) > minority(nodes);
         match setting.timing.quorum {
             Quorum::Never => scripts.retain(|script| setting.allows_script(script)),
             Quorum::Break if scripts.iter().any(breaks_quorum) => scripts.retain(breaks_quorum),
@@ -88,6 +161,18 @@ impl Situation {
         let cases = internal::lists::distinct(scripts.iter().map(Script::one_line));
         if cases.is_empty() { Err(Obstacle::Quorum) } else { Ok(cases) }
     }
+}
+
+/// Makes the steps of a script choose their nodes in a role.
+fn in_role(script: String, role: &Role, setting: &Setting) -> String {
+    if setting.roles.main() == Some(role) {
+        return script;
+    }
+
+    let add_role = |script: String, word: &str| {
+        script.replace(&format!("{word} as "), &format!("{word} of {} as ", role.name))
+    };
+    ["leader", "follower", "followers", "others"].into_iter().fold(script, add_role)
 }
 
 /// Every script that consists of one choice from each list, in this order.

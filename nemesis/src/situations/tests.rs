@@ -9,11 +9,11 @@ use internal::situations::{PREFIX, is_case, keeps_members};
 use super::walk::cycle;
 use super::*;
 use crate::scenario::Scripts;
-use crate::schedule::Timing;
+use crate::schedule::{Offers, Timing};
 
 const DEFAULT: &str = "kill,pause,partition,idle,black-hole,power@acked";
 const EVERY: &str =
-    "kill,pause,partition,black-hole,power,term,clock,slow-disk,transfer,membership,operation:x";
+    "kill,pause,partition,black-hole,power,term,clock,slow-disk,disk-error,transfer,membership,operation:x";
 
 fn faults(names: &str) -> Vec<Nemesis> {
     names.split(',').map(|name| name.parse().unwrap()).collect()
@@ -51,7 +51,7 @@ fn every_case_writes_keys_and_asks_about_them_in_clusters_of_any_size() {
         assert_eq!(names.len(), if (3..=10).contains(&nodes) { ALL.len() } else { 1 }, "{nodes} nodes");
 
         for (name, script) in cases {
-            assert!(script.starts_with("write keys") && has_word(&script, "ask"), "{script}");
+            assert!(script.starts_with("write keys") && has_word(&script, "ask read"), "{script}");
             assert_eq!(keeps_members(&format!("{PREFIX}{name}")), !has_word(&script, "remove"), "{script}");
         }
     }
@@ -59,10 +59,10 @@ fn every_case_writes_keys_and_asks_about_them_in_clusters_of_any_size() {
 
 #[test]
 fn cases_use_only_the_faults_of_the_run() {
-    let verbs =
-        "kill,pause,cut isolate slow elect,reset,power,term,clock,slow-disk,transfer,add remove,operation:x";
+    let verbs = "kill,pause,cut isolate slow elect,reset,power,term,clock,slow-disk,disk-error,transfer,add remove,operation:x";
     let is_used = |faults: &[Nemesis], verbs| {
-        cycle(faults, &setting(5)).iter().any(|(_, script)| has_word(script, verbs))
+        let scripts = cycle(faults, &setting(5));
+        scripts.iter().any(|(_, script)| has_word(&script.replace("pause clients", ""), verbs))
     };
 
     for (position, verbs) in verbs.split(',').enumerate() {
@@ -75,12 +75,49 @@ fn cases_use_only_the_faults_of_the_run() {
 }
 
 #[test]
-fn system_without_status_gets_the_cases_that_need_no_leader() {
-    let cases = cycle(&faults(EVERY), &Setting { has_leader: false, ..setting(3) });
-    let names = internal::lists::distinct(cases.iter().map(|(name, _)| *name));
+fn list_of_faults_has_every_kind_that_adds_a_case() {
+    let scripts =
+        |faults: &[Nemesis]| Vec::from_iter(ALL.iter().map(|situation| situation.cases(faults, &setting(5))));
+    assert_eq!(Vec::from_iter(faults(EVERY).iter().map(Nemesis::kind)), FAULTS);
 
-    assert_eq!(names, ["behind", "late-restart", "maintenance", "member-replaced"]);
-    assert!(!cases.iter().any(|(_, script)| has_word(script, "leader leads elect transfer")));
+    let mut all = faults(EVERY);
+    all.extend(Kind::ALL.into_iter().filter(|kind| !FAULTS.contains(kind)).map(Nemesis::from));
+    assert_eq!(scripts(&all), scripts(&faults(EVERY)));
+}
+
+#[test]
+fn system_without_status_gets_cases_with_and_without_a_leader() {
+    let setting = Setting { has_leader: false, ..setting(3) };
+    let mut without_leader = Vec::new();
+
+    for situation in ALL {
+        let cases = situation.cases(&faults(EVERY), &setting).unwrap();
+        let needs_leader = |script: &String| has_word(script, "leader leads elect transfer");
+
+        assert!(cases.iter().any(needs_leader), "{}", situation.name);
+        assert_eq!(situation.needs_leader(&faults(EVERY), &setting), cases.iter().all(needs_leader));
+        without_leader.extend((!cases.iter().all(needs_leader)).then_some(situation.name));
+    }
+    assert_eq!(without_leader, ["behind", "late-restart", "failed-writes", "maintenance", "member-replaced"]);
+}
+
+#[test]
+fn cases_act_on_the_cluster_behind_a_gateway() {
+    let offers = |name: &str| (name.to_owned(), Offers { has_leader: name == "db", ..Offers::default() });
+    let roles = crate::aim::tests::stack();
+    let offers = ["db", "api", "worker"].map(offers).into();
+    let setting = Setting { roles: roles.clone(), offers, has_leader: false, ..setting(2) };
+    assert_eq!(role(&setting).name, "db");
+
+    for situation in ALL {
+        for text in situation.cases(&faults(EVERY), &setting).unwrap() {
+            let script = Script::parse("", &text).unwrap();
+            assert_eq!(script.check_places(&roles, &|role| role.name == "db"), Ok(()), "{text}");
+
+            let mut choices = script.steps.iter().filter(|line| line.text.contains(" as "));
+            assert!(choices.all(|line| line.text.contains(" db")), "{text}");
+        }
+    }
 }
 
 #[test]

@@ -25,6 +25,7 @@ use std::fmt;
 use std::str::FromStr;
 
 pub(crate) use hold::HOLD;
+pub(crate) use operations::PausedClients;
 pub use operations::{OpenOperation, OpenOperations};
 pub(crate) use trap::{Caught, Place, Powerless, Trap};
 

@@ -12,6 +12,7 @@ use std::time::Instant;
 use history::{NodeId, Process};
 use internal::text::count;
 use parking_lot::Mutex;
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock, RwLockReadGuard};
 
 /// The operations that clients are performing. Clones share them. While no trigger waits, nothing is stored.
 #[derive(Debug, Clone, Default)]
@@ -22,7 +23,12 @@ struct Shared {
     /// The number of triggers that wait.
     watchers: AtomicUsize,
     open: Mutex<Vec<Arc<Operation>>>,
+    /// Workers share it, and a scenario that pauses them has it alone.
+    gate: Arc<RwLock<()>>,
 }
+
+/// Workers begin no operation until this is dropped.
+pub(crate) type PausedClients = OwnedRwLockWriteGuard<()>;
 
 #[derive(Debug)]
 pub(crate) struct Operation {
@@ -74,6 +80,20 @@ impl OpenOperations {
         });
         self.0.open.lock().push(Arc::clone(&operation));
         OpenOperation(Some((self.clone(), operation)))
+    }
+
+    /// Waits while a scenario has paused the clients. A worker keeps the result until its operation has ended.
+    pub async fn turn(&self) -> RwLockReadGuard<'_, ()> {
+        self.0.gate.read().await
+    }
+
+    /// Keeps workers from beginning operations, and waits until their open ones have ended.
+    pub(crate) async fn pause(&self) -> PausedClients {
+        Arc::clone(&self.0.gate).write_owned().await
+    }
+
+    pub(crate) fn are_paused(&self) -> bool {
+        self.0.gate.try_read().is_err()
     }
 
     /// Operations that begin from now on are stored, until as many calls of [`Self::unwatch`].

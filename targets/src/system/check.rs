@@ -121,7 +121,7 @@ pub(super) fn urls(description: &Description) -> Vec<(&Template, Option<Range<us
     {
         urls.push((url, Some(ready.span())));
     }
-    if let Some(Question::Url(url)) = description.status.as_ref().map(|status| &status.ask) {
+    if let Some(Question::Url(url)) = description.status.as_ref().and_then(|status| status.ask.as_ref()) {
         urls.push((url, None));
     }
     let requested = actions(description).flat_map(|(action, _)| action.urls());
@@ -182,7 +182,8 @@ pub(super) fn commands(description: &Description) -> Vec<(&[Spanned<Template>], 
     if let Client::Program(words) = &description.client {
         all.push((words, OF_CLIENT));
     }
-    if let Some(Question::Command(words)) = description.status.as_ref().map(|status| &status.ask) {
+    if let Some(Question::Command(words)) = description.status.as_ref().and_then(|status| status.ask.as_ref())
+    {
         all.push((words, OF_QUESTION));
     }
     all.extend(description.start_arguments().map(|(_, words)| (&words[..], OF_NODE)));

@@ -8,10 +8,10 @@ use history::NodeId;
 use internal::cluster::CustomFault;
 
 use super::System;
-use super::file::{Client, Description, TextError};
+use super::file::{Client, Description, Status, TextError};
 use crate::program::ClientPrograms;
 use crate::{
-    CatchUp, Control, Joins, Leadership, Membership, NodeProcess, Operator, Routes, StatusFields,
+    CatchUp, Control, Joins, LeaderLine, Leadership, Membership, NodeProcess, Operator, Routes, StatusFields,
     StatusProbe, Terms,
 };
 
@@ -37,10 +37,19 @@ impl Control for System {
     fn reports(&self) -> StatusFields {
         let status = self.description.status.as_ref();
         StatusFields {
-            leader: status.is_some() || self.client_names_leader(),
+            leader: status.is_some_and(|status| status.ask.is_some())
+                || self.leader_line().is_some()
+                || self.client_names_leader(),
             progress: status.is_some_and(|status| status.applied.is_some()),
             digest: false,
         }
+    }
+
+    fn leader_line(&self) -> Option<&LeaderLine> {
+        // The logs of an existing cluster are not known.
+        let line =
+            self.description.status.as_ref()?.leader_log.as_ref().filter(|_| self.addresses().is_none())?;
+        Some(line.get_ref())
     }
 
     fn membership(&self) -> Option<Box<dyn Membership>> {
@@ -97,6 +106,7 @@ impl Control for System {
 impl Description {
     /// Checks the keys that need another key.
     pub(super) fn check_control(&self) -> Result<(), TextError> {
+        self.status.iter().try_for_each(Status::check_source)?;
         if let Some(status) = self.status.as_ref().filter(|status| status.term.is_none())
             && let Some(is_raft) = status.raft_terms.as_ref().filter(|is_raft| *is_raft.get_ref())
         {

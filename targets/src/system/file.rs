@@ -27,6 +27,7 @@ use super::roles::RoleContext;
 use super::running::Nodes;
 use super::status_patterns::{Alternatives, Pattern};
 use super::template::Template;
+use crate::LeaderLine;
 use crate::access::TlsOptions;
 use crate::declared::{Protocol, Table};
 use crate::{FilePattern, StackSignal, StopSignal};
@@ -253,9 +254,11 @@ impl TryFrom<String> for Ready {
 #[serde(deny_unknown_fields)]
 pub(super) struct Status {
     /// A URL, or a command that prints the state.
-    pub(super) ask: Question,
+    pub(super) ask: Option<Question>,
     /// The leader's state contains this text.
-    pub(super) leader: Pattern,
+    pub(super) leader: Option<Pattern>,
+    /// In place of all other keys: the line that a node logs when it becomes the leader.
+    pub(super) leader_log: Option<Spanned<LeaderLine>>,
     /// The text before the number of the term.
     pub(super) term: Option<Pattern>,
     /// Whether a term has at most one leader, and a node never forgets its term.

@@ -118,6 +118,7 @@ impl Description {
             ("stop_signal", self.stop_signal.is_some_and(|signal| signal != StopSignal::default())),
             ("restart", self.restart != crate::Restart::No),
             ("ready = \"log: …\"", reads_log),
+            ("status.leader_log", self.status.as_ref().is_some_and(|status| status.leader_log.is_some())),
             ("bootstrap_request", self.bootstrap_request.is_some()),
             ("join_request", self.join_request.is_some()),
             ("workdir", self.workdir.is_some()),

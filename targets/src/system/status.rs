@@ -84,7 +84,7 @@ impl System {
             values: self.common(),
             here: self.here.clone(),
             ready: self.description.ready.as_ref().map(|ready| ready.get_ref().clone()),
-            status: self.description.status.clone(),
+            status: self.description.status.clone().filter(|status| status.ask.is_some()),
             advertised,
             containers,
             answers: Mutex::default(),
@@ -134,11 +134,13 @@ impl Probe {
 
     /// Asks a node, unless its last answer is recent.
     async fn ask(self: Arc<Self>, node: SocketAddr) -> Result<String, String> {
-        let Some(status) = &self.status else { return Err("there is no [status]".to_owned()) };
+        let Some(status @ Status { ask: Some(question), .. }) = &self.status else {
+            return Err("there is no [status]".to_owned());
+        };
         let answers = self.answers(node);
         let _one_at_a_time;
         let mut sent = Instant::now();
-        let answer = match &status.ask {
+        let answer = match question {
             Question::Url(url) => {
                 self.get(node, &self.values(node).fill(url), status.timeout.unwrap_or(self.limit)).await
             }
@@ -258,7 +260,7 @@ impl StatusProbe for Arc<Probe> {
     }
 
     fn why_no_leader(&self, client: SocketAddr) -> Option<String> {
-        let leader = self.status.as_ref()?.leader.shown(&self.values(client));
+        let leader = self.status.as_ref()?.shown_leader(&self.values(client));
         Some(match self.answers(client).within(Duration::MAX)? {
             Ok(answer) => format!("`{leader}` is not in the response: {answer}"),
             Err(error) => error,

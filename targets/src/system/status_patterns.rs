@@ -10,7 +10,7 @@ use regex_lite::Regex;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
-use super::file::Status;
+use super::file::{Status, TextError};
 use super::template::{Template, Values};
 use crate::ReportedStatus;
 use crate::template::{own_value, variable};
@@ -103,7 +103,24 @@ impl Status {
     }
 
     pub(super) fn patterns(&self) -> impl Iterator<Item = &Pattern> {
-        [&self.leader].into_iter().chain(&self.term).chain(self.applied_patterns())
+        self.leader.iter().chain(&self.term).chain(self.applied_patterns())
+    }
+
+    pub(super) fn shown_leader(&self, values: &Values) -> String {
+        self.leader.as_ref().map(|leader| leader.shown(values)).unwrap_or_default()
+    }
+
+    /// Checks that it has the keys of a request, or the line of a log.
+    pub(super) fn check_source(&self) -> Result<(), TextError> {
+        match &self.leader_log {
+            Some(line) if self.ask.is_some() || self.patterns().next().is_some() => {
+                Err(TextError::at(line.span(), "`leader_log` replaces `ask`, `leader`, `term` and `applied`"))
+            }
+            None if self.ask.is_none() || self.leader.is_none() => {
+                Err("status: write `ask` and `leader`, or `leader_log`".to_owned().into())
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn read(&self, response: &str, values: &Values) -> ReportedStatus {
@@ -114,7 +131,7 @@ impl Status {
         let number =
             |pattern: &Pattern| pattern.texts(values).iter().find_map(|text| number_after(&response, text));
         ReportedStatus {
-            leads: self.leader.occurs_in(&response, values),
+            leads: self.leader.as_ref().is_some_and(|leader| leader.occurs_in(&response, values)),
             term: self.term.as_ref().and_then(number),
             applied: self.applied_patterns().iter().find_map(number),
         }
@@ -125,7 +142,7 @@ impl Status {
         let status = self.read(response, values);
         let mut parts = vec![match status.leads {
             true => "leads".to_owned(),
-            false => format!("does not lead (no `{}`)", self.leader.shown(values)),
+            false => format!("does not lead (no `{}`)", self.shown_leader(values)),
         }];
 
         for (key, patterns, number) in [

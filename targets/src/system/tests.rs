@@ -103,6 +103,10 @@ fn mistakes_in_joins_and_operations_are_named_with_their_line() {
         "members = { list = ['true'], add = ['true'] }",
         "status = { ask = ['true'], leader = '{nme}' }",
         "status = { ask = ['true'], leader = 'x', raft_terms = true }",
+        "status = { ask = ['true'] }",
+        "status = { leader_log = 'leads', term = 'term' }",
+        "status = { leader_log = 'term (' }",
+        "status = { leader_log = 'x*' }",
     ];
     let errors =
         lines.map(|line| format!("{line}\n    {}\n", try_read(&format!("{line}{FILE}")).1.unwrap_err()));

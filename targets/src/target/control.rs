@@ -8,6 +8,8 @@ use std::time::Instant;
 use async_trait::async_trait;
 use history::NodeId;
 use internal::cluster::{CustomFault, Reply};
+use regex_lite::Regex;
+use serde::Deserialize;
 
 use super::Routes;
 
@@ -18,6 +20,11 @@ pub trait Control: Send + Sync {
 
     /// What that probe can tell.
     fn reports(&self) -> StatusFields;
+
+    /// The line by which the logs show the leader, if the probe does not.
+    fn leader_line(&self) -> Option<&LeaderLine> {
+        None
+    }
 
     /// The names of the administrative operations, other than leadership transfer.
     fn operations(&self) -> Vec<&str> {
@@ -118,6 +125,37 @@ pub struct Leadership {
     /// Whether the node is the leader.
     pub leads: bool,
     pub term: u64,
+}
+
+/// A regular expression for the line that a node logs when it becomes the leader. Its first group is the term.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+pub struct LeaderLine(Regex);
+
+impl TryFrom<String> for LeaderLine {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let pattern =
+            Regex::new(&text).map_err(|error| format!("`{text}` is not a regular expression: {error}"))?;
+        if pattern.is_match("") {
+            return Err(format!("`{text}` matches every line; write a part of the leader's line"));
+        }
+        Ok(Self(pattern))
+    }
+}
+
+impl LeaderLine {
+    /// The term in a line that matches; 0 if it has none.
+    pub fn term_in(&self, line: &str) -> Option<u64> {
+        // Most lines do not match, which is found faster without the groups.
+        let groups = self.0.captures(self.0.is_match(line).then_some(line)?)?;
+        Some(groups.get(1).and_then(|term| term.as_str().parse().ok()).unwrap_or(0))
+    }
+
+    pub fn as_str(&self) -> &str {
+        self.0.as_str()
+    }
 }
 
 /// What a system promises about its terms.

@@ -7,7 +7,10 @@ use std::time::{Duration, Instant};
 
 use history::{NodeId, Roles};
 use internal::cluster::Reply;
-use nemesis::{Cluster, CustomFault, KeyStep, Links, NodeStatus, Operation, Processes, Upgrade, async_trait};
+use nemesis::{
+    Cluster, CustomFault, KeyStep, LeaderSource, Links, NodeStatus, Operation, Processes, Upgrade,
+    async_trait,
+};
 use targets::{Membership, NodeProcess, Peer};
 use workloads::Request;
 
@@ -116,21 +119,39 @@ impl Cluster for RunCluster {
         }
     }
 
-    async fn use_keys(&self, step: KeyStep, node: &NodeId) -> Result<usize, String> {
+    async fn use_keys(&self, step: KeyStep, node: &NodeId, resumes: bool) -> Result<usize, String> {
         let client = self.scenario_client.lock().upgrade().ok_or("the load is over")?;
-        let task = tokio::spawn(client.perform(step, node.clone()));
+        let task = tokio::spawn(client.perform(step, node.clone(), resumes));
         let served = task.await.map_err(|error| error.to_string())??;
         if served > 0 {
             return Ok(served);
         }
 
         // The workload has nothing for this step. So the node only has to serve, and the workers get time to use it.
-        for request in &self.own_requests {
+        let wanted = self.own_requests.iter().filter(|request| step != KeyStep::Read || request.is_read());
+        let requests = Vec::from_iter(wanted);
+        for request in &requests {
             let served = self.attempt(node, request).await;
             served.map_err(|failure| failure.message.lines().take(1).collect::<String>())?;
         }
         tokio::time::sleep(self.election_timeout() / 2).await;
-        Ok(self.own_requests.len())
+        Ok(requests.len())
+    }
+
+    async fn accepts_write(&self, node: &NodeId) -> bool {
+        self.write_unlinked(node).await
+    }
+
+    fn can_overwrite(&self) -> bool {
+        matches!(self.own_write(), Some(Request::Write { .. }))
+    }
+
+    fn leader_source(&self, role: &str) -> LeaderSource {
+        self.source_of_leader(role)
+    }
+
+    async fn is_only_writer(&self, node: &NodeId) -> bool {
+        self.refuse_writes_beside(node).await
     }
 
     fn survives_wrong_bytes(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Which node of each role leads, by the status of the nodes or by the client program.
+//! Which node of each role leads, by the status of the nodes, by their logs, or by the client program.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +50,13 @@ impl RunCluster {
     pub(super) fn leadership_of(&self, node: &NodeId) -> impl Future<Output = Option<Leadership>> + use<> {
         let probe = self.probe_of(node).clone();
         let address = self.direct[node];
-        async move { probe.leadership(address).await }
+        let logged = self.logged_leadership(node);
+        async move {
+            match logged {
+                Some(leadership) => Some(leadership),
+                None => probe.leadership(address).await,
+            }
+        }
     }
 
     pub(crate) fn reports_of(&self, role: &Role) -> StatusFields {

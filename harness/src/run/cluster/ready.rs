@@ -255,7 +255,11 @@ impl RunCluster {
                 return Ok(leader);
             }
             let why = |(node, address): (_, &SocketAddr)| {
-                Some(format!("{node}: {}", self.probe_of(node).why_no_leader(*address)?))
+                let reason = match self.control_of(node).leader_line() {
+                    Some(line) => format!("no line of its logs matches `{}`", line.as_str()),
+                    None => self.probe_of(node).why_no_leader(*address)?,
+                };
+                Some(format!("{node}: {reason}"))
             };
             let reasons: Vec<String> =
                 role.nodes.iter().map(|node| (node, &self.direct[node])).filter_map(why).collect();

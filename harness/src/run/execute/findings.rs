@@ -31,6 +31,9 @@ impl Run<'_> {
         record.info.load_ms = load_ms;
         record.info.schedule = schedule;
         record.origin.hits = hits;
+        if self.cluster.has_no_only_writer() {
+            self.plan.rule_out_leader(&mut record.origin.family);
+        }
         record.write(self.paths)
     }
 

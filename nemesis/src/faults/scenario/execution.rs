@@ -10,7 +10,7 @@ use history::{NodeId, Role};
 use tokio::sync::OwnedMutexGuard;
 
 use super::places::nodes_named;
-use super::script::{Line, LinkChange, MemberChange, ProcessChange, Step, Ways};
+use super::script::{Line, LinkChange, MemberChange, ProcessChange, Span, Step, Ways};
 use crate::aim::CLIENTS;
 use crate::cluster::operate;
 use crate::fault::FaultError::{self, NotApplicable};
@@ -26,7 +26,7 @@ use crate::process::procfs::Identity;
 use crate::process::restart::{all_stopped, bring_up, bring_up_all, resume, start, start_all};
 use crate::process::start_order::{for_start, for_stop, wait_for_starting_roles};
 use crate::rng::SeededRng;
-use crate::trigger::{Powerless, Trap};
+use crate::trigger::{PausedClients, Powerless, Trap};
 use crate::{Cluster, Endpoint, Link, Operation, Trigger};
 
 /// How long to wait for the answer to a `try` request: one in so many parts of the election timeout.
@@ -50,6 +50,7 @@ pub(super) struct State {
     nodes: HashMap<NodeId, ChangedNode>,
     /// Holds the event of the last wait until the next change.
     held: Option<Trap>,
+    paused_clients: Option<PausedClients>,
     /// The faults of `inject` that are not healed yet. The mutex only makes them `Sync`.
     injected: parking_lot::Mutex<Vec<Box<dyn Fault>>>,
     rng: SeededRng,
@@ -124,47 +125,31 @@ impl Execution<'_> {
             Step::Members(change) => self.change_members(change).await,
             Step::Elect(name) => self.elect(self.only(name)?).await,
             Step::Transfer(name) => self.transfer(self.only(name)?).await,
-            Step::Inject(fault, name) => self.inject(fault, self.only(name)?).await,
+            Step::Inject(fault, names) => self.inject(fault, self.nodes(names)).await,
             Step::Keys { step, at, only_tried: true } => self.try_keys(*step, self.only(&at[0])?).await,
             Step::Keys { step, at, .. } => self.use_keys(*step, at).await,
+            Step::Fill { writes, limit } => {
+                let limit = self.length(*limit);
+                self.fill(*writes, limit).await
+            }
+            Step::PauseClients => self.pause_clients().await,
+            Step::ResumeClients => {
+                self.state.paused_clients = None;
+                Ok("they run".to_owned())
+            }
             Step::Sleep(span) => {
-                let length = span.length(self.cluster.election_timeout(), self.state.rng.fraction());
-                require(self.activity.lasts(length).await, "the time was over")?;
+                let length = self.length(*span);
+                self.sleep(length).await?;
                 Ok(format!("{length:.0?}"))
             }
             Step::HealLinks => self.heal_links().await,
+            Step::HealInjected => self.heal_injected().await,
             Step::Heal => self.heal().await,
         }
     }
 
-    async fn wait_leader(&mut self, new: bool, name: &str, role: &Role) -> Observed {
-        loop {
-            let last = self.state.leaders.get(&role.name);
-            let leader = self
-                .cluster
-                .leader_of(&role.name)
-                .await
-                .filter(|node| self.cluster.processes().is_active(node));
-            if let Some(leader) = leader.filter(|leader| !new || last != Some(leader)) {
-                self.state.names.insert(name.to_owned(), vec![leader.clone()]);
-                return Ok(self.remember_leader(&leader));
-            }
-            self.wait(if new { "there is no other leader" } else { "there is no leader" }).await?;
-        }
-    }
-
-    async fn wait_leads(&mut self, node: NodeId) -> Observed {
-        while !self.cluster.status(&node).await.is_some_and(|status| status.leads) {
-            self.wait(&format!("{node} does not lead")).await?;
-        }
-        Ok(self.remember_leader(&node))
-    }
-
-    fn remember_leader(&mut self, leader: &NodeId) -> String {
-        if let Some(role) = self.cluster.roles().of(leader) {
-            self.state.leaders.insert(role.name.clone(), leader.clone());
-        }
-        format!("{leader} leads")
+    fn length(&mut self, span: Span) -> Duration {
+        span.length(self.cluster.election_timeout(), self.state.rng.fraction())
     }
 
     async fn wait_uncommitted(&self, node: NodeId) -> Observed {
@@ -385,9 +370,16 @@ impl Execution<'_> {
 
     /// Undoes everything. Idempotent.
     pub(super) async fn heal(&mut self) -> Observed {
-        let mut results = vec![self.heal_links_and_nodes().await];
+        self.state.paused_clients = None;
+        let healed = self.heal_links_and_nodes().await;
 
         // Their probes need running nodes, but they must also end if one does not start.
+        let injected = self.heal_injected().await;
+        Ok(list([healed?, injected?].iter().filter(|seen| !seen.is_empty())))
+    }
+
+    async fn heal_injected(&mut self) -> Observed {
+        let mut results = Vec::new();
         for mut fault in std::mem::take(self.state.injected.get_mut()) {
             results.push(fault.heal(self.cluster).await);
         }
@@ -491,6 +483,10 @@ impl Execution<'_> {
                 None => self.wait(&format!("another fault has locked {node}")).await?,
             }
         }
+    }
+
+    async fn sleep(&self, length: Duration) -> Result<(), FaultError> {
+        require(self.activity.lasts(length).await, "the time was over")
     }
 
     /// Waits for the next poll; an error with the reason for it when the time is over.

@@ -30,6 +30,7 @@ use crate::{Cluster, Endpoint, Kind, Link, Nemesis};
 use execution::{Execution, State};
 use script::{Line, Step};
 
+pub(crate) use places::may_have_one_writer;
 pub(crate) use script::Script;
 
 pub(crate) const SCENARIO: Description = Description {

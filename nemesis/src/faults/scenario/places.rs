@@ -7,7 +7,7 @@ use history::{NodeId, Role, Roles};
 use super::script::{Line, LinkChange, ProcessChange, Script, Step, Ways};
 use crate::aim::{CLIENTS, Group};
 use crate::network::grudges;
-use crate::{Link, quorum};
+use crate::{Cluster, Kind, LeaderSource, Link, quorum};
 
 /// The name of a node or a role in a script.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub(super) fn nodes_named(name: &str, roles: &Roles) -> Vec<NodeId> {
 
 /// Whether a step is only about the links between a name and the clients.
 fn faces_clients(step: &Step, name: &String) -> bool {
-    let Step::Links(_, Ways { from, to, .. }) = step else { return matches!(step, Step::Keys { .. }) };
+    let Step::Links(_, Ways { from, to, .. }) = step else { return false };
     *from == [CLIENTS] && to.contains(name) || *to == [CLIENTS] && from.contains(name)
 }
 
@@ -36,7 +36,22 @@ impl Line {
     }
 }
 
+/// Whether the leader of a role may show as the only node that accepts the writes of clients.
+pub(crate) fn may_have_one_writer(role: &Role) -> bool {
+    role.serves_clients && role.min_up.is_none()
+}
+
 impl Script {
+    /// Whether it waits for a leader that cannot be known.
+    pub(crate) fn lacks_leader(&self, cluster: &dyn Cluster) -> bool {
+        let roles = cluster.roles();
+        let line = self.steps.iter().find(|line| line.of.is_some()).or(self.steps.first());
+        let role = line.and_then(|line| line.role(&roles));
+
+        self.has(Step::needs_leader)
+            && role.is_some_and(|role| cluster.leader_source(&role.name) == LeaderSource::Unknown)
+    }
+
     /// Returns the line of the first name that does not fit the cluster or its step, and the reason.
     pub(crate) fn check_places(
         &self,
@@ -50,11 +65,8 @@ impl Script {
 
             let makes_leader = matches!(step, Step::Elect(_) | Step::Transfer(_));
             let needs_one = makes_leader
-                || matches!(
-                    step,
-                    Step::WaitLeads(_) | Step::WaitUncommitted(_) | Step::Members(_) | Step::Inject(..)
-                );
-            let needs_leader = makes_leader || matches!(step, Step::WaitLeader { .. } | Step::WaitLeads(_));
+                || matches!(step, Step::WaitLeads(_) | Step::WaitUncommitted(_) | Step::Members(_));
+            let can_know_leader = |role: &Role| has_leader(role) || may_have_one_writer(role);
             let why = match group {
                 Group::Leader(_) => {
                     "can change; give it a name with `wait leader as L` or `wait leader of ROLE as L`"
@@ -63,7 +75,7 @@ impl Script {
                 _ if needs_one && group.possible_nodes(roles).len() > 1 => {
                     "has several nodes; name one of them"
                 }
-                _ if needs_leader && !group.role().is_some_and(has_leader) => {
+                _ if step.needs_leader() && !group.role().is_some_and(can_know_leader) => {
                     "reports no leader (see [status])"
                 }
                 _ if step.needs_disks() && group.role().is_some_and(|role| !role.keeps_data) => {
@@ -139,6 +151,7 @@ impl Script {
                 Step::Process(ProcessChange::Start | ProcessChange::TryStart | ProcessChange::Resume, _) => {}
                 Step::Elect(_) => return false,
                 Step::Process(_, side) => down.extend(nodes(side)),
+                Step::Inject(fault, side) if fault.kind() == Kind::DiskError => down.extend(nodes(side)),
                 Step::Members(change) => down.extend(of_name(&change.node)),
                 Step::Isolate(side) => {
                     cut.extend(nodes(side).iter().flat_map(|node| grudges::isolate(node, &all)))

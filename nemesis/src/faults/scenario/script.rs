@@ -21,11 +21,14 @@
 //! add F · add F at M             adds F again as a new member with empty data, and waits until it answers
 //! try remove F at M · try add F at M     one request to M, whatever its result is
 //! elect F · transfer to F        makes F the leader, by cutting links or by a request
-//! inject clock at L              also `slow-disk` and `operation:NAME`; until `heal`
+//! inject clock at L              also `slow-disk`, `disk-error` and `operation:NAME`; until `heal`
 //! write keys · change keys at M  a client of the script creates keys, and changes them in every way
 //! ask F · try ask F              it asks F about them with every kind of operation
+//! read keys at L · try read keys at L    it only reads them
+//! write 1000 times within 3s     lengthens the log of the system, as fast as that can be done
+//! pause clients · resume clients the workers of the load
 //! sleep 2 units                  or `300ms`, `1.5s`, `1..3 units` (random); a unit is an election timeout
-//! heal L -> R · heal links · heal
+//! heal L -> R · heal links · heal injected · heal
 //! ```
 //!
 //! The names that steps give begin with a capital letter. A node or a role can stand in their place. Steps wait and pick
@@ -44,7 +47,7 @@ use super::syntax::{is_place, name, split_role, step};
 use crate::aim::CLIENTS;
 use crate::fault::list;
 use crate::network::link_probes::PROBE_WAIT;
-use crate::{KeyStep, Nemesis, Trigger};
+use crate::{KeyStep, Kind, Nemesis, Trigger};
 
 /// The planned duration of a wait for a leader, in election timeouts.
 const WAIT_UNITS: f64 = 1.2;
@@ -101,15 +104,23 @@ pub(crate) enum Step {
     Members(MemberChange),
     Elect(String),
     Transfer(String),
-    Inject(Nemesis, String),
+    Inject(Nemesis, Vec<String>),
     /// Operations through the first of these nodes that serves them; without names, through any node.
     Keys {
         step: KeyStep,
         at: Vec<String>,
         only_tried: bool,
     },
+    /// Writes outside the history, until so many are acknowledged or the time is over.
+    Fill {
+        writes: usize,
+        limit: Span,
+    },
+    PauseClients,
+    ResumeClients,
     Sleep(Span),
     HealLinks,
+    HealInjected,
     Heal,
 }
 
@@ -239,12 +250,13 @@ impl Script {
             Step::WaitLeader { .. } | Step::WaitLeads(_) | Step::WaitUncommitted(_) | Step::WaitEvent(..) => {
                 WAIT_UNITS
             }
-            Step::Pick(_) | Step::PickAmong { .. } | Step::Others(_) => 0.0,
-            Step::Process(ProcessChange::Start, _) | Step::Heal => units(START),
+            Step::Pick(_) | Step::PickAmong { .. } | Step::Others(_) | Step::ResumeClients => 0.0,
+            Step::Process(ProcessChange::Start, _) | Step::Heal | Step::HealInjected => units(START),
+            Step::PauseClients => units(REQUESTS),
             Step::Members(_) => units(MEMBERS),
             Step::Elect(_) => 2.0 * (WAIT_UNITS + units(CHANGE)),
             Step::Transfer(_) | Step::Inject(..) | Step::Keys { .. } => WAIT_UNITS + units(REQUESTS),
-            Step::Sleep(span) => units(span.length(unit, 1.0)),
+            Step::Sleep(span) | Step::Fill { limit: span, .. } => units(span.length(unit, 1.0)),
             // The verification takes as long as the delay of the link.
             Step::Links(LinkChange::Slow(span), _) => units(CHANGE + span.length(unit, 1.0)),
             Step::Links(..) | Step::Isolate(_) | Step::Process(..) | Step::HealLinks => units(CHANGE),
@@ -290,8 +302,8 @@ impl Step {
             Self::WaitLeads(name) | Self::WaitUncommitted(name) | Self::PickAmong { place: name, .. } => {
                 vec![name]
             }
-            Self::Elect(name) | Self::Transfer(name) | Self::Inject(_, name) => vec![name],
-            Self::Keys { at, .. } => at.iter().collect(),
+            Self::Elect(name) | Self::Transfer(name) => vec![name],
+            Self::Keys { at, .. } | Self::Inject(_, at) => at.iter().collect(),
             Self::Links(_, ways) => ways.from.iter().chain(&ways.to).collect(),
             Self::Isolate(names) | Self::Process(_, names) => names.iter().collect(),
             Self::Members(change) => change.at.iter().chain([&change.node]).collect(),
@@ -311,23 +323,32 @@ impl Step {
         }
     }
 
-    /// How much longer than planned it took for a reason that no plan knows: how fast the system starts and stops.
+    /// How much longer than planned it took for a reason that no plan knows: how fast the system starts, stops
+    /// and serves.
     pub(crate) fn overrun(&self, took: Duration) -> Duration {
         match self {
-            Self::Process(..) | Self::Inject(..) | Self::Heal => took.saturating_sub(START),
+            Self::Process(..) | Self::Inject(..) | Self::Heal | Self::HealInjected => {
+                took.saturating_sub(START)
+            }
+            Self::Keys { .. } | Self::PauseClients => took.saturating_sub(REQUESTS),
             Self::Members(_) => took.saturating_sub(MEMBERS),
             _ => Duration::ZERO,
         }
     }
 
-    /// Whether it changes processes or links.
+    /// Whether it changes processes, links or clients.
     pub(crate) fn changes(&self) -> bool {
         self.changes_links()
+            || *self == Self::PauseClients
             || matches!(self, Self::Process(..) | Self::Members(_) | Self::Transfer(_) | Self::Inject(..))
     }
 
     pub(crate) fn changes_links(&self) -> bool {
         matches!(self, Self::Links(..) | Self::Isolate(_) | Self::Elect(_))
+    }
+
+    pub(crate) fn needs_leader(&self) -> bool {
+        matches!(self, Self::WaitLeader { .. } | Self::WaitLeads(_) | Self::Elect(_) | Self::Transfer(_))
     }
 
     pub(crate) fn needs_disks(&self) -> bool {
@@ -353,6 +374,7 @@ impl Step {
         let any = |names: &[String]| names.iter().any(spared);
         match self {
             Self::Isolate(names) | Self::Process(Kill | Power | Term | Pause, names) => !any(names),
+            Self::Inject(fault, names) if fault.kind() == Kind::DiskError => !any(names),
             Self::Elect(_) => false,
             Self::Members(change) => change.adds || !spared(&change.node),
             Self::Links(LinkChange::Cut, ways) => !(any(&ways.from) && any(&ways.to)),
@@ -386,9 +408,11 @@ mod tests {
             kill L; wait new leader as M; wait M leads
             heal R -> B; heal links; reset L <-> R; start L; isolate B; pause B; resume B; term B; sleep 1.5s
             write keys; change keys at M; elect A; transfer to B; inject clock at A; ask A B; try ask L
+            pause clients; read keys at A; try read keys at L; resume clients; write 20 times within 2 units
+            inject disk-error at A B; heal injected
             remove B; add B; remove B at M; add B at M; try remove A at M; try add A at M; heal";
         let script = parse(text).unwrap();
-        assert_eq!((script.nodes_needed, script.steps.len()), (5, 37));
+        assert_eq!((script.nodes_needed, script.steps.len()), (5, 44));
         assert!(script.has(Step::needs_disks));
         assert_eq!(parse(&script.one_line()).unwrap(), script);
     }
@@ -413,6 +437,8 @@ mod tests {
             "wait leader as L; remove L at M",
             "inject kill at n1",
             "change n1",
+            "write 0 times within 1s",
+            "read keys",
             "elect n1 n2",
             "needs five nodes",
             "kill clients",
@@ -435,6 +461,7 @@ mod tests {
             ("wait leader as L; pick follower as F; remove F; isolate L", 2),
             ("wait leader as L; remove L; add L", 1),
             ("wait acked as M; power M", 1),
+            ("wait leader as L; pick follower as F; inject disk-error at L F", 2),
             ("wait leader as L; cut clients <-> L", 0),
             ("wait leader as L; others as R; slow L -> R by 1 unit", 0),
         ] {

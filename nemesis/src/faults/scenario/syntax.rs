@@ -12,7 +12,7 @@ const SLEEP_LIMIT: Duration = Duration::from_secs(3600);
 /// The syntax that an error names.
 type Expected = &'static str;
 
-const A_STEP: Expected = "a step: wait, pick, others, cut, isolate, slow, reset, lose, heal, kill, term, power, start, pause, resume, remove, add, elect, transfer, inject, write, change, ask, try, sleep or needs";
+const A_STEP: Expected = "a step: wait, pick, others, cut, isolate, slow, reset, lose, heal, kill, term, power, start, pause, resume, remove, add, elect, transfer, inject, write, change, ask, read, try, sleep or needs";
 const A_WAIT: Expected = "`wait leader as L`, `wait new leader as L`, `wait L leads`, `wait uncommitted on L`, or an event such as \
      `wait acked as M`";
 const A_PICK: Expected =
@@ -20,9 +20,11 @@ const A_PICK: Expected =
 const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
 const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`";
 const A_TRY: Expected = "`try remove F at M`, `try add F at M`, `try start F`, `try reset L -> R`, \
-     `try change keys at L` or `try ask F`";
+     `try change keys at L`, `try read keys at L` or `try ask F`";
 const A_KEY_STEP: Expected = "`write keys`, `write keys at L`, `change keys` or `change keys at L`";
-const AN_INJECTION: Expected = "`inject clock at L`, `inject slow-disk at L` or `inject operation:NAME at L`";
+const A_FILL: Expected = "`write 1000 times within 3s`, with at least one write";
+const AN_INJECTION: Expected =
+    "`inject clock at L`, or `slow-disk`, `disk-error` or `operation:NAME` in its place";
 const A_SPAN: Expected = "a time, such as `2 units`, `1..3 units`, `300ms` or `1.5s`";
 const NAMES: Expected = "one or more names, which begin with a capital letter";
 const NODES: Expected = "one or more nodes, roles, or names that earlier steps gave";
@@ -64,12 +66,15 @@ pub(super) fn step(words: &[&str]) -> Result<Step, Expected> {
         ["slow", ..] => return Err("`slow L -> R by 80ms` or `slow L -> R by 0.5 units`"),
         ["heal"] => Step::Heal,
         ["heal", "links"] => Step::HealLinks,
+        ["heal", "injected"] => Step::HealInjected,
         ["heal", ends @ ..] => Step::Links(LinkChange::Heal, ways(ends)?),
         ["isolate", nodes @ ..] => Step::Isolate(operands(nodes)?),
         ["kill", nodes @ ..] => Step::Process(ProcessChange::Kill, operands(nodes)?),
         ["power", nodes @ ..] => Step::Process(ProcessChange::Power, operands(nodes)?),
         ["term", nodes @ ..] => Step::Process(ProcessChange::Term, operands(nodes)?),
         ["start", nodes @ ..] => Step::Process(ProcessChange::Start, operands(nodes)?),
+        ["pause", CLIENTS] => Step::PauseClients,
+        ["resume", CLIENTS] => Step::ResumeClients,
         ["pause", nodes @ ..] => Step::Process(ProcessChange::Pause, operands(nodes)?),
         ["resume", nodes @ ..] => Step::Process(ProcessChange::Resume, operands(nodes)?),
         ["remove" | "add", ..] => Step::Members(member_change(words, false)?),
@@ -77,13 +82,25 @@ pub(super) fn step(words: &[&str]) -> Result<Step, Expected> {
         ["elect", ..] => return Err("`elect F`"),
         ["transfer", "to", node] => Step::Transfer(operand(node)?),
         ["transfer", ..] => return Err("`transfer to F`"),
-        ["inject", fault, "at", node] => Step::Inject(injected(fault)?, operand(node)?),
+        ["inject", fault, "at", nodes @ ..] => Step::Inject(injected(fault)?, operands(nodes)?),
         ["inject", ..] => return Err(AN_INJECTION),
+        ["write", writes, "times", "within", limit @ ..] => {
+            let writes = writes.parse().ok().filter(|writes| *writes > 0).ok_or(A_FILL)?;
+            Step::Fill { writes, limit: span(limit)? }
+        }
+        ["write", _, "times", ..] => return Err(A_FILL),
         ["write", rest @ ..] => keys(KeyStep::Write, rest)?,
         ["change", rest @ ..] => keys(KeyStep::Change, rest)?,
         ["ask", nodes @ ..] => Step::Keys { step: KeyStep::Ask, at: operands(nodes)?, only_tried: false },
         ["try", "change", "keys", "at", node] => {
             Step::Keys { step: KeyStep::Change, at: vec![operand(node)?], only_tried: true }
+        }
+        ["read", "keys", "at", nodes @ ..] => {
+            Step::Keys { step: KeyStep::Read, at: operands(nodes)?, only_tried: false }
+        }
+        ["read", ..] => return Err("`read keys at L`"),
+        ["try", "read", "keys", "at", node] => {
+            Step::Keys { step: KeyStep::Read, at: vec![operand(node)?], only_tried: true }
         }
         ["try", "ask", node] => Step::Keys { step: KeyStep::Ask, at: vec![operand(node)?], only_tried: true },
         ["try", "reset", ends @ ..] => Step::Links(LinkChange::TryReset, ways(ends)?),
@@ -156,9 +173,10 @@ fn keys(step: KeyStep, words: &[&str]) -> Result<Step, Expected> {
     Ok(Step::Keys { step, at, only_tried: false })
 }
 
-/// Only faults that leave the process and the links of their node to the script.
+/// Only faults for which the language has no step of its own.
 fn injected(word: &str) -> Result<Nemesis, Expected> {
     let fault: Nemesis = word.parse().map_err(|_| AN_INJECTION)?;
-    let is_suitable = matches!(fault.kind(), Kind::Clock | Kind::SlowDisk | Kind::Operation);
+    let is_suitable =
+        matches!(fault.kind(), Kind::Clock | Kind::SlowDisk | Kind::DiskError | Kind::Operation);
     if is_suitable && fault.trigger().is_none() { Ok(fault) } else { Err(AN_INJECTION) }
 }

@@ -12,8 +12,8 @@ use crate::raft::Raft;
 use crate::system::System;
 use crate::system::file::Ready;
 use crate::{
-    CatchUp, Control, Joins, Launch, Membership, NodeCommand, NodeProcess, Operator, Routes, Server,
-    StatusFields, StatusProbe, Target, Terms,
+    CatchUp, Control, Joins, Launch, LeaderLine, Membership, NodeCommand, NodeProcess, Operator, Routes,
+    Server, StatusFields, StatusProbe, Target, Terms,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,6 +123,10 @@ impl Control for PartControl {
 
     fn reports(&self) -> StatusFields {
         self.of_status().reports()
+    }
+
+    fn leader_line(&self) -> Option<&LeaderLine> {
+        self.described.leader_line()
     }
 
     fn obstacle(&self, catch_up: CatchUp) -> Option<String> {

@@ -1,23 +1,61 @@
-//! The steps that make a certain node the leader.
+//! The steps that wait for a leader, or make a certain node the leader.
+//!
+//! In a role that reports no leader, a node leads if it accepts a write. Only nodes that reach a majority are tested, so
+//! a leader that is cut off gets no write from these steps.
 
 use std::collections::BTreeSet;
 use std::slice::from_ref;
+use std::time::Duration;
 
-use history::NodeId;
-use tokio::time::Instant;
+use futures_util::future::select_ok;
+use history::{NodeId, Role};
+use tokio::time::timeout;
 
 use super::{Execution, LinkChange, Observed, require};
 use crate::cluster::operate;
+use crate::fault::FaultError::NotApplicable;
 use crate::network::grudges;
-use crate::quorum::{leader_beside, members_beside};
-use crate::{FaultError, Link, Operation};
+use crate::quorum::{members_beside, reaches_majority};
+use crate::{FaultError, LeaderSource, Link, Operation};
 
 /// The time for the election of a candidate, in election timeouts. After that its log is taken to be too old.
 const ELECTION_UNITS: f64 = 3.5;
 /// The time in which it catches up with a leader, in election timeouts.
 const CATCH_UP_UNITS: f64 = 0.25;
+/// A new leader that lasts so many election timeouts is not replaced unless a step changes something.
+const SETTLED_UNITS: u32 = 2;
+
+const NO_LEADER: &str = "the system reports no leader (see `[status]`), and writes do not show one";
 
 impl Execution<'_> {
+    pub(super) async fn wait_leader(&mut self, new: bool, name: &str, role: &Role) -> Observed {
+        let last = self.state.leaders.get(&role.name);
+        let leader = self.find_leader(role, last.filter(|_| new)).await?;
+
+        self.state.names.insert(name.to_owned(), vec![leader.clone()]);
+        Ok(self.remember_leader(&leader))
+    }
+
+    /// Gives up when another node has won the election.
+    pub(super) async fn wait_leads(&mut self, node: NodeId) -> Observed {
+        let role = self.role_of(&node)?;
+        let winner = async {
+            loop {
+                let leader = self.find_leader(&role, self.state.leaders.get(&role.name)).await?;
+                self.sleep(self.cluster.election_timeout() * SETTLED_UNITS).await?;
+                if leader != node && reaches_majority(self.cluster, &leader) && self.leads(&leader).await {
+                    return Ok::<_, FaultError>(leader);
+                }
+            }
+        };
+
+        tokio::select! {
+            leads = self.until_leads(&node) => leads?,
+            Ok(winner) = winner => return Err(NotApplicable(format!("{winner} was elected instead of {node}"))),
+        }
+        Ok(self.remember_leader(&node))
+    }
+
     /// Lets all other nodes reach only the candidate, so that it gets the newest log and is the only way to a majority.
     /// Then cuts the leader off. The links stay cut: a returning node may start another election.
     pub(super) async fn elect(&mut self, candidate: NodeId) -> Observed {
@@ -32,7 +70,7 @@ impl Execution<'_> {
             if leader == candidate {
                 return Ok(self.remember_leader(&candidate));
             }
-            require(self.activity.lasts(unit.mul_f64(CATCH_UP_UNITS)).await, "the time was over")?;
+            self.sleep(unit.mul_f64(CATCH_UP_UNITS)).await?;
 
             let of_leader = BTreeSet::from_iter(grudges::split(from_ref(&leader), from_ref(&candidate)));
             let cut_before = self.state.links.clone();
@@ -71,31 +109,91 @@ impl Execution<'_> {
         }
     }
 
+    fn remember_leader(&mut self, leader: &NodeId) -> String {
+        if let Some(role) = self.cluster.roles().of(leader) {
+            self.state.leaders.insert(role.name.clone(), leader.clone());
+        }
+        format!("{leader} leads")
+    }
+
     /// Waits for the leader in the role of a node. The known one may have been restarted or deposed a moment ago.
     async fn confirmed_leader(&self, node: &NodeId) -> Result<NodeId, FaultError> {
+        let role = self.role_of(node)?;
         loop {
-            if let Some(leader) = leader_beside(self.cluster, node).await
-                && self.leads(&leader).await
-            {
+            let leader = self.find_leader(&role, None).await?;
+            if self.leads(&leader).await {
                 return Ok(leader);
             }
             self.wait("there is no leader").await?;
         }
     }
 
-    async fn leads_within(&self, node: &NodeId, units: f64) -> Result<bool, FaultError> {
-        let end = Instant::now() + self.cluster.election_timeout().mul_f64(units);
-        while Instant::now() < end {
-            if self.leads(node).await {
-                return Ok(true);
+    /// Waits until a node other than `former` leads a role.
+    async fn find_leader(&self, role: &Role, former: Option<&NodeId>) -> Result<NodeId, FaultError> {
+        let missing = if former.is_some() { "there is no other leader" } else { "there is no leader" };
+        let is_candidate = |node: &NodeId| Some(node) != former && self.cluster.processes().is_active(node);
+
+        match self.cluster.leader_source(&role.name) {
+            LeaderSource::Unknown => Err(NotApplicable(NO_LEADER.to_owned())),
+            LeaderSource::Reported => loop {
+                match self.cluster.leader_of(&role.name).await.filter(is_candidate) {
+                    Some(leader) => return Ok(leader),
+                    None => self.wait(missing).await?,
+                }
+            },
+            LeaderSource::Writes => {
+                let candidates = Vec::from_iter(role.nodes.iter().filter(|node| is_candidate(node)));
+                require(!candidates.is_empty(), missing)?;
+
+                // A node that does not respond must not delay the others.
+                let waits = candidates
+                    .into_iter()
+                    .map(|node| Box::pin(async move { self.until_leads(node).await.map(|()| node.clone()) }));
+                let found = select_ok(waits).await.map(|(leader, _)| leader);
+                let leader = found.map_err(|_| NotApplicable(format!("{missing}, and the time was over")))?;
+
+                // Followers that forward writes accept them too. That shows best before the script has cut any off.
+                let is_first = !self.state.leaders.contains_key(&role.name);
+                require(!is_first || self.cluster.is_only_writer(&leader).await, NO_LEADER)?;
+                Ok(leader)
             }
-            self.back_off(&format!("{node} does not lead")).await?;
         }
-        Ok(false)
+    }
+
+    async fn leads_within(&self, node: &NodeId, units: f64) -> Result<bool, FaultError> {
+        let limit = self.cluster.election_timeout().mul_f64(units);
+        timeout(limit, self.until_leads(node)).await.map_or(Ok(false), |leads| leads.map(|()| true))
+    }
+
+    async fn until_leads(&self, node: &NodeId) -> Result<(), FaultError> {
+        let reason = format!("{node} does not lead");
+        while !self.leads(node).await {
+            match self.leader_source(node) {
+                LeaderSource::Reported => self.wait(&reason).await?,
+                LeaderSource::Writes => self.back_off(&reason).await?,
+                LeaderSource::Unknown => return Err(NotApplicable(NO_LEADER.to_owned())),
+            }
+        }
+        Ok(())
     }
 
     async fn leads(&self, node: &NodeId) -> bool {
-        self.cluster.processes().is_active(node)
-            && self.cluster.status(node).await.is_some_and(|status| status.leads)
+        match self.leader_source(node) {
+            _ if !self.cluster.processes().is_active(node) => false,
+            LeaderSource::Reported => self.cluster.status(node).await.is_some_and(|status| status.leads),
+            LeaderSource::Writes if reaches_majority(self.cluster, node) => tokio::select! {
+                accepts = self.cluster.accepts_write(node) => accepts,
+                _ = self.activity.lasts(Duration::MAX) => false,
+            },
+            LeaderSource::Writes | LeaderSource::Unknown => false,
+        }
+    }
+
+    fn leader_source(&self, node: &NodeId) -> LeaderSource {
+        self.role_of(node).map_or(LeaderSource::Unknown, |role| self.cluster.leader_source(&role.name))
+    }
+
+    fn role_of(&self, node: &NodeId) -> Result<Role, FaultError> {
+        self.cluster.roles().of(node).cloned().ok_or_else(|| NotApplicable(format!("{node} has no role")))
     }
 }
