@@ -1,13 +1,15 @@
 //! Clients that need no code: the tables `[client.http]` and `[client.redis]` of a system's file.
 //!
 //! Each function of a client (`read`, `write`, or one that a user has defined) is one request, with placeholders such as `{key}`,
-//! `{value.base64}`, `{env.TOKEN}` and `{value.level}`. Operations that need several requests need a client program.
+//! `{value.base64}`, `{env.TOKEN}` and `{value.level}`. A change with `{version}` follows a
+//! read. Other operations that need several requests need a client program.
 //!
 //! What is wrong with a request is found while the file is read, so that the message has its line. Which functions the workloads of the
 //! user have is known only later, so misspelled ones are not found here.
 
 mod ambiguous;
 mod http;
+mod key_numbers;
 mod redis;
 mod resp;
 mod values;
@@ -25,11 +27,12 @@ use workloads::{Client, Feature, Request};
 
 use self::ambiguous::AmbiguousResponses;
 use self::http::{CommonHeaders, Headers, HttpCall, HttpClient, LeaderHint};
+use self::key_numbers::KeyNumbers;
 use self::redis::{Command, RedisClient};
-use self::values::{Values, is_constant, names, part};
+use self::values::{KEY_NUMBER, VERSION, Values, is_constant, names, part};
 use crate::access::{Destination, Wire};
 use crate::sized;
-use crate::template::{Secrets, missing};
+use crate::template::{Secrets, Template, missing};
 
 /// The protocol of a table. It reads the table, as a seed of serde.
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,6 +54,10 @@ pub struct Table {
     headers: Headers,
     /// HTTP: where a refusal names the node that serves.
     leader_hint: Option<LeaderHint>,
+    /// HTTP: the version of a key that does not exist.
+    absent_version: Option<String>,
+    /// HTTP: whether a key never has one version with two values, even if it is deleted between them.
+    unique_versions: bool,
     /// Redis: commands that are sent first on every connection.
     setup: Vec<Command>,
     /// Redis: beginnings of further errors that mean that the command was not executed.
@@ -59,6 +66,7 @@ pub struct Table {
     /// The values that are the same for all requests.
     pub(crate) constants: Secrets,
     pub(crate) ambiguous: AmbiguousResponses,
+    key_numbers: KeyNumbers,
 }
 
 /// What a table says about one function.
@@ -104,8 +112,20 @@ impl Call {
         if let Self::Http(call) = self {
             used.extend(call.value_templates().flat_map(names));
         }
-        used.retain(|name| !is_constant(name));
+        used.retain(|name| !is_constant(name) && *name != VERSION);
         used
+    }
+
+    fn needs_version(&self) -> bool {
+        matches!(self, Self::Http(call) if call.needs_version())
+    }
+
+    fn has_key_number(&self) -> bool {
+        let is_number = |template: &Template| template.names().any(|name| name.starts_with(KEY_NUMBER));
+        match self {
+            Self::Http(call) => call.templates().chain(call.response_templates()).any(is_number),
+            Self::Redis(command) => command.0.iter().any(is_number),
+        }
     }
 
     /// The paths of its placeholders `{arg.PATH}`.
@@ -152,6 +172,13 @@ impl Table {
         Ok(())
     }
 
+    /// The same for a run whose keys begin with a prefix.
+    pub(crate) fn with_key_prefix(&self, prefix: &str) -> Self {
+        let mut table = self.clone();
+        prefix.clone_into(&mut table.key_numbers.prefix);
+        table
+    }
+
     /// See [`Clients::name_in_hints`](crate::Clients::name_in_hints).
     pub(crate) fn name_in_hints(&self, position: usize) -> Option<String> {
         self.leader_hint.as_ref()?.name(position)
@@ -179,12 +206,10 @@ impl Table {
     /// How a request of a workload is sent; `None` if the table has no function for it.
     fn call(&self, request: &Request) -> Option<(Function, &Call, Values<'_>)> {
         let mut argument = sized::argument(request, self.texts);
-        // A history records these two as a compare-and-set from `null`, and as a read.
-        let (name, argument) = match request {
-            Request::Create { .. } => ("create", argument[1].take()),
-            Request::ReadAll => ("elements", argument),
-            other => (other.function(), argument),
-        };
+        if matches!(request, Request::Create { .. }) {
+            argument = argument[1].take();
+        }
+        let name = name_in_table(request);
         let Entry { function, call, .. } = self.entry(name)?;
         let mut arguments = match (name, argument.as_array().map(Vec::as_slice)) {
             ("cas", Some([expected, new])) => vec![("expected", expected.clone()), ("new", new.clone())],
@@ -193,8 +218,20 @@ impl Table {
         };
         arguments.extend(request.key().map(|key| ("key", Value::from(key))));
 
+        let numbered = request.key().filter(|_| call.has_key_number());
+        arguments.extend(numbered.map(|key| (KEY_NUMBER, self.key_numbers.of(key).into())));
+
         let function = Function { reads: request.is_read(), ..*function };
         Some((function, call, Values { constants: &self.constants, arguments }))
+    }
+}
+
+fn name_in_table(request: &Request) -> &'static str {
+    // A history records these two as a compare-and-set from `null`, and as a read.
+    match request {
+        Request::Create { .. } => "create",
+        Request::ReadAll => "elements",
+        other => other.function(),
     }
 }
 
@@ -220,6 +257,8 @@ impl<'de> Visitor<'de> for Protocol {
                 (_, "texts") => table.texts = keys.next_value()?,
                 (Self::Http, "headers") => table.headers = keys.next_value::<CommonHeaders>()?.0,
                 (Self::Http, "leader_hint") => table.leader_hint = Some(keys.next_value()?),
+                (Self::Http, "absent_version") => table.absent_version = Some(keys.next_value()?),
+                (Self::Http, "unique_versions") => table.unique_versions = keys.next_value()?,
                 (Self::Redis, "setup") => table.setup = keys.next_value()?,
                 (Self::Redis, "fail") => table.fail = keys.next_value()?,
                 (_, name) => {
@@ -229,6 +268,7 @@ impl<'de> Visitor<'de> for Protocol {
                 }
             }
         }
+        table.check_versions().map_err(A::Error::custom)?;
         Ok(table)
     }
 }
@@ -328,7 +368,8 @@ impl Function {
         let whole = |name| if part(name).is_some() { "value" } else { name };
         let used: Vec<&str> = call.arguments().into_iter().map(whole).collect();
 
-        let mut all = call.all_names().into_iter();
+        let is_versioned = call.needs_version() && matches!(name, "write" | "cas" | "create" | "delete");
+        let mut all = call.all_names().into_iter().filter(|name| !is_versioned || *name != VERSION);
         if let Some(unknown) = all.find(|&name| !is_constant(name) && !needed.contains(&whole(name))) {
             let parts = (returns == Returns::Anything).then_some(&"arg.NAME");
             let known: String = needed.iter().chain(parts).map(|name| format!("{{{name}}}, ")).collect();
@@ -336,8 +377,13 @@ impl Function {
                 "unknown placeholder {{{unknown}}}; `{name}` has {known}{{env.NAME}}, {{value.NAME}}, {{run}}, and {{{{{unknown}}}}} is the literal text"
             ));
         }
-        // Many systems remember the time to live.
-        let is_optional = |placeholder: &str| name == "renew-lease" && placeholder == "seconds";
+        let is_optional = |placeholder: &str| match placeholder {
+            // Many systems remember the time to live.
+            "seconds" => name == "renew-lease",
+            // The client compares it with what it reads.
+            "expected" => is_versioned,
+            _ => false,
+        };
         match needed.iter().find(|needed| !used.contains(needed) && !is_optional(needed)) {
             Some(missing) if returns != Returns::Anything => {
                 Err(format!("`{name}` must contain the placeholder {{{missing}}}"))

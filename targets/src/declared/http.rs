@@ -8,12 +8,13 @@ mod patterns;
 mod place;
 mod request;
 mod response;
+mod versions;
 
 use std::time::Duration;
 
 use serde::Deserialize;
 use workloads::outcome::completion;
-use workloads::{Client, Request, Transcript};
+use workloads::{Client, Completion, Request, Transcript};
 
 pub(super) use self::hint::LeaderHint;
 use self::patterns::Answers;
@@ -21,7 +22,8 @@ use self::place::Place;
 use self::request::RequestLine;
 pub(super) use self::request::{CommonHeaders, Headers};
 use self::response::Response;
-use super::{Call, Function, Returns, Table};
+use self::versions::VersionPlace;
+use super::{Call, Function, Returns, Table, Values, name_in_table};
 use crate::access::{Destination, HttpServer};
 use crate::http::{self, Answer};
 use crate::template::Template;
@@ -31,38 +33,60 @@ pub(super) struct HttpClient {
     table: Table,
     /// That to the last request.
     answer: Option<Answer>,
+    timeout: Duration,
+    /// The last request of an operation that has several.
+    step: Option<Request>,
+    /// The one that the last operation has read.
+    version: Option<String>,
 }
 
 impl HttpClient {
     pub(super) fn new(table: Table, node: &Destination, timeout: Duration) -> Self {
-        Self { server: node.http(timeout), table, answer: None }
+        Self { server: node.http(timeout), table, answer: None, timeout, step: None, version: None }
+    }
+
+    /// How a request is sent, with the version that was read for it.
+    fn call(&self, request: &Request) -> Option<(Function, &HttpCall, Values<'_>)> {
+        let (function, Call::Http(call), mut values) = self.table.call(request)? else { return None };
+        values.arguments.extend(self.version.iter().flat_map(|version| versions::arguments(version)));
+        Some((function, call, values))
+    }
+
+    /// Sends one request.
+    async fn send(&mut self, request: &Request) -> Completion {
+        self.answer = None;
+        let (function, call, values) = self.call(request).expect("invariant: the feature is offered");
+        let filled = match call.filled(&self.table.headers, &values) {
+            Ok(filled) => filled,
+            Err(reason) => return reason.into(),
+        };
+
+        let answer = match http::exchange(filled.build(&self.server)).await {
+            Ok(answer) => answer,
+            Err(exchange) => return completion(request.is_read(), exchange),
+        };
+        let completion =
+            Response { table: &self.table, call, function, values, answer: &answer }.completion();
+        self.answer = Some(answer);
+        completion
     }
 }
 
 impl Client for HttpClient {
     fn invoke<'a>(&'a mut self, request: &'a Request) -> workloads::client::Pending<'a> {
         Box::pin(async move {
-            let Some((function, Call::Http(call), values)) = self.table.call(request) else {
-                unreachable!("invariant: the feature is offered")
-            };
-            self.answer = None;
-            let filled = match call.filled(&self.table.headers, &values) {
-                Ok(filled) => filled,
-                Err(reason) => return reason.into(),
-            };
+            self.step = None;
+            self.version = None;
 
-            let sent = filled.build(&self.server);
-            let answer = match http::exchange(sent).await {
-                Ok(answer) => self.answer.insert(answer),
-                Err(exchange) => return completion(request.is_read(), exchange),
-            };
-            Response { table: &self.table, call, function, values, answer }.completion()
+            let is_versioned =
+                self.table.entry(name_in_table(request)).is_some_and(|entry| entry.call.needs_version());
+            if is_versioned { self.change_by_version(request).await } else { self.send(request).await }
         })
     }
 
     fn transcript(&self, request: &Request) -> Transcript {
         let mut transcript = Transcript::default();
-        if let Some((_, Call::Http(call), values)) = self.table.call(request) {
+        if let Some((_, call, values)) = self.call(self.step.as_ref().unwrap_or(request)) {
             transcript.sent = call.text(&self.table.headers, &values);
         }
         if let Some(Answer { status, body, .. }) = &self.answer {
@@ -73,7 +97,7 @@ impl Client for HttpClient {
     }
 
     fn explanation(&self, request: &Request) -> Option<String> {
-        let (function, Call::Http(call), values) = self.table.call(request)? else { return None };
+        let (function, call, values) = self.call(self.step.as_ref().unwrap_or(request))?;
         let answer = self.answer.as_ref()?;
         Some(Response { table: &self.table, call, function, values, answer }.explanation())
     }
@@ -108,6 +132,8 @@ pub(crate) struct HttpCall {
     mismatch: Answers,
     /// Where the answer of a compare-and-set has the value that it found.
     previous: Option<Place>,
+    /// Where the answer of a read has the version of the key.
+    version: Option<VersionPlace>,
 }
 
 impl HttpCall {
@@ -119,16 +145,22 @@ impl HttpCall {
     pub(super) fn check(&self, function: Function) -> Result<(), String> {
         let Function { name, returns, .. } = function;
         let may_be_absent = matches!(returns, Returns::Integer | Returns::Anything) || name == "delete";
-        let may_mismatch = matches!(returns, Returns::Condition | Returns::Anything);
+        let may_mismatch = matches!(returns, Returns::Condition | Returns::Anything) || self.needs_version();
         let compares = matches!(name, "cas" | "create");
         let misplaced = [
             ("previous", self.previous.is_some() && !compares),
+            ("version", self.version.is_some() && name != "read"),
             ("value", self.value.is_some() && matches!(returns, Returns::Nothing | Returns::Condition)),
             ("absent", !self.absent.is_empty() && !may_be_absent),
             ("mismatch", !self.mismatch.is_empty() && !may_mismatch),
         ];
         if let Some((key, _)) = misplaced.iter().find(|(_, misplaced)| *misplaced) {
             return Err(format!("`{key}` has no meaning in `{name}`"));
+        }
+        if self.needs_version() && self.mismatch.is_empty() {
+            return Err(format!(
+                "`{name}` needs `mismatch`: the response when the key has another version, such as 409 or 412"
+            ));
         }
         if returns == Returns::Condition && self.mismatch.is_empty() && self.previous.is_none() {
             let other = if compares { "; or `previous`: where the response has the old value" } else { "" };
@@ -156,7 +188,8 @@ impl HttpCall {
     /// All texts about its responses.
     pub(super) fn response_templates(&self) -> impl Iterator<Item = &Template> {
         let patterns = self.answers().flat_map(|(_, answers)| &answers.texts);
-        patterns.chain(self.value_templates()).chain(self.previous.iter().flat_map(Place::templates))
+        let places = self.previous.iter().chain(self.version.as_ref().and_then(VersionPlace::in_body));
+        patterns.chain(self.value_templates()).chain(places.flat_map(Place::templates))
     }
 }
 

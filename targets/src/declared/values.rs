@@ -14,6 +14,10 @@ use crate::template::{RUN, Secrets, Template, own_value, variable};
 /// The suffix of placeholders whose value is encoded.
 const IN_BASE64: &str = ".base64";
 
+pub(super) const KEY_NUMBER: &str = "key.number";
+pub(super) const VERSION: &str = "version";
+pub(super) const NEXT_VERSION: &str = "version.next";
+
 pub(super) struct Values<'a> {
     pub(super) constants: &'a Secrets,
     pub(super) arguments: Vec<(&'static str, Value)>,
@@ -117,9 +121,13 @@ pub(super) fn percent_encoded(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }
 
-/// The names of the placeholders in a text, without their suffix.
+/// The names of the placeholders in a text, without their suffix. One that is derived from another has the name of that.
 pub(super) fn names(template: &Template) -> impl Iterator<Item = &str> {
-    template.names().map(without_suffix)
+    template.names().map(|placeholder| match without_suffix(placeholder) {
+        KEY_NUMBER => "key",
+        NEXT_VERSION => VERSION,
+        name => name,
+    })
 }
 
 fn without_suffix(placeholder: &str) -> &str {

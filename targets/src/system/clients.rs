@@ -100,7 +100,7 @@ impl System {
             Client::Table(table) => Arc::new(TableClients {
                 system,
                 connector,
-                table: Table::clone(table),
+                table: table.with_key_prefix(&key_prefix),
                 timeout: self.request_timeout(),
                 key_prefix,
             }),

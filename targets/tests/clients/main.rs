@@ -8,6 +8,7 @@ mod raft;
 mod redis;
 mod servers;
 mod tables;
+mod versions;
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

@@ -39,12 +39,16 @@ fn error_in_a_table_names_the_line_and_the_cause() {
         "leader_hint = {}",
         "leader_hint = { after = 'ask {name}' }",
         "leader_hint = { value = '/leader', names = 'node' }",
+        "read = { send = 'GET /{key}', version = 'ETag' }",
+        "read = { send = 'GET /{key}/{version}' }",
+        "write = { send = 'PUT /{key}/{value}/{version}' }",
     ];
     let redis = [
         "read = 'GET \"{key}'",
         "read = 'GET'",
         "cas = 'EVAL \"return {ok}\" 1 {key} {expected} {new}'",
         "read = ''",
+        "write = 'SET {key} {value} {version}'",
     ];
     let message =
         |protocol, line| format!("{}\n", table(protocol, &format!("\n\n{line}\n")).expect_err(line));

@@ -1,0 +1,215 @@
+//! Changes that need the version or ETag of their key: the client reads the key, and sends the change with that version.
+//!
+//! A refused version says only that the key was written meanwhile, perhaps with the same value. So it is never the
+//! result of a compare-and-set: the operation starts over, and in the end fails without effect. Only a read decides
+//! that a key has another value. After an unknown outcome nothing more is sent.
+
+use history::Declined;
+use reqwest::header::HeaderName;
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::time::Instant;
+use workloads::{Completion, Request};
+
+use super::place::{Place, integer};
+use super::{HttpCall, HttpClient};
+use crate::declared::values::{NEXT_VERSION, VERSION, Values, as_text, names};
+use crate::declared::{Call, Table};
+use crate::http::Answer;
+
+/// How often a change is sent before it fails.
+const ATTEMPTS: u32 = 8;
+/// The version of an absent key, unless its response or the table has another one.
+const ABSENT_VERSION: &str = "0";
+
+/// Where the response to a read has the version.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "toml::Value")]
+pub(super) enum VersionPlace {
+    Body(Place),
+    Header(String),
+}
+
+impl TryFrom<toml::Value> for VersionPlace {
+    type Error = String;
+
+    fn try_from(written: toml::Value) -> Result<Self, String> {
+        if let Some(place) = written.as_str().filter(|place| place.starts_with('/')) {
+            return Place::try_from(place.to_owned()).map(Self::Body);
+        }
+
+        let only_key = written.as_table().filter(|keys| keys.len() == 1);
+        match only_key.and_then(|keys| keys.get("header")?.as_str()) {
+            Some(name) if HeaderName::try_from(name).is_ok() => Ok(Self::Header(name.to_owned())),
+            _ => Err("expected a place in JSON such as \"/version\", or { header = \"ETag\" }".to_owned()),
+        }
+    }
+}
+
+impl VersionPlace {
+    pub(super) fn in_body(&self) -> Option<&Place> {
+        if let Self::Body(place) = self { Some(place) } else { None }
+    }
+
+    fn find(&self, answer: &Answer, values: &Values<'_>) -> Option<Value> {
+        match self {
+            Self::Body(place) => place.find(&answer.body, values),
+            Self::Header(name) => answer.header(name).map(Value::from),
+        }
+    }
+}
+
+impl HttpCall {
+    pub(in crate::declared) fn needs_version(&self) -> bool {
+        self.sends(VERSION)
+    }
+
+    fn sends(&self, placeholder: &str) -> bool {
+        self.templates().flat_map(names).any(|name| name == placeholder)
+    }
+
+    fn needs_next_version(&self) -> bool {
+        self.templates().flat_map(|template| template.names()).any(|name| name.starts_with(NEXT_VERSION))
+    }
+}
+
+impl Table {
+    fn http_call(&self, function: &str) -> Option<&HttpCall> {
+        match &self.entry(function)?.call {
+            Call::Http(call) => Some(call),
+            Call::Redis(_) => None,
+        }
+    }
+
+    /// Checks what its functions need from each other to use versions.
+    pub(in crate::declared) fn check_versions(&self) -> Result<(), String> {
+        let versioned = |function| self.http_call(function).filter(|call| call.needs_version());
+        let mut functions = self.entries.iter().map(|entry| entry.function.name);
+        let Some(user) = functions.find(|function| versioned(*function).is_some()) else { return Ok(()) };
+
+        if self.http_call("read").is_none_or(|read| read.version.is_none()) {
+            return Err(format!(
+                "`{user}` has {{version}}, so `read` needs `version`: where its response has it, such as \
+                 \"/version\" or {{ header = \"ETag\" }}"
+            ));
+        }
+
+        // A correct system would accept the old version for a key that was deleted and written again.
+        let trusts_version = versioned("cas").is_some_and(|cas| !cas.sends("expected"));
+        if trusts_version && self.entry("delete").is_some() && !self.unique_versions {
+            let advice = "set `unique_versions = true` if that is so, or else remove `delete`";
+            return Err(format!(
+                "a `cas` by version needs versions that do not repeat after a `delete`; {advice}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl HttpClient {
+    /// Performs a request whose function has `{version}`.
+    pub(super) async fn change_by_version(&mut self, request: &Request) -> Completion {
+        let deadline = Instant::now() + self.timeout;
+        let mut refused = Vec::new();
+
+        for _ in 0..ATTEMPTS {
+            if let Some(completion) = self.attempt(request).await {
+                return completion;
+            }
+            refused.push(self.version.clone().unwrap_or_default());
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+
+        // A node that refuses the version that it keeps returning does not serve.
+        Completion::Fail(match &refused[..] {
+            [.., before, last] if before == last => {
+                format!("the version {last} was refused, although a read returned it again")
+            }
+            _ => Declined("concurrent writes changed the version").to_string(),
+        })
+    }
+
+    /// Reads the key and sends the change. Returns `None` if its version was refused.
+    async fn attempt(&mut self, request: &Request) -> Option<Completion> {
+        let key = request.key().unwrap_or_default().to_owned();
+        let read = Request::Read { key };
+        let found = match self.step(&read).await {
+            Completion::Ok(found) => found,
+            unsuccessful => return Some(unsuccessful),
+        };
+
+        let (function, _, values) = self.table.call(request).expect("invariant: the feature is offered");
+        let name = function.name;
+        let is_decided = match name {
+            "cas" => values.argument("expected").and_then(integer).is_none_or(|expected| expected != found),
+            "create" => !found.is_null(),
+            "delete" => found.is_null(),
+            _ => false,
+        };
+        let result = |has_matched: bool| {
+            Completion::Ok(if matches!(name, "cas" | "create") { has_matched.into() } else { Value::Null })
+        };
+        if is_decided {
+            return Some(result(false));
+        }
+
+        // An absent key has no ETag, so its first write is another request.
+        let can_create = self.table.http_call("create").is_some_and(|create| !create.needs_version());
+        let create = creation(request).filter(|_| found.is_null() && can_create);
+        let change = create.as_ref().unwrap_or(request);
+
+        match self.version_for(change, &read, found.is_null()) {
+            Ok(version) => self.version = Some(version),
+            Err(why) => return Some(Completion::Fail(format!("not sent: {why}"))),
+        }
+        match self.step(change).await {
+            Completion::Ok(Value::Bool(false)) => None,
+            Completion::Ok(_) => Some(result(true)),
+            unsuccessful => Some(unsuccessful),
+        }
+    }
+
+    async fn step(&mut self, request: &Request) -> Completion {
+        self.step = Some(request.clone());
+        self.send(request).await
+    }
+
+    /// The version in the last response, which is that to `read`.
+    fn version_for(&self, change: &Request, read: &Request, is_absent: bool) -> Result<String, String> {
+        let in_response = || {
+            let (_, Call::Http(call), values) = self.table.call(read)? else { return None };
+            call.version.as_ref()?.find(self.answer.as_ref()?, &values)
+        };
+        let version = match in_response() {
+            None if !is_absent => return Err("the response to `read` has no version".to_owned()),
+            None | Some(Value::Null) => {
+                self.table.absent_version.as_deref().unwrap_or(ABSENT_VERSION).to_owned()
+            }
+            Some(version) => as_text(&version),
+        };
+
+        let counts =
+            matches!(self.table.call(change), Some((_, Call::Http(call), _)) if call.needs_next_version());
+        if counts && next(&version).is_none() {
+            return Err(format!("{{{NEXT_VERSION}}} needs an integer, but the version is `{version}`"));
+        }
+        Ok(version)
+    }
+}
+
+/// A write as the creation of its key.
+fn creation(request: &Request) -> Option<Request> {
+    let Request::Write { key, value } = request else { return None };
+    Some(Request::Create { key: key.clone(), value: *value })
+}
+
+/// The values of the placeholders for a version.
+pub(super) fn arguments(version: &str) -> impl Iterator<Item = (&'static str, Value)> {
+    [(VERSION, version.into())].into_iter().chain(next(version).map(|next| (NEXT_VERSION, next.into())))
+}
+
+fn next(version: &str) -> Option<String> {
+    Some(version.parse::<i128>().ok()?.checked_add(1)?.to_string())
+}
