@@ -21,4 +21,5 @@ mod servers;
 mod situations;
 mod sweep_campaign;
 mod untested;
+mod versions;
 mod weak_claims;

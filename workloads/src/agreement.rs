@@ -25,6 +25,7 @@ pub(crate) fn agreement() -> Parts {
             writers: &["write", "cas", "add", "w"],
             overlaps: 50,
             replicas: true,
+            can_be_redrawn: true,
             ..Properties::default()
         },
         choices: &[&[&Register, &SET, &RwRegister]],

@@ -36,6 +36,8 @@ impl Workload for Bank {
             readers: &["read"],
             writers: &["transfer"],
             overlaps: 20,
+            can_be_redrawn: true,
+            needs_own_mix: true,
             ..Properties::default()
         }
     }

@@ -27,6 +27,7 @@ pub(crate) const DURABILITY: Simple = Simple {
         readers: &["read"],
         writers: &["write"],
         reads_back: true,
+        can_be_redrawn: true,
         ..Properties::default()
     },
     template,

@@ -33,6 +33,7 @@ pub(crate) const EXACTLY_ONCE: Simple = Simple {
         readers: &["r"],
         writers: &["append"],
         overlaps: 50,
+        can_be_redrawn: true,
         ..Properties::default()
     },
     template,

@@ -40,6 +40,7 @@ pub mod request;
 mod rw_register;
 pub mod sessions;
 mod set;
+pub mod shape;
 pub mod template;
 mod unique_ids;
 mod update;

@@ -38,6 +38,7 @@ pub(crate) const LIST_APPEND: Simple = Simple {
         readers: &["r"],
         writers: &["append"],
         overlaps: 50,
+        can_be_redrawn: true,
         ..Properties::default()
     },
     template,

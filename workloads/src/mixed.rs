@@ -33,6 +33,7 @@ pub(crate) fn mixed() -> Parts {
             writers: &["write", "cas", "delete", "add", "append"],
             overlaps: 100,
             checks_cold_keys: true,
+            can_be_redrawn: true,
             ..Properties::default()
         },
         choices: &[

@@ -51,6 +51,7 @@ impl Workload for Register {
             readers: &["read", "cas"],
             writers: &["write", "cas", "delete"],
             overlaps: 100,
+            can_be_redrawn: true,
             ..Properties::default()
         }
     }

@@ -56,6 +56,7 @@ impl Workload for RwRegister {
             readers: &["r"],
             writers: &["w"],
             overlaps: 50,
+            can_be_redrawn: true,
             ..Properties::default()
         }
     }

@@ -36,6 +36,8 @@ impl Workload for Sessions {
             readers: &["read"],
             writers: &["write"],
             overlaps: 50,
+            can_be_redrawn: true,
+            needs_own_mix: true,
             ..Properties::default()
         }
     }

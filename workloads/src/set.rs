@@ -29,6 +29,8 @@ pub(crate) const SET: Simple = Simple {
         readers: &["read"],
         writers: &["add"],
         overlaps: 100,
+        can_be_redrawn: true,
+        needs_own_mix: true,
         ..Properties::default()
     },
     template,

@@ -67,6 +67,10 @@ pub struct Properties {
     pub has_local_writers: bool,
     /// Whether its checks also cover the registers of [`cold_keys`](crate::cold_keys).
     pub checks_cold_keys: bool,
+    /// Whether each template may come from another seed, and be left out: see [`shape`](crate::shape).
+    pub can_be_redrawn: bool,
+    /// Whether its clients cannot be split into readers and writers: they would test too little, or read too much.
+    pub needs_own_mix: bool,
     /// How many successive templates belong together, if they are not independent. A worker skips all of them or none.
     pub sequence: Option<u64>,
     /// The consistency model that is checked; `None` if the workload checks a guarantee of its own, which then has the name of

@@ -240,9 +240,10 @@ fn function_counts(
     let mut all = 0;
     let mut has_swaps = false;
 
-    // Operations after the load must not compensate for an idle load.
+    // Operations before and after the load must not compensate for an idle load.
+    let load = RunPhase::Load.began(events).unwrap_or_default();
     let early_reads = RunPhase::FinalReads.began(events).unwrap_or(Nanos(u64::MAX));
-    for operation in operations.iter().filter(|o| !o.is_final && o.call < early_reads) {
+    for operation in operations.iter().filter(|o| !o.is_final && (load..early_reads).contains(&o.call)) {
         all += 1;
         has_swaps |= operation.f == "cas" && operation.input.get(0) != Some(&Value::Null);
 

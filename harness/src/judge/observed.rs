@@ -12,7 +12,7 @@ use history::{Caveat, History, Nanos, Operation, RunEvent, RunInfo, RunPaths};
 use reports::KnownKinds;
 use workloads::commands::Commands;
 use workloads::outcome::unreadable_reads;
-use workloads::{Promised, Run, Workload};
+use workloads::{Promised, Run, Variation, Workload};
 
 use super::criterion::Criterion;
 use super::untested::Gaps;
@@ -80,6 +80,7 @@ struct LoadDemands {
     chosen_faults: Vec<String>,
     needs_failover: bool,
     offers_registers: bool,
+    /// Set if a time without a successful write is worth a remark.
     election_timeout: Option<Nanos>,
 }
 
@@ -95,6 +96,11 @@ impl Judge {
 
         let promised = record.info.availability.as_deref().map(str::parse::<Limits>).transpose();
         let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
+
+        // With these, clients send no write for a while on purpose.
+        let pauses_writes =
+            |name: &String| matches!(name.parse(), Ok(Variation::SplitClients | Variation::Bursts));
+        let writes_steadily = !record.options.vary.iter().any(pauses_writes);
         judge.load = Some(LoadDemands {
             required,
             promised: promised.map(|limits| limits.0),
@@ -103,7 +109,11 @@ impl Judge {
             chosen_faults: record.chosen_faults.clone(),
             needs_failover: record.needs_failover,
             offers_registers: record.offers_registers,
-            election_timeout: record.origin.election_timeout_ms.map(Nanos::from_millis),
+            election_timeout: record
+                .origin
+                .election_timeout_ms
+                .filter(|_| writes_steadily)
+                .map(Nanos::from_millis),
         });
         Ok(judge)
     }

@@ -20,8 +20,32 @@ pub(crate) fn obstacle(plan: &Plan, variation: Variation) -> Option<String> {
     match variation {
         Variation::Values | Variation::KeyNames => None,
 
-        Variation::ManyKeys | Variation::HotKey | Variation::SplitClients | Variation::Bursts => None,
+        Variation::ManyKeys | Variation::HotKey | Variation::SplitClients | Variation::Bursts => {
+            shape_obstacle(plan, variation)
+        }
     }
+}
+
+fn shape_obstacle(plan: &Plan, variation: Variation) -> Option<String> {
+    if let Some(reason) = workloads::shape::obstacle(&*plan.workload, variation) {
+        return Some(format!("the workload `{}` {reason}", plan.workload.name()));
+    }
+
+    let is_sweep = plan.sweep.is_some();
+    let reason = match variation {
+        // Some keys of the workload would never be written.
+        _ if plan.target.properties().clients.lacks_absent => "the `read` of the client has no `absent`",
+        Variation::ManyKeys if is_sweep => "every crash state would have to read all keys",
+        Variation::SplitClients if is_sweep => "crash states differ only in what was written",
+        Variation::SplitClients | Variation::Bursts if plan.options.availability.is_some() => {
+            "times without writes would count against the promised availability"
+        }
+        Variation::SplitClients if plan.concurrency < 3 => "it needs a --concurrency of at least 3",
+        Variation::Bursts if plan.concurrency < 2 => "it needs a --concurrency of at least 2",
+        Variation::Bursts if plan.rate == 0.0 => "with --rate 0 clients never pause",
+        _ => return None,
+    };
+    Some(reason.to_owned())
 }
 
 pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {

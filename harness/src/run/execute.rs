@@ -28,6 +28,7 @@ use super::load::{Load, join, workers};
 use super::load_extension::Extension;
 use super::load_progress;
 use super::machine::Machine;
+use super::many_keys::{self, Filled};
 use super::phase::{CutOff, Phases};
 use super::recorder::Recorder;
 use super::scenario_client::ScenarioClient;
@@ -125,8 +126,9 @@ impl Run<'_> {
     }
 
     async fn test(&self, baseline: Baseline, stalls: &StallDetector) -> anyhow::Result<()> {
+        let filled = self.fill().await?;
         let reach = Reach::observe(&self.cluster, self.plan);
-        let load = Load::new(self.plan, &self.cluster, self.recorder);
+        let load = Load::with_first_process(filled.next_process, self.plan, &self.cluster, self.recorder);
 
         let scenario_client = ScenarioClient::new(self.plan, &load);
         *self.cluster.scenario_client.lock() = Arc::downgrade(&scenario_client);
@@ -194,6 +196,27 @@ impl Run<'_> {
         let responsive = Responsive::observe(&load, cluster).await;
         load.open(&cluster.serving, &refusals).await?;
         Ok(Baseline { refusals, responsive })
+    }
+
+    /// Writes the keys of `--vary many-keys`.
+    async fn fill(&self) -> anyhow::Result<Filled> {
+        let time = many_keys::filling_time(self.plan);
+        if time.is_zero() {
+            return Ok(Filled::default());
+        }
+
+        let text = format!("new keys for up to {:.1} s", time.as_secs_f64());
+        let fill = many_keys::fill(Load::new(self.plan, &self.cluster, self.recorder), time, &self.stop);
+        let filled = self.phases.run("Writing", &text, fill).await??;
+
+        let keys = internal::text::count(filled.keys as usize, "key");
+        let detail = format!("The system took {keys} before the load.");
+        self.sink.caveat(if filled.keys == 0 && self.plan.options.keys.is_empty() {
+            Caveat::Untested { detail }
+        } else {
+            Caveat::Remark { detail }
+        });
+        Ok(filled)
     }
 
     /// Runs clients and nemesis concurrently, until the time is over or something stops the run.

@@ -24,8 +24,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::generator::{Pace, caught_up};
 use workloads::log::Action;
+use workloads::shape::{Access, LoadShape};
 use workloads::template::Observed;
-use workloads::{Client, Completion, Feature, Invocation, Template, Workload};
+use workloads::{Client, Completion, Feature, Invocation, Template, Variation, Workload};
 
 use super::cluster::RunCluster;
 use super::cluster::node_names::NodeNames;
@@ -68,7 +69,10 @@ pub(crate) struct Load {
     pub(crate) workers: u32,
     /// See [`Process::stride`].
     pub(crate) process_stride: u32,
+    /// The process of the first worker. Lower numbers were used before the load.
+    pub(crate) first_process: u32,
     pub(crate) rate: f64,
+    pub(crate) shape: LoadShape,
     /// The only keys that are used; empty means all.
     pub(crate) keys: Vec<String>,
     pub(crate) start: Nanos,
@@ -91,6 +95,15 @@ pub(super) async fn workers(load: Arc<Load>, stop: Stop) -> anyhow::Result<u64> 
 impl Load {
     /// The load of a plan, which starts now.
     pub(super) fn new(plan: &Plan, cluster: &RunCluster, recorder: &Recorder) -> Arc<Self> {
+        Self::with_first_process(0, plan, cluster, recorder)
+    }
+
+    pub(super) fn with_first_process(
+        first_process: u32,
+        plan: &Plan,
+        cluster: &RunCluster,
+        recorder: &Recorder,
+    ) -> Arc<Self> {
         let clients = cluster.clients.clone();
         let endpoints = cluster.endpoints.clone();
         let reads = *plan.options.read_consistency;
@@ -114,7 +127,14 @@ impl Load {
             seed: plan.seed,
             workers: plan.concurrency,
             process_stride: Process::stride(plan.concurrency, plan.nodes.len()),
+            first_process,
             rate: plan.rate,
+            shape: LoadShape {
+                variations: plan.options.vary.iter().map(|named| **named).collect(),
+                pace: Pace { seed: plan.seed, workers: plan.concurrency, rate: plan.rate },
+                time: plan.load_time(),
+                election_timeout: plan.target.election_timeout(),
+            },
             keys: plan.options.keys.clone(),
             start,
             end: start + Nanos::from(plan.load_time() + plan.extension()),
@@ -125,12 +145,15 @@ impl Load {
 
     /// Runs one worker until the end of the load, or until `stop`; returns how many templates it used or skipped.
     pub(crate) async fn work(self: Arc<Self>, worker: u32, stop: Stop) -> anyhow::Result<u64> {
-        let follow_hints = self.workload.follows_hints(worker, self.workers);
+        // A client that follows hints by itself would write through a node that is to get only reads.
+        let is_split = self.shape.has(Variation::SplitClients);
+        let follow_hints = !is_split && self.workload.follows_hints(worker, self.workers);
         let keeps_session = self.workload.keeps_session(worker, self.workers);
         let own_node = std::slice::from_ref(&self.client_nodes[worker as usize % self.client_nodes.len()]);
         let nodes = if keeps_session { own_node } else { &self.client_nodes };
         let mut home = Home::new(nodes, self.seed, worker, follow_hints, self.election_timeout, self.start);
-        let mut session = Session::open(self.clone(), worker, home.node().clone(), follow_hints);
+        let mut session =
+            Session::open(self.clone(), self.first_process + worker, home.node().clone(), follow_hints);
         let mut alarm = Alarm::new().context("cannot create a timer")?;
         let (sequence, mut used) = (self.workload.properties().sequence.unwrap_or(1), 0);
 
@@ -146,10 +169,11 @@ impl Load {
             if self.recorder.clock.now() >= self.end {
                 break;
             }
-            let i = caught_up(used, self.foremost.fetch_max(used, Ordering::Relaxed), sequence);
+            let Some(i) = self.template_number(turn, used, sequence) else { continue };
             used = i + 1;
-            let template =
-                repeated.take().unwrap_or_else(|| self.workload.template(self.seed, worker, self.workers, i));
+            let template = repeated.take().unwrap_or_else(|| {
+                self.shape.template(&*self.workload, worker, i, self.access(worker, session.node()))
+            });
             let invocation = session.observed.resolve(&template).filter(|_| self.is_wanted(&template));
             let Some(invocation) = invocation.filter(|invocation| !session.is_needless(invocation)) else {
                 if self.rate == 0.0 {
@@ -175,26 +199,32 @@ impl Load {
             if is_local {
                 continue;
             }
-            let is_declined = matches!(&completion, Completion::Fail(why) if Declined::parse(why).is_some());
-            if completion.is_ok() || is_declined {
-                if home.served(now) {
-                    session.go_to(home.node().clone());
-                }
-                continue;
-            }
-            let hinted = session.leader_hint.take().and_then(|hint| self.node_names.find(&hint));
-            let (pause, leaves) = match hinted {
-                Some(node) => home.redirected(&node, now),
-                None => home.refused(now),
-            };
-            if leaves {
-                session.go_to(home.node().clone());
-            }
+            let Some(pause) = session.choose_node(&completion, &mut home, now) else { continue };
             if !self.wait_until(now + pause.into(), &mut alarm, &stop).await? {
                 break;
             }
         }
         Ok(used)
+    }
+
+    /// The number of the template for a worker's turn; `None` if it leaves the turn out.
+    fn template_number(&self, turn: u64, used: u64, sequence: u64) -> Option<u64> {
+        if !self.shape.has(Variation::Bursts) {
+            return Some(caught_up(used, self.foremost.fetch_max(used, Ordering::Relaxed), sequence));
+        }
+
+        // The workers of a burst meet on one key only if they have the same numbers.
+        self.foremost.fetch_max(turn, Ordering::Relaxed);
+        (!self.shape.is_missed(turn, self.elapsed())).then_some(turn)
+    }
+
+    fn access(&self, worker: u32, node: &NodeId) -> Access {
+        let position = self.client_nodes.iter().position(|known| known == node).unwrap_or_default();
+        self.shape.access(worker, position, self.client_nodes.len(), self.elapsed())
+    }
+
+    fn elapsed(&self) -> Duration {
+        (self.recorder.clock.now() - self.start).into()
     }
 
     /// Waits until a point in time; returns whether the load continues.
@@ -240,8 +270,7 @@ impl Load {
         if self.rate == 0.0 {
             return self.recorder.clock.now().max(self.start);
         }
-        let pace = Pace { seed: self.seed, workers: self.workers, rate: self.rate };
-        self.start + Nanos::from(pace.intended(worker, i))
+        self.start + Nanos::from(self.shape.intended(worker, i))
     }
 }
 
@@ -397,6 +426,36 @@ impl Session {
                 }
             }
         }
+    }
+
+    /// Goes to the node for the next operation after a completion. Returns the pause, if the node has not served.
+    pub(super) fn choose_node(
+        &mut self,
+        completion: &Completion,
+        home: &mut Home,
+        now: Nanos,
+    ) -> Option<Duration> {
+        let is_declined = matches!(completion, Completion::Fail(why) if Declined::parse(why).is_some());
+        if completion.is_ok() || is_declined {
+            if home.served(now) {
+                self.go_to(home.node().clone());
+            }
+            return None;
+        }
+
+        let hinted = self.leader_hint.take().and_then(|hint| self.load.node_names.find(&hint));
+        let (pause, leaves) = match hinted {
+            Some(node) => home.redirected(&node, now),
+            None => home.refused(now),
+        };
+        if leaves {
+            self.go_to(home.node().clone());
+        }
+        Some(pause)
+    }
+
+    pub(super) fn process(&self) -> u32 {
+        self.process
     }
 
     pub(super) fn node(&self) -> &NodeId {

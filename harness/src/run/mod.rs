@@ -17,6 +17,7 @@ mod load_progress;
 pub(crate) mod log_sources;
 mod logs;
 pub(crate) mod machine;
+mod many_keys;
 pub(crate) mod overhead;
 mod own_recovery;
 mod phase;

@@ -19,7 +19,9 @@ use nemesis::OpenOperations;
 use serde_json::{Value, json};
 use targets::program::{ClientPrograms, ProgramCommand, greeting};
 use workloads::client::Pending;
+use workloads::generator::Pace;
 use workloads::register::Register;
+use workloads::shape::LoadShape;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Request, Workload};
 
@@ -128,6 +130,8 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         workers: clients,
         process_stride: history::Process::stride(clients, 1),
         rate,
+        shape: LoadShape::even(Pace { seed: SEED, workers: clients, rate }),
+        first_process: 0,
         keys: Vec::new(),
         start,
         end: start + Nanos::from(time),

@@ -1,4 +1,5 @@
 //! The final reads of `durability`: every written key through every node, until it appears or the time is over.
+//! The keys of `--vary many-keys` are read in the same way.
 //!
 //! The time counts from the end of the first round, so the last of many keys gets as much of it as the first.
 //! All clients of the load share the work. Every read is recorded, and only the checker judges the results.
@@ -9,10 +10,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
-use history::{NodeId, Outcome, read_history};
+use history::{NodeId, Operations, Outcome, read_history};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
-use workloads::durability::{Written, written};
+use workloads::durability::Written;
 
 use super::final_reads::FinalReads;
 use super::load::{Load, Session, join};
@@ -22,14 +23,19 @@ use super::stop::Reason;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE_DIVISOR: u32 = 8;
 
+/// Finds the keys to read in a history.
+type FindKeys = fn(&Operations) -> Vec<Written>;
+
+/// Returns whether every node that serves has answered for every key.
 pub(super) async fn perform(
     load: &Arc<Load>,
     reads: FinalReads,
     nodes: &[NodeId],
     history: &Path,
+    keys: FindKeys,
     settle: Duration,
-) -> anyhow::Result<()> {
-    let mut reader = ReadBack::open(load, reads, nodes, history).await?;
+) -> anyhow::Result<bool> {
+    let mut reader = ReadBack::open(load, reads, nodes, history, keys).await?;
     reader.round().await?;
 
     let deadline = Instant::now() + settle;
@@ -52,7 +58,7 @@ pub(super) async fn perform(
             reader.forget_absent_keys();
         }
     }
-    Ok(())
+    Ok(reader.has_read_all())
 }
 
 /// The last response of a node for a key.
@@ -83,6 +89,7 @@ impl ReadBack {
         reads: FinalReads,
         nodes: &[NodeId],
         history: &Path,
+        keys: FindKeys,
     ) -> anyhow::Result<Self> {
         load.recorder.flush().await;
         let path = history.to_owned();
@@ -90,7 +97,7 @@ impl ReadBack {
             spawn_blocking(move || read_history(&path)).await.context("cannot read the history")??;
 
         let operations = &history.operations;
-        let keys = written(operations);
+        let keys = keys(operations);
 
         // Each client continues as a process that the load has not used.
         let last_process = (0..operations.len()).map(|at| operations.process(at).0).max().unwrap_or(0);
@@ -127,6 +134,11 @@ impl ReadBack {
     fn is_complete(&self) -> bool {
         let mut serving = self.nodes.iter().filter(|node| !node.is_follower).peekable();
         serving.peek().is_some() && serving.all(|node| self.pending(node).is_empty())
+    }
+
+    fn has_read_all(&self) -> bool {
+        let has_read = |node: &Node| !node.responses.contains(&Response::Unread);
+        self.nodes.iter().any(has_read) && self.nodes.iter().all(|node| node.is_follower || has_read(node))
     }
 
     fn forget_absent_keys(&mut self) {

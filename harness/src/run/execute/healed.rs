@@ -7,7 +7,7 @@ use history::{Caveat, NodeId, Role, RunEvent, RunPhase};
 use targets::Replica;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
-use workloads::{Feature, Template};
+use workloads::{Feature, Template, Variation, durability};
 
 use super::Run;
 use crate::run::commands::CommandLoad;
@@ -18,7 +18,7 @@ use crate::run::phase::CutOff;
 use crate::run::stall::StallDetector;
 use crate::run::stop::Reason;
 use crate::run::unresponsive::Responsive;
-use crate::run::{own_recovery, read_back, settle};
+use crate::run::{many_keys, own_recovery, read_back, settle};
 
 /// The time for all final reads, in addition to the limit of the recovery and the duration of the load.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
@@ -155,7 +155,9 @@ impl Run<'_> {
         let stop = self.stop.clone();
 
         self.recorder.phase(RunPhase::FinalReads).await;
-        let templates = Arc::new([load.workload.final_templates(used), cold_reads].concat());
+        let templates = Arc::new(
+            [load.workload.final_templates(used), load.shape.final_templates(), cold_reads].concat(),
+        );
 
         // A process that has ended would let every attempt fail.
         let processes = &cluster.processes;
@@ -167,10 +169,12 @@ impl Run<'_> {
             cluster.target.properties().has_late_messages && properties.native == Some(Feature::Logs);
         let reads = async {
             let reads = FinalReads { templates, refusals, has_recovered, stop };
+            let names = Vec::from_iter(nodes.iter().map(|(_, node)| node.clone()));
             if properties.reads_back {
-                let nodes = Vec::from_iter(nodes.into_iter().map(|(_, node)| node));
                 let settle = self.plan.settle().unwrap_or(limit);
-                return read_back::perform(load, reads, &nodes, &history, settle).await;
+                return read_back::perform(load, reads, &names, &history, durability::written, settle)
+                    .await
+                    .map(drop);
             }
 
             let open = |(i, node): (u32, NodeId)| Session::open(load.clone(), load.workers + i, node, true);
@@ -181,7 +185,8 @@ impl Run<'_> {
                 let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };
                 return empty_queues(load, sessions, &history, limit, reads.stop, reads.templates).await;
             }
-            reads.perform(sessions).await
+            reads.clone().perform(sessions).await?;
+            self.read_many_keys(load, reads, &names).await
         };
 
         let mut text = "final reads through every node".to_owned();
@@ -196,6 +201,26 @@ impl Run<'_> {
             self.sink.caveat(Caveat::Untested { detail });
             Ok(())
         })
+    }
+
+    /// Reads the keys of `--vary many-keys`.
+    async fn read_many_keys(
+        &self,
+        load: &Arc<Load>,
+        reads: FinalReads,
+        nodes: &[NodeId],
+    ) -> anyhow::Result<()> {
+        if !self.plan.varies(Variation::ManyKeys) {
+            return Ok(());
+        }
+
+        let history = self.paths.history_plain();
+        let patience = if reads.has_recovered { self.plan.recovery_limit() } else { Duration::ZERO };
+        if !read_back::perform(load, reads, nodes, &history, many_keys::changed, patience).await? {
+            let detail = "Not every key of `--vary many-keys` could be read through every node at the end.";
+            self.sink.caveat(Caveat::Untested { detail: detail.to_owned() });
+        }
+        Ok(())
     }
 
     /// Gives background work its time, if there is any.
@@ -219,8 +244,9 @@ impl Run<'_> {
         let settle = self.plan.settle().unwrap_or_default();
 
         // A longer load leaves more to read.
-        let reading = if load.workload.properties().reads_back {
-            let each_node = self.plan.load_time() + self.plan.extension();
+        let reading = if load.workload.properties().reads_back || self.plan.varies(Variation::ManyKeys) {
+            let each_node =
+                many_keys::filling_time(self.plan) + self.plan.load_time() + self.plan.extension();
             each_node.mul_f64(nodes as f64) * READ_BACK_ROUNDS
         } else if settle.is_zero() {
             self.plan.load_time()

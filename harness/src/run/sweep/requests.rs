@@ -149,7 +149,8 @@ impl<'a> Requests<'a> {
 
     fn final_templates(&self) -> Vec<Template> {
         if !self.load.workload.properties().reads_back {
-            return self.load.workload.final_templates(self.used);
+            return [self.load.workload.final_templates(self.used), self.load.shape.final_templates()]
+                .concat();
         }
         let invoked = self.history.iter().filter(|event| event.kind == EventKind::Invoke);
         invoked.filter_map(|event| durability::read_of(&event.f, event.key.clone())).collect()
