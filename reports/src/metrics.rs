@@ -193,7 +193,8 @@ impl Samples {
 
             // Like the final reads, those during `settle` are not part of the load.
             let is_early_read = !is_write && operation.call >= early_reads;
-            if !operation.is_final && !is_early_read {
+            let is_before_load = operation.call < run.load.0;
+            if !operation.is_final && !is_early_read && !is_before_load {
                 let latency = latency(&operation).map(|latency| latency.0);
                 samples.load.add(operation.outcome);
                 samples.requests.push(Request::new(&operation, is_write, run.load.1));

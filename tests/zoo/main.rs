@@ -18,6 +18,7 @@ mod missing_faults;
 mod quorums;
 mod roles;
 mod servers;
+mod shapes;
 mod situations;
 mod sweep_campaign;
 mod untested;

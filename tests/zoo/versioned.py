@@ -1,8 +1,9 @@
 """A store in memory whose keys are 32-bit integers, and whose writes need a version.
 
-Usage: versioned.py IP RULE [ignores-version]
+Usage: versioned.py IP RULE [ignores-version | few-keys]
 
-With the rule `exact` a write names the version of its key, and with `above` a higher one.
+With the rule `exact` a write names the version of its key, and with `above` a higher one. With the bug
+`few-keys` it drops its oldest key when its table is full.
 """
 
 import json
@@ -14,6 +15,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 PORT = 8001
 # Lets other writes come between the read of a version and its use.
 READ_DELAY_S = 0.003
+FEW_KEYS = 40
 
 IP, RULE, *BUGS = sys.argv[1:]
 lock = threading.Lock()
@@ -41,6 +43,8 @@ class Handler(BaseHTTPRequestHandler):
             is_accepted = fits or "ignores-version" in BUGS
             if is_accepted:
                 entries[key] = (value, max(version, current + 1))
+            if "few-keys" in BUGS and len(entries) > FEW_KEYS:
+                del entries[next(iter(entries))]
         self.respond(200 if is_accepted else 409)
 
     def numbers(self) -> list[int]:

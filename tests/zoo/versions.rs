@@ -2,9 +2,9 @@
 
 use crate::machine::{Machine, Rights};
 
-const RUN: &str = "run store.toml --nemesis none --time-limit 2s --extend 60s --rate 400 --seed 1";
+pub(crate) const RUN: &str = "run store.toml --nemesis none --time-limit 2s --extend 60s --rate 400 --seed 1";
 
-fn machine(rule: &str, version: &str) -> Machine {
+pub(crate) fn machine(rule: &str, version: &str) -> Machine {
     let description = format!(
         "name = 'zoo'
          command = ['python3', 'versioned.py', '{{ip}}', '{rule}']

@@ -33,8 +33,6 @@ fn shape_obstacle(plan: &Plan, variation: Variation) -> Option<String> {
 
     let is_sweep = plan.sweep.is_some();
     let reason = match variation {
-        // Some keys of the workload would never be written.
-        _ if plan.target.properties().clients.lacks_absent => "the `read` of the client has no `absent`",
         Variation::ManyKeys if is_sweep => "every crash state would have to read all keys",
         Variation::SplitClients if is_sweep => "crash states differ only in what was written",
         Variation::SplitClients | Variation::Bursts if plan.options.availability.is_some() => {
@@ -55,4 +53,26 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod shape_tests {
+    use crate::plan::arguments::tests::plan_of;
+
+    #[test]
+    fn shape_is_refused_where_it_would_test_nothing_or_mislead() {
+        for (options, is_possible) in [
+            ("--vary many-keys,hot-key,split-clients,bursts", true),
+            ("--workload durability --vary many-keys,split-clients,bursts", true),
+            ("--workload durability --vary hot-key", false),
+            ("--workload lease --vary bursts", false),
+            ("--workload set --vary split-clients", false),
+            ("--workload availability --vary bursts", false),
+            ("--rate 0 --vary bursts", false),
+            ("--crashes --vary hot-key,bursts", true),
+            ("--crashes --vary many-keys", false),
+        ] {
+            assert_eq!(plan_of(&format!("raft {options}")).is_ok(), is_possible, "{options}");
+        }
+    }
 }

@@ -3,12 +3,13 @@
 //! In many systems only the leader serves clients. Before the load, a run learns how their followers refuse a read, so
 //! that it neither waits for them at the end nor takes a broken node for a follower.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use checker::coverage::is_same_refusal;
-use history::NodeId;
+use history::{NodeId, Operations, Outcome};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use workloads::outcome::is_silence;
@@ -96,6 +97,20 @@ impl Round {
         }
         round
     }
+}
+
+/// The keys with an acknowledged write, if no read has shown that the client can tell an absent key from an error.
+pub(super) fn only_readable_keys(operations: &Operations) -> Option<BTreeSet<String>> {
+    let mut written = BTreeSet::new();
+    for operation in operations.iter().filter(|operation| operation.outcome == Outcome::Ok) {
+        match &*operation.f {
+            "read" if operation.output.is_null() => return None,
+            "write" => written.extend(operation.key),
+            "cas" if operation.output == true => written.extend(operation.key),
+            _ => {}
+        }
+    }
+    Some(written)
 }
 
 /// What the final readers share.

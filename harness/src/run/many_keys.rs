@@ -13,6 +13,7 @@ use workloads::durability::Written;
 use workloads::shape::{MOST_FILLED, filling_template, is_one_of_many};
 use workloads::{Request, Variation};
 
+use super::final_reads::only_readable_keys;
 use super::home::Home;
 use super::load::{Load, Session, join};
 use super::stop::Stop;
@@ -95,7 +96,11 @@ impl Filling {
 /// The final reads of the many keys that clients have tried to change.
 pub(super) fn changed(operations: &Operations) -> Vec<Written> {
     let changes = operations.iter().filter(|operation| operation.f != "read");
-    let keys = BTreeSet::from_iter(changes.filter_map(|change| change.key).filter(|key| is_one_of_many(key)));
+    let mut keys =
+        BTreeSet::from_iter(changes.filter_map(|change| change.key).filter(|key| is_one_of_many(key)));
+    if let Some(readable) = only_readable_keys(operations) {
+        keys.retain(|key| readable.contains(key));
+    }
 
     // As after a write that failed, one response of each node is enough, whatever it says.
     keys.into_iter()

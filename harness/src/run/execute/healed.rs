@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use history::{Caveat, NodeId, Role, RunEvent, RunPhase};
+use history::{Caveat, NodeId, Role, RunEvent, RunPhase, read_history};
 use targets::Replica;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
-use workloads::{Feature, Template, Variation, durability};
+use workloads::{Feature, Invocation, Request, Template, Variation, durability};
 
 use super::Run;
 use crate::run::commands::CommandLoad;
 use crate::run::convergence::{self, empty_queues};
-use crate::run::final_reads::FinalReads;
+use crate::run::final_reads::{FinalReads, only_readable_keys};
 use crate::run::load::{Load, Session};
 use crate::run::phase::CutOff;
 use crate::run::stall::StallDetector;
@@ -155,9 +155,7 @@ impl Run<'_> {
         let stop = self.stop.clone();
 
         self.recorder.phase(RunPhase::FinalReads).await;
-        let templates = Arc::new(
-            [load.workload.final_templates(used), load.shape.final_templates(), cold_reads].concat(),
-        );
+        let templates = Arc::new([self.final_templates(load, used).await?, cold_reads].concat());
 
         // A process that has ended would let every attempt fail.
         let processes = &cluster.processes;
@@ -201,6 +199,24 @@ impl Run<'_> {
             self.sink.caveat(Caveat::Untested { detail });
             Ok(())
         })
+    }
+
+    async fn final_templates(&self, load: &Load, used: u64) -> anyhow::Result<Vec<Template>> {
+        let mut templates = [load.workload.final_templates(used), load.shape.final_templates()].concat();
+        if self.plan.options.vary.is_empty() || !self.plan.target.properties().clients.lacks_absent {
+            return Ok(templates);
+        }
+
+        // A varied load leaves keys of the workload unwritten, and reading these may be an error.
+        self.recorder.flush().await;
+        let (history, _) = block_in_place(|| read_history(&self.paths.history_plain()))?;
+        if let Some(readable) = only_readable_keys(&history.operations) {
+            templates.retain(|template| match template {
+                Template::Known(Invocation::Request(Request::Read { key })) => readable.contains(key),
+                _ => true,
+            });
+        }
+        Ok(templates)
     }
 
     /// Reads the keys of `--vary many-keys`.
