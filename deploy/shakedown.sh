@@ -111,7 +111,7 @@ case $step in
   allow) allow ;;
   doctor) shakedown doctor "$@" ;;
   build) build ;;
-  nightly) campaign --budget 2h --previous $out/last/summary.json "$@" ;;
+  nightly) campaign --explore --budget 2h --previous $out/last/summary.json "$@" ;;
   short) campaign --budget 30m --seeds 1 "$@" ;;
   report) report ;;
   *) fail "unknown step '$step'" ;;

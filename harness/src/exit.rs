@@ -68,7 +68,7 @@ pub(crate) fn of_campaign(most_severe: Status) -> u8 {
         Status::Failed => VIOLATION,
         Status::Infrastructure | Status::NotRun => INFRASTRUCTURE,
         Status::Unknown => UNKNOWN,
-        Status::Known | Status::Passed => VALID,
+        Status::Known | Status::LowCoverage | Status::Passed => VALID,
     }
 }
 

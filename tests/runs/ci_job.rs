@@ -60,6 +60,11 @@ fn nights_report_a_new_failure_and_its_fix_across_a_broken_build() {
     let dir = repository("github");
     let night = |day, code| job(&dir, GITHUB, "nightly --seeds 3", day, code);
 
+    // An exploration would use its two hours.
+    let script = dir.read("ci/shakedown.sh");
+    assert_has(&script, &["nightly) campaign --explore --budget 2h"]);
+    dir.write("ci/shakedown.sh", &script.replace("--explore ", ""));
+
     dir.write("source.py", &fixed_store());
     assert_eq!(night(1, 0).matches("3 passed").count(), 1);
     assert!(!dir.join("hacked").exists());

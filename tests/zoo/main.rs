@@ -8,6 +8,7 @@ mod containers;
 mod crashes;
 mod endings;
 mod evidence;
+mod exploring;
 mod harm;
 mod images;
 mod joins;

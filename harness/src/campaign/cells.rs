@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use checker::Expect;
 use history::{MissingFault, RunInfo};
 use nemesis::scenario::SHIPPED;
 use nemesis::{Kind, Nemesis};
@@ -26,7 +27,7 @@ const TARGET: &str = "raft";
 const SEED: &str = "--seed=1";
 
 /// The most runs of a campaign. With the default load they take one processor more than a month.
-const MOST_RUNS: u128 = 100_000;
+pub(super) const MOST_RUNS: u128 = 100_000;
 
 /// A cell that can run.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,6 +40,8 @@ pub(crate) struct PlannedCell {
     /// Whether its runs walk through the generated scenarios.
     pub(crate) walks: bool,
     pub(crate) expect: String,
+    /// Whether the campaign itself says that its runs expect a violation.
+    pub(crate) is_control: bool,
     pub(crate) seeds: u32,
     pub(crate) weight: u32,
 }
@@ -51,6 +54,7 @@ impl PlannedCell {
         let cell =
             Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes.len());
         let cell = if plan.sweep.is_some() { cell.swept() } else { cell };
+        let cell = cell.varied(plan.options.vary.iter().map(ToString::to_string));
         let sweep = plan.sweep.map(|options| PlannedSweep {
             budget_ms: options.budget_ms,
             start_timeout_ms: start_timeout(&plan).as_millis() as u64,
@@ -60,7 +64,12 @@ impl PlannedCell {
         let time_limit_ms = plan.time_limit_ms;
         let walks = plan.has_cases();
         let expect = plan.expect.to_string();
-        Ok((Self { cell, arguments, time_limit_ms, sweep, walks, expect, seeds: 1, weight: 1 }, plan))
+        let is_control =
+            *plan.expect != Expect::Valid && arguments.iter().any(|word| word.starts_with("--expect="));
+        Ok((
+            Self { cell, arguments, time_limit_ms, sweep, walks, expect, is_control, seeds: 1, weight: 1 },
+            plan,
+        ))
     }
 }
 

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use checker::{Anomaly, Expect, RunOutcome, Verdict, run_health};
-use history::{RunPaths, read_history};
+use checker::{Anomaly, CheckOutcome, CheckResult, Expect, RunOutcome, Verdict, run_health};
+use history::{Caveat, MissingFault, RunPaths, read_history};
 use internal::lists::distinct;
-use reports::campaign::{Cell, Figures, FirstAnomaly, Goal, PlannedRun, Row, RunResult, Status};
+use reports::campaign::{Cell, Figures, FirstAnomaly, Goal, PlannedRun, Row, RunCoverage, RunResult, Status};
 use reports::crashes::Sweep;
 use reports::first_of_each_kind;
 use serde_json::Value;
@@ -25,8 +25,36 @@ pub(crate) fn result(campaign: &Path, planned: &PlannedRun, elapsed: Option<Dura
     let is_complete =
         |run: &PathBuf| !files::name(run).ends_with(PARTIAL) && RunPaths::new(run).verdict().exists();
     let first = files::folders(&campaign.join(&store)).filter(is_complete).min()?;
-    let (name, result) = (files::name(&first), of_run(&RunPaths::new(&first), &planned.expect, elapsed)?);
-    Some(RunResult { run: planned.run, directory: Some(format!("{store}/{name}")), ..result })
+    let paths = RunPaths::new(&first);
+
+    let result = of_run(&paths, &planned.expect, elapsed)?;
+    let directory = Some(format!("{store}/{}", files::name(&first)));
+    let coverage = planned.step.as_ref().and_then(|_| coverage(&paths));
+    Some(RunResult { run: planned.run, directory, coverage, ..result })
+}
+
+/// What a run adds to the coverage of an exploration.
+fn coverage(paths: &RunPaths) -> Option<RunCoverage> {
+    let verdict: Verdict = read_json(&paths.verdict()).ok()?;
+    let record = Record::read(paths).ok()?;
+    let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
+
+    // No other run makes up for a doubt about the system or its description, or for a check that gave up.
+    let is_doubt = |caveat: &Caveat| {
+        matches!(caveat, Caveat::Untested { .. } | Caveat::MissingFault(MissingFault { required: true, .. }))
+    };
+    let is_undecided = |check: &CheckResult| check.outcome == CheckOutcome::Unknown && !check.is_untested();
+    let has_doubt = record.all_caveats().iter().any(is_doubt)
+        || record.crashes.is_none() && verdict.checks.iter().any(is_undecided);
+
+    let effective = verdict.faults.iter().filter(|tally| tally.effective > 0);
+    let situations = metrics["situations"].as_array().into_iter().flatten();
+    let reached = situations.filter(|situation| situation["completed"].as_u64() > Some(0));
+    Some(RunCoverage {
+        is_low: verdict.outcome == RunOutcome::Unknown && !verdict.coverage.missing.is_empty() && !has_doubt,
+        faults: effective.map(|tally| tally.kind.clone()).collect(),
+        situations: reached.filter_map(|situation| Some(situation["name"].as_str()?.to_owned())).collect(),
+    })
 }
 
 /// The run in a directory, or all runs of a store.
@@ -36,9 +64,9 @@ pub(crate) fn runs(path: &Path) -> Vec<Row> {
 
 /// A run that belongs to no campaign.
 fn alone(path: &Path) -> Option<Row> {
-    let Record { info, crashes, .. } = Record::read(&RunPaths::new(path)).ok()?;
+    let Record { info, crashes, options, .. } = Record::read(&RunPaths::new(path)).ok()?;
     let result = of_run(&RunPaths::new(path), &info.expect, None)?;
-    let cell = Cell::new(&info.target, &info.workload, info.nemesis, info.nodes.len());
+    let cell = Cell::new(&info.target, &info.workload, info.nemesis, info.nodes.len()).varied(options.vary);
     let planned = PlannedRun {
         run: 1,
         cell: if crashes.is_some() { cell.swept() } else { cell },
@@ -48,6 +76,7 @@ fn alone(path: &Path) -> Option<Row> {
         sweep: None,
         expect: info.expect,
         earlier: None,
+        step: None,
     };
     Some(Row { planned, status: Status::of_code(result.code), flaky: false, result: Some(result) })
 }
@@ -90,6 +119,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         build_digest: origin.build_digest,
         figures: figures(&verdict, &metrics, sweep.as_ref()),
         assertions: Goal::of_run(paths),
+        coverage: None,
         repro: verdict.repro,
         reason: verdict.reason,
     })
@@ -169,6 +199,7 @@ pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, h
         repro: String::new(),
         figures: Figures::default(),
         assertions: Vec::new(),
+        coverage: None,
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use reports::campaign::{Summary, annotations, headline, missing_faults};
+use reports::campaign::{Summary, annotations, extent, headline, limits};
 
 use super::collect;
 use super::directory::{self, PLAN, SHARD};
@@ -110,8 +110,11 @@ fn link(from: &Path, to: &Path) -> std::io::Result<()> {
 /// Prints the result, and tells GitHub Actions about it.
 pub(crate) fn print(summary: &Summary, out: &Path) -> anyhow::Result<()> {
     println!("{:>12} {}", "campaign:", headline(summary));
-    if let Some(missing) = missing_faults(summary) {
-        println!("{:>12} {}", "note:", reports::printable(&missing));
+    if summary.plan.explores() {
+        println!("{:>12} {}", "tested:", extent(&summary.tried));
+    }
+    for limit in limits(summary) {
+        println!("{:>12} {}", "note:", reports::printable(&limit));
     }
     println!("{:>12} {}", "report:", out.join("index.html").display());
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true") {

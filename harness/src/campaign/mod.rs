@@ -14,6 +14,7 @@ pub(crate) mod blocks;
 pub(crate) mod cells;
 pub(crate) mod collect;
 pub(crate) mod directory;
+pub(crate) mod explore;
 pub(crate) mod merge;
 pub(crate) mod plan;
 pub(crate) mod runner;

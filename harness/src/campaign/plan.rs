@@ -60,8 +60,13 @@ impl CampaignPlan {
     }
 
     fn of_drafts(inputs: &Inputs, drafts: Vec<Draft<'_>>) -> Self {
+        Self::of_planned(inputs, drafts.into_iter().map(planned).collect())
+    }
+
+    /// Numbers the runs.
+    pub(super) fn of_planned(inputs: &Inputs, runs: Vec<PlannedRun>) -> Self {
         let id = digest::of_texts([described(inputs).as_str()]);
-        let runs: Vec<PlannedRun> = (1..).zip(drafts).map(|(run, draft)| planned(run, draft)).collect();
+        let runs = Vec::from_iter((1..).zip(runs).map(|(run, planned)| PlannedRun { run, ..planned }));
         let header = PlanHeader {
             schema: SCHEMA,
             id: id[..ID_DIGITS].to_owned(),
@@ -153,9 +158,9 @@ fn drafts(inputs: &Inputs) -> Vec<Draft<'_>> {
     drafts
 }
 
-fn planned(run: u32, (cell, seed, earlier): Draft<'_>) -> PlannedRun {
+pub(super) fn planned((cell, seed, earlier): Draft<'_>) -> PlannedRun {
     PlannedRun {
-        run,
+        run: 0,
         cell: cell.cell.clone(),
         seed,
         arguments: [&cell.arguments[..], &[format!("--seed={seed}")]].concat(),
@@ -163,6 +168,7 @@ fn planned(run: u32, (cell, seed, earlier): Draft<'_>) -> PlannedRun {
         sweep: cell.sweep,
         expect: cell.expect.clone(),
         earlier,
+        step: None,
     }
 }
 
@@ -170,11 +176,13 @@ fn planned(run: u32, (cell, seed, earlier): Draft<'_>) -> PlannedRun {
 fn described(inputs: &Inputs) -> String {
     let Inputs { header: PlanHeader { campaign, date, seed, builds, known, .. }, cells, .. } = inputs;
     // The commit may be all that is known of a build.
-    format!("{campaign:?} {date} {seed} {cells:?} {builds:?} {known:?}{}", inputs.header.commit())
+    let commit = inputs.header.commit();
+    let manner = (inputs.header.explores(), inputs.header.fail_fast);
+    format!("{campaign:?} {date} {seed} {cells:?} {builds:?} {known:?} {manner:?}{commit}")
 }
 
 /// A number that is short enough to be typed.
-fn number(parts: &[&str]) -> u64 {
+pub(super) fn number(parts: &[&str]) -> u64 {
     u64::from_str_radix(&digest::of_texts(parts.iter().copied())[..8], 16).expect("invariant: digits")
 }
 
@@ -218,7 +226,7 @@ fn next_position(cell: &str, previous: &Summary) -> Option<u64> {
 }
 
 /// The last failure of a run, if it was a short time ago.
-fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
+pub(super) fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
     let result =
         row.result.as_ref().filter(|result| row.status == Status::Failed && !result.kinds.is_empty());
     let failed = result.map(|result| Earlier {
@@ -246,6 +254,7 @@ pub(crate) mod tests {
             sweep: None,
             walks: false,
             expect: "valid".into(),
+            is_control: false,
             seeds,
             weight,
         };

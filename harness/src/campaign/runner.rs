@@ -15,14 +15,14 @@ use anyhow::Context;
 use checker::{Expect, RunOutcome};
 use internal::text::count;
 use parking_lot::{Condvar, Mutex};
-use reports::campaign::{CampaignLink, PlannedRun, RunResult, Status};
+use reports::campaign::{Bug, CampaignLink, PlanHeader, PlannedRun, Row, RunResult, Status, Summary};
 use rustix::process::{Pid, Signal, kill_process};
 use strum::VariantArray;
 use targets::system::is_path;
 use tokio::sync::watch;
 
 use super::collect;
-use super::directory::Directory;
+use super::directory::{self, Directory};
 use super::shard::Shard;
 use super::timing;
 use crate::plan::arguments::parsed;
@@ -38,6 +38,8 @@ const POLL: Duration = Duration::from_millis(50);
 const GRACE: Duration = Duration::from_secs(90);
 /// The interval of lines about passed runs in a log.
 const QUIET: Duration = Duration::from_secs(60);
+/// An exploration makes one in so many runs although it is likely to repeat a bug. Another bug may hide behind the first.
+const REPEATS_ONE_IN: u32 = 7;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings {
@@ -57,6 +59,10 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
     let mine: Vec<&PlannedRun> = directory.plan.runs.iter().filter(is_mine).collect();
     let pending: VecDeque<&PlannedRun> =
         mine.iter().copied().filter(|run| !ended.contains(&run.run)).collect();
+    let header = &directory.plan.header;
+    let mut violations = Summary::of(header, &directory.plan.runs, directory::results(&directory.path)?).runs;
+    violations.retain(|row| matches!(row.status, Status::Failed | Status::Known));
+
     let progress = Progress::new();
     if pending.is_empty() {
         return Ok(false);
@@ -81,7 +87,8 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
         run_ended: Condvar::new(),
         state: Mutex::new(State {
             done: mine.len() - pending.len(),
-            all: mine.len(),
+            all: (!header.is_open_ended()).then_some(mine.len()),
+            violations,
             pending,
             running: Vec::new(),
             full_disk: None,
@@ -101,10 +108,12 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
     let was_interrupted = *work.interrupted.borrow();
     let state = work.state.into_inner();
     if let Some(free) = state.full_disk {
-        let left = count(state.all - state.done, "run");
+        let left = state.all.map_or_else(|| "runs".to_owned(), |all| count(all - state.done, "run"));
         let next = format!("The same command continues with the {left} without a result");
         work.progress.line("Stopped", &format!("{}. {next}", free.message(&directory.path)));
-    } else if !state.pending.is_empty() && !was_interrupted && state.failed.is_none() {
+    } else if state.has_failed_fast(header) {
+        work.progress.line("Stopped", "at the first failure, because of --fail-fast");
+    } else if !state.pending.is_empty() && !was_interrupted && state.failed.is_none() && state.all.is_some() {
         let left = count(state.pending.len(), "run");
         work.progress.line("Budget", &format!("{left} did not start, because too little time was left"));
     }
@@ -152,7 +161,10 @@ struct State<'a> {
     /// What was left when the disk was found full.
     full_disk: Option<FreeSpace>,
     done: usize,
-    all: usize,
+    /// `None` if the budget decides how many runs there are.
+    all: Option<usize>,
+    /// The runs that have failed, or are known to fail.
+    violations: Vec<Row>,
     /// What runs took besides their load.
     overhead: Duration,
     counts: [usize; Status::VARIANTS.len()],
@@ -178,14 +190,24 @@ impl<'a> Work<'a> {
 
     /// The next run that ends in time. Waits while all such runs need a cluster that is in use.
     fn next(&self) -> Option<&'a PlannedRun> {
+        let header = &self.directory.plan.header;
         let mut state = self.state.lock();
-        while !*self.interrupted.borrow() && state.failed.is_none() && state.full_disk.is_none() {
+        while !*self.interrupted.borrow()
+            && state.failed.is_none()
+            && state.full_disk.is_none()
+            && !state.has_failed_fast(header)
+        {
             let is_in_time = |run: &&PlannedRun| self.spare(run, state.overhead).is_some();
             let is_blocked = |run: &PlannedRun| {
                 state.running.iter().any(|other| self.cluster(other).overlaps(self.cluster(run)))
             };
 
-            if let Some(position) = state.pending.iter().position(|run| is_in_time(run) && !is_blocked(run)) {
+            let is_possible = |run: &&PlannedRun| is_in_time(run) && !is_blocked(run);
+
+            let bugs = Bug::all(header, &state.violations);
+            let elsewhere =
+                state.pending.iter().position(|run| is_possible(run) && !would_repeat(run, &bugs));
+            if let Some(position) = elsewhere.or_else(|| state.pending.iter().position(is_possible)) {
                 let run = state.pending.remove(position)?;
                 state.running.push(run);
                 return Some(run);
@@ -307,6 +329,7 @@ impl<'a> Work<'a> {
             page: "../../../index.html".to_owned(),
             started: header.past.started.get(&run.cell.target).cloned(),
             known: listed.filter(|kind| header.tolerates(&run.cell, kind)).collect(),
+            explores: run.step.is_some(),
         };
         let link = serde_json::to_string(&link).context("cannot name the campaign")?;
         command.args(&run.arguments).args(about).arg(format!("--campaign={link}"));
@@ -337,7 +360,8 @@ impl<'a> Work<'a> {
             if let Some(status) = child.try_wait().context("cannot wait for a run")? {
                 return Ok((status, stopped.is_some()));
             }
-            let is_over = self.deadline.is_some_and(|deadline| Instant::now() >= deadline);
+            let is_over = self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
+                || self.state.lock().has_failed_fast(&self.directory.plan.header);
             match stopped {
                 None if is_over || *self.interrupted.borrow() => {
                     let _ended = kill_process(Pid::from_child(&child), Signal::INT);
@@ -368,11 +392,20 @@ impl<'a> Work<'a> {
         let mut state = self.state.lock();
         state.done += 1;
         state.counts[status as usize] += 1;
+        if matches!(status, Status::Failed | Status::Known) {
+            state.violations.push(Row {
+                planned: run.clone(),
+                status,
+                flaky: false,
+                result: Some(result.clone()),
+            });
+        }
+
         let counted = state.counted();
         if status == Status::Failed && result.outcome != RunOutcome::Violation {
             let text = run_line(run, &format!("expected {}, but found none", run.expect));
             self.progress.line("Missed", &text);
-        } else if status != Status::Passed {
+        } else if status < Status::LowCoverage {
             let kinds = if result.kinds.is_empty() { &result.reason } else { &self.kinds(run, result) };
             self.progress.line(word(status), &run_line(run, kinds));
         } else if !self.progress.is_live() && state.last_line.elapsed() >= QUIET {
@@ -385,6 +418,10 @@ impl<'a> Work<'a> {
 }
 
 impl State<'_> {
+    fn has_failed_fast(&self, header: &PlanHeader) -> bool {
+        header.fail_fast && self.violations.iter().any(|row| row.status == Status::Failed)
+    }
+
     /// Learns what runs take besides their load. It is rather too long than too short.
     fn learn(&mut self, run: &PlannedRun, elapsed: Duration) {
         // The time of a sweep depends on its findings, and says nothing about other runs.
@@ -399,8 +436,17 @@ impl State<'_> {
     fn counted(&self) -> String {
         let named = Status::VARIANTS.iter().zip(self.counts).filter(|(_, count)| *count > 0);
         let named: Vec<String> = named.map(|(status, count)| format!("{count} {}", status.name())).collect();
-        format!("{} of {}: {}", self.done, count(self.all, "run"), named.join(", "))
+        match self.all {
+            Some(all) => format!("{} of {}: {}", self.done, count(all, "run"), named.join(", ")),
+            None => format!("{}: {}", count(self.done, "run"), named.join(", ")),
+        }
     }
+}
+
+/// Whether a run of an exploration should wait while there are others.
+fn would_repeat(run: &PlannedRun, bugs: &[Bug<'_>]) -> bool {
+    let is_exempt = run.earlier.is_some() || run.step.is_none() || run.run.is_multiple_of(REPEATS_ONE_IN);
+    !is_exempt && bugs.iter().any(|bug| bug.is_likely_in(&run.cell))
 }
 
 /// Whether the result counts even if the run was interrupted. An expected violation may still have come.
@@ -418,7 +464,7 @@ fn word(status: Status) -> &'static str {
         Status::Failed => "Violation",
         Status::Infrastructure => "Failed",
         Status::NotRun => "Not run",
-        Status::Unknown => "Unknown",
+        Status::Unknown | Status::LowCoverage => "Unknown",
         Status::Known => "Known",
         Status::Passed => "Valid",
     }

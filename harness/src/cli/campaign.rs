@@ -8,22 +8,24 @@ use history::MissingFault;
 use internal::lists::distinct;
 use internal::text::count;
 use jiff::civil::Date;
-use reports::campaign::{PlanHeader, Summary};
+use reports::campaign::{Exploration, PlanHeader, Summary};
 
 use crate::campaign::blocks::{Block, Campaign};
 use crate::campaign::cells::Cells;
 use crate::campaign::directory::{Directory, SHARD, results};
+use crate::campaign::explore::{self, Length};
 use crate::campaign::plan::{CampaignPlan, Inputs, add_previous, today};
 use crate::campaign::runner::{self, Settings};
 use crate::campaign::shard::Shard;
 use crate::campaign::submit::Job;
 use crate::campaign::{merge, timing};
-use crate::durations::duration;
+use crate::durations::{duration, typed_time};
 use crate::exit;
 use crate::plan::access::{self, AccessArguments};
 use crate::plan::commands::CommandOptions;
 use crate::plan::{about, separated};
 use crate::print;
+use crate::run::machine::FreeSpace;
 
 const FOLDER: &str = "campaigns";
 /// The most parts of a plan. Slurm accepts arrays of up to 1001 tasks by default.
@@ -83,6 +85,13 @@ struct PlanOptions {
     /// The systems under test, separated by commas [default: raft]
     #[arg(long, value_delimiter = ',')]
     target: Vec<String>,
+    /// Spend the --budget on everything that the system supports and promises: default runs, all workloads, varied data and
+    /// clients, few kinds of faults at a time, scenarios and crash states. The next campaign goes on where this one stopped
+    #[arg(long)]
+    explore: bool,
+    /// End each run, and the campaign, at the first violation
+    #[arg(long)]
+    fail_fast: bool,
     #[command(flatten)]
     access: AccessArguments,
     /// Load an existing cluster on other machines, as for `run`
@@ -103,7 +112,8 @@ struct PlanOptions {
     /// The numbers of nodes, separated by commas [default: that of `run`]
     #[arg(long, value_delimiter = ',')]
     nodes: Vec<usize>,
-    /// How many runs every combination has, each with another seed [default: 1]
+    /// How many runs every combination has, each with another seed; with --explore and no --budget, how many rounds of about
+    /// ten runs [default: 1]
     #[arg(long)]
     seeds: Option<u32>,
     /// How long the load of every run lasts [default: 30s]
@@ -125,6 +135,9 @@ struct PlanOptions {
     /// An earlier campaign, or its `summary.json`: its failures come first [default: the last one in `campaigns`]
     #[arg(long, value_name = "PATH")]
     previous: Option<PathBuf>,
+    /// Options of `run` for all runs, such as `-- --binary ./server`
+    #[arg(last = true, value_name = "RUN OPTIONS")]
+    options: Vec<String>,
 }
 
 /// How to run it.
@@ -178,7 +191,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     match args.command {
         None => all(&args.what, &args.how),
         Some(Command::Plan { what, out }) => {
-            let plan = with_previous(inputs(&what, Machine::Any)?, &what)?;
+            let plan = with_previous(inputs(&what, Machine::Any)?, &what, None)?;
             plan.write(&out)?;
             println!("{:>12} {}, {}", "plan:", out.display(), size(&plan, jobs(None)));
             Ok(exit::VALID)
@@ -206,7 +219,7 @@ fn all(what: &PlanOptions, how: &RunOptions) -> anyhow::Result<u8> {
     let folder = how.out.clone().unwrap_or_else(|| place(&new));
     let plan = match CampaignPlan::read(&folder.join("plan.jsonl")) {
         Ok(old) if old.header.id == new.header.id => old,
-        _ => with_previous(inputs, what)?,
+        _ => with_previous(inputs, what, how.budget.map(|budget| Length::Budget(budget, jobs(how.jobs))))?,
     };
     run_and_merge(plan, &folder, how, None)
 }
@@ -244,7 +257,14 @@ fn run_and_merge(
     // A job scheduler that has lost a machine starts the task elsewhere, while the old one may still run.
     let directory = Directory::open(folder, plan, shard.is_some())?;
     let jobs = jobs(how.jobs);
-    eprintln!("{:>12} {}, {}", "Campaign", folder.display(), size(&directory.plan, jobs));
+    let is_open_ended = directory.plan.header.is_open_ended();
+    let size = match how.budget.filter(|_| is_open_ended) {
+        Some(budget) => {
+            format!("exploring for {} with {jobs} at once", typed_time(budget.as_millis() as u64))
+        }
+        None => size(&directory.plan, jobs),
+    };
+    eprintln!("{:>12} {}, {size}", "Campaign", folder.display());
     if let ended @ 1.. = directory.ended()?.len() {
         let advice = "to test a changed build, choose another directory with --out";
         print::notice(
@@ -253,17 +273,25 @@ fn run_and_merge(
         );
     }
     let estimated = timing::estimate(&directory.plan.runs, jobs);
-    if shard.is_none() && how.budget.is_some_and(|budget| estimated > budget) {
+    if shard.is_none() && !is_open_ended && how.budget.is_some_and(|budget| estimated > budget) {
         eprintln!(
             "{:>12} this is more than --budget allows; the runs that are left count as not run",
             "note:"
         );
     }
     runner::run(&directory, Settings { jobs, budget: how.budget, shard }, &|_, _| Ok(()))?;
-    let Some(shard) = shard else { return report(&[folder.to_owned()], folder) };
-    // The others run elsewhere.
+    let Some(shard) = shard else {
+        // The runs that a full disk has prevented are not missing from an open-ended plan.
+        let is_cut_short = is_open_ended && FreeSpace::of(folder).is_full();
+        let least = if is_cut_short { exit::INFRASTRUCTURE } else { exit::VALID };
+        return Ok(exit::most_severe(&[report(&[folder.to_owned()], folder)?, least]));
+    };
+
+    // The others run elsewhere, and only all together have to cover enough.
     let own: Vec<_> = directory.plan.runs.iter().filter(|run| shard.has(run)).cloned().collect();
-    let summary = Summary::of(&directory.plan.header, &own, results(folder)?);
+    let mut header = directory.plan.header.clone();
+    header.exploration.iter_mut().for_each(|exploration| exploration.aspects.clear());
+    let summary = Summary::of(&header, &own, results(folder)?);
     println!("{:>12} {}", format!("shard {shard}:"), reports::campaign::headline(&summary));
     Ok(exit::of_campaign(summary.outcome))
 }
@@ -291,6 +319,8 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
         block.typed = access::words(&what.access.options(), targets::access::AddressList::with_password);
         block.typed.extend(what.commands.words());
         block.typed.extend(what.yes.then(|| "--yes".to_owned()));
+        block.typed.extend(what.fail_fast.then(|| "--fail-fast".to_owned()));
+        block.typed.extend(with_equal_signs(&what.options));
     }
 
     let cells = Cells::of(&campaign)?;
@@ -307,8 +337,11 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
     let date = what.date.unwrap_or_else(today);
     let day = date.strftime("%Y%m%d").to_string().parse().expect("invariant: a date has digits");
     let targets = distinct(cells.all.iter().map(|cell| cell.cell.target.as_str()));
+    let usual_name = targets.join("+") + if what.explore { "-explore" } else { "" };
     let header = PlanHeader {
-        campaign: what.name.clone().or(campaign.name).unwrap_or_else(|| targets.join("+")),
+        campaign: what.name.clone().or(campaign.name).unwrap_or(usual_name),
+        exploration: what.explore.then(Exploration::default),
+        fail_fast: what.fail_fast,
         date,
         seed: what.seed.unwrap_or(day),
         builds: cells.builds,
@@ -321,8 +354,24 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
     Ok(Inputs { header, cells: cells.all, earlier: Vec::new() })
 }
 
-/// The plan with what the campaign before has found.
-fn with_previous(mut inputs: Inputs, what: &PlanOptions) -> anyhow::Result<CampaignPlan> {
+/// Options as a plan has them: `--rate=5` for `--rate 5`.
+fn with_equal_signs(words: &[String]) -> Vec<String> {
+    let mut options: Vec<String> = Vec::new();
+    for word in words {
+        match options.last_mut().filter(|last| !last.contains('=') && !word.starts_with("--")) {
+            Some(last) => *last += &format!("={word}"),
+            None => options.push(word.clone()),
+        }
+    }
+    options
+}
+
+/// The plan with what the campaign before has found. `length` is that of an exploration with a budget.
+fn with_previous(
+    mut inputs: Inputs,
+    what: &PlanOptions,
+    length: Option<Length>,
+) -> anyhow::Result<CampaignPlan> {
     let found = match &what.previous {
         // The first campaign of a job has none yet.
         Some(path) if !path.exists() => {
@@ -332,10 +381,15 @@ fn with_previous(mut inputs: Inputs, what: &PlanOptions) -> anyhow::Result<Campa
         Some(path) => Some(path.clone()),
         None => merge::newest_summary(&place(&CampaignPlan::new(&inputs))),
     };
-    if let Some(path) = found {
-        add_previous(&mut inputs, &merge::read_summary(&path)?);
+    let previous = found.as_deref().map(merge::read_summary).transpose()?;
+    if let Some(previous) = &previous {
+        add_previous(&mut inputs, previous);
     }
-    Ok(CampaignPlan::new(&inputs))
+
+    if !what.explore {
+        return Ok(CampaignPlan::new(&inputs));
+    }
+    explore::plan(inputs, previous.as_ref(), length.unwrap_or(Length::Rounds(what.seeds.unwrap_or(1))))
 }
 
 fn place(plan: &CampaignPlan) -> PathBuf {

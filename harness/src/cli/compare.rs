@@ -239,7 +239,7 @@ impl Comparison {
     fn of(before: &Side, after: &Side, limits: &[Limit]) -> Self {
         let gone = gone(before, after);
         let (before, after) = (&before.runs[..], &after.runs[..]);
-        let is_decided = |row: &&Row| matches!(row.status, Status::Failed | Status::Known | Status::Passed);
+        let is_decided = |row: &&Row| row.status.is_decided();
         let is_tested = |cell: &str| after.iter().filter(is_decided).any(|row| row.planned.cell.name == cell);
         let (old, new) = (failures(before), failures(after));
         let named = |(cell, kind): &(&str, &str)| format!("{cell}: {kind}");

@@ -86,7 +86,11 @@ fn refusal(code: u8, MissingFault { fault, cause, fix, .. }: &MissingFault) -> a
 
 /// The names of the faults that neither the command line nor a description of the user names.
 pub(super) fn chosen(plan: &Plan, origin: Origin) -> Vec<String> {
-    let is_chosen = |nemesis: &&Nemesis| origin != Origin::Typed && !is_named_by_user(plan, origin, nemesis);
+    // An exploration requires an effect of the user's faults in some run of the night, and not in each.
+    let is_explored = plan.labels.campaign.as_ref().is_some_and(|campaign| campaign.explores);
+    let is_chosen = |nemesis: &&Nemesis| {
+        is_explored || origin != Origin::Typed && !is_named_by_user(plan, origin, nemesis)
+    };
     plan.nemesis.iter().filter(is_chosen).map(Nemesis::to_string).collect()
 }
 

@@ -84,6 +84,12 @@ pub(crate) fn for_help(option: Arg) -> Arg {
     }
 }
 
+/// The words without the options that only `run` has.
+pub(crate) fn own_options(words: &[String]) -> Vec<String> {
+    let of_runs = OPTIONS_OF_RUNS.map(|name| format!("--{name}"));
+    targets::system::without(words, &of_runs.each_ref().map(String::as_str))
+}
+
 pub(super) fn check_typed(typed: &[String]) -> anyhow::Result<()> {
     for option in OPTIONS_OF_RUNS.map(|name| format!("--{name}")) {
         let is_typed = targets::system::over(std::slice::from_ref(&option), typed).len() == typed.len();

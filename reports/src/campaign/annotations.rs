@@ -25,6 +25,9 @@ pub fn annotations(summary: &Summary) -> String {
             lines += &command(level, &title, &finding.message(MAX_CHARACTERS));
         }
     }
+    for gap in super::exploration::gaps(&summary.tried, &summary.runs) {
+        lines += &command("warning", "coverage of the night", &gap);
+    }
     let fixed = findings.iter().filter(|finding| finding.topic == Topic::Gone(Gone::Fixed));
     for Finding { cell, words, .. } in fixed.take(MAX_PER_LEVEL - 1) {
         lines += &command("notice", &format!("{}: {}, fixed", cell.title(), words.title), &words.sentence);

@@ -5,14 +5,18 @@ use std::collections::BTreeSet;
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
 
+use super::bugs::{Bug, shows_bug};
 use super::past::{Failure, UNEXPECTED_PASS};
 use super::summary::by_cell;
 use super::{Build, Cell, Gone, Row, RunResult, Status, Summary};
-use crate::text::{clip, joined, plural};
+use crate::text::{clip, joined, plural, prefixed};
+
+/// How many further kinds of anomalies the entry of a bug names.
+const MAX_OTHER_KINDS: usize = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
-    /// Runs of one cell with the same kind of failure, and what that kind means for the campaign.
+    /// Runs of one cell with the same kind of failure, or of an exploration with the same bug, and what that kind means for the campaign.
     Runs(Status),
     /// A failure of earlier campaigns that no run of this one had.
     Gone(Gone),
@@ -24,9 +28,11 @@ pub(crate) enum Topic {
 pub(crate) struct Finding<'a> {
     pub(crate) topic: Topic,
     pub(crate) cell: &'a Cell,
-    /// The runs, in the order of the plan. A failure that is gone has the run with the seed that had failed, if there is one.
+    /// The runs, in the order of the plan, or the smallest first. A failure that is gone has the run with the seed that had failed, if there is one.
     pub(crate) rows: Vec<&'a Row>,
     pub(crate) words: Words<'a>,
+    /// The kinds of anomalies of a [`Bug`]; empty for other findings.
+    pub(super) bug_kinds: Vec<&'a str>,
     is_new: bool,
 }
 
@@ -53,6 +59,8 @@ pub(crate) struct Words<'a> {
 pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
     let (plan, cells) = (&summary.plan, by_cell(&summary.runs));
     let mut found = Vec::from_iter(cells.values().flat_map(|rows| of_cell(summary, rows)));
+    let bugs = Bug::all(plan, &summary.runs);
+    found.extend(bugs.iter().map(|bug| Finding::of_bug(summary, bug)));
     found.sort_by_key(|finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
 
     // Reports show only the first findings, and one bug can fail a hundred cells.
@@ -64,28 +72,30 @@ pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
 
     let mut gone = plan.past.gone(plan.commit(), &summary.runs);
     gone.sort_by_key(|(_, gone, _)| *gone);
+    let mut reported = BTreeSet::new();
     for (failure, gone, sentence) in gone {
         let all = &cells[failure.cell.as_str()];
         let cell = &all[0].planned.cell;
+
+        // The cells of an exploration change every night, so a bug is gone only if no cell has it.
+        let is_there = bugs.iter().any(|bug| failure.is_of(&bug.rows[0].planned.cell.target, &bug.kinds));
+        if plan.explores() && (is_there || !reported.insert((&cell.target, &failure.kind))) {
+            continue;
+        }
+
         // A fixed failure is reported once, and a known one has a list of its own.
         let is_news = gone != Gone::Fixed || failure.fixed == Some(plan.date);
         if is_news && plan.known(cell, &failure.kind).next().is_none() {
             let rows = all.iter().copied().filter(|row| failure.repeated_by(row).is_some()).take(1).collect();
             let seen = format!("last on {}", failure.last);
             let words = Words { title: failure.name(), seen, sentence, ..Words::default() };
-            found.push(Finding { topic: Topic::Gone(gone), cell, rows, words, is_new: false });
+            found.push(Finding::other(Topic::Gone(gone), cell, rows, words));
         }
     }
     for row in summary.runs.iter().filter(|row| row.flaky && row.planned.earlier.is_none()) {
         let sentence = "Several results of this run differ; the worst one counts".to_owned();
         let words = Words { sentence, ..Words::default() };
-        found.push(Finding {
-            topic: Topic::Ambiguous,
-            cell: &row.planned.cell,
-            rows: vec![row],
-            words,
-            is_new: false,
-        });
+        found.push(Finding::other(Topic::Ambiguous, &row.planned.cell, vec![row], words));
     }
     found
 }
@@ -93,7 +103,7 @@ pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
 /// The findings of the runs of one cell. A run belongs to one for each of its kinds of anomalies.
 fn of_cell<'a>(summary: &Summary, all: &[&'a Row]) -> Vec<Finding<'a>> {
     let mut groups: Vec<(Status, &str, Vec<&Row>)> = Vec::new();
-    for row in all.iter().filter(|row| row.status != Status::Passed) {
+    for row in all.iter().filter(|row| row.status != Status::Passed && !shows_bug(row)) {
         for kind in kinds(row) {
             let is_anomaly = row.result.iter().flat_map(|result| &result.kinds).any(|other| other == kind);
             let is_known = is_anomaly && summary.plan.tolerates(&row.planned.cell, kind);
@@ -106,16 +116,51 @@ fn of_cell<'a>(summary: &Summary, all: &[&'a Row]) -> Vec<Finding<'a>> {
         }
     }
 
-    let finding = |(status, kind, rows)| Finding::of_runs(summary, status, kind, rows, all.len());
+    let finding = |(status, kind, rows)| {
+        let failure = summary.plan.past.failure(&all[0].planned.cell.name, kind);
+        Finding::of_runs(summary, (status, kind), rows, all.len(), failure)
+    };
     groups.into_iter().map(finding).collect()
 }
 
 impl<'a> Finding<'a> {
-    /// Runs with the same finding, of so many that were planned for their cell.
-    fn of_runs(summary: &Summary, status: Status, kind: &'a str, rows: Vec<&'a Row>, planned: usize) -> Self {
+    fn other(topic: Topic, cell: &'a Cell, rows: Vec<&'a Row>, words: Words<'a>) -> Self {
+        Self { topic, cell, rows, words, bug_kinds: Vec::new(), is_new: false }
+    }
+
+    /// It is described by its smallest run.
+    fn of_bug(summary: &Summary, Bug { rows, kinds }: &Bug<'a>) -> Self {
+        let target = &rows[0].planned.cell.target;
+        let of_target = summary.runs.iter().filter(|row| row.planned.cell.target == *target).count();
+        let failure = summary.plan.past.oldest(target, kinds);
+        let mut finding =
+            Self::of_runs(summary, (rows[0].status, kinds[0]), rows.clone(), of_target, failure);
+
+        let title = |kind: &&'a str| {
+            rows.iter().find_map(|row| row.result.as_ref()?.anomaly(kind)).map_or(*kind, |first| &first.title)
+        };
+        let mut others = internal::lists::distinct(kinds[1..].iter().map(title));
+        others.retain(|other| *other != finding.words.title);
+        let rest = others.split_off(others.len().min(MAX_OTHER_KINDS));
+        finding.words.seen += &prefixed(", also as ", &others.join(", "));
+        if !rest.is_empty() {
+            finding.words.seen += &format!(" and {}", plural(rest.len(), "other kind"));
+        }
+
+        finding.bug_kinds.clone_from(kinds);
+        finding
+    }
+
+    /// Runs with the same finding, of so many that were planned. `failure` is what earlier campaigns know of it.
+    fn of_runs(
+        summary: &Summary,
+        (status, kind): (Status, &'a str),
+        rows: Vec<&'a Row>,
+        planned: usize,
+        failure: Option<&Failure>,
+    ) -> Self {
         let (row, cell) = (rows[0], &rows[0].planned.cell);
         let title = row.result.as_ref().and_then(|result| result.title_of(kind));
-        let failure = summary.plan.past.failure(&cell.name, kind);
         // In the first campaign nothing is new.
         let failure = failure.filter(|_| summary.earlier_nights().next().is_some());
         let words = Words {
@@ -133,7 +178,7 @@ impl<'a> Finding<'a> {
             started: started_before(summary, row),
         };
         let is_new = failure.is_some_and(|failure| failure.is_new);
-        Self { topic: Topic::Runs(status), cell, rows, words, is_new }
+        Self { is_new, ..Self::other(Topic::Runs(status), cell, rows, words) }
     }
 
     /// Whether no earlier campaign had it.

@@ -2,6 +2,7 @@
 //!
 //! GitLab links to a file that the output of a failed test case names as `[[ATTACHMENT|path]]`.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
@@ -9,6 +10,8 @@ use std::time::Duration;
 use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
+use super::bugs::shows_bug;
+use super::exploration;
 use super::finding::{Finding, Topic, Words, findings, kinds, repro, sentence};
 use super::summary::{by_cell, group_by};
 use super::{Row, Status, Summary};
@@ -33,7 +36,7 @@ pub(super) fn render(summary: &Summary, place: &str) -> Result<String, Serialize
         for (name, value) in &summary.plan.about {
             suite.add_property(Property::new(printable(name), printable(value)));
         }
-        suite.add_test_cases(by_cell(rows).into_values().map(|rows| case(rows, &findings, place)));
+        suite.add_test_cases(by_case(rows, &findings).into_values().map(|rows| case(rows, &findings, place)));
         report.add_test_suite(suite);
     }
     if !summary.plan.missing_faults.is_empty() {
@@ -41,7 +44,33 @@ pub(super) fn render(summary: &Summary, place: &str) -> Result<String, Serialize
         suite.add_test_cases(summary.plan.missing_faults.iter().map(missing_case));
         report.add_test_suite(suite);
     }
+    if summary.plan.explores() {
+        let mut suite = TestSuite::new("exploration");
+        suite.add_test_case(coverage_case(summary));
+        report.add_test_suite(suite);
+    }
     report.to_string()
+}
+
+/// The runs of each cell, by its name. All runs with a bug of an exploration belong to the cell of the smallest one.
+fn by_case<'a>(rows: Vec<&'a Row>, findings: &[Finding<'a>]) -> BTreeMap<&'a str, Vec<&'a Row>> {
+    let target = &rows[0].planned.cell.target;
+    let mut cases = by_cell(rows.into_iter().filter(|row| !shows_bug(row)));
+
+    for bug in findings.iter().filter(|one| !one.bug_kinds.is_empty() && one.cell.target == *target) {
+        cases.entry(&bug.cell.name).or_default().extend(&bug.rows);
+    }
+    cases
+}
+
+fn coverage_case(summary: &Summary) -> TestCase {
+    let gaps = exploration::gaps(&summary.tried, &summary.runs).join(" ");
+    let extent = exploration::extent(&summary.tried);
+    let status = match gaps.is_empty() {
+        true => TestCaseStatus::success(),
+        false => with_finding(TestCaseStatus::non_success(NonSuccessKind::Error), "coverage", &gaps, &extent),
+    };
+    TestCase::new("coverage of the night", status)
 }
 
 /// The test case in place of the cells of a fault that the machine cannot apply.
@@ -104,7 +133,7 @@ fn other_kind(finding: &Finding<'_>) -> String {
 /// The status of runs that did not pass. The lines about `others` follow those of the first run.
 fn status(words: &Words<'_>, rows: &[&Row], others: &str) -> TestCaseStatus {
     let status = match rows[0].status {
-        Status::Known => TestCaseStatus::skipped(),
+        Status::Known | Status::LowCoverage => TestCaseStatus::skipped(),
         Status::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
         _ => TestCaseStatus::non_success(NonSuccessKind::Error),
     };

@@ -34,11 +34,18 @@ impl KnownEntry {
             kinds = vec![finding.words.kind];
         }
 
+        // Another night meets a bug of an exploration in other cells.
+        let mut cell = &finding.cell.name;
+        if !finding.bug_kinds.is_empty() && kinds == [finding.words.kind] {
+            cell = &finding.cell.target;
+            kinds.clone_from(&finding.bug_kinds);
+        }
+
         let mut entry = Self::default();
         for kind in kinds {
             let fields = [
                 "issue = \"link to the issue\"".to_owned(),
-                format!("cell = {}", toml_string(&finding.cell.name)),
+                format!("cell = {}", toml_string(cell)),
                 format!("kind = {}", toml_string(kind)),
                 format!("until = {}", plan.date.saturating_add(TOLERATED_DAYS.days())),
             ];

@@ -15,7 +15,10 @@ const MAX_CHARACTERS: usize = 300;
 
 pub(super) fn render(summary: &Summary) -> String {
     let mut text = format!("## {}\n\n", escaped(&super::headline(summary)));
-    text.extend(super::missing_faults(summary).map(|missing| format!("**{}**\n\n", with_code(&missing))));
+    text.extend(super::limits(summary).iter().map(|limit| format!("**{}**\n\n", with_code(limit))));
+    if summary.plan.explores() {
+        text += &format!("Tested: {}.\n\n", super::extent(&summary.tried));
+    }
     text += &builds(summary);
 
     let findings = findings(summary);

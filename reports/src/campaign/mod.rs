@@ -6,7 +6,9 @@
 //! Start reading at `plan` (the input), then `summary` and `finding`, then `page/campaign.rs`.
 
 mod annotations;
+mod bugs;
 mod build;
+pub(crate) mod exploration;
 pub(crate) mod finding;
 mod goals;
 mod junit;
@@ -17,7 +19,9 @@ mod plan;
 pub(crate) mod summary;
 
 pub use annotations::annotations;
+pub use bugs::Bug;
 pub use build::{Build, Change};
+pub use exploration::{Approach, Aspect, Dimension, Exploration, RunCoverage, Step, Tried, extent};
 pub use goals::Goal;
 pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started, UNEXPECTED_PASS};
 pub use plan::{
@@ -65,7 +69,7 @@ pub fn headline(summary: &Summary) -> String {
 }
 
 /// Says which faults the campaign did not test, why, and what to change.
-pub fn missing_faults(summary: &Summary) -> Option<String> {
+fn missing_faults(summary: &Summary) -> Option<String> {
     /// Causes can name files, and so differ from run to run.
     const MAX_CAUSES: usize = 5;
 
@@ -78,6 +82,12 @@ pub fn missing_faults(summary: &Summary) -> Option<String> {
     (!groups.is_empty()).then(|| format!("Tested without {shown}{rest}.{effect}"))
 }
 
+/// Everything that limits what the result says, as sentences.
+pub fn limits(summary: &Summary) -> Vec<String> {
+    let gaps = exploration::gaps(&summary.tried, &summary.runs);
+    gaps.into_iter().chain(missing_faults(summary)).collect()
+}
+
 /// The last campaign before this one in which every run passed: `2026-12-20 with 9e0b771`.
 pub(crate) fn last_pass(summary: &Summary) -> Option<String> {
     let passed = |night: &&Night| night.counts.keys().all(|status| *status >= Status::Known);
@@ -86,20 +96,28 @@ pub(crate) fn last_pass(summary: &Summary) -> Option<String> {
 
 /// What has changed since the last campaign.
 fn news(summary: &Summary) -> String {
-    let Some(Night { date, .. }) = summary.earlier_nights().next() else { return String::new() };
     let findings = findings(summary);
     let of = |topic| findings.iter().filter(move |finding| finding.topic == topic);
+    let Some(Night { date, .. }) = summary.earlier_nights().next() else {
+        let bugs = of(Topic::Runs(Status::Failed)).count();
+        return if summary.plan.explores() && bugs > 0 { plural(bugs, "bug") } else { String::new() };
+    };
+
     let cells = |only_new: bool| {
         let failed = of(Topic::Runs(Status::Failed)).filter(|finding| !only_new || finding.is_new());
-        summary::by_cell(failed.map(|finding| finding.rows[0])).len()
+        match summary.plan.explores() {
+            true => failed.count(),
+            false => summary::by_cell(failed.map(|finding| finding.rows[0])).len(),
+        }
     };
+    let (one, many) = if summary.plan.explores() { ("bug", "bugs") } else { ("cell fails", "cells fail") };
     let failing = match (cells(false), cells(true)) {
         (0, _) => String::new(),
-        (1, 0) => "1 cell fails, not new".to_owned(),
-        (1, _) => format!("1 cell fails, new since {date}"),
-        (all, 0) => format!("{all} cells fail, none of them new"),
-        (all, new) if new == all => format!("{all} cells fail, all new since {date}"),
-        (all, new) => format!("{all} cells fail, {new} of them new since {date}"),
+        (1, 0) => format!("1 {one}, not new"),
+        (1, _) => format!("1 {one}, new since {date}"),
+        (all, 0) => format!("{all} {many}, none of them new"),
+        (all, new) if new == all => format!("{all} {many}, all new since {date}"),
+        (all, new) => format!("{all} {many}, {new} of them new since {date}"),
     };
     match of(Topic::Gone(Gone::Fixed)).count() {
         0 => failing,

@@ -102,6 +102,9 @@ pub struct CampaignLink {
     /// The kinds of anomalies that it tolerates in the cell of the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<String>,
+    /// Whether an exploration has chosen the faults of the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub explores: bool,
 }
 
 /// What became of a failure that no run of a campaign had.
@@ -190,6 +193,25 @@ impl Past {
     pub fn failure(&self, cell: &str, kind: &str) -> Option<&Failure> {
         self.failures.iter().find(|failure| failure.cell == cell && failure.kind == kind)
     }
+
+    /// The oldest failure of a target that has one of these kinds, and is not fixed.
+    pub(super) fn oldest(&self, target: &str, kinds: &[&str]) -> Option<&Failure> {
+        let is_meant = |failure: &&Failure| failure.is_of(target, kinds) && failure.fixed.is_none();
+        self.failures.iter().filter(is_meant).min_by_key(|failure| (failure.is_new, failure.since))
+    }
+
+    /// Of each bug, an exploration repeats only one run. When that is fixed, so is the bug in all other cells.
+    pub(super) fn spread_fixes(&mut self, date: Date, runs: &[Row]) {
+        for (name, rows) in by_cell(runs) {
+            let target = &rows[0].planned.cell.target;
+            let fixed = self.failures.iter().filter(|one| one.cell == name && one.fixed == Some(date));
+            let kinds = Vec::from_iter(fixed.map(|failure| failure.kind.clone()));
+            let kinds = Vec::from_iter(kinds.iter().map(String::as_str));
+
+            let is_failing = |one: &Failure| one.last == date && !one.is_gone;
+            self.failures.retain(|one| one.fixed.is_some() || is_failing(one) || !one.is_of(target, &kinds));
+        }
+    }
 }
 
 fn has_started(row: &Row) -> bool {
@@ -208,7 +230,7 @@ fn kinds(row: &Row) -> Vec<&str> {
         }
         // What else fails on a test machine has no history of its own.
         Status::Infrastructure => result.kind.iter().map(String::as_str).collect(),
-        Status::NotRun | Status::Unknown | Status::Passed => Vec::new(),
+        Status::NotRun | Status::Unknown | Status::LowCoverage | Status::Passed => Vec::new(),
     }
 }
 
@@ -222,6 +244,11 @@ impl Failure {
             is_new: true,
             ..Self::default()
         }
+    }
+
+    pub(super) fn is_of(&self, target: &str, kinds: &[&str]) -> bool {
+        let is_of_target = self.cell.strip_prefix(target).is_some_and(|rest| rest.starts_with('/'));
+        is_of_target && kinds.contains(&self.kind.as_str())
     }
 
     /// Its kind, in words if they are known.

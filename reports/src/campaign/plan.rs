@@ -9,6 +9,7 @@ use history::MissingFault;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::exploration::{Exploration, RunCoverage, Step};
 use super::past::Past;
 use crate::faults::fault_name;
 use crate::text::{commit, plural, prefixed};
@@ -57,9 +58,23 @@ pub struct PlanHeader {
     /// What they found.
     #[serde(default, skip_serializing_if = "Past::is_empty")]
     pub past: Past,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exploration: Option<Exploration>,
+    /// Whether the campaign ends at its first failed run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fail_fast: bool,
 }
 
 impl PlanHeader {
+    pub fn explores(&self) -> bool {
+        self.exploration.is_some()
+    }
+
+    /// Whether its budget decides how many runs it has.
+    pub fn is_open_ended(&self) -> bool {
+        self.exploration.as_ref().is_some_and(|exploration| exploration.is_open_ended)
+    }
+
     /// The tested commit; empty if it is not known.
     pub fn commit(&self) -> &str {
         self.about.get("commit").map_or("", String::as_str)
@@ -79,7 +94,7 @@ impl PlanHeader {
 /// What a run tests. It stays the same from night to night.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Cell {
-    /// `TARGET/WORKLOAD/FAULTS/NODES`, such as `etcd/register/kill+pause/3`.
+    /// `TARGET/WORKLOAD/FAULTS/NODES`, such as `etcd/register/kill+pause/3`, and `/VARIANT` if it has one.
     #[serde(rename = "cell")]
     pub name: String,
     /// The name of the target, or the label of a build.
@@ -91,6 +106,9 @@ pub struct Cell {
     /// Whether its runs are crash sweeps.
     #[serde(default, rename = "crashes", skip_serializing_if = "std::ops::Not::not")]
     pub is_sweep: bool,
+    /// How its data and clients vary, and whether its runs are mostly scenarios.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub variant: Vec<String>,
 }
 
 impl Cell {
@@ -103,6 +121,7 @@ impl Cell {
             nemesis,
             nodes,
             is_sweep: false,
+            variant: Vec::new(),
         }
     }
 
@@ -110,7 +129,19 @@ impl Cell {
     #[must_use]
     pub fn swept(mut self) -> Self {
         self.is_sweep = true;
-        self.name = format!("{}/{}/{}/{}", self.target, self.workload, self.faults(), self.nodes);
+        self.renamed()
+    }
+
+    /// The cell with more in its variant: `raft/set/kill/3/values+bursts`. Its runs are not compared with the others.
+    #[must_use]
+    pub fn varied(mut self, words: impl IntoIterator<Item = String>) -> Self {
+        self.variant.extend(words);
+        self.renamed()
+    }
+
+    fn renamed(mut self) -> Self {
+        let variant = prefixed("/", &self.variant.join("+"));
+        self.name = format!("{}/{}/{}/{}{variant}", self.target, self.workload, self.faults(), self.nodes);
         self
     }
 
@@ -134,7 +165,8 @@ impl Cell {
         let faults = self.nemesis.iter().map(name).collect::<Vec<_>>().join("+");
         let faults = if faults.is_empty() { "no faults" } else { &faults };
         let sweep = if self.is_sweep { "crash states of " } else { "" };
-        format!("{}, {sweep}{faults}, {}", self.workload, plural(self.nodes, "node"))
+        let variant = prefixed(", with ", &self.variant.join("+"));
+        format!("{}, {sweep}{faults}, {}{variant}", self.workload, plural(self.nodes, "node"))
     }
 
     /// Whether a name, or the beginning of one such as `etcd/register`, means this cell.
@@ -165,6 +197,9 @@ pub struct PlannedRun {
     /// The failure that it repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<Earlier>,
+    /// Its place in an exploration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<Step>,
 }
 
 /// What a crash sweep needs besides the time of its load.
@@ -277,6 +312,9 @@ pub struct RunResult {
     /// Its `sometimes` and `reachable` assertions. A summary has only their sums.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<super::Goal>,
+    /// Only a run of an exploration has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<RunCoverage>,
 }
 
 /// The first anomaly of one kind in a run.

@@ -8,6 +8,7 @@ use history::MissingFault;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change};
+use super::exploration::{self, Tried};
 use super::goals::Goal;
 use super::plan::{Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
 
@@ -44,6 +45,9 @@ pub enum Status {
     /// Only known failures.
     #[strum(to_string = "known to fail")]
     Known,
+    /// A run of an exploration that has covered too little. The coverage of the whole night counts instead.
+    #[strum(to_string = "with low coverage")]
+    LowCoverage,
     /// The expected outcome.
     Passed,
 }
@@ -53,11 +57,19 @@ impl Status {
         self.into()
     }
 
+    /// Whether a run with it says something about the system.
+    pub fn is_decided(self) -> bool {
+        matches!(self, Self::Failed | Self::Known | Self::Passed)
+    }
+
     /// What a result means. The plan names the known failures.
     pub fn of(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult>) -> Self {
         match result.map(|result| (Self::of_code(result.code), result)) {
             None => Self::NotRun,
             Some((Self::Failed, result)) if is_known(plan, planned, result) => Self::Known,
+            Some((Self::Unknown, RunResult { coverage: Some(coverage), .. })) if coverage.is_low => {
+                Self::LowCoverage
+            }
             Some((status, _)) => status,
         }
     }
@@ -109,15 +121,19 @@ impl Row {
 pub struct Summary {
     /// The version of the format: 1.
     pub schema: u32,
-    /// The worst status of all runs; at best `unknown` if the plan lacks a required fault.
+    /// The worst status of all runs; at best `unknown` if the plan lacks a required fault, or if an exploration has
+    /// covered too little.
     pub outcome: Status,
     /// The header of the plan. Its known failures, nights and past include this campaign.
     pub plan: PlanHeader,
-    /// All planned runs, in the order of the plan.
+    /// All planned runs, in the order of the plan. Of an open-ended exploration only those with a result.
     pub runs: Vec<Row>,
     /// The `sometimes` and `reachable` assertions of all runs, the rarest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<Goal>,
+    /// What an exploration has and has not tested.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tried: Vec<Tried>,
 }
 
 impl Summary {
@@ -130,6 +146,11 @@ impl Summary {
         }
         let row = |planned: &PlannedRun| row(plan, planned, by_run.remove(&planned.run).unwrap_or_default());
         let mut runs: Vec<Row> = runs.iter().map(row).collect();
+        if plan.is_open_ended() {
+            runs.retain(|row| row.result.is_some());
+        }
+        let aspects = plan.exploration.iter().flat_map(|exploration| &exploration.aspects);
+        let tried = Vec::from_iter(aspects.map(|aspect| Tried::of(aspect, &runs)));
 
         // The same hundreds of messages in every row would make up most of the summary.
         let results = runs.iter_mut().filter_map(|row| row.result.as_mut());
@@ -139,13 +160,20 @@ impl Summary {
         plan.known.iter_mut().for_each(|known| known.absent = absent(known, &runs));
         let commit = plan.commit().to_owned();
         plan.past.add(plan.date, &commit, &runs);
+        if plan.explores() {
+            plan.past.spread_fixes(plan.date, &runs);
+        }
         let mut counts = BTreeMap::new();
         runs.iter().for_each(|row| *counts.entry(row.status).or_default() += 1);
         plan.nights.push(Night { date: plan.date, digest: plan.digest.clone(), commit, counts });
         plan.nights.drain(..plan.nights.len().saturating_sub(NIGHTS));
-        let untested = plan.missing_faults.iter().filter(|missing| missing.required).map(|_| Status::Unknown);
-        let outcome = runs.iter().map(|row| row.status).chain(untested).min().unwrap_or(Status::Passed);
-        Self { schema: SCHEMA, outcome, plan, runs, assertions }
+
+        let lacks_fault = plan.missing_faults.iter().any(|missing| missing.required);
+        let lacks_coverage = !exploration::gaps(&tried, &runs).is_empty();
+        let best = if lacks_fault || lacks_coverage { Status::Unknown } else { Status::Passed };
+        let statuses = runs.iter().map(|row| row.status).filter(|status| *status != Status::LowCoverage);
+        let outcome = statuses.fold(best, Status::min);
+        Self { schema: SCHEMA, outcome, plan, runs, assertions, tried }
     }
 
     /// The campaigns before this one, the newest first.
@@ -223,10 +251,7 @@ fn is_known(plan: &PlanHeader, planned: &PlannedRun, result: &RunResult) -> bool
 
 /// For how many campaigns in a row a known failure has not appeared. A campaign that decided none of its runs changes nothing.
 fn absent(known: &Known, runs: &[Row]) -> u32 {
-    let decided = |row: &&Row| {
-        row.planned.cell.is_meant_by(&known.cell)
-            && matches!(row.status, Status::Failed | Status::Known | Status::Passed)
-    };
+    let decided = |row: &&Row| row.planned.cell.is_meant_by(&known.cell) && row.status.is_decided();
     let mut results = runs.iter().filter(decided).filter_map(|row| row.result.as_ref()).peekable();
     if results.peek().is_none() {
         return known.absent;

@@ -12,7 +12,7 @@ use crate::campaign::finding::{self, Finding, Topic, findings, share};
 use crate::campaign::known_entry::KnownEntry;
 use crate::campaign::summary::group_by;
 use crate::campaign::{
-    Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, headline, last_pass, missing_faults,
+    Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, Tried, extent, headline, last_pass, limits,
 };
 use crate::glossary;
 use crate::svg::escape;
@@ -35,7 +35,7 @@ const ABSENT: u32 = 14;
 const DIGITS: usize = 12;
 
 /// The ids, titles and notes of the lists of findings.
-const LISTS: [(&str, &str, &str); 9] = [
+const LISTS: [(&str, &str, &str); 10] = [
     ("failures", "Failures", ""),
     (
         "not-started",
@@ -57,6 +57,7 @@ const LISTS: [(&str, &str, &str); 9] = [
         "The violation is real, but needs a certain interleaving. Repeat the run several times.",
     ),
     ("not-seen", "Not seen this time", ""),
+    ("low-coverage", "Low coverage", "These runs found nothing, but covered too little to count as passed."),
 ];
 /// The ids of the lists before the table of all results: what is new to a reader.
 const FIRST: [&str; 3] = ["failures", "not-started", "fixed"];
@@ -114,6 +115,7 @@ impl Finding<'_> {
             Topic::Runs(Status::Failed) => "failures",
             Topic::Runs(Status::NotRun) => "not-run",
             Topic::Runs(Status::Known) => "known",
+            Topic::Runs(Status::LowCoverage) => "low-coverage",
             Topic::Runs(status) => status.name(),
             Topic::Gone(Gone::Fixed) => "fixed",
             Topic::Gone(Gone::Flaky) | Topic::Ambiguous => "flaky",
@@ -174,11 +176,12 @@ fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&L
         Status::Failed => "violation",
         Status::Infrastructure | Status::NotRun => "infrastructure",
         Status::Unknown => "unknown",
-        Status::Known | Status::Passed => "valid",
+        Status::Known | Status::LowCoverage | Status::Passed => "valid",
     };
     let failed = summary.outcome == Status::Failed;
     let plan = &summary.plan;
     let mut sections: Vec<(&str, &str)> = first.iter().map(|list| (list.id, list.title)).collect();
+    sections.extend(plan.explores().then_some(("tried", "Tested and not tested")));
     sections.push(("cells", "All results"));
     sections.extend(others.iter().map(|list| (list.id, list.title)));
     sections.extend((!sweeps(summary).is_empty()).then_some(("sweeps", "Crash sweeps")));
@@ -190,10 +193,11 @@ fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&L
     facts.push(Fact::new("Seed", plan.seed.to_string()));
     let total = summary.results().map(|(_, result)| result.seconds).sum();
     facts.push(Fact::new("Time of all runs", seconds(total)));
+    let tested = prefixed("Tested: ", &extent(&summary.tried));
     Page {
         outcome,
         title: format!("{outcome}: {}, {}", plan.campaign, plan.date),
-        reason: joined(&[&headline(summary), &missing_faults(summary).unwrap_or_default()], ". "),
+        reason: joined(&[&headline(summary), &tested, &limits(summary).join(" ")], ". "),
         facts,
         repeat: if failed { "Repeat the first failure" } else { "Repeat" },
         repro,
@@ -236,6 +240,17 @@ fn detection(summary: &Summary) -> Vec<(&str, [String; 4])> {
         Some((kind, [grouped(times.len() as u64), seconds(times[0]), seconds(median), seconds(times[last])]))
     });
     rows.collect()
+}
+
+/// The names of what was not tested, by the reason.
+fn untested(group: &[Tried]) -> BTreeMap<&str, Vec<&str>> {
+    let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for one in group {
+        if let Some(reason) = one.shortfall() {
+            names.entry(reason).or_default().push(&one.aspect.name);
+        }
+    }
+    names
 }
 
 /// The crash sweeps that have a result, the notable ones first.
@@ -315,6 +330,7 @@ fn style(status: Status) -> (char, &'static str, &'static str) {
         Status::NotRun => ('–', "broken", "#5a3fb0"),
         Status::Unknown => ('?', "unknown", "#8a5700"),
         Status::Known => ('○', "known", "#565d66"),
+        Status::LowCoverage => ('~', "known", "#565d66"),
         Status::Passed => ('✓', "passed", "#9bc2a7"),
     }
 }
@@ -348,7 +364,10 @@ fn matrices(summary: &Summary) -> Vec<Matrix<'_>> {
 fn matrix<'a>(mut rows: Vec<&'a Row>) -> Matrix<'a> {
     let by_workload = |rows: &[&'a Row]| group_by(rows.iter().copied(), |row| &row.planned.cell.workload);
     let workloads: Vec<&str> = by_workload(&rows).into_keys().collect();
-    let line = |row: &&'a Row| (&row.planned.cell.target, row.planned.cell.nodes, row.planned.cell.faults());
+    let line = |row: &&'a Row| {
+        let cell = &row.planned.cell;
+        (&cell.target, cell.nodes, cell.faults(), &cell.variant)
+    };
     rows.sort_by_cached_key(line);
     let lines = rows.chunk_by(|one, other| line(one) == line(other)).map(|rows| {
         let cells = by_workload(rows);

@@ -264,6 +264,7 @@ mod tests {
             page: "../index.html".into(),
             started: None,
             known: Vec::new(),
+            explores: false,
         };
         let found = super::about(&about, Some(&campaign));
         let shown: Vec<(&str, &str, Option<&str>)> =

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use checker::RunOutcome;
 use reports::campaign::{
-    Cell, Earlier, Figures, Known, Night, Past, PlanHeader, PlannedRun, RunResult, SCHEMA, Status,
+    Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA, Status,
 };
 
 const TARGETS: [&str; 2] = ["etcd", "raft"];
@@ -52,7 +52,7 @@ fn header(runs: u32) -> PlanHeader {
             known("etcd/set/pause", "lost", "2027-03-01", 14),
         ],
         nights: if runs > 1 { (1..20).map(night).collect() } else { Vec::new() },
-        past: Past::default(),
+        ..PlanHeader::default()
     }
 }
 
@@ -75,6 +75,7 @@ fn planned(run: u32) -> PlannedRun {
         sweep: None,
         expect: "valid".into(),
         earlier,
+        step: None,
     }
 }
 
@@ -101,6 +102,7 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         kinds: kind.into_iter().map(str::to_owned).collect(),
         anomalies: Vec::new(),
         assertions: Vec::new(),
+        coverage: None,
         started_ms: 1_797_724_800_000 + u64::from(run) * 17_000,
         seconds,
         detected_s: kind.map(|_| f64::from(run % 29) + 0.4),

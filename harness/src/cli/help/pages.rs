@@ -36,8 +36,8 @@ pub(super) const PAGES: &[Page] = &[
     Page::new("crashes", "crashes etcd --budget 2m")
         .with_verdict()
         .showing(&["budget", "workload", "nemesis", "nodes", "seed", "binary", "image", "setting", "dry-run"]),
-    Page::new("campaign", "campaign --target etcd --nemesis all --seeds 3")
-        .showing(&["config", "target", "workload", "nemesis", "seeds", "budget"]),
+    Page::new("campaign", "campaign --target etcd --explore --budget 30m")
+        .showing(&["config", "target", "explore", "workload", "nemesis", "seeds", "budget"]),
     Page::new("campaign plan", "campaign plan --config campaign.toml")
         .showing(&["config", "target", "workload", "nemesis", "seeds", "out"]),
     Page::new("campaign run", "campaign run plan.jsonl --shard 3/8"),

@@ -1,0 +1,181 @@
+//! `campaign --explore`: a plan that spends its time on variants of the cells.
+//!
+//! All variants form one endless sequence. Each has a number, its *turn*, and a night begins after the last turn of the
+//! night before. The plan is a pure function of the cells and that night. It is longer than the budget, so that the
+//! runner can pass over runs that would only repeat a bug.
+
+mod space;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nemesis::situations::POSITIONS;
+use reports::campaign::{Approach, Bug, Exploration, PlannedRun, Row, Step, Summary};
+
+use self::space::Space;
+use super::cells::{MOST_RUNS, PlannedCell};
+use super::plan::{CampaignPlan, Inputs, failure, number, planned};
+use super::timing;
+
+/// One round of turns. A short night gets only its beginning, so that has what a default run lacks.
+const ROUND: [Approach; 10] = {
+    use Approach::{Crashes, Data, Default, Faults, Scenarios, Workloads};
+    [Data, Scenarios, Crashes, Data, Workloads, Default, Faults, Scenarios, Workloads, Faults]
+};
+
+/// How many times longer than its budget a plan is.
+const RESERVE: u32 = 3;
+
+/// How long a plan is.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Length {
+    /// Enough to keep so many jobs busy for this time.
+    Budget(Duration, usize),
+    Rounds(u32),
+}
+
+/// `previous` is the night before; the header of `inputs` already has what it found.
+pub(crate) fn plan(
+    mut inputs: Inputs,
+    previous: Option<&Summary>,
+    length: Length,
+) -> anyhow::Result<CampaignPlan> {
+    let (controls, bases): (Vec<&PlannedCell>, Vec<&PlannedCell>) =
+        inputs.cells.iter().partition(|cell| cell.is_control);
+    let spaces = bases.into_iter().map(Space::of).collect::<anyhow::Result<Vec<_>>>()?;
+
+    let earlier = previous.and_then(|summary| summary.plan.exploration.as_ref());
+    let exploration = Exploration {
+        origin: earlier.map_or(inputs.header.seed, |night| night.origin),
+        first_turn: previous.map_or(0, next_turn),
+        is_open_ended: matches!(length, Length::Budget(..)),
+        aspects: space::aspects(&spaces),
+    };
+    let mut planner = Planner {
+        spaces: &spaces,
+        seed: inputs.header.seed,
+        origin: exploration.origin,
+        cells: BTreeMap::new(),
+    };
+
+    let mut runs = Vec::new();
+    for row in previous.map(to_repeat).unwrap_or_default() {
+        let earlier = previous.and_then(|summary| failure(row, summary.plan.date, inputs.header.date));
+        let again = planner.again(&row.planned).filter(|_| earlier.is_some());
+        runs.extend(again.map(|run| PlannedRun { earlier, ..run }));
+    }
+    for control in controls {
+        let seed = number(&[&inputs.header.seed.to_string(), &control.cell.name]);
+        runs.push(planned((control, seed, None)));
+    }
+    runs.extend(planner.new_runs(exploration.first_turn, length));
+
+    for space in &spaces {
+        inputs.header.missing_faults.extend(space.missing_faults().iter().cloned());
+    }
+    inputs.header.exploration = Some(exploration);
+    Ok(CampaignPlan::of_planned(&inputs, runs))
+}
+
+/// The turn after the last one that has ended.
+fn next_turn(previous: &Summary) -> u64 {
+    let is_new = |row: &&Row| row.result.is_some() && row.planned.earlier.is_none();
+    let steps = previous.runs.iter().filter(is_new).filter_map(|row| row.planned.step.as_ref());
+    let first = previous.plan.exploration.as_ref().map_or(0, |night| night.first_turn);
+    steps.map(|step| step.turn.saturating_add(1)).max().unwrap_or(first)
+}
+
+/// The smallest run of each bug, and the runs of earlier bugs that have not failed again.
+fn to_repeat(previous: &Summary) -> Vec<&Row> {
+    let bugs = Bug::all(&previous.plan, &previous.runs);
+    let has_failed =
+        |row: &Row| bugs.iter().flat_map(|bug| &bug.rows).any(|one| one.planned.run == row.planned.run);
+    let absent = previous.runs.iter().filter(|row| row.planned.earlier.is_some() && !has_failed(row));
+
+    bugs.iter().map(|bug| bug.rows[0]).chain(absent).collect()
+}
+
+struct Planner<'a> {
+    spaces: &'a [Space<'a>],
+    seed: u64,
+    origin: u64,
+    /// The variants that were tried, by base and options; `None` for those that cannot run.
+    cells: BTreeMap<(String, Vec<String>), Option<PlannedCell>>,
+}
+
+impl Planner<'_> {
+    fn new_runs(&mut self, first_turn: u64, length: Length) -> Vec<PlannedRun> {
+        let round = self.round();
+        let turns = match length {
+            Length::Budget(..) if round.is_empty() => 0,
+            Length::Budget(..) => MOST_RUNS as u64,
+            Length::Rounds(rounds) => (u64::from(rounds) * round.len() as u64).min(MOST_RUNS as u64),
+        };
+
+        let mut runs = Vec::new();
+        let mut time = Duration::ZERO;
+        for turn in first_turn..first_turn.saturating_add(turns) {
+            let Some(run) = self.of_turn(&round, turn) else { continue };
+            if let Length::Budget(budget, jobs) = length {
+                // The default run of each cell is planned even if longer ones have used up the time.
+                if time > budget.saturating_mul(RESERVE) && turn - first_turn >= round.len() as u64 {
+                    break;
+                }
+                time += timing::estimate(std::slice::from_ref(&run), jobs);
+            }
+            runs.push(run);
+        }
+        runs
+    }
+
+    /// The [`ROUND`] of all cells in turn, without what is impossible for them.
+    fn round(&self) -> Vec<(usize, Approach)> {
+        let mut round = Vec::new();
+        for approach in ROUND {
+            for (index, space) in self.spaces.iter().enumerate().filter(|(_, space)| space.allows(approach)) {
+                round.extend(std::iter::repeat_n((index, approach), space.base.weight as usize));
+            }
+        }
+        round
+    }
+
+    fn of_turn(&mut self, round: &[(usize, Approach)], turn: u64) -> Option<PlannedRun> {
+        let place = (turn % round.len() as u64) as usize;
+        let (index, approach) = round[place];
+
+        // How often this cell has had this approach since the first night.
+        let among =
+            |turns: &[(usize, Approach)]| turns.iter().filter(|one| **one == round[place]).count() as u64;
+        let position = turn / round.len() as u64 * among(round) + among(&round[..place]);
+
+        let space = &self.spaces[index];
+        let options = space.options(approach, position as usize, self.origin);
+        let step = Step { turn, approach, base: space.base.cell.name.clone(), options };
+
+        // The last digits of a seed choose the cases, so that consecutive runs of one approach do not repeat any.
+        let drawn = number(&[&self.seed.to_string(), &turn.to_string()]);
+        let first_case = number(&[&self.origin.to_string(), &approach.to_string()]);
+        self.run(step, drawn - drawn % POSITIONS + (first_case + position) % POSITIONS)
+    }
+
+    /// A run of an earlier night, with the present options of its cell.
+    fn again(&mut self, run: &PlannedRun) -> Option<PlannedRun> {
+        let ordinary = || Step {
+            turn: 0,
+            approach: Approach::Default,
+            base: run.cell.name.clone(),
+            options: Vec::new(),
+        };
+        self.run(run.step.clone().unwrap_or_else(ordinary), run.seed)
+    }
+
+    fn run(&mut self, step: Step, seed: u64) -> Option<PlannedRun> {
+        let space = self.spaces.iter().find(|space| space.base.cell.name == step.base)?;
+        let key = (step.base.clone(), step.options.clone());
+        let cell = self.cells.entry(key).or_insert_with(|| space.variant(&step.options).ok());
+
+        Some(PlannedRun { step: Some(step), ..planned((cell.as_ref()?, seed, None)) })
+    }
+}

@@ -1,0 +1,404 @@
+//! The variants of one cell: everything that its system supports and promises.
+//!
+//! A variant is the cell with more options of `run`. An option that the user has given to the cell is never replaced.
+
+use anyhow::ensure;
+use history::MissingFault;
+use internal::lists::distinct;
+use nemesis::{Kind, Nemesis};
+use reports::campaign::{Approach, Aspect, Dimension};
+use reports::situations::Cause;
+use strum::VariantArray;
+use targets::DefaultFaults;
+use targets::system::without;
+use workloads::availability::Availability;
+use workloads::{Variation, Workload};
+
+use crate::campaign::cells::PlannedCell;
+use crate::campaign::plan::number;
+use crate::plan::arguments::single_faults;
+use crate::plan::{Plan, missing, own_workload, sweep, variations};
+use crate::print;
+
+/// The variations that change what is stored. The others change only who sends what when.
+const OF_DATA: [Variation; 3] = [Variation::Values, Variation::KeyNames, Variation::ManyKeys];
+/// The rest of the load has each fault once, and leaves terms, snapshots and long logs for the cases.
+const MOSTLY_SCENARIOS: &str = "--situations=85";
+/// A sweep with one job takes as much time and CPU as about two runs.
+const SWEEP: [&str; 3] = [sweep::FLAG, "--budget=40s", "--jobs=1"];
+/// The smallest cluster that survives a fault. Each of its nodes decides more often than one of five.
+const FEW_NODES: usize = 3;
+/// With so many kinds of faults or fewer, two and a crash would be most of a default run.
+const FEW_KINDS: usize = 6;
+
+type Options = Vec<String>;
+/// A name, and why it cannot be tried.
+type Possible = (String, Option<String>);
+
+pub(super) struct Space<'a> {
+    pub(super) base: &'a PlannedCell,
+    plan: Plan,
+    /// The faults that the system promises to survive, and that this machine can apply.
+    faults: Vec<Nemesis>,
+    missing_faults: Vec<MissingFault>,
+    /// The variants of each approach, or why it has none. Those with few faults are drawn instead.
+    lists: Vec<(Approach, Result<Vec<Options>, String>)>,
+    names: Vec<(Dimension, Possible)>,
+}
+
+impl<'a> Space<'a> {
+    pub(super) fn of(base: &'a PlannedCell) -> anyhow::Result<Self> {
+        let (_, plan) = PlannedCell::of(None, base.arguments.clone())?;
+        let faults = plan.nemesis.clone();
+        let mut space =
+            Self { base, plan, faults, missing_faults: Vec::new(), lists: Vec::new(), names: Vec::new() };
+
+        space.add_faults()?;
+        let workloads = space.add_workloads();
+        space.add_data(&workloads);
+        space.add_scenarios();
+        space.add_crashes(&workloads);
+        Ok(space)
+    }
+
+    pub(super) fn missing_faults(&self) -> &[MissingFault] {
+        &self.missing_faults
+    }
+
+    pub(super) fn allows(&self, approach: Approach) -> bool {
+        self.obstacle(approach).is_none()
+    }
+
+    /// The options of an approach that is allowed. `position` counts its runs of all nights.
+    pub(super) fn options(&self, approach: Approach, position: usize, origin: u64) -> Options {
+        match self.list(approach) {
+            Some(Ok(list)) => list[position % list.len()].clone(),
+            _ if approach == Approach::Faults => self.few_faults(position, origin),
+            _ => Vec::new(),
+        }
+    }
+
+    pub(super) fn variant(&self, options: &[String]) -> anyhow::Result<PlannedCell> {
+        Ok(self.planned(options)?.0)
+    }
+
+    fn planned(&self, options: &[String]) -> anyhow::Result<(PlannedCell, Plan)> {
+        if let Some(fixed) = options.iter().map(|word| name(word)).find(|name| self.is_given(name)) {
+            anyhow::bail!("the campaign sets `{fixed}`");
+        }
+
+        // The load of a run is far too long for a sweep.
+        let (target, given) = self.base.arguments.split_at(1);
+        let is_sweep = options.iter().any(|word| word == sweep::FLAG);
+        let given =
+            if is_sweep { without(&sweep::own_options(given), &["--time-limit"]) } else { given.to_vec() };
+
+        // An exploration looks for violations, also in a setting that expects one.
+        let expect = (self.base.expect != "valid").then(|| "--expect=valid".to_owned());
+        let arguments = [target, &given, options, expect.as_slice()].concat();
+
+        let (mut cell, plan) = PlannedCell::of(Some(&self.base.cell.target), arguments)?;
+        missing::check(&plan)?;
+        if options.iter().any(|word| word == MOSTLY_SCENARIOS) {
+            cell.cell = cell.cell.varied([Approach::Scenarios.to_string()]);
+        }
+        ensure!(options.is_empty() || cell.cell.name != self.base.cell.name, "it is the default run");
+        Ok((cell, plan))
+    }
+
+    fn is_given(&self, option: &str) -> bool {
+        self.base.arguments.iter().any(|word| name(word) == option)
+    }
+
+    fn list(&self, approach: Approach) -> Option<&Result<Vec<Options>, String>> {
+        self.lists.iter().find(|(listed, _)| *listed == approach).map(|(_, list)| list)
+    }
+
+    fn obstacle(&self, approach: Approach) -> Option<String> {
+        match approach {
+            Approach::Faults if self.is_given("--nemesis") => {
+                Some("the campaign sets `--nemesis`".to_owned())
+            }
+            Approach::Faults if self.plan.sweep.is_some() || self.faults.len() < 2 => {
+                Some("there are fewer than two".to_owned())
+            }
+            _ => self.list(approach)?.as_ref().err().cloned(),
+        }
+    }
+
+    /// Keeps the variants that can run. Without any, the approach has the reason of the first.
+    fn add_list(&mut self, approach: Approach, candidates: Vec<Options>, if_none: &str) {
+        let mut reason = None;
+        let mut possible = Vec::new();
+        for options in candidates {
+            match self.planned(&options) {
+                Ok(_) => possible.push(options),
+                Err(error) => _ = reason.get_or_insert_with(|| print::with_causes(&error)),
+            }
+        }
+
+        let list = if possible.is_empty() {
+            Err(reason.unwrap_or_else(|| if_none.to_owned()))
+        } else {
+            Ok(possible)
+        };
+        self.lists.push((approach, list));
+    }
+
+    fn add_faults(&mut self) -> anyhow::Result<()> {
+        let policy = self.plan.target.faults();
+        let described = self.plan.target.configuration().with_options(&[]);
+        let lists_none = policy.defaults == DefaultFaults::Basic;
+        let is_limited = lists_none && described.iter().any(|word| name(word) == "--nemesis");
+        let is_fixed = self.is_given("--nemesis") || self.plan.sweep.is_some() || !self.plan.starts_nodes();
+
+        let mut untried = Vec::from_iter(self.plan.left_out.iter().map(left_out));
+        if !is_fixed && !is_limited {
+            let all = single_faults(&self.base.arguments, None)?;
+            let is_promised = |fault: &Nemesis| !lists_none || is_implied(fault);
+            for fault in all.possible {
+                match is_promised(&fault) {
+                    true if !self.faults.contains(&fault) => self.faults.push(fault),
+                    true => {}
+                    false => untried.push((
+                        fault.to_string(),
+                        Some("not among the `faults` of the description".to_owned()),
+                    )),
+                }
+            }
+
+            let is_wanted =
+                |missing: &MissingFault| missing.fault.parse().is_ok_and(|fault| is_promised(&fault));
+            self.missing_faults = all.left_out.into_iter().filter(is_wanted).collect();
+            untried.extend(self.missing_faults.iter().map(left_out));
+        }
+
+        // A sweep takes its faults as kinds of crashes, and injects none.
+        let injected = self.faults.iter().filter(|_| self.plan.sweep.is_none());
+        let names = injected.map(|fault| (fault.to_string(), None)).chain(untried);
+        self.names.extend(names.map(|fault| (Dimension::Fault, fault)));
+        Ok(())
+    }
+
+    /// Returns the options of all workloads that can run, those of the default first.
+    fn add_workloads(&mut self) -> Vec<Options> {
+        let own = self.plan.workload.name();
+        self.names.push((Dimension::Workload, (own.to_owned(), None)));
+
+        let target = self.plan.target.clone();
+        let mut others = Vec::new();
+        for workload in own_workload::all_of(&*target).iter().filter(|workload| workload.name() != own) {
+            let options = vec![format!("--workload={}", workload.name())];
+            if self.planned(&options).is_ok() {
+                let obstacle = self.unpromised(&**workload);
+                others.extend(obstacle.is_none().then_some(options));
+                self.names.push((Dimension::Workload, (workload.name().to_owned(), obstacle)));
+            }
+        }
+
+        let if_none =
+            if self.is_given("--workload") { "the campaign sets `--workload`" } else { "there is only one" };
+        self.add_list(Approach::Workloads, others.clone(), if_none);
+        std::iter::once(Vec::new()).chain(others).collect()
+    }
+
+    /// Why a workload that the system supports could report what it has never promised.
+    fn unpromised(&self, workload: &dyn Workload) -> Option<String> {
+        if workload.name() == Availability.name() && self.plan.options.availability.is_none() {
+            return Some("the options have no `--availability` that promises it".to_owned());
+        }
+        let claim =
+            self.plan.target.properties().claim.filter(|claim| *claim != checker::Claim::Linearizable)?;
+        let mistake = workload.properties().mistakes_stale_read_for?;
+        Some(format!("`{claim}` allows stale reads, which it would report as {mistake}"))
+    }
+
+    /// With each workload: the variations of data together, those of clients together, and then each alone.
+    fn add_data(&mut self, workloads: &[Options]) {
+        let mut reasons = Vec::new();
+        let mut variants: Vec<(usize, Options)> = Vec::new();
+        for (rank, workload) in workloads.iter().enumerate() {
+            let Ok((_, plan)) = self.planned(workload) else { continue };
+            let mut possible = Vec::new();
+            for &variation in Variation::VARIANTS {
+                let obstacle = self.unvaried(&plan, variation);
+                possible.extend(obstacle.is_none().then_some(variation));
+                reasons.push((variation.to_string(), obstacle));
+            }
+
+            let (of_data, of_clients): (Vec<_>, Vec<_>) =
+                possible.iter().partition(|one| OF_DATA.contains(one));
+            let mut groups = vec![of_data, of_clients];
+            groups.extend(possible.into_iter().map(|one| vec![one]));
+            for (place, group) in groups.iter().enumerate().filter(|(_, group)| !group.is_empty()) {
+                let options = [&workload[..], &[vary(group)]].concat();
+                if variants.iter().all(|(_, other)| *other != options) {
+                    variants.push((rank + place, options));
+                }
+            }
+        }
+
+        // Neither the last workload nor the last variation waits for all combinations of the others.
+        variants.sort_by_key(|(order, _)| *order);
+        let if_none = reasons.first().and_then(|(_, reason)| reason.clone()).unwrap_or_default();
+        let list = Vec::from_iter(variants.into_iter().map(|(_, options)| options));
+        self.lists.push((Approach::Data, if list.is_empty() { Err(if_none) } else { Ok(list) }));
+        self.names.extend(reasons.into_iter().map(|reason| (Dimension::Variation, reason)));
+    }
+
+    fn unvaried(&self, plan: &Plan, variation: Variation) -> Option<String> {
+        if !plan.options.vary.is_empty() {
+            return Some("`--vary` is set".to_owned());
+        }
+        if !plan.starts_nodes() && OF_DATA.contains(&variation) {
+            return Some("an existing cluster gets such data only with `-- --vary`".to_owned());
+        }
+        variations::obstacle(plan, variation)
+    }
+
+    fn add_scenarios(&mut self) {
+        let mut options = vec![MOSTLY_SCENARIOS.to_owned()];
+        let is_used = |fault: &&Nemesis| {
+            nemesis::situations::FAULTS.contains(&fault.kind())
+                && fault.aim().is_none()
+                && fault.trigger().is_none()
+        };
+        let used = Vec::from_iter(self.faults.iter().filter(is_used));
+        if !self.is_given("--nemesis") && !used.is_empty() {
+            options.push(nemesis_option(used));
+        }
+
+        let planned = self.planned(&options).map_err(|error| print::with_causes(&error));
+        let family = planned.iter().flat_map(|(_, plan)| plan.to_record().origin.family);
+        let family = Vec::from_iter(family.map(|one| (one.name, one.obstacle)));
+
+        let list = match planned {
+            Ok((cell, _)) if cell.walks => {
+                Ok(Vec::from_iter(self.sizes().map(|size| [&options[..], &size].concat())))
+            }
+            Ok(_) => {
+                let first = family.iter().find_map(|(_, reason)| reason.as_ref());
+                Err(first.map_or_else(
+                    || "the load has no time for a case".to_owned(),
+                    |reason| reason.detail.clone(),
+                ))
+            }
+            Err(reason) => Err(reason),
+        };
+        for (name, reason) in family {
+            let reason = reason.filter(|reason| reason.cause != Cause::NoTime).map(|reason| reason.detail);
+            self.names.push((Dimension::Situation, (name, reason.or(list.as_ref().err().cloned()))));
+        }
+        self.lists.push((Approach::Scenarios, list));
+    }
+
+    /// Records that cross a page come first. One node tries the most states, and only a cluster receives snapshots.
+    fn add_crashes(&mut self, workloads: &[Options]) {
+        let nodes = self.base.cell.nodes.min(FEW_NODES);
+        let has_size = self.plan.roles().is_uniform()
+            && nodes > 1
+            && (nodes == self.base.cell.nodes || self.is_built_in());
+        let cluster = has_size.then(|| vec![format!("--nodes={nodes}")]);
+
+        let mut variants = vec![vec![vary(&[Variation::Values])]];
+        variants.extend(cluster);
+        variants.extend_from_slice(workloads);
+
+        let sweeps = variants.iter().map(|options| [&SWEEP.map(str::to_owned)[..], options].concat());
+        self.add_list(Approach::Crashes, sweeps.collect(), "");
+    }
+
+    /// Each pass has every fault once, in other company. In every second one each run also has a crash or a partition,
+    /// because the harm of most faults shows only after a restart or an election.
+    fn few_faults(&self, position: usize, origin: u64) -> Options {
+        let size = if self.faults.len() > FEW_KINDS { 2 } else { 1 };
+        let runs = self.faults.len().div_ceil(size);
+        let pass = position / runs;
+
+        let mut order = Vec::from_iter(&self.faults);
+        order.sort_by_cached_key(|fault| {
+            number(&[&origin.to_string(), &pass.to_string(), &fault.to_string()])
+        });
+        let mut chosen = Vec::from_iter(order.into_iter().skip(position % runs * size).take(size));
+
+        let is_exposing = |fault: &&Nemesis| [Kind::Kill, Kind::Partition].map(Nemesis::from).contains(fault);
+        let mut exposing = self.faults.iter().filter(is_exposing).cycle();
+        chosen.extend(exposing.nth(position % runs).filter(|_| pass.is_multiple_of(2)));
+
+        let size = self.sizes().cycle().nth(pass / 2 % 2).unwrap_or_default();
+        [vec![nemesis_option(distinct(chosen))], size].concat()
+    }
+
+    /// The options for the sizes of the cluster. A description may work only with the size that it names.
+    fn sizes(&self) -> impl Iterator<Item = Options> + Clone + use<> {
+        let may_shrink = self.is_built_in() && self.base.cell.nodes > FEW_NODES && !self.is_given("--nodes");
+        let few = may_shrink.then(|| vec![format!("--nodes={FEW_NODES}")]);
+        few.into_iter().chain([Vec::new()])
+    }
+
+    fn is_built_in(&self) -> bool {
+        self.plan.target.configuration().folder().is_none() && self.plan.starts_nodes()
+    }
+
+    fn aspects(&self) -> impl Iterator<Item = Aspect> {
+        let approaches = Approach::VARIANTS
+            .iter()
+            .map(|one| (Dimension::Approach, (one.to_string(), self.obstacle(*one))));
+
+        // As in a single run, an event that a fault waits for need not come.
+        let is_named = |name: &String| {
+            let mut own = self.plan.nemesis.iter().filter(|fault| fault.trigger().is_none());
+            own.any(|fault| fault.to_string() == *name) && !self.plan.chosen_faults.contains(name)
+        };
+        approaches.chain(self.names.iter().cloned()).map(move |(dimension, (name, obstacle))| Aspect {
+            target: self.base.cell.target.clone(),
+            is_required: dimension == Dimension::Fault && is_named(&name),
+            dimension,
+            name,
+            obstacle,
+        })
+    }
+}
+
+/// What a night can try, each once for its target: possible if any cell allows it, and required if any does.
+pub(super) fn aspects(spaces: &[Space<'_>]) -> Vec<Aspect> {
+    let mut all: Vec<Aspect> = Vec::new();
+    for aspect in spaces.iter().flat_map(Space::aspects) {
+        let is_same = |one: &&mut Aspect| {
+            one.target == aspect.target && one.dimension == aspect.dimension && one.name == aspect.name
+        };
+        match all.iter_mut().find(is_same) {
+            Some(known) => {
+                known.is_required |= aspect.is_required;
+                known.obstacle = known.obstacle.take().filter(|_| aspect.obstacle.is_some());
+            }
+            None => all.push(aspect),
+        }
+    }
+
+    all.sort_by(|one, other| one.target.cmp(&other.target).then(one.dimension.cmp(&other.dimension)));
+    all
+}
+
+/// Whether a system that survives kills, pauses and partitions has to survive this fault too.
+fn is_implied(fault: &Nemesis) -> bool {
+    let kind = fault.kind();
+    !fault.needs_disks() && kind.clock().is_none() && !kind.damages_data() && kind != Kind::Wipe
+}
+
+fn left_out(missing: &MissingFault) -> Possible {
+    (missing.fault.clone(), Some(missing.cause.clone()))
+}
+
+/// `--nodes` of `--nodes=3`.
+fn name(word: &str) -> &str {
+    word.split_once('=').map_or(word, |(name, _)| name)
+}
+
+fn nemesis_option(faults: Vec<&Nemesis>) -> String {
+    format!("--nemesis={}", Vec::from_iter(faults.iter().map(ToString::to_string)).join(","))
+}
+
+fn vary(variations: &[Variation]) -> String {
+    format!("--vary={}", Vec::from_iter(variations.iter().map(ToString::to_string)).join(","))
+}

@@ -1,0 +1,137 @@
+//! Plans of explorations, night after night.
+
+use std::collections::BTreeSet;
+
+use checker::RunOutcome;
+use expect_test::expect;
+use reports::campaign::{Dimension, PlanHeader, RunResult};
+
+use super::*;
+use crate::campaign::cells::Cells;
+use crate::campaign::collect;
+use crate::plan::arguments::tests::description;
+
+const SERVER: &str = "command = ['true', '{data}']\nport = 8001\nnodes = 3\npeer_ports = [7001]";
+
+fn night(block: &str, previous: Option<&Summary>, length: Length) -> CampaignPlan {
+    let cells = Cells::of(&toml::from_str(&format!("[[cells]]\n{block}")).unwrap()).unwrap().all;
+    let seed = previous.map_or(1, |night| night.plan.seed + 1);
+    let header = PlanHeader { seed, ..PlanHeader::default() };
+    plan(Inputs { header, cells, earlier: Vec::new() }, previous, length).unwrap()
+}
+
+/// Rounds for a description with these further keys.
+fn described(keys: &str, block: &str, rounds: u32) -> CampaignPlan {
+    let dir = tempfile::tempdir().unwrap();
+    let file = description(dir.path(), &format!("{SERVER}\n{keys}"));
+    let block = format!("target = '{}'\noptions.net = 'links'\n{block}", file.display());
+    night(&block, None, Length::Rounds(rounds))
+}
+
+/// The first runs have ended, and some of them with a lost write.
+fn ended(plan: &CampaignPlan, runs: usize, failed: &[u32]) -> Summary {
+    let result = |run: &PlannedRun| {
+        let rest = collect::broken("".as_ref(), run, Duration::ZERO, "");
+        match failed.contains(&run.run) {
+            true => RunResult { outcome: RunOutcome::Violation, code: 1, kinds: vec!["lost".into()], ..rest },
+            false => RunResult { outcome: RunOutcome::Valid, code: 0, ..rest },
+        }
+    };
+    Summary::of(&plan.header, &plan.runs, plan.runs[..runs].iter().map(result))
+}
+
+fn step(run: &PlannedRun) -> &Step {
+    run.step.as_ref().unwrap()
+}
+
+fn faults(plan: &CampaignPlan) -> BTreeSet<&str> {
+    plan.runs.iter().flat_map(|run| &run.cell.nemesis).map(String::as_str).collect()
+}
+
+#[test]
+fn next_night_goes_on_with_the_runs_and_cases_that_the_first_did_not_make() {
+    let budget = Length::Budget(Duration::from_mins(4), 1);
+    let first = night("nemesis = 'kill'", None, budget);
+    let second = night("nemesis = 'kill'", Some(&ended(&first, 4, &[])), budget);
+
+    let alike = |run: &PlannedRun| (step(run).clone(), run.seed % POSITIONS);
+    let rest = Vec::from_iter(first.runs[4..].iter().map(alike));
+    assert!(rest.len() > 10);
+    assert_eq!(Vec::from_iter(second.runs[..rest.len()].iter().map(alike)), rest);
+}
+
+#[test]
+fn only_the_smallest_run_of_a_bug_is_repeated_also_after_it_has_passed() {
+    let first = night("nemesis = 'kill'", None, Length::Rounds(1));
+    let varied = first.runs.iter().find(|run| step(run).approach == Approach::Data).unwrap();
+    let default = first.runs.iter().find(|run| step(run).approach == Approach::Default).unwrap();
+
+    let mut summary = ended(&first, first.runs.len(), &[varied.run, default.run]);
+    for _ in 0..2 {
+        let next = night("nemesis = 'kill'", Some(&summary), Length::Rounds(1));
+        let again = Vec::from_iter(next.runs.iter().filter(|run| run.earlier.is_some()));
+        assert_eq!(Vec::from_iter(again.iter().map(|run| &run.arguments)), [&default.arguments]);
+
+        summary = ended(&next, next.runs.len(), &[]);
+    }
+}
+
+#[test]
+fn every_promised_fault_gets_runs_with_few_others_and_no_other_fault_does() {
+    let plan = described("faults = ['pause', 'partition', 'latency', 'term']", "", 2);
+    assert_eq!(Vec::from_iter(faults(&plan)), ["latency", "partition", "pause", "term"]);
+
+    let few = Vec::from_iter(plan.runs.iter().filter(|run| step(run).approach == Approach::Faults));
+    assert!(few.iter().all(|run| run.cell.nemesis.len() <= 2));
+    assert_eq!(BTreeSet::from_iter(few.iter().flat_map(|run| &run.cell.nemesis)).len(), 4);
+
+    let aspects = &plan.header.exploration.unwrap().aspects;
+    assert_eq!(aspects.iter().filter(|aspect| aspect.is_required).count(), 4);
+    let sweeps = aspects.iter().find(|aspect| aspect.name == Approach::Crashes.to_string()).unwrap();
+    assert!(sweeps.obstacle.as_ref().unwrap().contains("does not promise to survive a crash"), "{sweeps:?}");
+}
+
+#[test]
+fn description_without_faults_promises_nothing_about_disks_and_clocks() {
+    let plan = described("", "", 12);
+    let faults = faults(&plan);
+    assert!(faults.contains("term") && faults.contains("latency"), "{faults:?}");
+
+    let is_promised =
+        |name: &&str| !["power", "disk", "clock", "wipe", "bit-flip"].iter().any(|kind| name.contains(kind));
+    assert!(faults.iter().all(is_promised), "{faults:?}");
+}
+
+#[test]
+fn faults_in_the_options_of_a_description_are_all_that_it_promises() {
+    assert_eq!(Vec::from_iter(faults(&described("options = ['--nemesis', 'pause']", "", 3))), ["pause"]);
+}
+
+#[test]
+fn what_the_campaign_names_is_in_every_run() {
+    let plan = described("", "workload = 'register'\nnemesis = 'pause'", 3);
+    assert!(plan.runs.iter().all(|run| run.cell.workload == "register" && run.cell.nemesis == ["pause"]));
+    assert!(plan.runs.iter().any(|run| !run.cell.variant.is_empty()));
+}
+
+#[test]
+fn setting_that_expects_a_violation_is_explored_but_a_control_runs_as_it_is() {
+    let setting = "settings.lossy = { about = 'it loses writes', expect = 'violation' }";
+    let explored = described(setting, "options.setting = 'lossy'", 1);
+    assert!(explored.runs.len() > 1 && explored.runs.iter().all(|run| run.expect == "valid"));
+
+    let control = described("", "expect = 'violation'", 1);
+    assert_eq!(Vec::from_iter(control.runs.iter().map(|run| &*run.expect)), ["violation"]);
+}
+
+#[test]
+fn existing_cluster_gets_no_faults_and_small_data() {
+    let plan = night("target = 'etcd'\noptions.at = '127.0.0.1:1'", None, Length::Rounds(30));
+    assert!(faults(&plan).is_empty() && plan.runs.iter().all(|run| run.sweep.is_none()));
+
+    let variants = BTreeSet::from_iter(plan.runs.iter().flat_map(|run| &run.cell.variant));
+    expect![[r#"{"bursts", "hot-key", "split-clients"}"#]].assert_eq(&format!("{variants:?}"));
+
+    let aspects = plan.header.exploration.unwrap().aspects;
+    assert!(aspects.iter().all(|aspect| aspect.dimension != Dimension::Fault));
+}
