@@ -21,6 +21,8 @@ const HISTORIES: &str = "1000000";
 const COMPARISONS: [&str; 2] = ["agree", "exact"];
 /// 300 runs, of the server without a mutant and of the two controls.
 const SAFE_SEEDS: &str = "100";
+/// How long the built-in targets are explored. Each night goes on where the one before stopped.
+const EXPLORED: &str = "30m";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -67,6 +69,17 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     })?;
     step("crash sweeps", || {
         campaigns::run(&shakedown, ("crashes", true), &["--seed", &seed], &folder("crashes"))
+    })?;
+    step("exploration", || {
+        let mut command = Command::new(&shakedown);
+        command.args(["campaign", "--explore", "--target", "raft,etcd,postgres", "--budget", EXPLORED]);
+        command.args(["--seed", &seed]).current_dir(&work);
+        ensure!(
+            command.status()?.success(),
+            "the exploration is not green; see {}/campaigns",
+            work.display()
+        );
+        Ok(())
     })?;
     step("workloads and faults", || {
         let more = ["--seed", &seed, "--budget", &minutes];

@@ -425,7 +425,8 @@ impl State<'_> {
     /// Learns what runs take besides their load. It is rather too long than too short.
     fn learn(&mut self, run: &PlannedRun, elapsed: Duration) {
         // The time of a sweep depends on its findings, and says nothing about other runs.
-        if run.sweep.is_some() {
+        // Neither does that of a variant, and an open-ended plan loses nothing by a run that is cut off.
+        if run.sweep.is_some() || self.all.is_none() {
             return;
         }
 
