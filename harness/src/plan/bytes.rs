@@ -35,7 +35,7 @@ impl Plan {
     pub(super) fn obstacle_to_key_names(&self) -> Option<String> {
         let target = &self.target;
         if !target.properties().clients.sends_any_key {
-            return Some(self.unable_client("short keys", "any-key"));
+            return Some(self.unable_client("short keys or their numbers", "any-key"));
         }
         if !target.limits().has_key_names() {
             return Some(format!("`key_bytes` in [limits] of `{}` allows only short keys", target.name()));

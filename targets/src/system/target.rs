@@ -53,7 +53,10 @@ impl Target for System {
                 shares_set: self.shares_set,
                 lacks_absent: matches!(&self.description.client, Client::Table(table) if table.lacks_absent()),
                 sends_any_value: is_table || self.offer.functions.has(ANY_VALUE),
-                sends_any_key: is_table || self.offer.functions.has(ANY_KEY),
+                sends_any_key: match &self.description.client {
+                    Client::Table(table) => table.sends_key_names(),
+                    Client::Program(_) => self.offer.functions.has(ANY_KEY),
+                },
             },
             ..Properties::USUAL
         }

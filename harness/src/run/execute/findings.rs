@@ -32,6 +32,9 @@ impl Run<'_> {
         record.info.schedule = schedule;
         record.origin.hits = hits;
         record.limits = self.cluster.data.get().map(|varied| varied.limits.clone());
+        if self.cluster.has_no_only_writer() {
+            self.plan.rule_out_leader(&mut record.origin.family);
+        }
         record.write(self.paths)
     }
 
