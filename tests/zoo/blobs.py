@@ -16,13 +16,14 @@ from pathlib import Path
 from urllib.parse import quote, unquote_to_bytes
 
 PAGE_BYTES = 4096
-QUOTA_BYTES = 2 << 20
+# More than the probes for limits make.
+EARLY_WRITES = 150
 # The lengths of the key and of the value, and a checksum.
 HEADER = struct.Struct("!III")
 
 SWITCHES = {
     "limited": "refuses values above 10,000 bytes, empty ones, zero bytes, and keys above 100 bytes",
-    "quota": "refuses all writes when its journal is full",
+    "quota": "refuses all writes after the first ones",
     "truncates": "keeps only the first page of a value",
     "damages-replay": "keeps only the first page of a value at a restart",
     "damages-cache": "damages large values after some writes",
@@ -38,8 +39,7 @@ class Store:
         self.writes = 0
 
         self.journal = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND)
-        self.length = self.replay(path.read_bytes())
-        os.ftruncate(self.journal, self.length)
+        os.ftruncate(self.journal, self.replay(path.read_bytes()))
         os.fsync(self.journal)
         os.fsync(os.open(path.parent, os.O_RDONLY))
 
@@ -56,23 +56,23 @@ class Store:
 
             value = record[key_bytes:]
             self.values[record[:key_bytes]] = value[:PAGE_BYTES] if "damages-replay" in self.switches else value
-            at += HEADER.size + len(record)
+            at += HEADER.size + key_bytes + value_bytes
         return at
 
     def write(self, key: bytes, value: bytes) -> int:
         if "limited" in self.switches and (not 0 < len(value) <= 10_000 or b"\0" in value or len(key) > 100):
             return 400
-        if "quota" in self.switches and self.length > QUOTA_BYTES:
+        if "quota" in self.switches and self.writes > EARLY_WRITES:
             return 507
         if "truncates" in self.switches:
             value = value[:PAGE_BYTES]
 
         record = key + value
-        self.length += os.write(self.journal, HEADER.pack(len(key), len(value), self.checksum(record)) + record)
+        os.write(self.journal, HEADER.pack(len(key), len(value), self.checksum(record)) + record)
         os.fsync(self.journal)
 
         self.writes += 1
-        if "damages-cache" in self.switches and self.writes > 200 and len(value) > PAGE_BYTES:
+        if "damages-cache" in self.switches and self.writes > EARLY_WRITES and len(value) > PAGE_BYTES:
             value = value[:PAGE_BYTES] + b"!" + value[PAGE_BYTES + 1 :]
         self.values[key] = value
         return 200

@@ -12,13 +12,14 @@ const TABLE: &str = r#"
 read  = { send = "GET /{key}", absent = 404 }
 write = { send = "PUT /{key}", body = "{value}" }
 "#;
-const PROGRAM: &str = "client = ['python3', 'blobs.py', 'client', '{ip}:{port}']\n";
+const PROGRAM: &str = "client = ['python3', '-S', 'blobs.py', 'client', '{ip}:{port}']\n";
 
 fn machine(switch: &str, keys: &str) -> Machine {
     let switch = if switch.is_empty() { String::new() } else { format!(", '{switch}'") };
     let description = format!(
         "name = 'blobs'
-         command = ['python3', 'blobs.py', '{{ip}}', '{{data}}'{switch}]
+         command = ['python3', '-S', 'blobs.py', '{{ip}}', '{{data}}'{switch}]
+         path = ['/usr/bin']
          port = 8001
          nodes = 1
          election_timeout = '200ms'
@@ -88,9 +89,11 @@ fn fail_fast_ends_the_load_at_wrong_bytes() {
 
 #[test]
 fn exhausted_quota_is_no_failed_recovery() {
-    let machine = machine("quota", &format!("start_timeout = '5s'\nlimits.value_bytes = 65536\n{TABLE}"));
-    let text =
-        machine.run(&[5], "run store.toml --vary values --nemesis none --time-limit 4s --rate 250 --seed 1");
+    let machine = machine("quota", &format!("limits.value_bytes = 4096\n{TABLE}"));
+    let text = machine.run(
+        &[5],
+        "run store.toml --vary values --nemesis none --time-limit 3s --extend 60s --rate 250 --seed 1",
+    );
     assert_has(&text, &["quota of storage"]);
 }
 
@@ -99,9 +102,12 @@ fn sweep_finds_a_record_that_is_torn_behind_its_first_page() {
     if !has("disks (FUSE)") {
         return;
     }
-    let machine = machine("checks-one-page", &format!("limits.value_bytes = 16384\n{TABLE}"));
+    let machine = machine(
+        "checks-one-page",
+        &format!("limits.value_bytes = 16384\ncrashes.start_timeout = '3s'\n{TABLE}"),
+    );
     let sweep =
-        "crashes store.toml --vary values --workload durability --nemesis power --time-limit 1s --rate 50";
+        "crashes store.toml --vary values --workload durability --nemesis power --time-limit 1s --rate 100";
     assert_has(&machine.run(&[1], &format!("{sweep} --budget 4m --fail-fast --seed 1")), &["wrong bytes"]);
 }
 

@@ -40,8 +40,6 @@ const LARGE_VALUES: [(u64, usize); 11] = [
 const SMALL_VALUES: [(u64, usize); 5] = [(4, 8), (4, 16), (2, 64), (1, 128), (1, 256)];
 const KEYS: [(u64, usize); 9] =
     [(8, 16), (4, 32), (4, 64), (3, 128), (4, 256), (2, 512), (2, 1 << 10), (1, 2 << 10), (1, 4 << 10)];
-/// One of so many numbers is large, as far as the budget allows.
-const LARGE_EVERY: u64 = 4;
 /// One of so many numbers is empty, unless its key has such a number already.
 const EMPTY_EVERY: u64 = 8;
 /// Generators write the numbers below this one again and again, which a budget of distinct values would not cover.
@@ -61,8 +59,17 @@ pub struct Data {
 }
 
 enum Choice {
-    Drawn { seed: u64, limits: Limits, period: Duration },
+    Drawn { seed: u64, limits: Limits, large: LargeValues },
     Sample(Sample),
+}
+
+/// How often values are large.
+#[derive(Debug, Clone, Copy)]
+pub struct LargeValues {
+    /// One of so many, as far as the budget allows.
+    pub large_every: u64,
+    /// The time over which the `total_bytes` of the limits are spread. It begins with the first large value.
+    pub period: Duration,
 }
 
 /// What a probe tries: the shape of the longest name of each family, and that of the number [`Self::NUMBER`].
@@ -105,9 +112,8 @@ impl Granted {
 }
 
 impl Data {
-    /// Spreads the `total_bytes` of the limits over a period, which begins with the first large value.
-    pub fn new(seed: u64, limits: Limits, period: Duration, is_built_in: bool) -> Self {
-        let choice = Choice::Drawn { seed, limits, period };
+    pub fn new(seed: u64, limits: Limits, large: LargeValues, is_built_in: bool) -> Self {
+        let choice = Choice::Drawn { seed, limits, large };
         Self { choice, is_built_in, granted: Mutex::default(), has_wrong_bytes: false.into() }
     }
 
@@ -183,15 +189,20 @@ impl Data {
 
     /// Decides whether a number is empty or large. Asking again changes nothing.
     fn grant(&self, key: &str, number: i64) {
-        let Choice::Drawn { limits, period, .. } = &self.choice else { return };
+        let Choice::Drawn { limits, large, .. } = &self.choice else { return };
         let mut rng = self.rng(key, number.cast_unsigned(), Purpose::Grant);
         let mut granted = self.granted();
 
         if limits.empty_values && rng.below(EMPTY_EVERY) == 0 {
             granted.empty.entry(key.to_owned()).or_insert(number);
-        } else if number >= FIRST_UNIQUE && rng.below(LARGE_EVERY) == 0 {
+        } else if number >= FIRST_UNIQUE && rng.below(large.large_every) == 0 {
             let shape = value_shape(&LARGE_VALUES, limits, &mut rng);
-            granted.decide((key.to_owned(), number), shape, limits.total_bytes.unwrap_or(u64::MAX), *period);
+            granted.decide(
+                (key.to_owned(), number),
+                shape,
+                limits.total_bytes.unwrap_or(u64::MAX),
+                large.period,
+            );
         }
     }
 

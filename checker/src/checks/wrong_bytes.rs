@@ -68,3 +68,36 @@ fn writer(operations: &Operations, read: usize, number: i64) -> Option<usize> {
         (0..operations.len()).filter(|at| *at != read && operations.key(*at) == operations.key(read));
     of_key.filter(is_in_time).rfind(is_writer)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::CheckOutcome;
+    use crate::rows::Rows;
+
+    fn check(rows: &Rows, before: Option<&str>) -> Finding {
+        let difference: Difference = |error| Some((Some(error.parse().ok()?), "they differ".to_owned()));
+        wrong_bytes(&rows.history(), &Budget::default(), difference, before)
+    }
+
+    #[test]
+    fn proof_has_the_write_and_the_read() {
+        let mut rows = Rows::default();
+        rows.push(0, ("cas", json!([1, 2])), (Outcome::Ok, true.into()), (0, 1));
+        rows.push(0, ("cas", json!([2, 3])), (Outcome::Ok, false.into()), (2, 3));
+        rows.push(1, ("read", Value::Null), (Outcome::Fail, Value::Null), (4, 5));
+
+        rows.last().error = Some("timeout".to_owned());
+        assert!(check(&rows, None).result.is_untested());
+
+        rows.last().error = Some("2".to_owned());
+        assert_eq!(check(&rows, None).anomalies[0].operations, [0, 2]);
+    }
+
+    #[test]
+    fn difference_before_the_history_is_a_violation() {
+        assert_eq!(check(&Rows::default(), Some("It changed.")).result.outcome, CheckOutcome::Violation);
+    }
+}

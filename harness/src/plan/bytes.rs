@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use workloads::bytes::{Limits, can_vary_key_names, can_vary_values};
+use workloads::bytes::{LargeValues, Limits, can_vary_key_names, can_vary_values};
 use workloads::{Feature, Variation, Workload};
 
 use super::Plan;
@@ -13,6 +13,9 @@ const LEAST_BUDGET_BYTES: u64 = 8 << 20;
 const MOST_BUDGET_BYTES: u64 = 256 << 20;
 /// The same if few values are overwritten, so that every snapshot and the final reads have all of them.
 const MOST_KEPT_BYTES: u64 = 12 << 20;
+/// One of so many values is large. A recording has few writes, and those that cross a page are the ones that a crash tears.
+const LARGE_EVERY: u64 = 4;
+const LARGE_EVERY_IN_SWEEPS: u64 = 2;
 
 impl Plan {
     pub(crate) fn varies_bytes(&self) -> bool {
@@ -93,8 +96,13 @@ impl Plan {
         self.workload.properties().reads_back || self.varies(Variation::ManyKeys)
     }
 
+    pub(crate) fn large_values(&self) -> LargeValues {
+        let large_every = if self.sweep.is_some() { LARGE_EVERY_IN_SWEEPS } else { LARGE_EVERY };
+        LargeValues { large_every, period: self.budget_period() }
+    }
+
     /// The time for which the budget has to last. A small one is not saved for an extension that may never come.
-    pub(crate) fn budget_period(&self) -> Duration {
+    fn budget_period(&self) -> Duration {
         if self.keeps_values() { self.load_time() } else { self.load_time() + self.extension() }
     }
 }

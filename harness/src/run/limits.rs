@@ -30,7 +30,7 @@ pub(crate) struct VariedData {
 impl RunCluster {
     /// From now on, the clients of a load send data within these limits.
     pub(super) fn vary_data(&self, plan: &Plan, limits: &Limits) {
-        let data = Data::new(plan.seed, limits.clone(), plan.budget_period(), is_built_in(plan));
+        let data = Data::new(plan.seed, limits.clone(), plan.large_values(), is_built_in(plan));
         self.data.get_or_init(|| VariedData { limits: limits.clone(), data: Arc::new(data) });
     }
 

@@ -64,7 +64,7 @@ def read(server: Redis, operation: Operation) -> object:
     if operation.get("key") is None:
         return [int(element) for element in server.smembers(SET)]
     value = server.get(operation["key"])
-    return value.decode() if isinstance(value, bytes) else value
+    return value.decode(errors="replace") if isinstance(value, bytes) else value
 
 
 def write(server: Redis, operation: Operation) -> None:
@@ -87,3 +87,5 @@ def add(server: Redis, operation: Operation) -> None:
 
 
 COMMANDS = {"read": read, "write": write, "cas": cas, "cas-null": cas, "delete": delete, "text": read, "add": add}
+# Keys and values are binary-safe.
+COMMANDS |= {"any-value": read, "any-key": read}

@@ -11,9 +11,10 @@ use crate::request::TextAccess;
 use crate::{Client, Completion, Feature, Pending, Request, Step, Workload};
 
 const BUDGET_BYTES: u64 = 8 << 20;
+const AT_ONCE: LargeValues = LargeValues { large_every: 4, period: Duration::ZERO };
 
 fn data(limits: Limits) -> Data {
-    Data::new(7, Limits { total_bytes: Some(BUDGET_BYTES), ..limits }, Duration::ZERO, true)
+    Data::new(7, Limits { total_bytes: Some(BUDGET_BYTES), ..limits }, AT_ONCE, true)
 }
 
 /// Keeps one text, and returns what a function makes of it. A compare-and-set returns the previous value.
@@ -126,11 +127,12 @@ fn values_are_distinct_and_stay_the_same_when_the_budget_ends() {
 #[test]
 fn value_that_comes_too_early_stays_small() {
     let limits = Limits { total_bytes: Some(BUDGET_BYTES), ..Limits::default() };
-    let mut data = Data::new(7, limits.clone(), Duration::from_secs(1 << 40), true);
+    let mut data =
+        Data::new(7, limits.clone(), LargeValues { period: Duration::from_secs(1 << 40), ..AT_ONCE }, true);
     let all = |data: &Data| Vec::from_iter((0..200).map(|number| data.text("k1", number)));
     let texts = all(&data);
 
-    data.choice = Choice::Drawn { seed: 7, limits, period: Duration::ZERO };
+    data.choice = Choice::Drawn { seed: 7, limits, large: AT_ONCE };
     assert!(texts == all(&data));
     assert_eq!(data.spent().0, 1);
 }

@@ -36,6 +36,33 @@ fn outcome_with(
 }
 
 #[test]
+fn text_is_returned_as_it_has_arrived() {
+    let read = |table: &str, answer: &Answer| {
+        let call: HttpCall = toml::from_str(&format!("send = 'GET /'\n{table}")).expect(table);
+        let table = Table::default();
+        let values = Values { constants: &table.constants, arguments: Vec::new() };
+        let function = Function { is_text: true, ..Function::named("read") };
+        Response { table: &table, call: &call, function, values, answer }.completion()
+    };
+
+    let field = "value = '/v'";
+    for (table, answer, expected) in [
+        ("", answer(200, "7_é\n1\n"), json!("7_é\n1")),
+        ("", answer(200, ""), json!("")),
+        ("", Answer::new(200, "7_1"), json!({"unterminated": "7_1"})),
+        (field, answer(200, r#"{"v": ""}"#), json!("")),
+        (field, answer(200, r#"{"v": null}"#), Value::Null),
+        (field, answer(200, r#"{"v": "N18x"}"#), json!("7_1")),
+        (field, Answer::new(200, r#"{"v": "7_1"}"#), json!("7_1")),
+    ] {
+        assert_eq!(read(table, &answer), Completion::Ok(expected), "{answer:?}");
+    }
+
+    let cut_off = Completion::Fail(workloads::outcome::Exchange::CutOff.to_string());
+    assert_eq!(read(field, &Answer::new(200, r#"{"v": "7_"#)), cut_off);
+}
+
+#[test]
 fn statuses_and_texts_decide_the_outcome() {
     let cas = "mismatch = [409, '\"swapped\": false']";
     let table = [
