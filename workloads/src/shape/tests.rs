@@ -72,7 +72,7 @@ fn load_with_all_possible_variations_passes_a_correct_store_and_fails_one_that_f
             let outcomes = |defect| {
                 let shaped = Shaped(&*workload, shape(variations));
                 let history =
-                    memory::run(&shaped, defect, &[Feature::CompareAndSet, Feature::Deletes], WORKERS, 80);
+                    memory::run(&shaped, defect, &[Feature::CompareAndSet, Feature::Deletes], WORKERS, 150);
                 let findings = workload.check(&history, &Budget::default()).unwrap();
                 Vec::from_iter(findings.into_iter().map(|finding| finding.result.outcome))
             };
