@@ -23,7 +23,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use toml::Spanned;
 use workloads::own::interned;
-use workloads::{Client, Feature, Request};
+use workloads::{Client, Feature, Request, TextAccess};
 
 use self::ambiguous::AmbiguousResponses;
 use self::http::{CommonHeaders, Headers, HttpCall, HttpClient, LeaderHint};
@@ -143,6 +143,11 @@ impl Table {
         FEATURES.iter().filter(|(_, needed)| has_all(needed)).map(|(feature, _)| *feature).collect()
     }
 
+    /// Whether the system gets the names of keys, and not numbers for them.
+    pub(crate) fn sends_key_names(&self) -> bool {
+        !self.entries.iter().any(|entry| entry.call.has_key_number())
+    }
+
     /// Whether its `read` names no response that means an absent key.
     pub fn lacks_absent(&self) -> bool {
         self.entry("read").is_some_and(|entry| matches!(&entry.call, Call::Http(call) if call.lacks_absent()))
@@ -206,10 +211,10 @@ impl Table {
     /// How a request of a workload is sent; `None` if the table has no function for it.
     fn call(&self, request: &Request) -> Option<(Function, &Call, Values<'_>)> {
         let mut argument = sized::argument(request, self.texts);
-        if matches!(request, Request::Create { .. }) {
+        let name = name_in_table(request);
+        if name == "create" && !matches!(request, Request::Own { .. }) {
             argument = argument[1].take();
         }
-        let name = name_in_table(request);
         let Entry { function, call, .. } = self.entry(name)?;
         let mut arguments = match (name, argument.as_array().map(Vec::as_slice)) {
             ("cas", Some([expected, new])) => vec![("expected", expected.clone()), ("new", new.clone())],
@@ -221,7 +226,8 @@ impl Table {
         let numbered = request.key().filter(|_| call.has_key_number());
         arguments.extend(numbered.map(|key| (KEY_NUMBER, self.key_numbers.of(key).into())));
 
-        let function = Function { reads: request.is_read(), ..*function };
+        let is_text = matches!(request, Request::Text { .. });
+        let function = Function { reads: request.is_read(), is_text, ..*function };
         Some((function, call, Values { constants: &self.constants, arguments }))
     }
 }
@@ -229,7 +235,9 @@ impl Table {
 fn name_in_table(request: &Request) -> &'static str {
     // A history records these two as a compare-and-set from `null`, and as a read.
     match request {
-        Request::Create { .. } => "create",
+        Request::Create { .. } | Request::Text { access: TextAccess::Cas { expected: None, .. }, .. } => {
+            "create"
+        }
         Request::ReadAll => "elements",
         other => other.function(),
     }
@@ -303,6 +311,8 @@ pub(crate) struct Function {
     returns: Returns,
     /// Whether the workload says that it changes nothing.
     reads: bool,
+    /// Whether its result is a text as it has arrived, and not the number in it.
+    is_text: bool,
 }
 
 /// What the answer of a function says.
@@ -347,7 +357,7 @@ const FEATURES: [(Feature, &[&str]); 7] = [
 
 impl Function {
     const fn new(name: &'static str, placeholders: &'static [&'static str], returns: Returns) -> Self {
-        Self { name, placeholders, returns, reads: false }
+        Self { name, placeholders, returns, reads: false, is_text: false }
     }
 
     /// The function with this key in the table.

@@ -22,14 +22,15 @@ use std::time::Duration;
 use checker::{AvailabilityLimits, Claim, Isolation};
 use history::{Framing, NodeId, Roles};
 use serde::Serialize;
+use workloads::bytes::Limits;
 use workloads::{Feature, Workload};
 
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
 pub use self::configuration::Configuration;
 pub use self::container::{Container, ContainerShell, ImageChoice, Inside, image_cache};
 pub use self::control::{
-    CatchUp, Control, Joins, Leadership, Membership, NodeProcess, Operator, Peer, Replica, ReportedStatus,
-    StatusFields, StatusPoll, StatusProbe, Terms,
+    CatchUp, Control, Joins, LeaderLine, Leadership, Membership, NodeProcess, Operator, Peer, Replica,
+    ReportedStatus, StatusFields, StatusPoll, StatusProbe, Terms,
 };
 pub use self::crash_policy::{CrashPolicy, FilePattern};
 pub use self::executable::{Diagnosis, Executable, NotFound};
@@ -141,6 +142,8 @@ impl Properties<'static> {
             is_concurrent: false,
             shares_set: false,
             lacks_absent: false,
+            sends_any_value: false,
+            sends_any_key: false,
         },
     };
 }
@@ -283,6 +286,11 @@ pub trait Target: Send + Sync {
     /// `version` is what the server prints.
     fn crash_policy(&self, _version: &str) -> CrashPolicy {
         CrashPolicy::default()
+    }
+
+    /// What the system is known not to accept. A run finds the other limits itself.
+    fn limits(&self) -> Limits {
+        Limits::default()
     }
 
     /// What all keys of that run begin with, if others may have data in the cluster.

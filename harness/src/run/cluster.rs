@@ -14,6 +14,7 @@ mod jobs;
 mod joins;
 pub(super) mod launcher;
 mod leader;
+mod leader_lines;
 mod lookups;
 mod network;
 pub(super) mod node_client;
@@ -28,11 +29,12 @@ mod retries;
 mod shell;
 mod startup;
 mod terms;
+mod writers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -51,11 +53,14 @@ use self::controls::RoleControl;
 use self::health::Health;
 use self::launcher::{Launcher, RUN_VARIABLE};
 use self::leader::KnownLeader;
+use self::leader_lines::LeaderLines;
 use self::network::{AddressBlock, ListenAddresses, Network};
 use self::own_requests::own_requests;
 use self::ready_logs::ReadyLogs;
 use self::shell::NodeShell;
+use self::writers::Writers;
 use super::assertions::Assertions;
+use super::limits::VariedData;
 use super::logs::{self, RunLogs};
 use super::scenario_client::ScenarioClient;
 use crate::files;
@@ -89,10 +94,15 @@ pub(crate) struct RunCluster {
     pub(crate) logs: RunLogs,
     ready_logs: ReadyLogs,
     pub(crate) clients: Arc<dyn Clients>,
+    /// Set before the load, if values or names of keys are varied.
+    pub(super) data: OnceLock<VariedData>,
     /// Set during the load.
     pub(super) scenario_client: Mutex<Weak<ScenarioClient>>,
     /// By the name of the role.
     leaders: Mutex<BTreeMap<String, KnownLeader>>,
+    /// The same, for roles whose logs show the leader.
+    leader_lines: Mutex<BTreeMap<String, LeaderLines>>,
+    writers: Writers,
     upgrade: Option<Upgrade>,
     launches: BTreeMap<NodeId, Launch>,
     launcher: Launcher,
@@ -183,8 +193,11 @@ impl RunCluster {
             jobs: plan.target.jobs(),
             is_retrying: AtomicBool::new(false),
             direct: network.direct,
+            data: OnceLock::new(),
             scenario_client: Mutex::default(),
             leaders: Mutex::default(),
+            leader_lines: Mutex::default(),
+            writers: Writers::default(),
             own_requests: own_requests(plan),
             attempts: AtomicU64::new(0),
             paths: paths.clone(),
