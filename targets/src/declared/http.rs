@@ -148,7 +148,7 @@ impl HttpCall {
         let may_mismatch = matches!(returns, Returns::Condition | Returns::Anything) || self.needs_version();
         let compares = matches!(name, "cas" | "create");
         let misplaced = [
-            ("previous", self.previous.is_some() && !compares),
+            ("previous", self.previous.is_some() && (!compares || self.needs_version())),
             ("version", self.version.is_some() && name != "read"),
             ("value", self.value.is_some() && matches!(returns, Returns::Nothing | Returns::Condition)),
             ("absent", !self.absent.is_empty() && !may_be_absent),

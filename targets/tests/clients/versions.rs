@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use serde_json::json;
 use targets::declared::{Protocol, Table};
-use workloads::{Completion, Request};
+use workloads::{Completion, Request, TextAccess};
 
 use crate::servers::{answer, serve};
 use crate::{LONG, cas, documented, table, write};
@@ -77,6 +77,19 @@ async fn absent_key_is_created_and_an_existing_one_is_written_with_its_etag() {
     let (completion, sent) = exchange(table, &write("k1", 2), &responses).await;
     assert_eq!(completion, Completion::Ok(json!(null)));
     assert_eq!([&sent[1], &sent[3]], ["PUT /kv/k1 if-none-match: *", "PUT /kv/k1 if-match: \"a1\""]);
+}
+
+#[tokio::test]
+async fn cas_of_texts_is_sent_only_if_all_bytes_are_the_expected_ones() {
+    let table = &documented("{version.next}")[0];
+    let access = TextAccess::Cas { expected: Some("5_ab".into()), new: "6_cd".into() };
+    let request = Request::Text { key: "k1".into(), access };
+
+    for (text, result, requests) in [("5_ab", json!(true), 2), ("5_aX", json!("5_aX"), 1)] {
+        let responses = [answer(200, json!({"val": text, "ver": 1})), answer(200, "")];
+        let (completion, sent) = exchange(table, &request, &responses).await;
+        assert_eq!((completion, sent.len()), (Completion::Ok(result), requests));
+    }
 }
 
 #[test]

@@ -9,12 +9,13 @@ use reqwest::header::HeaderName;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
-use workloads::{Completion, Request};
+use workloads::bytes::UNTERMINATED;
+use workloads::{Completion, Request, TextAccess};
 
 use super::place::{Place, integer};
 use super::{HttpCall, HttpClient};
 use crate::declared::values::{NEXT_VERSION, VERSION, Values, as_text, names};
-use crate::declared::{Call, Table};
+use crate::declared::{Call, Table, name_in_table};
 use crate::http::Answer;
 
 /// How often a change is sent before it fails.
@@ -133,41 +134,69 @@ impl HttpClient {
 
     /// Reads the key and sends the change. Returns `None` if its version was refused.
     async fn attempt(&mut self, request: &Request) -> Option<Completion> {
+        let name = name_in_table(request);
+        let compares = matches!(name, "cas" | "create");
+
+        // A value that is not compared with a number can be any text.
         let key = request.key().unwrap_or_default().to_owned();
-        let read = Request::Read { key };
+        let read = match compares && !matches!(request, Request::Text { .. }) {
+            true => Request::Read { key },
+            false => Request::Text { key, access: TextAccess::Read },
+        };
         let found = match self.step(&read).await {
             Completion::Ok(found) => found,
             unsuccessful => return Some(unsuccessful),
         };
 
-        let (function, _, values) = self.table.call(request).expect("invariant: the feature is offered");
-        let name = function.name;
-        let is_decided = match name {
-            "cas" => values.argument("expected").and_then(integer).is_none_or(|expected| expected != found),
-            "create" => !found.is_null(),
-            "delete" => found.is_null(),
-            _ => false,
-        };
-        let result = |has_matched: bool| {
-            Completion::Ok(if matches!(name, "cas" | "create") { has_matched.into() } else { Value::Null })
-        };
-        if is_decided {
-            return Some(result(false));
+        let version = self.version_in_response(&read);
+        let is_absent = found.is_null() || found == "" && version.as_ref().is_none_or(Value::is_null);
+        if let Some(completion) = self.decided_by_read(request, found, is_absent) {
+            return Some(completion);
         }
 
         // An absent key has no ETag, so its first write is another request.
         let can_create = self.table.http_call("create").is_some_and(|create| !create.needs_version());
-        let create = creation(request).filter(|_| found.is_null() && can_create);
+        let create = creation(request).filter(|_| is_absent && can_create);
         let change = create.as_ref().unwrap_or(request);
 
-        match self.version_for(change, &read, found.is_null()) {
+        match self.version_for(change, version, is_absent) {
             Ok(version) => self.version = Some(version),
             Err(why) => return Some(Completion::Fail(format!("not sent: {why}"))),
         }
-        match self.step(change).await {
-            Completion::Ok(Value::Bool(false)) => None,
-            Completion::Ok(_) => Some(result(true)),
-            unsuccessful => Some(unsuccessful),
+        Some(match self.step(change).await {
+            Completion::Ok(Value::Bool(false)) => return None,
+            Completion::Ok(Value::Bool(true) | Value::Null) => {
+                Completion::Ok(if compares { true.into() } else { Value::Null })
+            }
+            // A previous text of `create`, which may be an empty one or none.
+            Completion::Ok(_) => Completion::Info("the key may have existed before `create`".to_owned()),
+            unsuccessful => unsuccessful,
+        })
+    }
+
+    /// The completion of a request that has nothing to change after this read.
+    fn decided_by_read(&self, request: &Request, found: Value, is_absent: bool) -> Option<Completion> {
+        if let Request::Text { access: TextAccess::Cas { expected, .. }, .. } = request {
+            let text = found.get(UNTERMINATED).unwrap_or(&found).as_str();
+
+            // The caller verifies the bytes of another value.
+            return match expected {
+                Some(expected) => (text != Some(expected.as_str())).then_some(Completion::Ok(found)),
+                None if is_absent => None,
+                None if text == Some("") => {
+                    Some(Completion::Fail(Declined("the key is empty or absent").to_string()))
+                }
+                None => Some(Completion::Ok(found)),
+            };
+        }
+
+        let (function, _, values) = self.table.call(request)?;
+        let expected = values.argument("expected").and_then(integer);
+        match function.name {
+            "cas" if expected != Some(found) => Some(Completion::Ok(false.into())),
+            "create" if !is_absent => Some(Completion::Ok(false.into())),
+            "delete" if is_absent => Some(Completion::Ok(Value::Null)),
+            _ => None,
         }
     }
 
@@ -176,13 +205,14 @@ impl HttpClient {
         self.send(request).await
     }
 
-    /// The version in the last response, which is that to `read`.
-    fn version_for(&self, change: &Request, read: &Request, is_absent: bool) -> Result<String, String> {
-        let in_response = || {
-            let (_, Call::Http(call), values) = self.table.call(read)? else { return None };
-            call.version.as_ref()?.find(self.answer.as_ref()?, &values)
-        };
-        let version = match in_response() {
+    fn version_in_response(&self, read: &Request) -> Option<Value> {
+        let (_, call, values) = self.call(read)?;
+        call.version.as_ref()?.find(self.answer.as_ref()?, &values)
+    }
+
+    /// The version to send, given the one that was read.
+    fn version_for(&self, change: &Request, read: Option<Value>, is_absent: bool) -> Result<String, String> {
+        let version = match read {
             None if !is_absent => return Err("the response to `read` has no version".to_owned()),
             None | Some(Value::Null) => {
                 self.table.absent_version.as_deref().unwrap_or(ABSENT_VERSION).to_owned()
@@ -190,8 +220,7 @@ impl HttpClient {
             Some(version) => as_text(&version),
         };
 
-        let counts =
-            matches!(self.table.call(change), Some((_, Call::Http(call), _)) if call.needs_next_version());
+        let counts = self.table.http_call(name_in_table(change)).is_some_and(HttpCall::needs_next_version);
         if counts && next(&version).is_none() {
             return Err(format!("{{{NEXT_VERSION}}} needs an integer, but the version is `{version}`"));
         }
@@ -201,8 +230,13 @@ impl HttpClient {
 
 /// A write as the creation of its key.
 fn creation(request: &Request) -> Option<Request> {
-    let Request::Write { key, value } = request else { return None };
-    Some(Request::Create { key: key.clone(), value: *value })
+    match request.clone() {
+        Request::Write { key, value } => Some(Request::Create { key, value }),
+        Request::Text { key, access: TextAccess::Write(new) } => {
+            Some(Request::Text { key, access: TextAccess::Cas { expected: None, new } })
+        }
+        _ => None,
+    }
 }
 
 /// The values of the placeholders for a version.
