@@ -12,9 +12,9 @@ pub(crate) mod binary;
 pub(crate) mod build_digest;
 pub(crate) mod commands;
 pub(crate) mod containers;
-mod failover;
+mod demands;
+mod extension;
 mod faults;
-mod long_fault;
 mod machine;
 pub(crate) mod missing;
 mod named;
@@ -49,7 +49,8 @@ use crate::shell::{quoted, quoted_path};
 use crate::store::SweepOptions;
 use crate::{digest, spelling};
 pub(crate) use applicable::SHARED_SET;
-pub(crate) use faults::{Missing, events, parse_nemeses, separated};
+pub(crate) use extension::Missing;
+pub(crate) use faults::{events, parse_nemeses, separated};
 pub(crate) use machine::guardian;
 pub(crate) use named::{Named, is_target_file, target_of_file};
 pub(crate) use nodes::NodeCounts;
@@ -118,6 +119,9 @@ pub(crate) struct Plan {
     /// How much longer it lasts in any case, because that of the repeated run did.
     #[serde(skip)]
     pub(crate) extended_ms: u64,
+    /// The seeds of the generated scenarios that the repeated run has begun.
+    #[serde(skip)]
+    pub(crate) repeated_cases: Vec<u64>,
     pub(crate) seed: u64,
     #[serde(flatten)]
     pub(crate) options: Options,
@@ -251,6 +255,7 @@ impl Plan {
     pub(crate) fn without_extension(mut self) -> Self {
         self.time_limit_ms += self.extended_ms;
         (self.extend_ms, self.extended_ms) = (0, 0);
+        self.options.min_cases = None;
         self
     }
 
@@ -295,6 +300,7 @@ impl Plan {
             return;
         }
         self.options.situations = None;
+        self.options.min_cases = None;
 
         let schedule = &self.schedule;
         self.nemesis.retain(|nemesis| schedule.iter().any(|fault| fault.kind == nemesis.to_string()));

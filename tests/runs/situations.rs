@@ -78,3 +78,31 @@ fn cases_overlap_with_nothing_are_reported_and_are_repeated() {
     dir.run(0, "rerun store/latest");
     assert_eq!(cases(&dir), first);
 }
+
+#[test]
+fn load_goes_on_until_enough_cases_are_completed_and_a_rerun_repeats_them() {
+    let dir = Folder::in_memory();
+    let run = |dir: &Folder| serde_json::from_str::<Value>(&dir.read("store/latest/run.json")).unwrap();
+    let begun = |dir: &Folder| run(dir)["begun_cases"].as_array().unwrap().clone();
+
+    let said = dir.run(0, &format!("{RUN} --nemesis kill --time-limit 2s --min-cases 2 --extend 90s"));
+    assert_has(&said, &["extending the load by at most 90 s", "instead of 2 s"]);
+    assert_eq!(steps(&dir).matches("steps were done").count(), 2, "{}", steps(&dir));
+    let first = begun(&dir);
+
+    // The same cases, even if nothing else asks for them.
+    let mut record = run(&dir);
+    record["min_cases"] = 0.into();
+    dir.write("store/latest/run.json", &record.to_string());
+    dir.run(0, "rerun store/latest");
+    assert_eq!(begun(&dir), first);
+}
+
+#[test]
+fn option_that_yields_no_case_is_named_by_the_verdict() {
+    let dir = Folder::in_memory();
+    let said = dir.run(0, &format!("{RUN} --nemesis none --time-limit 1s --extend 90s --situations 50"));
+
+    assert_has(&said, &["Warning `--situations 50` yields no generated scenario"]);
+    assert_has(&dir.verdict().reason, &["no situation is tested"]);
+}

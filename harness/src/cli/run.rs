@@ -75,7 +75,7 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     let load =
         format!("{} and the workload {}", count(plan.concurrency as usize, "client"), plan.workload.name());
     line("Would run", &format!("{cluster}, {load} for {seconds} s"));
-    if let Some(warning) = plan.never_run_warning() {
+    for warning in plan.warnings() {
         line("Warning", &warning);
     }
     for note in plan.target.configuration().notes() {
@@ -99,6 +99,11 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     line("Faults", &faults(plan));
     for case in plan.schedule.iter().filter(|fault| is_case(&fault.kind)) {
         line("Case", &format!("{}: {}", case.kind.trim_start_matches(PREFIX), case.selector));
+    }
+    if plan.has_cases() && plan.min_cases() > 0 {
+        let cases = count(plan.min_cases(), "case");
+        let limit = plan.extension().as_secs_f64();
+        line("Extension", &format!("at most {limit} s, to complete {cases} (--extend, --min-cases)"));
     }
     for group in MissingFault::grouped(&plan.left_out) {
         line("Left out", &group);

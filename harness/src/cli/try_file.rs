@@ -68,6 +68,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         time_limit_ms: 0,
         extend_ms: 0,
         extended_ms: 0,
+        repeated_cases: Vec::new(),
         seed: draw_seed(),
         options: Options { net, node_env: args.node_env, ..Options::default() },
         target,

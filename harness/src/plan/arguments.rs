@@ -26,6 +26,7 @@ use super::faults::{self, every_fault, wants_all};
 use super::machine::Mechanism;
 use super::missing::{self, Origin};
 use super::nodes::{NodeCounts, client_names};
+use super::situations::{self, Open};
 use super::sweep::{self, SweepArguments};
 use super::{
     CONCURRENCY_LIMIT, Named, Net, Options, Plan, addresses, applicable, binary, commands, prefers_switch,
@@ -70,8 +71,11 @@ pub(crate) struct Arguments {
     /// How long the load lasts, such as 20s, 500ms or 2m
     #[arg(long, default_value = "30s", value_parser = duration, value_name = "TIME")]
     time_limit: Duration,
+    /// Whether it is the default, or that of a description.
+    #[arg(skip)]
+    is_time_limit_default: bool,
     /// How much longer the load may last if the run has not covered enough by then; 0 = not at all [default: as long as
-    /// --time-limit]
+    /// --time-limit; with --min-cases up to 3m for slow systems]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     extend: Option<Duration>,
     /// Operations per second of all workers together; 0 = as fast as possible [default: depends on the workload]
@@ -147,6 +151,11 @@ impl Arguments {
 
 /// The arguments together with the options that the description of a system has.
 pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments> {
+    let is_time_limit = |word: &String| word.split('=').next() == Some("--time-limit");
+    Ok(Arguments { is_time_limit_default: !typed.iter().any(is_time_limit), ..with_described(args, typed)? })
+}
+
+fn with_described(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments> {
     if args.sweep.crashes {
         sweep::check_typed(typed)?;
     }
@@ -258,6 +267,12 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
         _ => args.nemesis.clone(),
     };
 
+    let open = Open {
+        faults: origin == Origin::Defaults,
+        time_limit: args.is_time_limit_default,
+        extension: args.extend.is_none(),
+    };
+
     let mut plan = draft(args)?;
     super::aims::check(&plan, &written, origin != Origin::Typed)?;
     if plan.sweep.is_some() {
@@ -286,7 +301,7 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
     }
     plan.chosen_faults = missing::chosen(&plan, origin);
     applicable::check(&plan)?;
-    super::situations::add(plan.with_schedule()?, origin == Origin::Defaults)
+    situations::scheduled(plan, open)
 }
 
 /// The plan without its schedule, and without the default faults or those of `--nemesis all`.
@@ -344,6 +359,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
         time_limit_ms: milliseconds("--time-limit", args.time_limit)?,
         extend_ms: milliseconds("--extend", args.extend.unwrap_or(args.time_limit))?,
         extended_ms: 0,
+        repeated_cases: Vec::new(),
         seed,
         options: Options {
             accept_missing: separated(&args.options.accept_missing),
@@ -406,11 +422,7 @@ pub(crate) fn draw_seed() -> u64 {
 pub(crate) mod tests {
     use std::path::Path;
 
-    use history::ScheduledFault;
-    use nemesis::Kind;
-
     use super::*;
-    use crate::plan::Missing;
 
     /// Writes the description of a system with these keys to a folder.
     pub(crate) fn description(folder: &Path, keys: &str) -> PathBuf {
@@ -466,53 +478,6 @@ pub(crate) mod tests {
         let command = smaller.repro();
         let again = plan(Arguments::parse_from(command.split(' ').skip(1)));
         assert_eq!(again.map_err(|error| format!("{command}: {error}")), Ok(smaller));
-    }
-
-    #[test]
-    fn load_that_goes_on_has_the_faults_that_are_missing_behind_those_of_its_schedule() {
-        let planned = plan(Arguments::parse_from(["", "--nemesis", "kill, pause", "--seed", "7"])).unwrap();
-        assert_eq!(planned.nemesis, [Kind::Kill.into(), Kind::Pause.into()]);
-        let elapsed = Duration::from_secs(31);
-        let missing = Missing { kinds: vec!["pause".to_owned()], operations: true };
-        let extended = planned.extended_schedule(elapsed, &missing).unwrap();
-        let (first, added) = extended.split_at(planned.schedule.len());
-        assert_eq!(first, planned.schedule);
-        assert!(!added.is_empty());
-        assert!(added.iter().all(|fault| fault.kind == "pause" && Duration::from(fault.at) > elapsed));
-        assert!(added.iter().all(|fault| Duration::from(fault.at) < elapsed + planned.time_limit()));
-    }
-
-    #[test]
-    fn longer_faults_of_an_extension_do_not_overlap_at_a_given_interval() {
-        let planned = plan_of("--nodes=3 --nemesis-interval=uniform:250ms..450ms --seed=3760202958").unwrap();
-        let missing = Missing { kinds: Vec::new(), operations: true };
-        let added = &planned.extended_schedule(Duration::ZERO, &missing).unwrap()[planned.schedule.len()..];
-        assert!(added.len() > 10 && added.windows(2).all(|pair| pair[0].at + pair[0].duration < pair[1].at));
-    }
-
-    #[test]
-    fn faults_of_an_extension_leave_a_quorum_for_longer_if_operations_under_faults_are_missing() {
-        let added = |operations| {
-            let missing = Missing { kinds: Vec::new(), operations };
-            let of_seed = |seed: u32| {
-                let planned = plan_of(&format!("--nodes 3 --seed {seed}")).unwrap();
-                let all = planned.extended_schedule(Duration::ZERO, &missing).unwrap();
-                all.into_iter().skip(planned.schedule.len()).collect::<Vec<ScheduledFault>>()
-            };
-            (1..=20).flat_map(of_seed).collect::<Vec<_>>()
-        };
-        let (usual, longer) = (added(false), added(true));
-        // Controls and clocks stop no node.
-        let removes_two = |fault: &ScheduledFault| {
-            let stops_nodes = !fault.kind.starts_with("hold") && fault.kind != "clock";
-            stops_nodes && ["majority", "all"].contains(&fault.selector.as_str())
-        };
-        assert!(usual.iter().any(removes_two) && !longer.iter().any(removes_two));
-        let mean = |faults: &[ScheduledFault]| {
-            let sum: Duration = faults.iter().map(|fault| Duration::from(fault.duration)).sum();
-            sum.as_secs_f64() / faults.len() as f64
-        };
-        assert!(mean(&longer) > 1.5 * mean(&usual), "{} {}", mean(&longer), mean(&usual));
     }
 
     #[test]

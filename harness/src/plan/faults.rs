@@ -1,9 +1,8 @@
 //! The faults of a run: those that were named, the default ones, and those that `all` stands for; and the events that they can wait for.
 //!
-//! Their schedule is determined by the seed, for the load and for a possible extension.
+//! Their schedule is determined by the seed.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::anyhow;
 use history::{Role, ScheduledFault};
@@ -14,7 +13,6 @@ use serde::Serializer;
 use strum::VariantArray;
 use targets::{DefaultFaults, NODE_LIMIT, Target};
 
-use super::long_fault::LongFault;
 use super::machine::Mechanism;
 use super::{HERE, Net, Plan, aims, applicable, missing};
 use crate::exit::usage;
@@ -232,15 +230,6 @@ fn no_links(plan: &Plan) -> Option<String> {
     }
 }
 
-/// What the faults of an extension have to add.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Missing {
-    /// The kinds of faults that have not been verified, or had no effect.
-    pub(crate) kinds: Vec<String>,
-    /// Whether too few operations succeeded while a fault was active that left a quorum.
-    pub(crate) operations: bool,
-}
-
 impl Plan {
     pub(crate) fn lasts_for_maintenance(&self) -> bool {
         self.time_limit() >= self.target.election_timeout() * MAINTAINED_LOAD_UNITS
@@ -248,9 +237,7 @@ impl Plan {
 
     /// Plans the faults from the seed.
     pub(crate) fn with_schedule(mut self) -> anyhow::Result<Self> {
-        let mut setting = self.setting()?;
-        let long_fault = LongFault::of(&self, &setting);
-        setting.time_limit -= long_fault.as_ref().map_or(Duration::ZERO, LongFault::end);
+        let setting = self.setting()?;
 
         let has_members = |role: &Role| self.target.control_of(&role.name).membership().is_some();
         if setting.scripts.change_members() && !setting.roles.all().iter().any(has_members) {
@@ -274,17 +261,8 @@ impl Plan {
                 self.nodes.len()
             )));
         }
-        self.schedule = nemesis::schedule::plan(&self.nemesis, &setting);
-        if self.target.properties().needs_failover
-            && let Some(schedule) =
-                super::failover::schedule(&setting, |setting| nemesis::schedule::plan(&self.nemesis, setting))
-        {
-            self.schedule = schedule;
-        }
+        self.schedule = nemesis::schedule::plan(&self.nemesis, &setting, self.demands());
         self.every_nemesis_fits(&setting)?;
-        if let Some(long_fault) = long_fault {
-            self.schedule = long_fault.followed_by(self.schedule);
-        }
         Ok(self)
     }
 
@@ -294,7 +272,9 @@ impl Plan {
         let fits = |schedule: &[ScheduledFault]| {
             names.iter().all(|name| schedule.iter().any(|fault| fault.kind == *name))
         };
-        let of_seed = |seed| nemesis::schedule::plan(&self.nemesis, &Setting { seed, ..setting.clone() });
+        let of_seed = |seed| {
+            nemesis::schedule::plan(&self.nemesis, &Setting { seed, ..setting.clone() }, self.demands())
+        };
         if fits(&self.schedule) || (0..SEEDS_TRIED).any(|seed| fits(&of_seed(seed))) {
             return Ok(());
         }
@@ -320,33 +300,6 @@ impl Plan {
             timing: self.fault_timing(),
             scripts: Scripts::load(&self.nemesis).map_err(no_scenario)?,
         })
-    }
-
-    /// The schedule with additional faults for an extension after `elapsed`: of the kinds that are missing, or of all.
-    pub(crate) fn extended_schedule(
-        &self,
-        elapsed: Duration,
-        missing: &Missing,
-    ) -> anyhow::Result<Vec<ScheduledFault>> {
-        let mut nemeses = self.nemesis.clone();
-        let mut setting = Setting { seed: !self.seed, time_limit: self.extension(), ..self.setting()? };
-        if !missing.kinds.is_empty() {
-            nemeses.retain(|nemesis| missing.kinds.contains(&nemesis.to_string()));
-        } else if missing.operations {
-            // The system recovers more slowly than expected, so that a fault is over before an operation succeeds.
-            setting.election_timeout *= 2;
-            if setting.timing.quorum == Quorum::AtMost {
-                setting.timing.quorum = Quorum::Never;
-            }
-        }
-        let mut added = nemesis::schedule::plan(&nemeses, &setting);
-        if missing.kinds.is_empty() && missing.operations && setting.timing.interval.is_some() {
-            // At a given interval the longer faults would overlap, and together take the quorum.
-            let pause = self.target.election_timeout().into();
-            added.dedup_by(|next, active| next.at < active.at + active.duration + pause);
-        }
-        let added = added.into_iter().map(|fault| ScheduledFault { at: fault.at + elapsed.into(), ..fault });
-        Ok(self.schedule.iter().cloned().chain(added).collect())
     }
 }
 

@@ -78,6 +78,11 @@ pub(crate) struct Options {
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(..=90))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) situations: Option<u32>,
+    /// The number of generated scenarios that have to be completed. The load is extended for them, at most by --extend
+    /// [default: 3 where --situations applies, unless --time-limit is given]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=1000))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) min_cases: Option<u32>,
     /// What survives a power failure besides fsynced data: `ordered` (all earlier changes of names, as with ext4) or `strict`
     /// (nothing) [default: ordered]
     #[arg(long, value_name = "GUARANTEES")]

@@ -80,12 +80,17 @@ impl Plan {
             evidence: Some(self.evidence()),
             left_out: self.left_out.clone(),
             chosen_faults: self.chosen_faults.clone(),
-            caveats: self.never_run_warning().map(|detail| Caveat::Remark { detail }).into_iter().collect(),
+            caveats: self.warnings().into_iter().map(|detail| Caveat::Remark { detail }).collect(),
             ..Record::default()
         }
     }
 
-    /// What the user has to know about a description with `never_run`, before the run and in its verdict.
+    /// What the user has to know before the run and in its verdict.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.never_run_warning().into_iter().chain(self.no_case_warning()).collect()
+    }
+
+    /// The one about a description with `never_run`.
     pub(crate) fn never_run_warning(&self) -> Option<String> {
         self.target.properties().is_never_run.then(|| {
             format!(
@@ -129,6 +134,11 @@ impl Plan {
             time_limit_ms: info.time_limit_ms,
             extend_ms: info.extend_ms.unwrap_or_default(),
             extended_ms: info.load_ms.map_or(0, |load| load.saturating_sub(info.time_limit_ms)),
+            repeated_cases: record
+                .begun_cases
+                .iter()
+                .filter_map(|at| Some(info.schedule.get(*at)?.seed))
+                .collect(),
             seed: info.seed,
             options,
             sweep: record.crashes,
@@ -216,6 +226,7 @@ impl Options {
             quiet,
             quorum,
             situations,
+            min_cases,
             disk,
             availability,
             settle,
@@ -257,6 +268,7 @@ impl Options {
             accept_missing,
             settle: name(settle),
             situations,
+            min_cases,
             vary: vary.iter().map(ToString::to_string).collect(),
             latency: name(latency),
             latency_dist: name(latency_dist),
@@ -287,6 +299,7 @@ impl Options {
             quiet: optional(info.quiet.as_deref())?,
             quorum: optional(info.quorum.as_deref())?,
             situations: options.situations,
+            min_cases: options.min_cases,
             disk: optional(info.disk.as_deref())?,
             availability: optional(info.availability.as_deref())?,
             settle: optional(options.settle.as_deref())?,
@@ -327,7 +340,7 @@ mod tests {
         --at=a:1 --tls-cert=/c --tls-key=/k --tls-server-name=a --tls-insecure \
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
-        --settle=2s --situations=40 --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --assertions \
+        --settle=2s --situations=40 --min-cases=2 --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --assertions \
         --vary=values,bursts --topology=line --node-arg=-v --node-env=A=1 --mutant=B1";
 
     fn repeated(written: Value) -> Plan {

@@ -1,17 +1,15 @@
-//! The share of a load that generated scenarios get, and why a run cannot reach a situation.
+//! The time that generated scenarios get, and why a run cannot reach a situation.
 
 use std::time::Duration;
 
 use anyhow::ensure;
-use history::ScheduledFault;
-use internal::situations::is_case;
+use internal::lists::distinct;
 use nemesis::situations::{self, Obstacle};
-use nemesis::{Kind, Nemesis, schedule};
+use nemesis::{Kind, Nemesis};
 use reports::situations::{Cause, PlannedSituation, Reason};
 
 use super::faults::every_fault;
-use super::long_fault::LongFault;
-use super::{Net, Plan, failover};
+use super::{Net, Plan};
 use crate::exit::usage;
 
 /// A shorter load needs all its time to cover the random faults.
@@ -22,47 +20,89 @@ const SHARES: &[(u32, u32)] = &[(50, 100), (35, 25)];
 const SHARES_WITH_ROLES: &[(u32, u32)] = &[(35, 300)];
 /// The same for one or two nodes, which have few cases.
 const SHARES_OF_FEW_NODES: &[(u32, u32)] = &[(20, 25)];
+/// The cases that a run completes if the user has not limited its time.
+const MIN_CASES: u32 = 3;
+/// The default extension of such a run, in election timeouts, and its limit.
+const EXTENSION_UNITS: u32 = 100;
+const EXTENSION_LIMIT: Duration = Duration::from_secs(180);
 
-/// Gives a part of the schedule to generated scenarios, if the user or the defaults ask for it.
-pub(super) fn add(mut plan: Plan, has_default_faults: bool) -> anyhow::Result<Plan> {
-    if plan.options.situations.is_none() && has_default_faults {
-        plan.options.situations = default_share(&plan);
+/// What the user has left to the defaults.
+#[derive(Clone, Copy)]
+pub(super) struct Open {
+    pub(super) faults: bool,
+    pub(super) time_limit: bool,
+    pub(super) extension: bool,
+}
+
+/// The plan with its schedule, and with the defaults for generated scenarios.
+pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
+    let typed = plan.options.clone();
+    for (option, value) in [("--situations", typed.situations), ("--min-cases", typed.min_cases)] {
+        let message = format!("{option}: generated scenarios need nodes that the run starts");
+        ensure!(value.unwrap_or(0) == 0 || plan.starts_nodes(), usage(message));
     }
-    let Some(percent @ 1..) = plan.options.situations else { return Ok(plan) };
-    ensure!(plan.starts_nodes(), usage("--situations: generated scenarios need nodes that the run starts"));
+    let is_demanded = typed.min_cases > Some(0);
+    let message = "--min-cases: a case that has to be completed cannot end for --quiet; use --situations";
+    ensure!(!is_demanded || typed.quiet.is_none(), usage(message));
 
-    // The report says why there is no case.
-    let Some(schedule) = with_cases(&plan, percent)? else { return Ok(plan) };
+    let default_share = default_share(&plan).filter(|_| open.faults);
+    plan.options.situations = typed.situations.or(default_share).or(is_demanded.then_some(0));
 
-    // With a fixed interval, the rest of the load may be too short for a fault of every kind. Coverage needs these.
-    let is_planned = |nemesis: &Nemesis| schedule.iter().any(|fault| fault.kind == nemesis.to_string());
-    if plan.nemesis.iter().all(is_planned) {
-        plan.schedule = schedule;
+    // Timing options say when the system bears faults, and cases that have to be completed would ignore them.
+    let wants_cases = typed.situations.map_or(default_share.is_some(), |share| share > 0);
+    if wants_cases && open.time_limit && plan.extend_ms > 0 && plan.fault_timing().is_free() {
+        plan.options.min_cases.get_or_insert(MIN_CASES);
+    }
+
+    let mut plan = plan.with_schedule()?;
+    if !plan.has_cases() {
+        // A default that yields nothing deserves no warning. The report says why there is no case.
+        plan.options.situations = typed.situations.or(plan.options.situations.map(|_| 0));
+        plan.options.min_cases = typed.min_cases;
+    } else if open.extension && plan.options.min_cases > Some(0) {
+        let needed = (plan.target.election_timeout() * EXTENSION_UNITS).min(EXTENSION_LIMIT);
+        plan.extend_ms = plan.extend_ms.max(needed.as_secs() * 1000);
     }
     Ok(plan)
 }
 
-/// A schedule with cases that keeps what [`Plan::with_schedule`] guarantees: the long fault, and a failover.
-fn with_cases(plan: &Plan, percent: u32) -> anyhow::Result<Option<Vec<ScheduledFault>>> {
-    let mut setting = plan.setting()?;
-    let long_fault = LongFault::of(plan, &setting);
-    setting.time_limit -= long_fault.as_ref().map_or(Duration::ZERO, LongFault::end);
-    let Some(mut schedule) = situations::plan(&plan.nemesis, &setting, percent) else { return Ok(None) };
-
-    if plan.target.properties().needs_failover
-        && let Some(first_case) = schedule.iter().position(|fault| is_case(&fault.kind))
-    {
-        let end = schedule[first_case].at.into();
-        match failover::schedule(&setting, |setting| schedule::plan_before(&plan.nemesis, setting, end)) {
-            Some(random) => _ = schedule.splice(..first_case, random),
-            None if setting.roles.is_uniform() => {}
-            None => return Ok(None),
-        }
+impl Plan {
+    pub(crate) fn min_cases(&self) -> usize {
+        self.options.min_cases.unwrap_or(0) as usize
     }
-    Ok(Some(match long_fault {
-        Some(long_fault) => long_fault.followed_by(schedule),
-        None => schedule,
-    }))
+
+    /// Why the run has no case, if its options ask for some.
+    pub(super) fn no_case_warning(&self) -> Option<String> {
+        let option = match (self.options.situations, self.options.min_cases) {
+            _ if self.has_cases() => return None,
+            (Some(share @ 1..), _) => format!("--situations {share}"),
+            (_, Some(least @ 1..)) => format!("--min-cases {least}"),
+            _ => return None,
+        };
+
+        let obstacles: Option<Vec<Reason>> = family(self).into_iter().map(|one| one.obstacle).collect();
+        let why = match obstacles {
+            _ if self.nemesis.is_empty() => {
+                "cases use only the faults of the run, and it has none".to_owned()
+            }
+            Some(reasons) => {
+                let details = distinct(reasons.into_iter().map(|reason| reason.detail));
+                format!("every situation has an obstacle ({})", details.join("; "))
+            }
+            None => {
+                let usual = situations::usual_duration(self.target.election_timeout(), &self.roles());
+                let (time, fix) = match self.fault_timing().is_free() {
+                    true => ("its share of the load", "a longer --time-limit, or --min-cases"),
+                    false => ("what --nemesis-interval and --quiet leave of its share", "other times"),
+                };
+                format!(
+                    "a case takes about {:.1} s, which is more than {time}; use {fix}",
+                    usual.as_secs_f64()
+                )
+            }
+        };
+        Some(format!("`{option}` yields no generated scenario, so no situation is tested: {why}."))
+    }
 }
 
 /// `None` for runs that are not meant to have situations.
@@ -129,8 +169,11 @@ fn without_fault(kind: Kind, plan: &Plan, survived: &[Nemesis]) -> Reason {
 
 #[cfg(test)]
 mod tests {
+    use expect_test::expect;
+    use internal::situations::is_case;
+
     use super::*;
-    use crate::plan::arguments::tests::plan_of;
+    use crate::plan::arguments::tests::{description, plan_of};
 
     #[test]
     fn only_long_runs_with_default_faults_have_cases_unless_the_user_asks() {
@@ -149,6 +192,54 @@ mod tests {
         }
     }
 
+    /// The plan of three nodes with an election timeout of 2 s.
+    fn slow_plan(keys: &str, options: &str) -> Plan {
+        let dir = tempfile::tempdir().unwrap();
+        let keys = format!(
+            "command = ['true']\nport = 1\nnodes = 3\nelection_timeout = '2s'\nfaults = ['kill']\n{keys}"
+        );
+        plan_of(&format!("{} --net links {options}", description(dir.path(), &keys).display())).unwrap()
+    }
+
+    #[test]
+    fn slow_system_gets_time_for_three_cases_unless_the_user_limits_it() {
+        for (keys, options, expected) in [
+            ("", "", (3, 180)),
+            ("options = ['--time-limit', '40s']", "", (3, 180)),
+            ("", "--extend 1m", (3, 60)),
+            ("", "--nemesis kill --situations 10", (3, 180)),
+            ("", "--time-limit 30s --min-cases 5", (5, 180)),
+            ("", "--time-limit 30s", (0, 30)),
+            ("", "--time-limit=30s", (0, 30)),
+            ("", "--extend 0", (0, 0)),
+            ("", "--situations 0", (0, 30)),
+            ("", "--min-cases 0", (0, 30)),
+            ("", "--nemesis kill", (0, 30)),
+            ("", "--quiet 1s/20s", (0, 30)),
+        ] {
+            let plan = slow_plan(keys, options);
+            assert_eq!((plan.min_cases(), plan.extension().as_secs()), expected, "{keys} {options}");
+            assert_eq!((plan.has_cases(), plan.no_case_warning()), (expected.0 > 0, None), "{options}");
+        }
+    }
+
+    #[test]
+    fn option_that_yields_no_case_gets_the_reason() {
+        let warning = |options: &str| slow_plan("", options).no_case_warning().unwrap() + "\n";
+        assert!(warning("--nodes 2 --situations 80").contains("it needs 3 nodes"));
+
+        let options = [
+            "--time-limit 30s --situations 20",
+            "--quiet 1s/9s --situations 80",
+            "--nemesis none --min-cases 1",
+        ];
+        expect![[r#"
+            `--situations 20` yields no generated scenario, so no situation is tested: a case takes about 10.3 s, which is more than its share of the load; use a longer --time-limit, or --min-cases.
+            `--situations 80` yields no generated scenario, so no situation is tested: a case takes about 10.3 s, which is more than what --nemesis-interval and --quiet leave of its share; use other times.
+            `--min-cases 1` yields no generated scenario, so no situation is tested: cases use only the faults of the run, and it has none.
+        "#]].assert_eq(&options.map(warning).concat());
+    }
+
     #[test]
     fn cases_keep_the_long_fault_of_availability() {
         let longest = |percent: u32| {
@@ -163,9 +254,14 @@ mod tests {
 
     #[test]
     fn command_of_a_default_run_has_the_same_cases() {
-        let plan = plan_of("raft --seed 7").unwrap();
-        let command = plan.repro().replace('\'', "");
-        assert_eq!(plan_of(command.trim_start_matches("shakedown run")).unwrap().schedule, plan.schedule);
+        for target in ["raft", "etcd"] {
+            let plan = plan_of(&format!("{target} --seed 7")).unwrap();
+            let command = plan.repro().replace('\'', "");
+            let again = plan_of(command.trim_start_matches("shakedown run")).unwrap();
+
+            assert_eq!((again.min_cases(), again.extension()), (3, plan.extension()), "{command}");
+            assert_eq!(again.schedule, plan.schedule);
+        }
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(super) const MOST_DEFAULT_RATE: f64 = 250.0;
 pub(super) const DEFAULT_BUDGET: Duration = Duration::from_secs(60);
 
 /// The options of `run` that mean nothing for a sweep.
-const OPTIONS_OF_RUNS: [&str; 16] = [
+const OPTIONS_OF_RUNS: [&str; 17] = [
     "assertions",
     "accept-missing",
     "at",
@@ -36,6 +36,7 @@ const OPTIONS_OF_RUNS: [&str; 16] = [
     "extend",
     "latency",
     "latency-dist",
+    "min-cases",
     "nemesis-interval",
     "quiet",
     "quorum",
@@ -129,6 +130,7 @@ pub(super) fn plan(mut plan: Plan, is_typed: bool) -> anyhow::Result<Plan> {
 
     plan.options.quorum = None;
     plan.options.situations = None;
+    plan.options.min_cases = None;
     plan.options.availability = None;
     applicable::check(&plan)?;
     Ok(plan)

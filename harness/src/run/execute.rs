@@ -14,7 +14,8 @@ use anyhow::{Context, bail};
 use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
 use nemesis::EventSink;
-use tokio::sync::{oneshot, watch};
+use nemesis::runner::Cases;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -100,6 +101,8 @@ struct EndedLoad {
     lasted: Duration,
     /// How long it would have lasted without an extension.
     planned: Duration,
+    is_extended: bool,
+    cases: Cases,
     nemesis: RunningNemesis,
     /// One task, in a set so that it is aborted with a phase that is cut off.
     workers: JoinSet<anyhow::Result<u64>>,
@@ -223,10 +226,10 @@ impl Run<'_> {
         let planned = plan.load_time();
 
         // A load that has not covered enough at its planned end goes on, and asks the nemesis for more faults.
-        let (ask_for_faults, wanted_faults) = oneshot::channel();
-        let extension =
-            Extension::new(&plan, begin, &self.record.info, paths, progress, ask_for_faults, reach.clone());
-        let nemesis = self.start_nemesis(plan, begin, wanted_faults);
+        let cases = Cases::new(&plan.schedule, plan.min_cases(), &plan.repeated_cases);
+        let mut extension =
+            Extension::new(&plan, begin, &self.record.info, paths, progress, cases.clone(), reach.clone());
+        let nemesis = self.start_nemesis(plan, begin, cases.clone(), extension.missing());
 
         tokio::select! {
             () = extension.over() => stop.request(Reason::LoadComplete),
@@ -241,7 +244,7 @@ impl Run<'_> {
             progress.line("Violated", "found a violation; healing, then checking the whole run");
             recorder.run_event(RunEvent::FailedFast { time: recorder.clock.now() }).await;
         }
-        Ok(EndedLoad { lasted, planned, nemesis, workers })
+        Ok(EndedLoad { lasted, planned, is_extended: extension.is_extended(), cases, nemesis, workers })
     }
 
     /// Ends all faults, waits for the last requests, and restarts all nodes. Returns how many templates the
@@ -254,12 +257,12 @@ impl Run<'_> {
         let stopped = self.stop_nemesis(ended.nemesis).await;
         if stopped.is_err() && stop.has(Reason::Reproduced) {
             // An attempt of --shrink ends here, and the search needs the time of its load.
-            self.record_load(planned_part, self.plan.schedule.clone(), None)?;
+            self.record_load(planned_part, self.plan.schedule.clone(), &ended.cases, None)?;
         }
         let mut injected = stopped?;
         self.commands.iter().for_each(|commands| commands.all_healed());
         let hits = self.report_hits();
-        let lasted = if injected.was_extended { ended.lasted } else { planned_part };
+        let lasted = if ended.is_extended { ended.lasted } else { planned_part };
 
         let rest = async {
             let used = join(ended.workers, "the load panicked").await.map(|used| used[0]);
@@ -282,7 +285,8 @@ impl Run<'_> {
         let can_be_valid = !stop.has_any(&[Reason::Violated, Reason::Reproduced, Reason::Broken]);
         reach.report(self.sink, can_be_valid);
 
-        self.record_load(lasted, injected.schedule, hits)?;
+        self.report_cases(&ended.cases);
+        self.record_load(lasted, injected.schedule, &ended.cases, hits)?;
         if let Some(first) = injected.unhealed.first() {
             bail!("not everything could be healed: {first}");
         }

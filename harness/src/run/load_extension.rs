@@ -1,5 +1,5 @@
 //! The end of a load. If the run has not covered enough after the planned time, the load is extended until it has, at most by
-//! `--extend`.
+//! `--extend`. The same holds for generated scenarios that have to be completed.
 //!
 //! The coverage is measured by the code that makes the verdict, from the files that the run writes. Each event of the history is
 //! read once.
@@ -14,8 +14,9 @@ use checker::coverage::measure_operations;
 use checker::{Measured, Need, Requirements};
 use history::operation::Pairing;
 use history::{RunInfo, RunPaths, read_run_events};
-use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep_until};
+use nemesis::runner::Cases;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::cluster::reach::Reach;
 use crate::plan::{Missing, Plan};
@@ -33,59 +34,111 @@ const FIRST_EVENTS: usize = 200_000;
 const UNNOTICED_FAULTS: u64 = 3;
 
 pub(super) struct Extension {
-    meter: CoverageMeter,
+    /// `None` while it measures.
+    meter: Option<CoverageMeter>,
     progress: Progress,
     end: Instant,
     limit: Duration,
-    ask_for_faults: oneshot::Sender<Missing>,
+    cases: Cases,
+    min_cases: usize,
+    /// What the latest measurement has found missing, for the nemesis.
+    missing: watch::Sender<Option<Missing>>,
+    is_extended: bool,
 }
 
 impl Extension {
-    /// For a load that has started at `begin`. `ask_for_faults` gets a value once, if the load is extended.
+    /// For a load that has started at `begin`.
     pub(super) fn new(
         plan: &Plan,
         begin: Instant,
         info: &RunInfo,
         paths: &RunPaths,
         progress: &Progress,
-        ask_for_faults: oneshot::Sender<Missing>,
+        cases: Cases,
         reach: Arc<Reach>,
     ) -> Self {
         let meter = CoverageMeter::new(info.clone(), paths.clone(), of_the_load(plan));
         Self {
-            meter: CoverageMeter { reach: Some(reach), chosen_faults: plan.chosen_faults.clone(), ..meter },
+            meter: Some(CoverageMeter {
+                reach: Some(reach),
+                chosen_faults: plan.chosen_faults.clone(),
+                ..meter
+            }),
             progress: progress.clone(),
             end: begin + plan.load_time(),
             limit: plan.extension(),
-            ask_for_faults,
+            cases,
+            min_cases: plan.min_cases(),
+            missing: watch::Sender::new(None),
+            is_extended: false,
         }
     }
 
-    pub(super) async fn over(self) {
-        let mut meter = self.meter;
-        let mut nemesis = Some(self.ask_for_faults);
-        let latest = self.end + self.limit;
+    pub(super) fn missing(&self) -> watch::Receiver<Option<Missing>> {
+        self.missing.subscribe()
+    }
+
+    pub(super) fn is_extended(&self) -> bool {
+        self.is_extended
+    }
+
+    /// Waits for the end of the load.
+    pub(super) async fn over(&mut self) {
         if self.limit < PERIOD {
             return sleep_until(self.end).await;
         }
         sleep_until(self.end.checked_sub(AHEAD).unwrap_or(self.end)).await;
-        while Instant::now() < latest {
+
+        self.until_covered().await;
+        self.missing.send_replace(None);
+
+        if self.cases.are_pending() {
+            let completed = self.cases.completed();
+            self.extend(&match self.min_cases {
+                least if completed < least => {
+                    format!("only {completed} of {least} generated scenarios completed")
+                }
+                _ => "a generated scenario of the repeated run is not over".to_owned(),
+            });
+            _ = timeout_at(self.end + self.limit, self.cases.settled()).await;
+        }
+    }
+
+    async fn until_covered(&mut self) {
+        let latest = self.end + self.limit;
+        while Instant::now() < latest
+            && let Some(mut meter) = self.meter.take()
+        {
             let start = Instant::now();
             let measured = tokio::task::spawn_blocking(move || (meter.measure(), meter)).await;
             let pause = PERIOD.max(PERIOD_SHARE * start.elapsed());
             sleep_until(self.end).await;
+
             // A file that cannot be read ends the extension; the check after the run reports it.
-            let Ok((Ok(measured), read)) = measured else { return };
+            let Ok((Ok(measured), meter)) = measured else { return };
             let Some(missing) = measured.iter().find(|one| !one.is_met()) else { return };
-            if let Some(nemesis) = nemesis.take() {
-                let more = format!("extending the load by at most {} s (--extend)", self.limit.as_secs_f64());
-                self.progress.line("Extending", &format!("{}; {more}", missing.words));
-                // A nemesis that has panicked is reported when the faults are healed.
-                _ = nemesis.send(missing_faults(&measured));
+            self.meter = Some(meter);
+
+            if !self.is_extended {
+                self.extend(&missing.words);
             }
-            meter = read;
+            self.missing.send_replace(Some(missing_faults(&measured)));
+
+            // The faults of an extension follow the cases. The verdict needs them, and cases only add to its worth.
+            if Instant::now() >= self.end + self.limit / 2 {
+                self.cases.give_up();
+            }
             sleep_until((Instant::now() + pause).min(latest)).await;
         }
+    }
+
+    fn extend(&mut self, why: &str) {
+        let limit = self.limit.as_secs_f64();
+        if Instant::now() < self.end + self.limit {
+            self.progress
+                .line("Extending", &format!("{why}; extending the load by at most {limit} s (--extend)"));
+        }
+        self.is_extended = true;
     }
 }
 
@@ -270,25 +323,36 @@ mod tests {
         assert_eq!(found(&mut recording.meter(1)), [FIRST_EVENTS as u64, 1]);
     }
 
-    #[tokio::test]
-    async fn load_ask_for_faults_until_the_last_requirement_is_met() {
-        let mut recording = Recording::start();
-        let text = recording.operations("read", 19) + &recording.operations("write", 1);
-        recording.write(&text);
-        let (ask_for_faults, extended) = oneshot::channel();
-        let extension = Extension {
-            meter: recording.meter(20),
+    fn extension(meter: CoverageMeter, cases: Cases) -> Extension {
+        Extension {
+            meter: Some(meter),
             progress: Progress::silent(),
             end: Instant::now(),
             limit: Duration::from_secs(3600),
-            ask_for_faults,
-        };
-        let over = tokio::spawn(extension.over());
-        extended.await.unwrap();
-        assert!(!over.is_finished());
+            cases,
+            min_cases: 1,
+            missing: watch::Sender::new(None),
+            is_extended: false,
+        }
+    }
+
+    #[tokio::test]
+    async fn load_asks_for_faults_until_the_last_requirement_is_met() {
+        let mut recording = Recording::start();
+        let text = recording.operations("read", 19) + &recording.operations("write", 1);
+        recording.write(&text);
+        let mut extension = extension(recording.meter(20), Cases::default());
+        let mut missing = extension.missing();
+
+        let over = tokio::spawn(async move { extension.over().await });
+        for _measurement in 0..2 {
+            missing.changed().await.unwrap();
+            assert!(missing.borrow_and_update().is_some() && !over.is_finished());
+        }
         let last = recording.operations("read", 1);
         recording.write(&last);
         over.await.unwrap();
+        assert_eq!(*missing.borrow(), None);
     }
 
     #[test]

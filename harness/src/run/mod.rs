@@ -89,7 +89,7 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
 
 /// Checks that this machine has what the plan needs.
 fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
-    if let Some(warning) = plan.never_run_warning() {
+    for warning in plan.warnings() {
         progress.line("Warning", &warning);
     }
     for note in plan.target.configuration().notes() {

@@ -94,6 +94,10 @@ pub(crate) struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) chosen_faults: Vec<String>,
 
+    /// The generated scenarios that began, by their position in the schedule.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) begun_cases: Vec<usize>,
+
     /// What the run itself could not test.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) caveats: Vec<Caveat>,
@@ -153,6 +157,9 @@ pub(crate) struct RecordedOptions {
 
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) situations: Option<u32>,
+
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) min_cases: Option<u32>,
 
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) vary: Vec<String>,

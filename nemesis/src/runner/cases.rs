@@ -1,16 +1,98 @@
 //! The time of generated scenarios.
 //!
 //! No plan knows how long elections and restarts take. So several cases have the same start and duration in a schedule,
-//! their *window*. Each begins as soon as the one before is healed, and none lasts beyond the window.
+//! their *window*. Each begins as soon as the one before is healed, if the window has as much time left as a case was seen
+//! to need, and ends with the window.
+//!
+//! A case that is *due* ignores the end of its window, and the load waits for it. Cases are due until enough of them are
+//! completed, and if the run that is repeated has begun them.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use history::ScheduledFault;
+use internal::situations::is_case;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Record;
 use crate::scenario::Script;
 use crate::situations::usual_duration;
 
-/// A case begins only if this part of its usual duration is left.
+/// Until one is completed, a case begins only if this part of the usual duration is left.
 const LEAST_SHARE: f64 = 0.8;
+
+/// How far the cases of a run have got. A case is known by its seed. Clones share the progress.
+#[derive(Debug, Clone, Default)]
+pub struct Cases(watch::Sender<Progress>);
+
+#[derive(Debug, Default)]
+struct Progress {
+    least: usize,
+    repeated: BTreeSet<u64>,
+    /// Those that are not over.
+    open: BTreeSet<u64>,
+    begun: Vec<u64>,
+    /// The start of the last of these.
+    since: Option<Instant>,
+    /// The time that each completed case took.
+    completed: Vec<Duration>,
+}
+
+impl Progress {
+    fn is_due(&self, seed: u64) -> bool {
+        self.completed.len() < self.least || self.repeated.contains(&seed)
+    }
+
+    fn is_pending(&self) -> bool {
+        self.open.iter().any(|seed| self.is_due(*seed))
+    }
+}
+
+impl Cases {
+    /// `least` of the cases in a schedule have to be completed, and those with the seeds `repeated` have to be run.
+    pub fn new(schedule: &[ScheduledFault], least: usize, repeated: &[u64]) -> Self {
+        let open = schedule.iter().filter(|fault| is_case(&fault.kind)).map(|case| case.seed).collect();
+        let repeated = repeated.iter().copied().collect();
+        Self(watch::Sender::new(Progress { least, repeated, open, ..Progress::default() }))
+    }
+
+    /// Whether a case is due.
+    pub fn are_pending(&self) -> bool {
+        self.0.borrow().is_pending()
+    }
+
+    /// Waits until none is.
+    pub async fn settled(&self) {
+        _ = self.0.subscribe().wait_for(|progress| !progress.is_pending()).await;
+    }
+
+    /// Lets no further case be due. One that has begun goes on.
+    pub fn give_up(&self) {
+        self.0.send_modify(|progress| {
+            progress.least = 0;
+            progress.repeated.clear();
+        });
+    }
+
+    /// The seeds of those that have begun.
+    pub fn begun(&self) -> Vec<u64> {
+        self.0.borrow().begun.clone()
+    }
+
+    /// The number of those that got to their last step.
+    pub fn completed(&self) -> usize {
+        self.0.borrow().completed.len()
+    }
+
+    pub(super) fn complete(&self) {
+        self.0.send_modify(|progress| progress.completed.extend(progress.since.map(|since| since.elapsed())));
+    }
+
+    pub(super) fn close(&self, seed: u64) {
+        self.0.send_modify(|progress| _ = progress.open.remove(&seed));
+    }
+}
 
 impl Record<'_> {
     /// Gives a case the time limit of its script. Returns `false` if its window is nearly over. Such a case
@@ -18,16 +100,26 @@ impl Record<'_> {
     pub(super) fn fit_into_window(&mut self) -> bool {
         let Some(end) = self.window_end else { return true };
         let unit = self.cluster.election_timeout();
+        let seed = self.scheduled.seed;
 
-        let nodes = self.cluster.roles().serving_nodes().len();
-        let left = end - Instant::now();
-        if left < usual_duration(unit, nodes).mul_f64(LEAST_SHARE) || self.runner.is_stopped() {
+        let progress = self.runner.cases.0.borrow();
+        let is_due = progress.is_due(seed) && !self.runner.rules.has_quiet_times;
+        let seen = progress.completed.iter().min().copied();
+        drop(progress);
+
+        let needed = seen.unwrap_or_else(|| usual_duration(unit, &self.cluster.roles()).mul_f64(LEAST_SHARE));
+        if !is_due && end - Instant::now() < needed || self.runner.is_stopped() {
             return false;
         }
 
+        self.window_end.take_if(|_| is_due);
         if let Ok(script) = Script::parse("", &self.scheduled.selector) {
             self.scheduled.duration = unit.mul_f64(script.units(unit)).into();
         }
+        self.runner.cases.0.send_modify(|progress| {
+            progress.begun.push(seed);
+            progress.since = Some(Instant::now());
+        });
         true
     }
 }

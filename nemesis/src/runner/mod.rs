@@ -25,6 +25,7 @@ use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+pub use self::cases::Cases;
 use self::waiting::Waiting;
 use crate::fault::{Action, Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::hits::Touched;
@@ -60,6 +61,8 @@ pub struct Rules {
     pub served: Option<Served>,
     /// Whether the schedule has times that must stay free of faults, so that none may end later than planned.
     pub has_quiet_times: bool,
+    /// Which generated scenarios may outlast their window; `None` if none may.
+    pub cases: Option<Cases>,
 }
 
 /// The time at which a client was last served. Clones share it.
@@ -102,8 +105,9 @@ pub fn run<'a>(
     rules: Rules,
 ) -> Answer<'a, Summary> {
     let (injection, early_heal) = (Mutex::default(), watch::Sender::default());
-    let runner =
-        Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal, waiting: Waiting::default() });
+    let cases = rules.cases.clone().unwrap_or_default();
+    let waiting = Waiting::default();
+    let runner = Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal, waiting, cases });
     // The box compiles all faults in this crate and not in every program that awaits the result.
     Box::pin(async move {
         runner.cluster.links().begin_load();
@@ -124,7 +128,9 @@ pub fn run<'a>(
                 // A case needs a whole cluster, so it overlaps with nothing.
                 std::mem::take(&mut lives).join_all().await;
                 let end = moment + Duration::from(fault.duration);
+                let seed = fault.seed;
                 runner.clone().live(index, fault, latest_start, Some(end)).await;
+                runner.cases.close(seed);
                 continue;
             }
             lives.spawn(runner.clone().live(index, fault, latest_start, None));
@@ -150,6 +156,7 @@ struct Runner {
     /// Asks for an early heal. Each fault that allows one has a receiver, from its injection to the end of its healing.
     early_heal: watch::Sender<()>,
     waiting: Waiting,
+    cases: Cases,
 }
 
 impl Runner {
@@ -383,6 +390,9 @@ impl Record<'_> {
         let effect = fault.effect(cluster);
         if let Some(effect) = caught.map_or(effect.clone(), |caught| caught.effect(effect)) {
             self.step(FaultPhase::Effect, nodes, effect).await;
+            if is_case(&self.scheduled.kind) {
+                self.runner.cases.complete();
+            }
         }
         if let Some(rest) = fault.unfinished() {
             self.step(FaultPhase::Skipped, nodes, rest).await;

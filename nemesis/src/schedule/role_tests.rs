@@ -17,7 +17,7 @@ fn setting(seed: u64, seconds: u64) -> Setting {
 }
 
 fn planned(faults: &str, setting: &Setting) -> Vec<ScheduledFault> {
-    plan(&faults.split(',').map(|fault| fault.parse().unwrap()).collect::<Vec<_>>(), setting)
+    tests::random_faults(&faults.split(',').map(|fault| fault.parse().unwrap()).collect::<Vec<_>>(), setting)
 }
 
 fn selectors(fault: &str, setting: &Setting) -> String {
@@ -79,7 +79,7 @@ fn every_allowed_fault_is_planned() {
             for aim in ["", " db", " db.leader", " api", " n1", " worker", " api -> db", " clients"] {
                 let forms = ["", ":x", "@acked", "@sync", "@hub"].map(|rest| format!("{kind}{aim}{rest}"));
                 for nemesis in forms.iter().filter_map(|text| text.parse::<Nemesis>().ok()) {
-                    let faults = plan(std::slice::from_ref(&nemesis), &setting);
+                    let faults = tests::random_faults(std::slice::from_ref(&nemesis), &setting);
                     assert_eq!(setting.allows(&nemesis), !faults.is_empty(), "{nemesis}, {quorum}");
                 }
             }

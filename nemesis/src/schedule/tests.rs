@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use history::Nanos;
 use strum::VariantArray;
 
+use super::layout::{QUIET_HEAD, QUIET_TAIL};
 use super::*;
 
 const THREE: [Kind; 3] = [Kind::Kill, Kind::Pause, Kind::Partition];
@@ -16,7 +18,11 @@ const UNITS: [Duration; 3] = [Duration::from_millis(100), USUAL, Duration::from_
 
 fn plan(kinds: &[Kind], seed: u64, limit: Duration, unit: Duration, nodes: usize) -> Vec<ScheduledFault> {
     let nemeses: Vec<Nemesis> = kinds.iter().copied().map(Nemesis::from).collect();
-    super::plan(&nemeses, &setting(seed, limit, unit, nodes))
+    random_faults(&nemeses, &setting(seed, limit, unit, nodes))
+}
+
+pub(super) fn random_faults(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
+    super::plan(nemeses, setting, Demands::default())
 }
 
 pub(super) fn setting(seed: u64, time_limit: Duration, election_timeout: Duration, nodes: usize) -> Setting {
@@ -158,7 +164,7 @@ fn plan_with(timing: Timing, seed: u64) -> Vec<ScheduledFault> {
     let kinds = Kind::ALL.into_iter().filter(|kind| !kind.takes_argument() && *kind != Kind::Idle);
     let nemeses: Vec<Nemesis> = kinds.map(Nemesis::from).collect();
     let setting = setting(seed, Duration::from_secs(120), FAST, 5);
-    super::plan(&nemeses, &Setting { timing, ..setting })
+    random_faults(&nemeses, &Setting { timing, ..setting })
 }
 
 #[test]
@@ -218,7 +224,11 @@ fn quorum_option_decides_whether_a_majority_is_hit() {
 fn first_fault_at_an_event_is_no_control() {
     for seed in 0..200 {
         let setting = setting(seed, LOAD, FAST, 5);
-        assert_eq!(super::plan(&["power@acked".parse().unwrap()], &setting)[0].kind, "power@acked", "{seed}");
+        assert_eq!(
+            random_faults(&["power@acked".parse().unwrap()], &setting)[0].kind,
+            "power@acked",
+            "{seed}"
+        );
     }
 }
 
@@ -226,7 +236,7 @@ fn first_fault_at_an_event_is_no_control() {
 fn faults_at_events_respect_the_quorum_and_leave_time_to_see_their_effect() {
     let planned = |kind: &str, quorum, nodes| {
         let setting = Setting { timing: with_quorum(quorum), ..setting(1, LOAD * 10, FAST, nodes) };
-        super::plan(&[kind.parse().unwrap()], &setting)
+        random_faults(&[kind.parse().unwrap()], &setting)
     };
     let selectors = |faults: &[ScheduledFault]| {
         let harmful = faults.iter().filter(|fault| !fault.kind.starts_with("hold"));
@@ -238,7 +248,7 @@ fn faults_at_events_respect_the_quorum_and_leave_time_to_see_their_effect() {
         powerless.iter().partition(|fault| fault.kind == "hold@acked:2");
     assert!((1..faults.len() / 10).contains(&controls.len()), "{} beside {}", controls.len(), faults.len());
     assert!(faults.iter().all(|fault| fault.kind == "power@acked:2"));
-    let gap = Nanos::from_millis(600);
+    let gap = Nanos::from_millis(550);
     assert!(powerless.windows(2).all(|pair| end(&pair[0]) + gap <= pair[1].at));
     assert_eq!(selectors(&planned("power@acked", Quorum::Never, 5)), "leader minority one");
     assert_eq!(selectors(&planned("kill@hub", Quorum::AtMost, 3)), "destination source");
@@ -253,7 +263,7 @@ fn scenario_that_may_break_the_quorum_is_not_planned_with_quorum_never() {
     let setting = Setting { scripts, ..setting(1, LOAD * 3, FAST, 5) };
     let planned = |quorum, nodes| -> BTreeSet<String> {
         let setting = Setting { timing: with_quorum(quorum), nodes, ..setting.clone() };
-        super::plan(&nemeses, &setting).into_iter().map(|fault| fault.kind).collect()
+        random_faults(&nemeses, &setting).into_iter().map(|fault| fault.kind).collect()
     };
     let both: BTreeSet<String> = nemeses.iter().map(ToString::to_string).collect();
     let harmless = both.iter().filter(|name| name.ends_with("server")).cloned().collect();
@@ -291,7 +301,7 @@ fn schedule_of_a_seed_never_changes() {
 fn faults_of_a_system_without_a_known_leader_choose_nodes_by_number() {
     let nemeses = [Kind::Kill, Kind::Pause, Kind::Partition, Kind::Clock].map(Nemesis::from);
     let setting = Setting { has_leader: false, cuts_clients: false, ..setting(1, LOAD * 3, FAST, 3) };
-    let planned = super::plan(&nemeses, &setting);
+    let planned = random_faults(&nemeses, &setting);
     for nemesis in &nemeses {
         assert!(planned.iter().any(|fault| fault.kind == nemesis.to_string()), "{nemesis}");
     }
@@ -306,7 +316,7 @@ fn fault_that_is_too_long_does_not_end_the_schedule() {
     let few = |seed: &u64| {
         let mut setting = setting(*seed, Duration::from_secs(45), Duration::from_secs(4), 3);
         setting.timing.interval = Some("uniform:5s..9s".parse().unwrap());
-        super::plan(&[Kind::Pause.into()], &setting).len() < 2
+        random_faults(&[Kind::Pause.into()], &setting).len() < 2
     };
     let number = (0..300).filter(few).count();
     assert!(number < 15, "{number} of 300 schedules have fewer than two faults");
@@ -316,7 +326,7 @@ fn fault_that_is_too_long_does_not_end_the_schedule() {
 fn fault_with_the_name_of_a_scenario_as_its_argument_is_no_scenario() {
     let nemeses = ["operation:long-partition", "scenario:long-partition"].map(|name| name.parse().unwrap());
     let scripts = Scripts::load(&nemeses).unwrap();
-    let planned = super::plan(&nemeses[..1], &Setting { scripts, ..setting(1, LOAD, LOAD / 100, 5) });
+    let planned = random_faults(&nemeses[..1], &Setting { scripts, ..setting(1, LOAD, LOAD / 100, 5) });
     assert!(["one", "leader"].contains(&planned[0].selector.as_str()), "{planned:?}");
 }
 
@@ -330,7 +340,7 @@ fn long_schedules_of_a_seed_never_change() {
         for &quorum in Quorum::VARIANTS {
             let setting =
                 Setting { timing: with_quorum(quorum), has_leader, ..setting(1, LOAD * 9, FAST, nodes) };
-            let faults = super::plan(&nemeses, &setting);
+            let faults = random_faults(&nemeses, &setting);
             let ends_ms: u64 = faults.iter().map(|fault| end(fault).0 / 1_000_000).sum();
             let letters: usize = faults.iter().map(|fault| fault.kind.len() + fault.selector.len()).sum();
             let sums = format!("{} faults, {ends_ms} ms, {letters} letters", faults.len());

@@ -19,6 +19,13 @@ pub struct Timing {
     pub quorum: Quorum,
 }
 
+impl Timing {
+    /// Whether the schedule may choose all times itself.
+    pub fn is_free(&self) -> bool {
+        self.interval.is_none() && self.quiet.is_none()
+    }
+}
+
 /// A distribution of times: `fixed:5s`, `uniform:1s..4s`, `exp:3s`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Interval {

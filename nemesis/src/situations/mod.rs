@@ -14,8 +14,8 @@ mod means;
 mod tests;
 mod walk;
 
-pub(crate) use walk::usual_duration;
-pub use walk::{POSITIONS, plan};
+pub(crate) use walk::Walk;
+pub use walk::{POSITIONS, usual_duration};
 
 use self::means::Means;
 use crate::quorum::minority;

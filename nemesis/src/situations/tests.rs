@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use history::{NodeId, Roles, ScheduledFault};
-use internal::situations::{PREFIX, is_case, keeps_members};
+use history::{NodeId, Roles};
+use internal::situations::{PREFIX, keeps_members};
 
 use super::walk::cycle;
 use super::*;
 use crate::scenario::Scripts;
 use crate::schedule::Timing;
 
-const DEFAULT: &str = "kill,pause,partition,idle,black-hole,power@acked";
 const EVERY: &str =
     "kill,pause,partition,black-hole,power,term,clock,slow-disk,transfer,membership,operation:x";
 
@@ -32,11 +31,6 @@ fn setting(nodes: usize) -> Setting {
         timing: Timing::default(),
         scripts: Scripts::default(),
     }
-}
-
-/// The cases, and the random faults.
-fn planned(setting: &Setting) -> (Vec<ScheduledFault>, Vec<ScheduledFault>) {
-    plan(&faults(DEFAULT), setting, 50).unwrap().into_iter().partition(|fault| is_case(&fault.kind))
 }
 
 fn has_word(script: &str, words: &str) -> bool {
@@ -91,62 +85,4 @@ fn quorum_option_chooses_the_cases() {
     let spared = cycle(&faults(EVERY), &with(Quorum::Never));
     assert_eq!(spared.iter().map(harm).max(), Some(1));
     assert_eq!(lives::LATE_RESTART.cases(&faults(EVERY), &with(Quorum::Never)), Err(Obstacle::Quorum));
-}
-
-#[test]
-fn consecutive_seeds_plan_every_case_before_they_repeat_one() {
-    let size = cycle(&faults(DEFAULT), &setting(5)).len();
-    let walked = (7..).flat_map(|seed| planned(&Setting { seed, ..setting(5) }).0).take(size);
-    assert_eq!(BTreeSet::from_iter(walked.map(|case| case.selector)).len(), size);
-}
-
-#[test]
-fn every_kind_of_random_fault_is_over_before_the_first_case() {
-    for seed in 0..50 {
-        let election_timeout = Duration::from_millis(100 + 20 * seed);
-        let (cases, random) = planned(&Setting { seed, election_timeout, ..setting(5) });
-
-        assert!(random.iter().all(|fault| fault.at + fault.duration <= cases[0].at), "seed {seed}");
-        assert!(DEFAULT.split(',').all(|kind| random.iter().any(|fault| fault.kind == kind)), "seed {seed}");
-    }
-}
-
-#[test]
-fn cases_do_not_take_the_place_of_the_second_power_failure() {
-    for seed in 0..50 {
-        let (_, random) = planned(&Setting { seed, ..setting(5) });
-        assert!(random.iter().filter(|fault| fault.kind.ends_with("@acked")).count() >= 2, "seed {seed}");
-    }
-}
-
-#[test]
-fn many_kinds_of_faults_leave_the_idle_successor_time_for_its_elections() {
-    let more = "latency,term,crash-loop,rolling-restart,starve,reset,bandwidth,half-open,slow-close,message,power,\
-                disk-error,disk-full,slow-disk,transfer,membership,wipe,clock";
-    let kinds = faults(&format!("{DEFAULT},{more}"));
-
-    for seed in 0..50 {
-        let schedule = plan(&kinds, &Setting { seed, ..setting(5) }, 50).unwrap();
-        let first = |kind: &str| schedule.iter().find(|fault| fault.kind == kind);
-
-        assert!(kinds.iter().all(|kind| first(&kind.to_string()).is_some()), "seed {seed}");
-        assert!(
-            Duration::from(first("idle").unwrap().duration) > setting(5).election_timeout * 4,
-            "seed {seed}"
-        );
-    }
-}
-
-#[test]
-fn cases_leave_the_quiet_times_free() {
-    let with = |quiet: &str| Setting {
-        timing: Timing { quiet: quiet.parse().ok(), ..Timing::default() },
-        ..setting(3)
-    };
-    let seconds =
-        |case: &ScheduledFault| [case.at, case.at + case.duration].map(|time| Duration::from(time).as_secs());
-
-    let windows = internal::lists::distinct(planned(&with("2s/10s")).0.iter().map(seconds));
-    assert_eq!(windows, [[15, 18], [20, 28]]);
-    assert_eq!(plan(&faults(DEFAULT), &with("1s/2s"), 50), None);
 }

@@ -2,17 +2,20 @@
 //!
 //! All cases form one cycle, in which those of each situation are spread evenly. The seed gives the position of a run,
 //! and the next seed goes on where it ends. So no case is repeated before all others have been planned.
+//!
+//! A run that has to complete some cases gets spare ones, which replace those that end early. Most runs do not need
+//! them, so they have a walk of their own, which begins half a cycle away.
 
 use std::ops::Range;
 use std::time::Duration;
 
-use history::ScheduledFault;
+use history::{Roles, ScheduledFault};
 use internal::situations::PREFIX;
 
 use super::ALL;
 use crate::Nemesis;
 use crate::rng::SeededRng;
-use crate::schedule::{self, Setting};
+use crate::schedule::{Demands, Setting};
 
 /// The position of a run is its seed modulo this, so that a campaign can choose it and still draw its seeds.
 pub const POSITIONS: u64 = 100_000;
@@ -20,49 +23,81 @@ pub const POSITIONS: u64 = 100_000;
 /// The usual duration of a case: its elections, and its restarts, requests and probes.
 const USUAL_UNITS: u32 = 5;
 const USUAL_TIME: Duration = Duration::from_millis(350);
+/// So many cases are planned for each one that has to be completed.
+const ATTEMPTS: usize = 3;
 
-/// `nodes` are those of the main role. A single one holds no elections.
-pub(crate) fn usual_duration(election_timeout: Duration, nodes: usize) -> Duration {
-    let units = if nodes == 1 { 1 } else { USUAL_UNITS };
-    election_timeout * units + USUAL_TIME
+/// What a case is taken to need before the system was seen. A single node holds no elections.
+pub fn usual_duration(election_timeout: Duration, roles: &Roles) -> Duration {
+    let may_elect = roles.all().iter().any(|role| role.nodes.len() > 1);
+    election_timeout * if may_elect { USUAL_UNITS } else { 1 } + USUAL_TIME
 }
 
-/// A schedule with cases in the last `percent` of the load; `None` if there is no case, or no time for one.
+/// The cases that a run can have.
 ///
-/// The random faults come first. They leave old terms, snapshots and long logs behind, and a slow case cannot take
-/// their time.
-pub fn plan(faults: &[Nemesis], setting: &Setting, percent: u32) -> Option<Vec<ScheduledFault>> {
-    let start = setting.time_limit - setting.time_limit * percent / 100;
-    let usual = usual_duration(setting.election_timeout, setting.nodes);
+/// They come after the random faults, which leave old terms, snapshots and long logs behind. So a slow case cannot take
+/// the time of those.
+pub(crate) struct Walk<'a> {
+    cycle: Vec<(&'static str, String)>,
+    setting: &'a Setting,
+    demands: Demands,
+}
 
-    let mut slots = Vec::new();
-    for window in windows(start..setting.time_limit, setting) {
-        let fitting = (window.end - window.start).div_duration_f64(usual) as usize;
-        slots.extend(std::iter::repeat_n(window, fitting));
+impl<'a> Walk<'a> {
+    /// `None` if no case is demanded, or none is possible.
+    pub(crate) fn new(faults: &[Nemesis], setting: &'a Setting, demands: Demands) -> Option<Self> {
+        let is_demanded = demands.case_share > 0 || demands.min_cases > 0;
+        let cycle = is_demanded.then(|| cycle(faults, setting)).filter(|cycle| !cycle.is_empty())?;
+        Some(Self { cycle, setting, demands })
     }
-    let random_end = slots.first()?.start;
 
-    let cycle = cycle(faults, setting);
-    let first = ((setting.seed % POSITIONS) as usize * slots.len()).checked_rem(cycle.len())?;
-    let cases = cycle.iter().cycle().skip(first);
+    /// The start of their share of the load, of which so many seconds are not shared. In seconds.
+    pub(crate) fn start_after(&self, reserved: f64) -> f64 {
+        let load = self.setting.time_limit.as_secs_f64();
+        load - (load - reserved).max(0.0) * f64::from(self.demands.case_share) / 100.0
+    }
 
-    let mut rng = SeededRng::new(!setting.seed);
-    let mut planned = schedule::plan_before(faults, setting, random_end);
-    planned.extend(slots.into_iter().zip(cases).map(|(window, (name, script))| ScheduledFault {
-        at: window.start.into(),
-        duration: (window.end - window.start).into(),
-        kind: format!("{PREFIX}{name}"),
-        selector: script.clone(),
-        seed: rng.seed(),
-    }));
-    Some(planned)
+    /// The cases from `start` to the end of the load; none if there is no time for one. Cases with the same times share
+    /// them as their *window*.
+    pub(crate) fn cases(&self, start: Duration) -> Vec<ScheduledFault> {
+        let Setting { time_limit, election_timeout, seed, ref roles, .. } = *self.setting;
+        let usual = usual_duration(election_timeout, roles);
+        let windows = windows(start..time_limit, self.setting);
+
+        let mut slots = Vec::new();
+        for window in &windows {
+            let fitting = (window.end - window.start).div_duration_f64(usual) as usize;
+            slots.extend(std::iter::repeat_n(window, fitting));
+        }
+
+        // Those that have to be completed may outlast the last window.
+        let least = self.demands.min_cases as usize;
+        let regular = slots.len().max(least);
+        let spare = (least * ATTEMPTS).saturating_sub(regular);
+        let slots = slots.into_iter().chain(windows.last().into_iter().cycle());
+
+        let walk = |offset: usize, count: usize| {
+            let first = (offset + (seed % POSITIONS) as usize * count) % self.cycle.len();
+            self.cycle.iter().cycle().skip(first).take(count)
+        };
+        let cases = walk(0, regular).chain(walk(self.cycle.len() / 2, spare));
+
+        let mut rng = SeededRng::new(!seed);
+        let scheduled = cases.zip(slots).map(|((name, script), window)| ScheduledFault {
+            at: window.start.into(),
+            duration: (window.end - window.start).into(),
+            kind: format!("{PREFIX}{name}"),
+            selector: script.clone(),
+            seed: rng.seed(),
+        });
+        scheduled.collect()
+    }
 }
 
 /// The parts of a time that are not to be free of faults.
 fn windows(time: Range<Duration>, setting: &Setting) -> Vec<Range<Duration>> {
     let Some(quiet) = setting.timing.quiet else { return vec![time] };
     let active = quiet.period - quiet.quiet;
-    if active < usual_duration(setting.election_timeout, setting.nodes) {
+    if active < usual_duration(setting.election_timeout, &setting.roles) {
         return Vec::new();
     }
 

@@ -39,9 +39,11 @@ pub(crate) const A_WHILE: Duration = Duration::from_millis(200);
 /// Long enough for a fault that repeats its effect.
 pub(crate) const A_LONG_WHILE: Duration = Duration::from_secs(2);
 /// No fault may take the majority away.
-pub(crate) const KEEP_QUORUM: Rules = Rules { quorum: Quorum::Never, served: None, has_quiet_times: false };
+pub(crate) const KEEP_QUORUM: Rules =
+    Rules { quorum: Quorum::Never, served: None, has_quiet_times: false, cases: None };
 /// A fault waits for others only within its planned time, and is skipped then.
-pub(crate) const ON_TIME: Rules = Rules { quorum: Quorum::AtMost, served: None, has_quiet_times: true };
+pub(crate) const ON_TIME: Rules =
+    Rules { quorum: Quorum::AtMost, served: None, has_quiet_times: true, cases: None };
 /// Longer than any test runs.
 pub(crate) const FOR_EVER: Duration = Duration::from_secs(3600);
 
@@ -522,7 +524,7 @@ pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing)
         timing,
         scripts,
     };
-    schedule::plan(nemeses, &setting)
+    schedule::plan(nemeses, &setting, schedule::Demands::default())
 }
 
 pub(crate) fn scenario(script: &str, duration: Duration) -> ScheduledFault {

@@ -97,7 +97,19 @@ pub(super) const HEADINGS: &[(&str, &[&str])] = &[
             "settle",
         ],
     ),
-    ("Faults", &["nemesis", "accept-missing", "nemesis-interval", "quiet", "quorum", "situations", "disk"]),
+    (
+        "Faults",
+        &[
+            "nemesis",
+            "accept-missing",
+            "nemesis-interval",
+            "quiet",
+            "quorum",
+            "situations",
+            "min-cases",
+            "disk",
+        ],
+    ),
     ("Your own tests", &["test", "expects-faults", "inconclusive", "test-timeout", "assertions"]),
     (
         "An existing cluster, and TLS",

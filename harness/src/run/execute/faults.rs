@@ -5,10 +5,10 @@ use std::time::Duration;
 use anyhow::Context;
 use history::ScheduledFault;
 use nemesis::Kind;
-use nemesis::runner::{self, Part, Rules};
-use tokio::sync::{oneshot, watch};
+use nemesis::runner::{self, Cases, Part, Rules};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::Run;
 use crate::plan::{Missing, Plan};
@@ -28,49 +28,67 @@ pub(super) struct Injected {
     pub(super) schedule: Vec<ScheduledFault>,
     /// The errors of healing.
     pub(super) unhealed: Vec<String>,
-    pub(super) was_extended: bool,
 }
 
 impl Run<'_> {
-    /// Injects the faults of the schedule, and more if `extension` tells what a longer load lacks.
+    /// Injects the faults of the schedule, and more as long as `missing` tells what a longer load lacks.
     pub(super) fn start_nemesis(
         &self,
         plan: Plan,
         begin: Instant,
-        extension: oneshot::Receiver<Missing>,
+        cases: Cases,
+        mut missing: watch::Receiver<Option<Missing>>,
     ) -> RunningNemesis {
         let cluster = self.cluster.clone();
         let sink = self.sink.clone();
-        let (heal, healing) = watch::channel(false);
+        let (heal, mut healing) = watch::channel(false);
 
         let allows_long_outage = plan.seed.is_multiple_of(LONG_OUTAGE_EVERY);
         let served = (!allows_long_outage).then(|| self.recorder.counts.served.clone());
         let timing = plan.fault_timing();
-        let rules = Rules { quorum: timing.quorum, served, has_quiet_times: timing.quiet.is_some() };
+        let rules = Rules {
+            quorum: timing.quorum,
+            served,
+            has_quiet_times: timing.quiet.is_some(),
+            cases: Some(cases),
+        };
 
         let task = tokio::spawn(async move {
             let planned = Part { schedule: &plan.schedule, done: 0, elapsed: begin.elapsed() };
             let first =
                 runner::run(planned, cluster.clone(), sink.clone(), healing.clone(), rules.clone()).await;
-            let Ok(missing) = extension.await else {
-                return Ok(Injected {
-                    schedule: plan.schedule,
-                    unhealed: first.unhealed,
-                    was_extended: false,
-                });
-            };
+            let mut injected = Injected { schedule: plan.schedule.clone(), unhealed: first.unhealed };
 
-            let elapsed = begin.elapsed();
-            let mut schedule = plan.extended_schedule(elapsed, &missing)?;
-            let added = Part { schedule: &schedule, done: plan.schedule.len(), elapsed };
-            let second = runner::run(added, cluster, sink, healing, rules).await;
+            let mut next_start = Instant::now();
+            for number in 0.. {
+                let wanted = async {
+                    sleep_until(next_start).await;
+                    missing.wait_for(Option::is_some).await.ok()?.clone()
+                };
+                let wanted = tokio::select! {
+                    biased;
+                    _ = healing.wait_for(|is_healing| *is_healing) => None,
+                    wanted = wanted => wanted,
+                };
+                let Some(wanted) = wanted else { break };
 
-            schedule.truncate(second.begun);
-            Ok(Injected {
-                schedule,
-                unhealed: [first.unhealed, second.unhealed].concat(),
-                was_extended: true,
-            })
+                let part = plan.extension_part(number, &wanted)?;
+                let elapsed = begin.elapsed();
+                next_start = begin + elapsed + part.length;
+
+                let schedule = &mut injected.schedule;
+                let done = schedule.len();
+                let delayed =
+                    |fault: ScheduledFault| ScheduledFault { at: fault.at + elapsed.into(), ..fault };
+                schedule.extend(part.faults.into_iter().map(delayed));
+
+                let added = Part { schedule, done, elapsed };
+                let summary =
+                    runner::run(added, cluster.clone(), sink.clone(), healing.clone(), rules.clone()).await;
+                schedule.truncate(summary.begun);
+                injected.unhealed.extend(summary.unhealed);
+            }
+            Ok(injected)
         });
         RunningNemesis { task, heal }
     }

@@ -3,7 +3,10 @@
 use std::time::{Duration, Instant};
 
 use history::{Caveat, RunEvent, ScheduledFault};
+use internal::situations::is_case;
+use internal::text::count;
 use nemesis::HitCounts;
+use nemesis::runner::Cases;
 use reports::{HitRow, Hits};
 use targets::ClientFinding;
 use tokio::task::block_in_place;
@@ -18,6 +21,7 @@ impl Run<'_> {
         &self,
         load: Duration,
         schedule: Vec<ScheduledFault>,
+        cases: &Cases,
         hits: Option<Hits>,
     ) -> anyhow::Result<()> {
         let load_ms = u64::try_from(load.as_millis()).ok();
@@ -27,11 +31,30 @@ impl Run<'_> {
             self.progress.line("Extended", &format!("the load lasted {load:.1} s instead of {limit} s"));
         }
 
+        let begun = cases.begun();
+        let has_begun = |at: &usize| is_case(&schedule[*at].kind) && begun.contains(&schedule[*at].seed);
+
         let mut record = self.record.clone();
+        record.begun_cases = (0..schedule.len()).filter(has_begun).collect();
         record.info.load_ms = load_ms;
         record.info.schedule = schedule;
         record.origin.hits = hits;
         record.write(self.paths)
+    }
+
+    /// Lets the verdict say so if the whole load has completed fewer generated scenarios than it was meant to.
+    pub(super) fn report_cases(&self, cases: &Cases) {
+        let completed = cases.completed();
+        let least = self.plan.min_cases().max(1);
+        if !self.plan.has_cases() || completed >= least || self.stop.is_early() {
+            return;
+        }
+
+        let begun = count(cases.begun().len(), "generated scenario");
+        let detail = format!(
+            "Of {begun} that began, {completed} got to the last step; the report says why under \"Coverage\"."
+        );
+        self.sink.caveat(Caveat::Remark { detail });
     }
 
     /// What the faults have hit so far, if the run distinguishes its nodes at all. Prints what they have missed.

@@ -1,0 +1,140 @@
+//! The faults of a load that lasts longer than planned.
+//!
+//! What a run lacks changes with every fault. So an extension is planned in short parts, each for what is missing when it begins.
+
+use std::time::Duration;
+
+use history::{Nanos, ScheduledFault};
+use nemesis::schedule::{self, Demands, Quorum, Setting};
+
+use super::Plan;
+
+/// The length of a part in election timeouts: a few faults.
+const PART_UNITS: u32 = 20;
+
+/// What the faults of an extension have to add.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Missing {
+    /// The kinds of faults that have not been verified, or had no effect.
+    pub(crate) kinds: Vec<String>,
+    /// Whether too few operations succeeded while a fault was active that left a quorum.
+    pub(crate) operations: bool,
+}
+
+/// A part of an extension. Its times count from its start.
+pub(crate) struct ExtensionPart {
+    pub(crate) faults: Vec<ScheduledFault>,
+    /// When the next part may start, so that intervals and fault-free times are kept.
+    pub(crate) length: Duration,
+}
+
+impl Plan {
+    /// The part with this number, from 0: faults of the kinds that are missing, or of all.
+    pub(crate) fn extension_part(&self, number: u64, missing: &Missing) -> anyhow::Result<ExtensionPart> {
+        let mut nemeses = self.nemesis.clone();
+        let seed = (!self.seed).wrapping_sub(number);
+        let mut setting = Setting { seed, time_limit: self.extension(), ..self.setting()? };
+        let timing = setting.timing;
+
+        // The two take turns, because a missing kind may never be applied, or leave no quorum.
+        let is_for_operations = missing.operations && (missing.kinds.is_empty() || !number.is_multiple_of(2));
+        if is_for_operations {
+            // The system recovers more slowly than expected, so that a fault is over before an operation succeeds.
+            setting.election_timeout *= 2;
+            if timing.quorum == Quorum::AtMost {
+                setting.timing.quorum = Quorum::Never;
+            }
+        } else if !missing.kinds.is_empty() {
+            nemeses.retain(|nemesis| missing.kinds.contains(&nemesis.to_string()));
+        }
+
+        let mut faults = schedule::plan(&nemeses, &setting, Demands::default());
+        if is_for_operations && timing.interval.is_some() {
+            // At a given interval the longer faults would overlap, and together take the quorum.
+            let pause = self.target.election_timeout().into();
+            faults.dedup_by(|next, active| next.at < active.at + active.duration + pause);
+        }
+
+        let least = timing.quiet.map_or(setting.election_timeout * PART_UNITS, |quiet| quiet.period);
+        let rest = faults.split_off(first_gap_after(least.into(), &faults));
+        let next = rest.first().map_or(least, |next| next.at.into());
+        let length = match timing.quiet {
+            Some(quiet) => quiet.period * next.div_duration_f64(quiet.period) as u32,
+            None if timing.interval.is_some() && rest.is_empty() => self.extension(),
+            None if timing.interval.is_some() || faults.is_empty() => next,
+            None => Duration::ZERO,
+        };
+        Ok(ExtensionPart { faults, length })
+    }
+}
+
+/// The number of faults before the first one that starts after `time`, and while no other is active.
+fn first_gap_after(time: Nanos, faults: &[ScheduledFault]) -> usize {
+    let mut end = time;
+    let is_after_gap = |fault: &ScheduledFault| {
+        let is_after = fault.at >= end;
+        end = end.max(fault.at + fault.duration);
+        is_after
+    };
+    faults.iter().position(is_after_gap).unwrap_or(faults.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::arguments::tests::plan_of;
+
+    fn missing(kinds: &[&str], operations: bool) -> Missing {
+        Missing { kinds: kinds.iter().map(ToString::to_string).collect(), operations }
+    }
+
+    #[test]
+    fn missing_kinds_take_turns_with_faults_for_missing_operations() {
+        let plan = plan_of("--nemesis kill,pause,partition --seed 7").unwrap();
+        let has_only_pauses = |number, operations| {
+            let faults = plan.extension_part(number, &missing(&["pause"], operations)).unwrap().faults;
+            assert!((2..20).contains(&faults.len()), "{faults:?}");
+            faults.iter().all(|fault| fault.kind == "pause")
+        };
+
+        assert_eq!([0, 1, 2].map(|number| has_only_pauses(number, false)), [true; 3]);
+        assert_eq!([0, 1, 2].map(|number| has_only_pauses(number, true)), [true, false, true]);
+    }
+
+    #[test]
+    fn parts_keep_the_interval_and_the_quiet_times() {
+        let length = |option: &str| {
+            let plan = plan_of(&format!("--nemesis pause --seed 7 {option}")).unwrap();
+            plan.extension_part(0, &Missing::default()).unwrap().length.as_secs()
+        };
+        assert_eq!(["", "--nemesis-interval fixed:9s", "--quiet 2s/7s"].map(length), [0, 10, 7]);
+    }
+
+    #[test]
+    fn longer_faults_do_not_overlap_at_a_given_interval() {
+        let plan = plan_of("--nodes=3 --nemesis-interval=uniform:250ms..450ms --seed=3760202958").unwrap();
+        let added = plan.extension_part(0, &missing(&[], true)).unwrap().faults;
+        assert!(added.len() > 2 && added.windows(2).all(|pair| pair[0].at + pair[0].duration < pair[1].at));
+    }
+
+    #[test]
+    fn faults_leave_a_quorum_for_longer_if_operations_under_faults_are_missing() {
+        let plan = plan_of("--nodes 3 --seed 1").unwrap();
+        let added = |operations| {
+            let part = |number| plan.extension_part(number, &missing(&[], operations)).unwrap().faults;
+            Vec::from_iter((0..100).flat_map(part))
+        };
+        let (usual, longer) = (added(false), added(true));
+        // Controls and clocks stop no node.
+        let removes_two = |fault: &ScheduledFault| {
+            let stops_nodes = !fault.kind.starts_with("hold") && fault.kind != "clock";
+            stops_nodes && ["majority", "all"].contains(&fault.selector.as_str())
+        };
+        assert!(usual.iter().any(removes_two) && !longer.iter().any(removes_two));
+        let mean = |faults: &[ScheduledFault]| {
+            let sum: Duration = faults.iter().map(|fault| Duration::from(fault.duration)).sum();
+            sum.as_secs_f64() / faults.len() as f64
+        };
+        assert!(mean(&longer) > 1.5 * mean(&usual), "{} {}", mean(&longer), mean(&usual));
+    }
+}

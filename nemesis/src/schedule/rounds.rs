@@ -1,0 +1,226 @@
+//! Lists the steps of a schedule, and gives each its priority.
+//!
+//! The required step comes first, so that no other fault can explain or prevent what it causes. Rounds follow until the load
+//! is full. A round has each kind of fault once at every place: the whole cluster, or with roles each role and each busy link.
+//! A place with elections also gets the compositions.
+
+use std::collections::BTreeSet;
+
+use super::layout::{DraftedStep, Priority, random_time};
+use super::steps::{Draft, ELECTION_UNITS, Step};
+use super::{Demands, Quorum, Setting, Visit};
+use crate::{Kind, Nemesis};
+
+/// The length of the long fault in election timeouts: about three times the usual limit of an outage. Other faults end
+/// before that limit, so a system that waits for their end would pass.
+const LONG_FAULT_UNITS: u32 = 30;
+/// What the seeds choose among in turn: a kind, and its selector for systems with and without a known leader.
+const LONG_FAULTS: [(Kind, &str, &str); 5] = [
+    (Kind::Partition, "isolate-leader", "isolate-one"),
+    (Kind::Partition, "deaf-one", "deaf-one"),
+    (Kind::Partition, "deaf-leader", "mute-one"),
+    (Kind::Pause, "leader", "one"),
+    (Kind::Kill, "leader", "one"),
+];
+/// A round has room for at most so many links that the description does not suggest.
+const UNDECLARED_LINKS_LIMIT: usize = 4;
+/// The number of the first busy link is below this. It is a multiple of most numbers of links.
+const FIRST_LINK_LIMIT: usize = 60;
+/// The maximum number of faults: enough for a day of a system with an election timeout of 200 ms.
+const FAULTS_LIMIT: usize = 200_000;
+
+/// A step, and where it is applied unless its fault says that itself.
+type Placed = (Step, Option<Visit>);
+
+/// Enough steps for the whole load, in the order in which they are to happen.
+pub(super) fn list(nemeses: &[Nemesis], setting: &Setting, demands: Demands) -> Vec<DraftedStep> {
+    let mut rounds = Rounds {
+        nemeses,
+        setting,
+        draft: Draft::new(setting),
+        number: 0,
+        next_link: None,
+        kinds: BTreeSet::new(),
+        places: BTreeSet::new(),
+    };
+    let load = random_time(setting);
+    let mut left = load.end - load.start;
+
+    let mut ranked = Vec::from_iter(rounds.required(demands, left));
+    let mut steps = Vec::new();
+    let mut faults = 0;
+    while rounds.number == 0 || left > 0.0 && faults < FAULTS_LIMIT {
+        ranked.extend(rounds.next());
+        for (priority, (step, visit)) in ranked.drain(..) {
+            rounds.draft.enter(visit, setting);
+            let step = rounds.draft.draw(step, priority);
+
+            left -= step.until_next;
+            faults += step.faults.len();
+            steps.push(step);
+        }
+    }
+    steps
+}
+
+struct Rounds<'a> {
+    nemeses: &'a [Nemesis],
+    setting: &'a Setting,
+    draft: Draft,
+    /// That of the next round, from 0.
+    number: usize,
+    /// The number of the next busy link to visit.
+    next_link: Option<usize>,
+    /// The kinds and places that have a step with their priority.
+    kinds: BTreeSet<Nemesis>,
+    places: BTreeSet<Visit>,
+}
+
+impl Rounds<'_> {
+    /// The long fault or the failover, in a load with so many seconds for faults.
+    fn required(&mut self, demands: Demands, seconds: f64) -> Option<(Priority, Placed)> {
+        let long_fault = demands.long_fault.then(|| self.long_fault()).flatten();
+        let placed = long_fault.or_else(|| demands.failover.then(|| self.failover(seconds)).flatten())?;
+
+        self.kinds.extend(placed.0.own_fault());
+        self.places.extend(placed.1.clone());
+        Some((Priority::Required, placed))
+    }
+
+    fn long_fault(&self) -> Option<Placed> {
+        let Setting { seed, election_timeout, timing, time_limit, has_leader, .. } = *self.setting;
+        let has_room = time_limit >= 2 * election_timeout * LONG_FAULT_UNITS && timing.is_free();
+        let keeps_quorum = self.setting.roles.main()?.spare() > 0 && timing.quorum != Quorum::Break;
+
+        let mut choices = LONG_FAULTS.to_vec();
+        choices.retain(|(kind, ..)| has_room && keeps_quorum && self.nemeses.contains(&(*kind).into()));
+        let (kind, of_leader, of_any) = choices[seed.checked_rem(choices.len() as u64)? as usize];
+
+        let selector = if has_leader { of_leader } else { of_any };
+        Some((Step::Exact(kind, selector, LONG_FAULT_UNITS.into()), None))
+    }
+
+    fn failover(&mut self, seconds: f64) -> Option<Placed> {
+        let setting = self.setting;
+        let main = setting.roles.main().filter(|main| setting.elects(main) && !main.is_spared)?;
+        let visit = (!setting.roles.is_uniform()).then(|| Visit::Role(main.name.clone()));
+        self.draft.enter(visit.clone(), setting);
+
+        let mut kinds = vec![Kind::Kill, Kind::Pause];
+        kinds.retain(|kind| {
+            let nemesis = Nemesis::from(*kind);
+            self.nemeses.contains(&nemesis) && self.draft.selectors(&nemesis).contains(&"leader")
+        });
+        let kind = *self.draft.rng.pick(&kinds)?;
+
+        // The other kinds need some time, too.
+        let units = ELECTION_UNITS.min(seconds / 2.0 / setting.election_timeout.as_secs_f64());
+        Some((Step::Exact(kind, "leader", units), visit))
+    }
+
+    /// The steps of the next round, in random order.
+    fn next(&mut self) -> Vec<(Priority, Placed)> {
+        let steps = self.placed_steps();
+        let steps = self.draft.rng.shuffled(&steps);
+        let mut ranked = Vec::from_iter(steps.into_iter().map(|placed| (Priority::Rest, placed)));
+
+        match self.number {
+            0 => self.rank(&mut ranked),
+            // A fault can miss its event, so cases do not take the place of its second attempt.
+            1 => {
+                for (priority, (step, _)) in &mut ranked {
+                    let is_at_event = step.is_timed() && matches!(step, Step::Single(_));
+                    if is_at_event && step.own_fault().is_some_and(|fault| self.kinds.remove(&fault)) {
+                        *priority = Priority::Kind;
+                    }
+                }
+            }
+            _ => {}
+        }
+        self.number += 1;
+        ranked
+    }
+
+    /// Gives the steps of the first round a priority by what they add to the others.
+    fn rank(&mut self, steps: &mut [(Priority, Placed)]) {
+        // A failover of the main role is what a system is tested for, so that role gets each kind first.
+        let main = self.setting.roles.main().filter(|main| self.setting.elects(main));
+        let main = main.map(|main| Visit::Role(main.name.clone()));
+        let mut order = Vec::from_iter(steps.iter_mut());
+        order.sort_by_key(|(_, (_, visit))| main.is_some() && *visit != main);
+
+        for (priority, placed) in &mut order {
+            if placed.0.own_fault().is_some_and(|fault| self.kinds.insert(fault)) {
+                *priority = Priority::Kind;
+                self.places.extend(tested_place(placed));
+            }
+        }
+        for (priority, placed) in order.into_iter().filter(|(priority, _)| *priority == Priority::Rest) {
+            if placed.1.is_none() {
+                *priority = Priority::Composition;
+            } else if tested_place(placed).is_some_and(|place| self.places.insert(place)) {
+                *priority = Priority::Place;
+            }
+        }
+        steps.sort_by_key(|(priority, _)| priority.turn());
+    }
+
+    fn placed_steps(&mut self) -> Vec<Placed> {
+        let (nemeses, whole) = (self.nemeses, self.setting);
+        let those = |such: &dyn Fn(&Nemesis) -> bool| -> Vec<Nemesis> {
+            nemeses.iter().filter(|nemesis| such(nemesis)).cloned().collect()
+        };
+        let is_first = self.number == 0;
+
+        self.draft.enter(None, whole);
+        let unplaced = self.draft.steps_of(&those(&|nemesis| !whole.visits(nemesis)), is_first);
+        let mut placed: Vec<Placed> = unplaced.into_iter().map(|step| (step, None)).collect();
+
+        for role in whole.roles.all() {
+            let here = those(&|nemesis| whole.visits_role(nemesis, role));
+            if here.is_empty() {
+                continue;
+            }
+
+            let visit = Some(Visit::Role(role.name.clone()));
+            self.draft.enter(visit.clone(), whole);
+            let steps = match whole.elects(role) || here.iter().any(Nemesis::waits_long) {
+                true => self.draft.steps_of(&here, is_first),
+                false => here.into_iter().map(Step::Single).collect(),
+            };
+            placed.extend(steps.into_iter().map(|step| (step, visit.clone())));
+        }
+
+        placed.extend(self.link_steps(&those(&|nemesis| whole.visits_links(nemesis))));
+        placed
+    }
+
+    /// Each fault for as many links as the description suggests, and the first one for some more. The next round
+    /// begins with those.
+    fn link_steps(&mut self, nemeses: &[Nemesis]) -> Vec<Placed> {
+        if nemeses.is_empty() {
+            return Vec::new();
+        }
+        let first = self.next_link.unwrap_or_else(|| self.draft.rng.below(FIRST_LINK_LIMIT));
+        let expected = self.setting.expected_links().max(1);
+        let visited = self.setting.possible_links().clamp(expected, expected + UNDECLARED_LINKS_LIMIT);
+        self.next_link = Some(first + expected);
+
+        let mut placed = Vec::new();
+        for link in 0..visited {
+            let visit = Some(Visit::BusyLink(first + link));
+            let faults = nemeses.iter().take(if link < expected { nemeses.len() } else { 1 });
+            placed.extend(faults.map(|fault| (Step::Single(fault.clone()), visit.clone())));
+        }
+        placed
+    }
+}
+
+/// The place that a step is certain to disturb.
+fn tested_place((step, visit): &Placed) -> Option<Visit> {
+    let kind = step.own_fault()?.kind();
+
+    // A fault of its links does not hit the processes of a role, and a link may have no replies.
+    let fits = |visit: &Visit| matches!(visit, Visit::BusyLink(_)) == kind.affects_links();
+    visit.clone().filter(|visit| fits(visit) && kind != Kind::LostReply)
+}

@@ -1,0 +1,346 @@
+//! The steps of a round, and the faults that each consists of.
+//!
+//! Durations are drawn log-uniformly, gaps uniformly. Beside single faults a round has compositions of overlapping faults,
+//! because most bugs of replication need more than one fault:
+//!
+//! * *stale minority*: a minority is paused or cut off, and the leader dies shortly before the minority returns, so that
+//!   nodes with old logs take part in the election (Raft, section 5.4.1);
+//! * *uncommitted tail*: a leader is cut off with requests that it cannot commit, its successor dies as soon as it leads,
+//!   and the old leader meets the next one with a diverging log (Raft, figures 7 and 8);
+//! * *idle successor*, with `idle`: the same while no client reaches a node, and then all nodes restart. Under load the successors write
+//!   over the whole tail within milliseconds, which repairs what a node did wrong with it;
+//! * *lost appends*, with `black-hole` as well: a leader is cut off, and the first message that it gets from its successor is
+//!   not the first that was sent;
+//! * *long lease*, with `clock`: the clock of a leader is set back as it is cut off, so that it outlasts its successor's election;
+//! * *kill during a fault*: the leader dies while another fault slows or changes the cluster, so that the election, the
+//!   first entries of the new leader and its first reads take place under that fault;
+//! * if no fault kills nodes: two kinds at the same time.
+//!
+//! With many kinds, later rounds repeat the first four, which would otherwise be rare.
+
+use std::collections::BTreeSet;
+
+use super::layout::{Drafted, DraftedStep, Priority};
+use super::{Setting, Visit, names_a_role, removed, stops_chosen};
+use crate::clock::wrong_clock::BACK;
+use crate::network::partition::ALL_CLIENTS;
+use crate::quorum::minority;
+use crate::rng::SeededRng;
+use crate::{Kind, Nemesis};
+
+// Ranges and lengths are in election timeouts.
+
+/// The time to notice a stopped leader and to replace it.
+pub(super) const ELECTION_UNITS: f64 = 2.5;
+/// The shortest and the longest fault.
+const DURATION_UNITS: (f64, f64) = (1.0, 6.0);
+/// The same where no election has to be waited for.
+const BRIEF_UNITS: (f64, f64) = (DURATION_UNITS.0, ELECTION_UNITS);
+/// The same for the first fault of a composition.
+const COMPOSED_UNITS: (f64, f64) = (ELECTION_UNITS, DURATION_UNITS.1);
+/// The same for a fault that waits for a line or a rare event.
+const WATCH_UNITS: (f64, f64) = (8.0, 16.0);
+/// The gap after a step, and between the death of the leader and the return of a *stale minority*.
+const GAP_UNITS: (f64, f64) = (0.3, 1.5);
+/// The time in which a cluster elects a leader, repairs its logs and serves again.
+const RECOVERY_UNITS: (f64, f64) = (ELECTION_UNITS, 4.0);
+/// The time between two faults that have to come in their order, but before any election.
+const LEAD_UNITS: f64 = 0.5;
+/// The time between the cut of an *uncommitted tail* and the kill of the successor. An early kill comes before the
+/// successor acknowledges anything; a late one leaves it some writes that the old leader has not seen.
+const SUCCESSOR_UNITS: (f64, f64) = (0.1, 2.0);
+/// The first part of the wait for a line or an event. Another fault starts in it, because it may cause them.
+const WATCHED_SHARE: f64 = 0.3;
+/// The nodes whose lines a fault waits for; `any` means the first node that prints the line.
+const WATCHED: &[&str] = &["any", "any", "one", "leader"];
+/// One in so many events is held without a fault. What goes wrong then is caused by the wait.
+const FAULTS_PER_CONTROL: usize = 20;
+/// For so many kinds a round after the first one has every composition with a node that returns once.
+const KINDS_PER_COMPOSITION: usize = 4;
+
+/// A part of a round.
+#[derive(Clone)]
+pub(super) enum Step {
+    Single(Nemesis),
+    /// One fault with this selector, for so many election timeouts.
+    Exact(Kind, &'static str, f64),
+    StaleMinority(Kind, &'static str),
+    UncommittedTail(&'static str),
+    IdleSuccessor,
+    LostAppends,
+    LongLease,
+    KillDuringFault(Nemesis),
+    Both(Nemesis, Nemesis),
+}
+
+impl Step {
+    /// The fault that a round has this step for; `None` for compositions of faults that also occur alone.
+    pub(super) fn own_fault(&self) -> Option<Nemesis> {
+        match self {
+            Self::Single(nemesis) => Some(nemesis.clone()),
+            Self::Exact(kind, ..) => Some((*kind).into()),
+            Self::IdleSuccessor => Some(Kind::Idle.into()),
+            Self::Both(nemesis, _) if nemesis.waits_long() => Some(nemesis.clone()),
+            _ => None,
+        }
+    }
+
+    fn waits_for_event(&self) -> bool {
+        matches!(self, Self::Single(first) | Self::Both(first, _) if first.trigger().is_some())
+    }
+
+    /// Whether it has no time to spare: it waits for an event, or for elections at fixed times.
+    pub(super) fn is_timed(&self) -> bool {
+        match self {
+            Self::Single(nemesis) => self.waits_for_event() && !nemesis.waits_long(),
+            other => matches!(other, Self::IdleSuccessor),
+        }
+    }
+}
+
+/// Draws steps for one place at a time. Times are in seconds from the start of the step.
+pub(super) struct Draft {
+    pub(super) rng: SeededRng,
+    election_timeout: f64,
+    /// That of the visited role, if there is one.
+    setting: Setting,
+    visit: Option<Visit>,
+    /// Whether the visited place has no elections that a fault has to outlast.
+    is_brief: bool,
+    /// The controls that were drawn, and are not planned yet.
+    controls_due: usize,
+    /// The kinds that have occurred so far.
+    drawn: BTreeSet<Nemesis>,
+    /// Those of the present step.
+    faults: Vec<Drafted>,
+}
+
+impl Draft {
+    pub(super) fn new(setting: &Setting) -> Self {
+        Self {
+            rng: SeededRng::new(setting.seed),
+            election_timeout: setting.election_timeout.as_secs_f64(),
+            setting: setting.clone(),
+            visit: None,
+            is_brief: false,
+            controls_due: 0,
+            drawn: BTreeSet::new(),
+            faults: Vec::new(),
+        }
+    }
+
+    /// Plans the following faults for one place.
+    pub(super) fn enter(&mut self, visit: Option<Visit>, whole: &Setting) {
+        if visit == self.visit {
+            return;
+        }
+
+        let role = match &visit {
+            Some(Visit::Role(name)) => whole.roles.named(name),
+            _ => None,
+        };
+        let may_elect = match role {
+            Some(role) => whole.elects(role),
+            None => visit.is_none() || whole.roles.all().iter().any(|role| whole.elects(role)),
+        };
+
+        self.setting = role.map_or_else(|| whole.clone(), |role| whole.within(role));
+        self.is_brief = !may_elect;
+        self.visit = visit;
+    }
+
+    pub(super) fn selectors(&self, nemesis: &Nemesis) -> Vec<&'static str> {
+        match &self.visit {
+            Some(visit) => self.setting.selectors_of_visit(nemesis, visit),
+            None => self.setting.selectors(nemesis),
+        }
+    }
+
+    /// Every kind once, and the possible compositions.
+    pub(super) fn steps_of(&mut self, nemeses: &[Nemesis], is_first_round: bool) -> Vec<Step> {
+        let (watches, others): (Vec<&Nemesis>, Vec<&Nemesis>) =
+            nemeses.iter().partition(|nemesis| nemesis.waits_long());
+        let mut steps: Vec<Step> = others.iter().copied().cloned().map(Step::Single).collect();
+        for watch in watches {
+            // Another fault may cause the line or the event.
+            steps.push(match self.rng.pick(&others).copied() {
+                Some(other) => Step::Both(watch.clone(), other.clone()),
+                None => Step::Single(watch.clone()),
+            });
+        }
+        let has = |kind: Kind| nemeses.contains(&kind.into()) && self.setting.nodes > 2;
+        if has(Kind::Clock) && has(Kind::Partition) && self.setting.has_leader {
+            steps.push(Step::LongLease);
+        }
+        if has(Kind::Kill) {
+            if self.setting.has_leader {
+                let weakens = |nemesis: &&&Nemesis| !self.weakening(nemesis).is_empty();
+                steps.extend(others.iter().filter(weakens).copied().cloned().map(Step::KillDuringFault));
+            }
+            let bears_both = self.setting.bears(minority(self.setting.nodes) + 1);
+            let paused = Step::StaleMinority(Kind::Pause, "minority");
+            let mut behind = Vec::from_iter((bears_both && has(Kind::Pause)).then_some(paused));
+            if has(Kind::Partition) && self.setting.has_leader {
+                let cut_off = Step::StaleMinority(Kind::Partition, "follower-minority");
+                behind.extend(bears_both.then_some(cut_off));
+                behind.extend(self.setting.bears(2).then_some(Step::UncommittedTail("strand-leader")));
+                behind.extend(bears_both.then_some(Step::UncommittedTail("leader-minority")));
+                if has(Kind::Idle) {
+                    steps.retain(|step| !matches!(step, Step::Single(single) if single.kind() == Kind::Idle));
+                    behind.push(Step::IdleSuccessor);
+                    behind.extend(has(Kind::BlackHole).then_some(Step::LostAppends));
+                }
+            }
+            let times = if is_first_round { 1 } else { (others.len() / KINDS_PER_COMPOSITION).max(1) };
+            steps.extend(std::iter::repeat_n(behind, times).flatten());
+        } else if let [first, second, ..] = &self.rng.shuffled(nemeses)[..] {
+            // The only node cannot be stopped twice.
+            let collide =
+                self.setting.nodes == 1 && stops_chosen(first.kind()) && stops_chosen(second.kind());
+            steps.extend((!collide).then(|| Step::Both(first.clone(), second.clone())));
+        }
+        steps
+    }
+
+    /// Draws the faults of a step, and the gap after it.
+    pub(super) fn draw(&mut self, step: Step, priority: Priority) -> DraftedStep {
+        let is_timed = step.is_timed();
+        // Clients go on after a fault at an event, so that they can see what it did.
+        let after = if step.waits_for_event() { self.seconds(RECOVERY_UNITS) } else { 0.0 };
+
+        let length = match step {
+            Step::Single(kind) => self.single(0.0, kind),
+            Step::Exact(kind, selector, units) => self.add(0.0, (units, units), kind.into(), selector),
+            Step::StaleMinority(kind, selector) => self.stale_minority(kind, selector),
+            Step::UncommittedTail(selector) => self.uncommitted_tail(selector),
+            Step::IdleSuccessor => self.idle_successor(),
+            Step::LostAppends => self.add(0.0, COMPOSED_UNITS, Kind::BlackHole.into(), "isolate-leader"),
+            Step::LongLease => self.long_lease(),
+            Step::KillDuringFault(fault) => self.kill_during_fault(fault),
+            Step::Both(first, second) => self.both(first, second),
+        };
+        let until_next = match self.setting.timing.interval {
+            Some(interval) => interval.draw(&mut self.rng),
+            None => length + after + self.seconds(GAP_UNITS),
+        };
+        DraftedStep { faults: std::mem::take(&mut self.faults), length, until_next, priority, is_timed }
+    }
+
+    fn single(&mut self, at: f64, nemesis: Nemesis) -> f64 {
+        if let Some(script) = self.setting.scripts.get(&nemesis) {
+            let (units, selector) = (script.units(self.setting.election_timeout), script.one_line());
+            return self.add(at, (units, units), nemesis, &selector);
+        }
+        if nemesis.waits_for_a_line() {
+            let mut watched = WATCHED.to_vec();
+            let has_leader = self.setting.has_leader && nemesis.aim().is_none();
+            watched.retain(|node| has_leader || !names_a_role(node));
+            let selector = self.pick(&watched);
+            return self.add(at, WATCH_UNITS, nemesis, selector);
+        }
+        let is_control = nemesis.trigger().is_some() && self.is_control(&nemesis);
+        let nemesis = if is_control { nemesis.control() } else { nemesis };
+        let selector = self.pick(&self.selectors(&nemesis));
+        let role = nemesis.aim().and_then(|aim| aim.role(&self.setting.roles));
+        let nodes = role.map_or(self.setting.nodes, |role| role.nodes.len()) as f64;
+        let units = match nemesis.kind() {
+            _ if nemesis.waits_long() => WATCH_UNITS,
+            Kind::RollingRestart | Kind::Upgrade => (nodes * RECOVERY_UNITS.0, nodes * RECOVERY_UNITS.1),
+            kind if self.is_brief || kind == Kind::LostReply => BRIEF_UNITS,
+            _ => DURATION_UNITS,
+        };
+        self.add(at, units, nemesis, selector)
+    }
+
+    /// Whether a fault at an event is replaced by a control. The first of its kind is not, because a short run has no other: the
+    /// control then takes the place of the next one.
+    fn is_control(&mut self, nemesis: &Nemesis) -> bool {
+        self.controls_due += usize::from(self.rng.one_in(FAULTS_PER_CONTROL));
+        let is_control = self.controls_due > 0 && self.drawn.contains(nemesis);
+        self.controls_due -= usize::from(is_control);
+        is_control
+    }
+
+    fn stale_minority(&mut self, laggard: Kind, selector: &'static str) -> f64 {
+        let back = self.add(0.0, COMPOSED_UNITS, laggard.into(), selector);
+        let dead = self.seconds(GAP_UNITS);
+        let killed = if self.setting.has_leader { "working-leader" } else { "one" };
+        back.max(self.add(back - dead, DURATION_UNITS, Kind::Kill.into(), killed))
+    }
+
+    fn uncommitted_tail(&mut self, selector: &'static str) -> f64 {
+        let healed = self.add(0.0, COMPOSED_UNITS, Kind::Partition.into(), selector);
+        let delay = self.seconds(SUCCESSOR_UNITS);
+        healed.max(self.add(delay, DURATION_UNITS, Kind::Kill.into(), "working-leader"))
+    }
+
+    fn idle_successor(&mut self) -> f64 {
+        let (unit, once) = (self.election_timeout, |units| (units, units));
+        let selector = self.pick(&["strand-leader", "leader-minority"]);
+        let healed = self.add(0.0, once(ELECTION_UNITS), Kind::Partition.into(), selector);
+        let restart = healed + self.seconds(RECOVERY_UNITS);
+        let idle = LEAD_UNITS * unit;
+        self.add(idle, once((restart - idle) / unit + DURATION_UNITS.0), Kind::Idle.into(), ALL_CLIENTS);
+
+        // The successor dies before the old leader returns, and is back before all nodes restart.
+        let down = once(ELECTION_UNITS - LEAD_UNITS);
+        self.add(healed - LEAD_UNITS * unit, down, Kind::Kill.into(), "working-leader");
+        self.add(restart, once(DURATION_UNITS.0), Kind::Kill.into(), "all")
+    }
+
+    fn long_lease(&mut self) -> f64 {
+        let set_right = self.add(0.0, COMPOSED_UNITS, Kind::Clock.into(), &format!("{BACK} leader"));
+        let cut = LEAD_UNITS * self.election_timeout;
+        let units = (set_right - cut) / self.election_timeout;
+        self.add(cut, (units, units), Kind::Partition.into(), "isolate-leader")
+    }
+
+    fn kill_during_fault(&mut self, fault: Nemesis) -> f64 {
+        let selector = self.pick(&self.weakening(&fault));
+        let over = self.add(0.0, COMPOSED_UNITS, fault, selector);
+        let at = self.rng.even(0.0, over);
+        over.max(self.add(at, DURATION_UNITS, Kind::Kill.into(), "working-leader"))
+    }
+
+    fn both(&mut self, first: Nemesis, second: Nemesis) -> f64 {
+        let is_watched = first.waits_long();
+        let end = self.single(0.0, first);
+        // The rest of the time is left for the line or the event to come.
+        let latest = if is_watched { end * WATCHED_SHARE } else { end };
+        let at = self.rng.even(0.0, latest);
+        end.max(self.single(at, second))
+    }
+
+    /// The selectors of a kind that slows or changes the cluster and leaves it a majority without the leader.
+    fn weakening(&self, nemesis: &Nemesis) -> Vec<&'static str> {
+        let kind = nemesis.kind();
+        let is_other = stops_chosen(kind)
+            || kind.takes_argument()
+            || matches!(kind, Kind::Partition | Kind::BlackHole | Kind::RollingRestart | Kind::Upgrade);
+        let mut selectors = if is_other { Vec::new() } else { self.selectors(nemesis) };
+        let nodes = self.setting.nodes;
+        selectors.retain(|selector| removed(kind, selector, nodes) < minority(nodes));
+        selectors
+    }
+
+    fn pick(&mut self, selectors: &[&'static str]) -> &'static str {
+        self.rng.pick(selectors).expect("invariant: kinds without selectors are not planned")
+    }
+
+    /// A time in a range of election timeouts.
+    fn seconds(&mut self, (low, high): (f64, f64)) -> f64 {
+        self.rng.even(low, high) * self.election_timeout
+    }
+
+    /// Adds a fault and returns its end.
+    fn add(&mut self, at: f64, units: (f64, f64), nemesis: Nemesis, selector: &str) -> f64 {
+        let duration = self.rng.log_even(units.0, units.1) * self.election_timeout;
+        let seed = self.rng.seed();
+        let selector =
+            self.visit.as_ref().map_or_else(|| selector.to_owned(), |visit| visit.appended_to(selector));
+
+        self.faults.push(Drafted { at, duration, kind: nemesis.to_string(), selector, seed });
+        self.drawn.insert(nemesis);
+        at + duration
+    }
+}
