@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::Record;
 use crate::scenario::Script;
-use crate::situations::usual_duration;
+use crate::situations::{lacks_leader, usual_duration};
 
 /// Until one is completed, a case begins only if this part of the usual duration is left.
 const LEAST_SHARE: f64 = 0.8;
@@ -99,6 +99,9 @@ impl Record<'_> {
     /// leaves no event.
     pub(super) fn fit_into_window(&mut self) -> bool {
         let Some(end) = self.window_end else { return true };
+        if lacks_leader(self.cluster, &self.scheduled) {
+            return false;
+        }
         let unit = self.cluster.election_timeout();
         let seed = self.scheduled.seed;
 
