@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use internal::lists::distinct;
 use nemesis::situations::{self, Obstacle};
-use nemesis::{Kind, Nemesis};
+use nemesis::{Kind, Nemesis, schedule};
 use reports::situations::{Cause, PlannedSituation, Reason};
 
 use super::faults::every_fault;

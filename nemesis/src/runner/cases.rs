@@ -5,7 +5,7 @@
 //! to need, and ends with the window.
 //!
 //! A case that is *due* ignores the end of its window, and the load waits for it. Cases are due until enough of them are
-//! completed, and if the run that is repeated has begun them.
+//! completed or too many were tried, and if the run that is repeated has begun them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::Record;
 use crate::scenario::Script;
-use crate::situations::{lacks_leader, usual_duration};
+use crate::situations::{ATTEMPTS, lacks_leader, usual_duration};
 
 /// Until one is completed, a case begins only if this part of the usual duration is left.
 const LEAST_SHARE: f64 = 0.8;
@@ -41,7 +41,9 @@ struct Progress {
 
 impl Progress {
     fn is_due(&self, seed: u64) -> bool {
-        self.completed.len() < self.least || self.repeated.contains(&seed)
+        // The last attempt stays due until it is over.
+        let has_attempts = self.begun.len() < self.least * ATTEMPTS || self.begun.last() == Some(&seed);
+        self.completed.len() < self.least && has_attempts || self.repeated.contains(&seed)
     }
 
     fn is_pending(&self) -> bool {
@@ -85,6 +87,13 @@ impl Cases {
         self.0.borrow().completed.len()
     }
 
+    fn begin(&self, seed: u64) {
+        self.0.send_modify(|progress| {
+            progress.begun.push(seed);
+            progress.since = Some(Instant::now());
+        });
+    }
+
     pub(super) fn complete(&self) {
         self.0.send_modify(|progress| progress.completed.extend(progress.since.map(|since| since.elapsed())));
     }
@@ -119,10 +128,50 @@ impl Record<'_> {
         if let Ok(script) = Script::parse("", &self.scheduled.selector) {
             self.scheduled.duration = unit.mul_f64(script.units(unit)).into();
         }
-        self.runner.cases.0.send_modify(|progress| {
-            progress.begun.push(seed);
-            progress.since = Some(Instant::now());
-        });
+        self.runner.cases.begin(seed);
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use history::Nanos;
+    use internal::situations::PREFIX;
+
+    use super::*;
+
+    /// How many of 20 cases run if only those that are due do, and every `nth` is completed.
+    fn tried(least: usize, repeated: &[u64], nth: u64) -> usize {
+        let case = |seed| ScheduledFault {
+            at: Nanos(0),
+            duration: Nanos(0),
+            kind: format!("{PREFIX}behind"),
+            selector: String::new(),
+            seed,
+        };
+        let cases = Cases::new(&Vec::from_iter((1..=20).map(case)), least, repeated);
+
+        for seed in 1..=20 {
+            if cases.0.borrow().is_due(seed) {
+                cases.begin(seed);
+                assert!(cases.are_pending(), "the load waits for case {seed}");
+                if seed % nth == 0 {
+                    cases.complete();
+                }
+            }
+            cases.close(seed);
+        }
+        assert!(!cases.are_pending());
+        cases.begun().len()
+    }
+
+    #[test]
+    fn cases_are_due_until_enough_are_completed_or_too_many_were_tried() {
+        assert_eq!([tried(0, &[], 1), tried(3, &[], 1), tried(3, &[], 2), tried(3, &[], 99)], [0, 3, 6, 9]);
+    }
+
+    #[test]
+    fn cases_of_the_repeated_run_are_due_in_any_case() {
+        assert_eq!(tried(3, &[1, 2, 3, 4, 5], 1), 5);
     }
 }

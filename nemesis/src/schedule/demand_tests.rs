@@ -105,6 +105,18 @@ fn cases_without_a_share_leave_the_random_faults_as_they_are() {
 }
 
 #[test]
+fn system_that_may_have_no_leader_gets_enough_cases_that_need_none() {
+    let demands = Demands { min_cases: 3, ..Demands::default() };
+    for seed in 0..50 {
+        let setting = Setting { seed, has_leader: false, ..setting(3) };
+        let schedule = plan(&faults("kill,pause,partition"), &setting, demands);
+
+        let needs_none = |case: &&ScheduledFault| is_case(&case.kind) && !case.selector.contains("lead");
+        assert!(schedule.iter().filter(needs_none).count() >= 6, "seed {seed}");
+    }
+}
+
+#[test]
 fn cases_wait_for_every_kind_at_a_fixed_interval() {
     for seed in 0..50 {
         let timing = Timing { interval: "fixed:3s".parse().ok(), ..Timing::default() };

@@ -14,7 +14,7 @@ mod means;
 mod tests;
 mod walk;
 
-pub(crate) use walk::Walk;
+pub(crate) use walk::{ATTEMPTS, Walk};
 pub use walk::{POSITIONS, usual_duration};
 
 use history::{Role, ScheduledFault};

@@ -3,7 +3,7 @@
 //! All cases form one cycle, in which those of each situation are spread evenly. The seed gives the position of a run,
 //! and the next seed goes on where it ends. So no case is repeated before all others have been planned.
 //!
-//! A run that has to complete some cases gets spare ones, which replace those that end early. Most runs do not need
+//! Spare cases replace those that end early, or that need a leader which the run does not find. Most runs do not need
 //! them, so they have a walk of their own, which begins half a cycle away.
 
 use std::ops::Range;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use history::{Roles, ScheduledFault};
 use internal::situations::PREFIX;
 
-use super::ALL;
+use super::{ALL, may_lack_leader};
 use crate::Nemesis;
 use crate::rng::SeededRng;
 use crate::schedule::{Demands, Setting};
@@ -23,8 +23,10 @@ pub const POSITIONS: u64 = 100_000;
 /// The usual duration of a case: its elections, and its restarts, requests and probes.
 const USUAL_UNITS: u32 = 5;
 const USUAL_TIME: Duration = Duration::from_millis(350);
-/// So many cases are planned for each one that has to be completed.
-const ATTEMPTS: usize = 3;
+/// So many cases are tried at most for each one that has to be completed.
+pub(crate) const ATTEMPTS: usize = 3;
+/// One case in so many needs no leader, at least. The others are dropped if the run finds none.
+const CASES_PER_LEADERLESS: usize = 5;
 
 /// What a case is taken to need before the system was seen. A single node holds no elections.
 pub fn usual_duration(election_timeout: Duration, roles: &Roles) -> Duration {
@@ -72,7 +74,8 @@ impl<'a> Walk<'a> {
         // Those that have to be completed may outlast the last window.
         let least = self.demands.min_cases as usize;
         let regular = slots.len().max(least);
-        let spare = (least * ATTEMPTS).saturating_sub(regular);
+        let per_tried = if may_lack_leader(self.setting) { CASES_PER_LEADERLESS } else { 1 };
+        let spare = regular.max(least * ATTEMPTS) * per_tried - regular;
         let slots = slots.into_iter().chain(windows.last().into_iter().cycle());
 
         let walk = |offset: usize, count: usize| {

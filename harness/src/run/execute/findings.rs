@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use history::{Caveat, RunEvent, ScheduledFault};
 use internal::situations::is_case;
-use internal::text::count;
 use nemesis::HitCounts;
 use nemesis::runner::Cases;
 use reports::{HitRow, Hits};
@@ -53,10 +52,12 @@ impl Run<'_> {
             return;
         }
 
-        let begun = count(cases.begun().len(), "generated scenario");
-        let detail = format!(
-            "Of {begun} that began, {completed} got to the last step; the report says why under \"Coverage\"."
-        );
+        let what = match completed {
+            0 => "No generated scenario was completed".to_owned(),
+            _ => format!("Only {completed} of {least} generated scenarios were completed"),
+        };
+        let detail =
+            format!("{what} ({} began); the report says why under \"Coverage\".", cases.begun().len());
         self.sink.caveat(Caveat::Remark { detail });
     }
 
