@@ -365,7 +365,7 @@ impl Plan {
         if prefers_switch(&self.nodes) && self.net() == Net::Links {
             command += " --net links";
         }
-        if self.extend_ms != self.time_limit_ms {
+        if self.extend_ms != self.default_extend_ms() {
             command += &format!(" --extend {}", typed_time(self.extend_ms));
         }
         if self.fail_fast {

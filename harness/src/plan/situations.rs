@@ -59,9 +59,9 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
         // A default that yields nothing deserves no warning. The report says why there is no case.
         plan.options.situations = typed.situations.or(plan.options.situations.map(|_| 0));
         plan.options.min_cases = typed.min_cases;
-    } else if open.extension && plan.options.min_cases > Some(0) {
-        let needed = (plan.target.election_timeout() * EXTENSION_UNITS).min(EXTENSION_LIMIT);
-        plan.extend_ms = plan.extend_ms.max(needed.as_secs() * 1000);
+    }
+    if open.extension {
+        plan.extend_ms = plan.default_extend_ms();
     }
     Ok(plan)
 }
@@ -69,6 +69,13 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
 impl Plan {
     pub(crate) fn min_cases(&self) -> usize {
         self.options.min_cases.unwrap_or(0) as usize
+    }
+
+    /// The default of `--extend`.
+    pub(super) fn default_extend_ms(&self) -> u64 {
+        let for_cases = (self.target.election_timeout() * EXTENSION_UNITS).min(EXTENSION_LIMIT);
+        let waits_for_cases = self.has_cases() && self.min_cases() > 0;
+        self.time_limit_ms.max(if waits_for_cases { for_cases.as_secs() * 1000 } else { 0 })
     }
 
     /// Why the run has no case, if its options ask for some.
@@ -285,7 +292,7 @@ mod tests {
 
     #[test]
     fn command_of_a_default_run_has_the_same_cases() {
-        for target in ["raft", "etcd"] {
+        for target in ["raft", "etcd", "etcd --extend 30s"] {
             let plan = plan_of(&format!("{target} --seed 7")).unwrap();
             let command = plan.repro().replace('\'', "");
             let again = plan_of(command.trim_start_matches("shakedown run")).unwrap();

@@ -19,8 +19,8 @@ pub(super) const QUIET_TAIL: Duration = Duration::from_millis(1500);
 const QUIET_TAIL_UNITS: u32 = 3;
 /// How short faults may get for a composition, as a part of their length in a load without cases.
 const COMPOSITION_SCALE: f64 = 0.8;
-/// How short they may get for a role or a link.
-const PLACE_SCALE: f64 = 0.5;
+/// How short they may get for a role or a link. Cases do not bring them below this for a composition either.
+const LEAST_SCALE: f64 = 0.5;
 /// The part of the time up to which timed steps keep their length.
 const TIMED_SHARE: f64 = 1.0 / 3.0;
 /// What rounding errors may add to a time, in seconds.
@@ -141,8 +141,8 @@ fn fit(steps: &mut [DraftedStep], room: f64, whole: f64) {
     let mut is_chosen = Vec::from_iter(steps[..ranked].iter().map(|step| step.priority == Priority::Kind));
     for index in 0..ranked {
         let least = match steps[index].priority {
-            Priority::Composition => usual * COMPOSITION_SCALE,
-            Priority::Place => PLACE_SCALE,
+            Priority::Composition => (usual * COMPOSITION_SCALE).max(LEAST_SCALE).min(usual),
+            Priority::Place => LEAST_SCALE,
             _ => continue,
         };
 
