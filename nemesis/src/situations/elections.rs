@@ -87,14 +87,18 @@ fn rivals(means: &Means) -> Cases {
 fn late_votes(means: &Means) -> Cases {
     let Sides { opening, near, far } = means.sides_of_election()?;
 
-    // Without writes the logs stay equal, so V can vote for F. Its replies come one election late, or several.
-    let split = format!("{opening}; pause clients; cut {near} <-> {far} V");
-    let delays = [format!("slow V -> {far} by 2 units"), format!("cut V -> {far}; sleep 2.5 units")];
+    // Without writes the logs stay equal, and F loses its leader first, so V votes for F. The reply comes one election
+    // late, or is held for several: a system may drop a connection that is silent for so long.
+    let idle = format!("{opening}; pause clients");
+    let delays = [
+        format!("slow V -> {far} by 2.5 units; cut {near} <-> {far}; cut {near} <-> V; sleep 1 unit"),
+        format!("cut V -> {far}; cut {near} <-> {far}; sleep 0.5 units; cut {near} <-> V; sleep 1.5 units"),
+    ];
 
     // V forms a majority with the other side, whose writes F must not undo.
-    let succession = format!("cut {far} -> V; heal {near} <-> V; resume clients; change keys at {near} V");
+    let succession = format!("cut {far} -> V; heal {near} <-> V; resume clients; change keys at V {near}");
     let exposure = format!("heal V -> {far}; sleep 0.25 units; try ask F; heal links; ask {far} V {near}");
-    Ok(product(&[&[split], &delays, &[succession], &[exposure]]))
+    Ok(product(&[&[idle], &delays, &[succession], &[exposure]]))
 }
 
 fn moved_majority(means: &Means) -> Cases {

@@ -323,14 +323,14 @@ impl Step {
         }
     }
 
-    /// How much longer than planned it took for a reason that no plan knows: how fast the system starts, stops
-    /// and serves.
+    /// How much longer than planned it took for a reason that no plan knows: how fast the system starts, stops,
+    /// serves and elects.
     pub(crate) fn overrun(&self, took: Duration) -> Duration {
         match self {
             Self::Process(..) | Self::Inject(..) | Self::Heal | Self::HealInjected => {
                 took.saturating_sub(START)
             }
-            Self::Keys { .. } | Self::PauseClients => took.saturating_sub(REQUESTS),
+            Self::Keys { .. } | Self::PauseClients | Self::Elect(_) => took.saturating_sub(REQUESTS),
             Self::Members(_) => took.saturating_sub(MEMBERS),
             _ => Duration::ZERO,
         }

@@ -38,21 +38,10 @@ impl Execution<'_> {
 
     /// Gives up when another node has won the election.
     pub(super) async fn wait_leads(&mut self, node: NodeId) -> Observed {
-        let role = self.role_of(&node)?;
-        let winner = async {
-            loop {
-                let leader = self.find_leader(&role, self.state.leaders.get(&role.name)).await?;
-                self.sleep(self.cluster.election_timeout() * SETTLED_UNITS).await?;
-                if leader != node && reaches_majority(self.cluster, &leader) && self.leads(&leader).await {
-                    return Ok::<_, FaultError>(leader);
-                }
-            }
-        };
+        let former = self.state.leaders.get(&self.role_of(&node)?.name);
+        let winner = self.winner(&node, former, self.cluster.election_timeout() * SETTLED_UNITS).await?;
 
-        tokio::select! {
-            leads = self.until_leads(&node) => leads?,
-            Ok(winner) = winner => return Err(NotApplicable(format!("{winner} was elected instead of {node}"))),
-        }
+        require(winner == node, &format!("{winner} was elected instead of {node}"))?;
         Ok(self.remember_leader(&node))
     }
 
@@ -65,12 +54,13 @@ impl Execution<'_> {
         let between_others: BTreeSet<Link> =
             others.iter().flat_map(|node| grudges::isolate(node, &others)).collect();
 
+        let mut patience = 1.0;
         loop {
             let leader = self.confirmed_leader(&candidate).await?;
             if leader == candidate {
                 return Ok(self.remember_leader(&candidate));
             }
-            self.sleep(unit.mul_f64(CATCH_UP_UNITS)).await?;
+            self.sleep(unit.mul_f64(CATCH_UP_UNITS * patience)).await?;
 
             let of_leader = BTreeSet::from_iter(grudges::split(from_ref(&leader), from_ref(&candidate)));
             let cut_before = self.state.links.clone();
@@ -79,8 +69,14 @@ impl Execution<'_> {
 
             // The availability check has to know of the cut before the election ends.
             self.activity.record(None, format!("only {candidate} reaches other nodes: {seen}")).await;
-            if self.leads_within(&candidate, ELECTION_UNITS).await? {
-                return Ok(self.remember_leader(&candidate));
+
+            // With equal logs another node can win by the vote of the candidate. The next attempt then begins at once.
+            let election = self.winner(&candidate, Some(&leader), Duration::ZERO);
+            match timeout(unit.mul_f64(ELECTION_UNITS * patience), election).await {
+                Ok(Ok(winner)) if winner == candidate => return Ok(self.remember_leader(&candidate)),
+                Ok(other) => drop(other?),
+                // The system may be slower than its election timeout says.
+                Err(_) => patience *= 2.0,
             }
             self.change_links(LinkChange::Heal, &self.state.links - &cut_before).await?;
         }
@@ -114,6 +110,31 @@ impl Execution<'_> {
             self.state.leaders.insert(role.name.clone(), leader.clone());
         }
         format!("{leader} leads")
+    }
+
+    /// Waits until a candidate leads, or until a node other than the `former` leader has led for some time.
+    async fn winner(
+        &self,
+        candidate: &NodeId,
+        former: Option<&NodeId>,
+        settled: Duration,
+    ) -> Result<NodeId, FaultError> {
+        let role = self.role_of(candidate)?;
+        let rival = async {
+            loop {
+                let leader = self.find_leader(&role, former).await?;
+                self.sleep(settled).await?;
+                if reaches_majority(self.cluster, &leader) && self.leads(&leader).await {
+                    return Ok::<_, FaultError>(leader);
+                }
+                self.back_off("there is no leader").await?;
+            }
+        };
+
+        tokio::select! {
+            leads = self.until_leads(candidate) => leads.map(|()| candidate.clone()),
+            Ok(rival) = rival => Ok(rival),
+        }
     }
 
     /// Waits for the leader in the role of a node. The known one may have been restarted or deposed a moment ago.
