@@ -14,7 +14,8 @@ use anyhow::{Context, bail};
 use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
 use nemesis::EventSink;
-use tokio::sync::{oneshot, watch};
+use nemesis::runner::Cases;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -28,6 +29,7 @@ use super::load::{Load, join, workers};
 use super::load_extension::Extension;
 use super::load_progress;
 use super::machine::Machine;
+use super::many_keys::{self, Filled};
 use super::phase::{CutOff, Phases};
 use super::recorder::Recorder;
 use super::scenario_client::ScenarioClient;
@@ -100,6 +102,8 @@ struct EndedLoad {
     lasted: Duration,
     /// How long it would have lasted without an extension.
     planned: Duration,
+    is_extended: bool,
+    cases: Cases,
     nemesis: RunningNemesis,
     /// One task, in a set so that it is aborted with a phase that is cut off.
     workers: JoinSet<anyhow::Result<u64>>,
@@ -125,8 +129,9 @@ impl Run<'_> {
     }
 
     async fn test(&self, baseline: Baseline, stalls: &StallDetector) -> anyhow::Result<()> {
+        let filled = self.fill().await?;
         let reach = Reach::observe(&self.cluster, self.plan);
-        let load = Load::new(self.plan, &self.cluster, self.recorder);
+        let load = Load::with_first_process(filled.next_process, self.plan, &self.cluster, self.recorder);
 
         let scenario_client = ScenarioClient::new(self.plan, &load);
         *self.cluster.scenario_client.lock() = Arc::downgrade(&scenario_client);
@@ -196,6 +201,27 @@ impl Run<'_> {
         Ok(Baseline { refusals, responsive })
     }
 
+    /// Writes the keys of `--vary many-keys`.
+    async fn fill(&self) -> anyhow::Result<Filled> {
+        let time = many_keys::filling_time(self.plan);
+        if time.is_zero() {
+            return Ok(Filled::default());
+        }
+
+        let text = format!("new keys for up to {:.1} s", time.as_secs_f64());
+        let fill = many_keys::fill(Load::new(self.plan, &self.cluster, self.recorder), time, &self.stop);
+        let filled = self.phases.run("Writing", &text, fill).await??;
+
+        let keys = internal::text::count(filled.keys as usize, "key");
+        let detail = format!("The system took {keys} before the load.");
+        self.sink.caveat(if filled.keys == 0 && self.plan.options.keys.is_empty() {
+            Caveat::Untested { detail }
+        } else {
+            Caveat::Remark { detail }
+        });
+        Ok(filled)
+    }
+
     /// Runs clients and nemesis concurrently, until the time is over or something stops the run.
     async fn apply_load(&self, load: &Arc<Load>, reach: &Arc<Reach>) -> anyhow::Result<EndedLoad> {
         let Self { plan, paths, progress, recorder, stop, .. } = self;
@@ -223,10 +249,10 @@ impl Run<'_> {
         let planned = plan.load_time();
 
         // A load that has not covered enough at its planned end goes on, and asks the nemesis for more faults.
-        let (ask_for_faults, wanted_faults) = oneshot::channel();
-        let extension =
-            Extension::new(&plan, begin, &self.record.info, paths, progress, ask_for_faults, reach.clone());
-        let nemesis = self.start_nemesis(plan, begin, wanted_faults);
+        let cases = Cases::new(&plan.schedule, plan.min_cases(), &plan.repeated_cases);
+        let mut extension =
+            Extension::new(&plan, begin, &self.record.info, paths, progress, cases.clone(), reach.clone());
+        let nemesis = self.start_nemesis(plan, begin, cases.clone(), extension.missing());
 
         tokio::select! {
             () = extension.over() => stop.request(Reason::LoadComplete),
@@ -241,7 +267,7 @@ impl Run<'_> {
             progress.line("Violated", "found a violation; healing, then checking the whole run");
             recorder.run_event(RunEvent::FailedFast { time: recorder.clock.now() }).await;
         }
-        Ok(EndedLoad { lasted, planned, nemesis, workers })
+        Ok(EndedLoad { lasted, planned, is_extended: extension.is_extended(), cases, nemesis, workers })
     }
 
     /// Ends all faults, waits for the last requests, and restarts all nodes. Returns how many templates the
@@ -254,12 +280,12 @@ impl Run<'_> {
         let stopped = self.stop_nemesis(ended.nemesis).await;
         if stopped.is_err() && stop.has(Reason::Reproduced) {
             // An attempt of --shrink ends here, and the search needs the time of its load.
-            self.record_load(planned_part, self.plan.schedule.clone(), None)?;
+            self.record_load(planned_part, self.plan.schedule.clone(), &ended.cases, None)?;
         }
         let mut injected = stopped?;
         self.commands.iter().for_each(|commands| commands.all_healed());
         let hits = self.report_hits();
-        let lasted = if injected.was_extended { ended.lasted } else { planned_part };
+        let lasted = if ended.is_extended { ended.lasted } else { planned_part };
 
         let rest = async {
             let used = join(ended.workers, "the load panicked").await.map(|used| used[0]);
@@ -282,7 +308,8 @@ impl Run<'_> {
         let can_be_valid = !stop.has_any(&[Reason::Violated, Reason::Reproduced, Reason::Broken]);
         reach.report(self.sink, can_be_valid);
 
-        self.record_load(lasted, injected.schedule, hits)?;
+        self.report_cases(&ended.cases);
+        self.record_load(lasted, injected.schedule, &ended.cases, hits)?;
         if let Some(first) = injected.unhealed.first() {
             bail!("not everything could be healed: {first}");
         }

@@ -17,6 +17,7 @@ mod load_progress;
 pub(crate) mod log_sources;
 mod logs;
 pub(crate) mod machine;
+mod many_keys;
 pub(crate) mod overhead;
 mod own_recovery;
 mod phase;
@@ -89,7 +90,7 @@ pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::R
 
 /// Checks that this machine has what the plan needs.
 fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
-    if let Some(warning) = plan.never_run_warning() {
+    for warning in plan.warnings() {
         progress.line("Warning", &warning);
     }
     for note in plan.target.configuration().notes() {
