@@ -24,6 +24,8 @@ struct Score {
 #[derive(Debug, Deserialize)]
 struct Scored {
     effort: String,
+    /// `None` for the Raft server.
+    target: Option<String>,
     mutant: Option<String>,
     outcome: String,
 }
@@ -51,7 +53,8 @@ pub(crate) fn sample(root: &Path, with_mutants: &Path, work: &Path) -> anyhow::R
 fn of_day(score: Score, day: u64) -> Vec<String> {
     let mut results: BTreeMap<String, Vec<bool>> = BTreeMap::new();
     // A random run is a default run without some of its faults.
-    for run in score.runs.into_iter().filter(|run| ["default", "random"].contains(&&*run.effort)) {
+    let is_default = |run: &Scored| run.target.is_none() && ["default", "random"].contains(&&*run.effort);
+    for run in score.runs.into_iter().filter(is_default) {
         let is_detected = run.outcome == "violation";
         run.mutant.into_iter().for_each(|mutant| results.entry(mutant).or_default().push(is_detected));
     }
@@ -69,6 +72,7 @@ mod tests {
     fn every_reliably_detected_mutant_gets_its_day() {
         let run = |mutant: &str, outcome: &str| Scored {
             effort: "default".to_owned(),
+            target: None,
             mutant: Some(mutant.to_owned()),
             outcome: outcome.to_owned(),
         };

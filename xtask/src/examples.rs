@@ -5,7 +5,6 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use crate::bench::mistakes;
 use crate::bounded;
 use crate::files::entries;
 use crate::process::execute;
@@ -14,6 +13,7 @@ use crate::python::{LINTERS, Tools};
 const PYTHON: [&str; 5] = ["bench/images", "examples", "tests/clients", "tests/runs/tls", "tests/zoo"];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
+const MISTAKES: &str = "bench/mistakes";
 
 /// Lints and type-checks the programs in Python.
 pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
@@ -39,7 +39,7 @@ pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
 /// The server with mistakes is linted and tested.
 pub(crate) fn check_go(root: &Path) -> anyhow::Result<()> {
     let difference = bounded::printed(
-        Command::new("gofmt").args(["-d", "examples", SYSTEMS, mistakes::FOLDER]).current_dir(root),
+        Command::new("gofmt").args(["-d", "examples", SYSTEMS, MISTAKES]).current_dir(root),
     )?;
     ensure!(difference.is_empty(), "gofmt -d:\n{difference}");
 
@@ -48,7 +48,7 @@ pub(crate) fn check_go(root: &Path) -> anyhow::Result<()> {
     }
 
     for task in ["vet", "test"] {
-        execute(Command::new("go").args([task, "./..."]).current_dir(root.join(mistakes::FOLDER)))?;
+        execute(Command::new("go").args([task, "./..."]).current_dir(root.join(MISTAKES)))?;
     }
     Ok(())
 }

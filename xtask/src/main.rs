@@ -109,8 +109,6 @@ enum Benchmark {
     Logs(bench::logs::Arguments),
     /// Crash states per second, and the CPU time per find beside live faults
     Crashes(bench::crashes::Arguments),
-    /// Which mistakes of a server on hashicorp/raft are detected, and with how much CPU time
-    Mistakes(bench::mistakes::Arguments),
     /// How many operations a run can record, and what that adds to their latency
     Recorder(recorder::Arguments),
 }

@@ -14,7 +14,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::bail;
 use checker::RunOutcome;
 use history::RunPaths;
 use jiff::Timestamp;
@@ -62,6 +62,12 @@ pub(super) struct Args {
     /// With --score: what a user spends on a test
     #[arg(long, requires = "score", value_delimiter = ',', default_values = ["default", "mix", "directed"])]
     effort: Vec<Effort>,
+    /// With --score: also measure the settings of this description that expect a violation. --only can name them, or all bugs of a server
+    #[arg(long, requires = "score", value_name = "FILE")]
+    description: Option<PathBuf>,
+    /// With --score: how many runs at a time each exploration makes
+    #[arg(long, requires = "score", value_name = "N", default_value = "2")]
+    explore_jobs: NonZeroUsize,
     /// How many runs at a time [default: 1; with --score, twice the number of CPUs]
     #[arg(long)]
     jobs: Option<NonZeroUsize>,
@@ -106,13 +112,19 @@ struct Variant {
 }
 
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
+    if server::contained().mutants.is_empty() {
+        return Err(usage(
+            "this build has no mutants; use `cargo run --release --features mutants -- selftest`",
+        ));
+    }
+    if let Some(file) = &args.score {
+        return score::measure(&args, file, &all_variants());
+    }
+
     let variants = select(&args).map_err(usage)?;
     if variants.len() == 1 {
         println!("{:>12} no mutant was selected", "nothing:");
         return Ok(exit::NOTHING_SELECTED);
-    }
-    if let Some(file) = &args.score {
-        return score::measure(&args, file, &variants, &all_variants());
     }
     let runs = args.seeds().flat_map(|seed| variants.iter().map(move |variant| (variant, seed)));
     let cells = runs.map(|(variant, seed)| Ok((cell(&args, variant, seed)?, seed)));
@@ -137,8 +149,6 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 /// The unmodified server and the selected mutants.
 fn select(args: &Args) -> anyhow::Result<Vec<Variant>> {
     let known: Vec<&str> = server::contained().mutants.iter().map(|(id, _)| *id).collect();
-    let command = "cargo run --release --features mutants -- selftest";
-    ensure!(!known.is_empty(), "this build has no mutants; use `{command}`");
     if let Some(unknown) = args.only.iter().find(|id| !known.contains(&id.as_str())) {
         bail!("--only {unknown}: known are {}", known.join(", "));
     }

@@ -15,6 +15,7 @@ use std::ops::Range;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use history::NodeId;
 use procfs::net::{TcpNetEntries, TcpNetEntry};
@@ -110,6 +111,13 @@ pub fn own_pid() -> i32 {
 /// The state of a process; `None` when there is none.
 pub(crate) fn stat(pid: i32) -> Option<Stat> {
     parsed(pid, "stat")
+}
+
+/// The CPU time of a process, and of the descendants that were waited for. A zombie still has it.
+pub fn cpu_time(pid: i32) -> Option<Duration> {
+    let stat = stat(pid)?;
+    let ticks = stat.utime + stat.stime + (stat.cutime + stat.cstime).cast_unsigned();
+    Some(Duration::from_millis(1000 * ticks / procfs::ticks_per_second()))
 }
 
 pub fn status(pid: i32) -> Option<Status> {
@@ -367,7 +375,20 @@ impl TaskCount {
 
 #[cfg(test)]
 mod tests {
+    use rustix::process::{WaitId, WaitIdOptions, waitid};
+
     use super::*;
+
+    #[test]
+    fn cpu_time_of_a_zombie_includes_that_of_its_children() {
+        let script = "exec 2>/dev/null; (ulimit -t 1; while :; do :; done); exit 3";
+        let mut child = std::process::Command::new("sh").args(["-c", script]).spawn().unwrap();
+        waitid(WaitId::Pid(Pid::from_child(&child)), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
+
+        let time = cpu_time(child.id().cast_signed()).unwrap();
+        assert!(time > Duration::from_millis(200), "{time:?}");
+        assert_eq!(child.wait().unwrap().code(), Some(3));
+    }
 
     #[test]
     fn task_is_found_whatever_its_name_is() {

@@ -9,7 +9,6 @@ pub(crate) mod cpu;
 pub(crate) mod crashes;
 pub(crate) mod images;
 pub(crate) mod logs;
-pub(crate) mod mistakes;
 pub(crate) mod nemesis;
 pub(crate) mod node;
 pub(crate) mod recorder;
@@ -32,10 +31,7 @@ const OBSERVATION_PAUSE: Duration = Duration::from_millis(100);
 /// Runs a benchmark, in an optimized build unless it only watches other programs.
 pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
     if cfg!(debug_assertions)
-        && !matches!(
-            benchmark,
-            Benchmark::Commands(_) | Benchmark::Cpu(_) | Benchmark::Images(_) | Benchmark::Mistakes(_)
-        )
+        && !matches!(benchmark, Benchmark::Commands(_) | Benchmark::Cpu(_) | Benchmark::Images(_))
     {
         let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         command.args(["run", "--release", "--quiet", "--package", "xtask", "--manifest-path"]);
@@ -54,7 +50,6 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<()> {
         Benchmark::Transactions(arguments) => transactions::run(root, arguments),
         Benchmark::Logs(arguments) => logs::run(root, arguments),
         Benchmark::Crashes(arguments) => crashes::run(root, arguments),
-        Benchmark::Mistakes(arguments) => mistakes::run(root, arguments),
         Benchmark::Clients => recorder::run_clients(root),
         Benchmark::Recorder(arguments) => recorder::run(root, arguments),
     }

@@ -252,7 +252,7 @@ fn distinct<'a>(names: impl Iterator<Item = &'a String>) -> Vec<&'a String> {
 }
 
 /// A row of a table. The names of files can have anything in them, but stay in their cell.
-pub(super) fn line(cells: impl IntoIterator<Item = String>) -> String {
+fn line(cells: impl IntoIterator<Item = String>) -> String {
     let cells = cells.into_iter().map(|cell| cell.replace('|', "\\|").replace(['\n', '\r'], " "));
     format!("| {} |\n", cells.collect::<Vec<_>>().join(" | "))
 }

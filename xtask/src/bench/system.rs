@@ -1,14 +1,13 @@
 //! What the system says about the machine and about processes.
 
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus};
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::Context;
 use procfs::process::{Process, Status};
 use procfs::{CpuInfo, Current, Meminfo};
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 use super::report::median;
 
@@ -48,29 +47,9 @@ pub(crate) fn processor_time_of_children() -> anyhow::Result<Duration> {
     Ok(Duration::from_secs_f64((stat.cutime + stat.cstime) as f64 / procfs::ticks_per_second() as f64))
 }
 
-/// Waits for one of several children. Its CPU time includes that of the descendants that were waited for.
-pub(crate) fn wait_with_cpu_time(mut child: Child) -> anyhow::Result<(ExitStatus, Duration)> {
-    // It stays a zombie, so that its times can still be read.
-    waitid(WaitId::Pid(Pid::from_child(&child)), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT)?;
-    let stat = Process::new(child.id().cast_signed())?.stat()?;
-
-    let ticks = (stat.utime + stat.stime) as f64 + (stat.cutime + stat.cstime) as f64;
-    Ok((child.wait()?, Duration::from_secs_f64(ticks / procfs::ticks_per_second() as f64)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn cpu_time_includes_that_of_grandchildren() {
-        let script = "exec 2>/dev/null; (ulimit -t 1; while :; do :; done); exit 3";
-        let child = Command::new("sh").args(["-c", script]).spawn().unwrap();
-
-        let (status, time) = wait_with_cpu_time(child).unwrap();
-        assert_eq!(status.code(), Some(3));
-        assert!(time > Duration::from_millis(200), "{time:?}");
-    }
 
     #[test]
     fn memory_is_in_bytes() {

@@ -1,95 +1,82 @@
-//! `shakedown selftest --score FILE`: the detection rate, which is the share of the mutants that runs of users detect.
+//! `shakedown selftest --score FILE`: the detection rate, which is the share of deliberate bugs that tests of users detect.
+//! The bugs are the mutants of the Raft server, and the settings of a description that expect a violation.
 //!
-//! The runs that FILE lacks are a campaign in a temporary directory. FILE is saved after each run, so a measurement can be
-//! interrupted and continued. Seeds are the outer loop, so that all mutants have the same number of runs.
+//! This file decides which runs FILE lacks. FILE is saved after each run, so a measurement can be interrupted and continued.
 
+mod effort;
 mod page;
+mod runner;
 
 use std::collections::BTreeMap;
-use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::path::Path;
-use std::time::Instant;
 
-use anyhow::{Context, bail};
-use checker::raft_trace::{self, situations};
-use checker::{CheckOutcome, RunOutcome, Verdict};
-use history::RunPaths;
-use internal::text::count;
-use parking_lot::Mutex;
-use reports::campaign::RunResult;
+use anyhow::Context;
+use checker::{Expect, RunOutcome, raft_trace};
 use serde::{Deserialize, Serialize};
 
+use self::effort::EXPLORATION;
+pub(super) use self::effort::Effort;
 use super::{Args, Variant};
-use crate::campaign::cells::PlannedCell;
-use crate::campaign::collect;
-use crate::campaign::directory::Directory;
-use crate::campaign::plan::CampaignPlan;
-use crate::campaign::runner::{self, Settings};
+use crate::exit::{self, usage};
+use crate::files;
 use crate::run::record::environment;
-use crate::store::{Record, read_json, write_json};
-use crate::{exit, judge};
+use crate::store::read_json;
 
-/// The revision of the source. A build does not know it by itself, because every commit would then lead to another build.
-const REVISION: Option<&str> = option_env!("SHAKEDOWN_REVISION");
+/// The runs of [`Effort::Repeated`] that are compared with the exploration of seed `n` have the seeds from `n` times this.
+const REPEATED_SEEDS: u64 = 1000;
 
-/// What a user spends on a test.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Effort {
-    /// `shakedown run` without options.
-    Default,
-    /// The same with kills, pauses and partitions at random times only.
-    Random,
-    /// The default time with all faults that a correct server survives.
-    All,
-    /// Two minutes with all faults that a correct server survives.
-    Mix,
-    /// A crash sweep of a minute, for mutants that most default runs miss.
-    Crashes,
-    /// Two minutes of mostly generated scenarios, for those that the sweep misses too.
-    Situations,
-    /// Runs that aim at known mistakes: scenarios, and special options.
-    Directed,
+/// A server with one bug or none.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Server {
+    /// The name of a description without its extension; `None` for the Raft server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    target: Option<String>,
+    /// A mutant, or a setting of the description.
+    mutant: Option<String>,
 }
 
-impl Effort {
-    /// Those whose runs depend on the results of the others, in their order.
-    const LATER: [Self; 3] = [Self::Crashes, Self::Situations, Self::Directed];
+impl Server {
+    fn of(variant: &Variant) -> Self {
+        Self { target: None, mutant: variant.mutant.map(str::to_owned) }
+    }
 
-    /// The options of its runs of a mutant; without one, of all its runs.
-    fn lines(self, mutant: Option<&str>) -> Vec<&'static str> {
-        let is_for = |run: &&Directed| mutant.is_none_or(|mutant| run.mutants.contains(&mutant));
-        match self {
-            Self::Default => vec![""],
-            Self::Random => vec!["--nemesis kill,pause,partition"],
-            Self::Mix => vec!["--nemesis all --time-limit 2m --fail-fast"],
-            Self::All => vec!["--nemesis all"],
-            Self::Crashes => vec!["--crashes --disk strict --budget 1m --jobs 2 --fail-fast"],
-            Self::Situations => {
-                vec!["--nemesis all --situations 90 --rate 200 --time-limit 2m --extend 0 --fail-fast"]
-            }
-            Self::Directed => DIRECTED.iter().filter(is_for).map(|run| run.options).collect(),
-        }
+    fn target(&self) -> &str {
+        self.target.as_deref().unwrap_or("raft")
+    }
+
+    fn name(&self) -> &str {
+        self.mutant.as_deref().unwrap_or(self.target())
+    }
+
+    fn is_safe(&self, variants: &[Variant]) -> bool {
+        self.mutant.is_none() || variants.iter().any(|variant| variant.is_safe && Self::of(variant) == *self)
     }
 }
 
 /// All results so far.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Score {
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Score {
     schema: u32,
     /// The machine of the last measurement.
     environment: BTreeMap<String, String>,
     runs: Vec<Scored>,
 }
 
+/// A run, or the campaign of an exploration.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Case {
+    effort: Effort,
+    options: String,
+    #[serde(flatten)]
+    server: Server,
+    seed: u64,
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Scored {
-    effort: Effort,
-    /// The options after `shakedown run`.
-    options: String,
-    mutant: Option<String>,
-    seed: u64,
+    #[serde(flatten)]
+    case: Case,
     /// The revision of the source, if the build knows it.
     commit: String,
     outcome: RunOutcome,
@@ -100,6 +87,11 @@ struct Scored {
     seconds: Option<f64>,
     /// How often the run reached situations in which mistakes matter.
     situations: BTreeMap<String, u64>,
+    /// Including the nodes. Results of earlier versions lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    cpu_seconds: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    wall_seconds: Option<f64>,
 }
 
 impl Scored {
@@ -111,257 +103,265 @@ impl Scored {
     fn is_detected(&self) -> bool {
         self.is_violation() && self.checks.iter().any(|check| check != raft_trace::NAME)
     }
+
+    /// The CPU time of an exploration, or what it would have been without an early end.
+    fn cpu_budget_seconds(&self) -> f64 {
+        let share = self.wall_seconds.map_or(1.0, |wall| wall / EXPLORATION.as_secs_f64());
+        self.cpu_seconds.unwrap_or_default() / share.min(1.0)
+    }
+}
+
+/// Whether more than half of some runs have a property.
+fn most<'a>(runs: impl Iterator<Item = &'a Scored> + Clone, has: fn(&Scored) -> bool) -> bool {
+    2 * runs.clone().filter(|run| has(run)).count() > runs.count()
+}
+
+fn cpu_seconds<'a>(runs: impl Iterator<Item = &'a Scored>) -> f64 {
+    // An empty `sum` is -0.
+    runs.filter_map(|run| run.cpu_seconds).fold(0.0, |sum, seconds| sum + seconds)
 }
 
 impl Score {
-    fn of(&self, mutant: Option<&str>) -> impl Iterator<Item = &Scored> {
-        self.runs.iter().filter(move |run| run.mutant.as_deref() == mutant)
+    fn of(&self, server: &Server) -> impl Iterator<Item = &Scored> + Clone {
+        self.runs.iter().filter(move |run| run.case.server == *server)
     }
 
-    fn has_detected(&self, mutant: Option<&str>) -> bool {
-        self.of(mutant).any(Scored::is_detected)
+    fn with(&self, effort: Effort, server: &Server) -> impl Iterator<Item = &Scored> + Clone {
+        self.of(server).filter(move |run| run.case.effort == effort)
     }
 
-    /// Whether most default runs detect it, or the three further minutes of `crashes` and `situations` do.
-    fn is_detected_in_minutes(&self, mutant: Option<&str>) -> bool {
-        [Effort::Default, Effort::Crashes, Effort::Situations].into_iter().any(|effort| {
-            let runs = || self.of(mutant).filter(|run| run.effort == effort);
-            2 * runs().filter(|run| run.is_detected()).count() > runs().count()
-        })
+    /// Whether most default runs detect it, or the further minutes of a sweep or a longer run do.
+    fn is_detected_in_minutes(&self, server: &Server) -> bool {
+        let efforts = [Effort::Default, Effort::Crashes, Effort::Situations, Effort::Long];
+        efforts.into_iter().any(|effort| most(self.with(effort, server), Scored::is_detected))
     }
 
-    /// The runs that it lacks. Directed runs are made for mutants that the other runs did not detect.
-    fn missing(&self, seeds: Range<u64>, efforts: &[Effort], variants: &[Variant]) -> Vec<Planned> {
-        let mut planned = Vec::new();
-        let first_seed = seeds.start;
-        for (seed, effort) in seeds.flat_map(|seed| efforts.iter().map(move |effort| (seed, *effort))) {
-            let is_wanted = |variant: &&Variant| match effort {
-                Effort::Directed => !self.has_detected(variant.mutant),
-                Effort::Crashes | Effort::Situations => {
-                    seed == first_seed && !self.is_detected_in_minutes(variant.mutant)
+    /// The runs that are compared with an exploration, and whether they have come to an end.
+    fn repetitions(&self, exploration: &Scored) -> (Vec<&Scored>, bool) {
+        let Case { server, seed, .. } = &exploration.case;
+        let all =
+            self.runs.iter().filter(|run| run.case.effort == Effort::Repeated && run.case.server == *server);
+        let runs = Vec::from_iter(all.filter(|run| run.case.seed / REPEATED_SEEDS == *seed));
+
+        let is_spent = cpu_seconds(runs.iter().copied()) >= exploration.cpu_budget_seconds();
+        let is_full = runs.len() as u64 == REPEATED_SEEDS;
+        let has_ended = is_spent || is_full || self.with(Effort::Repeated, server).any(Scored::is_detected);
+        (runs, has_ended)
+    }
+
+    /// The runs of one effort that a server lacks, as far as the results so far tell.
+    fn missing(&self, effort: Effort, server: &Server, seeds: Range<u64>) -> Vec<Case> {
+        let known = self.with(effort, server);
+        let seeds = match effort {
+            Effort::Default | Effort::Random | Effort::All | Effort::Mix => seeds.collect(),
+            Effort::Crashes | Effort::Situations | Effort::Long if !self.is_detected_in_minutes(server) => {
+                vec![seeds.start]
+            }
+            Effort::Directed if server.target.is_none() && !self.of(server).any(Scored::is_detected) => {
+                seeds.collect()
+            }
+            // Another first seed is another attempt, which repeats only the misses.
+            Effort::Explore
+                if !most(self.with(Effort::Default, server), Scored::is_detected)
+                    && !known.clone().any(Scored::is_detected) =>
+            {
+                vec![seeds.start]
+            }
+            Effort::Repeated => {
+                let next_seed = |exploration: &Scored| {
+                    let (runs, has_ended) = self.repetitions(exploration);
+                    let first = exploration.case.seed.checked_mul(REPEATED_SEEDS)?;
+                    first.checked_add(runs.len() as u64).filter(|_| !has_ended)
+                };
+                Vec::from_iter(self.with(Effort::Explore, server).find_map(next_seed))
+            }
+            _ => Vec::new(),
+        };
+
+        let mut cases = Vec::new();
+        for options in effort.lines(server.mutant.as_deref()) {
+            // Only directed runs differ in their options. Those of others may have changed since they were recorded.
+            let alike = known.clone().filter(|run| effort != Effort::Directed || run.case.options == options);
+            let due = seeds.iter().filter(|seed| alike.clone().all(|run| run.case.seed != **seed));
+            cases.extend(due.map(|&seed| Case {
+                effort,
+                options: options.to_owned(),
+                server: server.clone(),
+                seed,
+            }));
+        }
+        cases
+    }
+
+    /// The runs that can start now. Seeds are the outer loop, so that all bugs have the same number of runs.
+    fn due(&self, args: &Args, servers: &[Server], variants: &[Variant]) -> Vec<Case> {
+        let mut efforts = args.effort.clone();
+        efforts.sort();
+
+        let mut due = Vec::new();
+        for server in servers {
+            let before = due.len();
+            for &effort in &efforts {
+                let must_wait = effort.is_for_misses() && due.len() > before;
+                let has_nothing_to_find = effort == Effort::Repeated && server.is_safe(variants);
+                if !must_wait && !has_nothing_to_find {
+                    due.extend(self.missing(effort, server, args.seeds()));
                 }
-                _ => true,
-            };
-            for &Variant { mutant, .. } in variants.iter().filter(is_wanted) {
-                let known = || self.of(mutant).filter(|run| (run.effort, run.seed) == (effort, seed));
-                let due =
-                    effort.lines(mutant).into_iter().filter(|line| known().all(|run| run.options != *line));
-                planned.extend(due.map(|options| Planned { effort, options, mutant, seed }));
             }
         }
-        planned
-    }
-
-    /// Makes the runs as a campaign, and adds each to the file. Returns whether the user interrupted it.
-    fn carry_out(&mut self, runs: &[Planned], settings: Settings, file: &Path) -> anyhow::Result<bool> {
-        println!("{:>12} {}, {} at a time", "Measuring", count(runs.len(), "run"), settings.jobs);
-        let cells = runs.iter().map(|run| Ok((run.cell()?, run.seed))).collect::<anyhow::Result<Vec<_>>>()?;
-        let folder = tempfile::tempdir().context("cannot create a temporary directory")?;
-        let directory = Directory::open(folder.path(), CampaignPlan::of_runs("selftest", &cells), false)?;
-        let score = Mutex::new(self);
-        runner::run(&directory, settings, &|run, result| {
-            let Some(dir) = &result.directory else { bail!("a run left no result: {}", result.reason) };
-            let scored =
-                runs[run.run as usize - 1].scored(&RunPaths::new(folder.path().join(dir)), result)?;
-            // A thousand run directories would fill the disk.
-            collect::clear(&directory.store(run));
-            let mut score = score.lock();
-            score.runs.push(scored);
-            write_json(file, &**score)
-        })
+        due.sort_by_key(|case| (case.effort.is_for_misses().then_some(case.effort), case.seed));
+        due
     }
 }
 
-/// Makes the runs of some `variants` that are missing in the file, and writes the page about `all`.
-pub(super) fn measure(args: &Args, file: &Path, variants: &[Variant], all: &[Variant]) -> anyhow::Result<u8> {
+/// Makes the runs that are missing in the file, and writes the page.
+pub(super) fn measure(args: &Args, file: &Path, variants: &[Variant]) -> anyhow::Result<u8> {
+    let servers = select(args, variants)?;
     let runs = if file.exists() { read_json::<Score>(file)?.runs } else { Vec::new() };
     let mut score = Score { schema: 1, environment: environment(), runs };
-    let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    let jobs = args.jobs.map_or(2 * processors, NonZeroUsize::get);
-    if REVISION.is_none() {
-        eprintln!("{:>12} the results will not name a commit: set SHAKEDOWN_REVISION for the build", "note:");
-    }
-    let (began, mut interrupted) = (Instant::now(), false);
-    let first = Vec::from_iter(args.effort.iter().copied().filter(|effort| !Effort::LATER.contains(effort)));
-    let later = Effort::LATER.into_iter().filter(|effort| args.effort.contains(effort));
-    for efforts in [first].into_iter().chain(later.map(|effort| vec![effort])) {
-        let budget = args.time_limit.map(|limit| limit.saturating_sub(began.elapsed()));
-        if !efforts.is_empty() && !interrupted {
-            let missing = score.missing(args.seeds(), &efforts, variants);
-            interrupted = score.carry_out(&missing, Settings { jobs, budget, shard: None }, file)?;
-        }
-    }
+
+    // The results so far took long, so the page is written even after an error.
+    let code = runner::run(args, &mut score, file, &|score| score.due(args, &servers, variants));
     if let Some(page) = &args.page {
-        std::fs::write(page, score.page(all)).with_context(|| format!("cannot write {}", page.display()))?;
-    }
-    Ok(match (score.has_false_alarm(variants), interrupted) {
-        (true, _) => exit::VIOLATION,
-        (false, true) => exit::INTERRUPTED,
-        (false, false) => exit::VALID,
-    })
-}
-
-/// A run that is not made yet.
-struct Planned {
-    effort: Effort,
-    options: &'static str,
-    mutant: Option<&'static str>,
-    seed: u64,
-}
-
-impl Planned {
-    fn cell(&self) -> anyhow::Result<PlannedCell> {
-        // A sweep reads no traces.
-        let ignores_traces = (self.effort != Effort::Crashes).then_some("--ignore-traces");
-        let words = ["raft"].into_iter().chain(ignores_traces).chain(self.options.split_whitespace());
-        let arguments = words.map(str::to_owned).chain(self.mutant.map(|id| format!("--mutant={id}")));
-        Ok(PlannedCell::of(self.mutant, arguments.collect())?.0)
+        files::write(page, &score.page(variants))?;
     }
 
-    fn scored(&self, paths: &RunPaths, result: &RunResult) -> anyhow::Result<Scored> {
-        let verdict: Verdict = read_json(&paths.verdict())?;
-        let run = Record::read(paths)?;
-        let failed = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
-        let mut checks: Vec<String> = failed.map(|check| check.name.clone()).collect();
-        checks.dedup();
-        let traces = if run.crashes.is_some() { Vec::new() } else { judge::traces(paths, &run.info.nodes) };
-        let counted = situations(&traces).context("cannot read the traces")?;
-        Ok(Scored {
-            effort: self.effort,
-            options: self.options.to_owned(),
-            mutant: self.mutant.map(str::to_owned),
-            seed: self.seed,
-            commit: REVISION.unwrap_or_default().to_owned(),
-            outcome: verdict.outcome,
-            reason: verdict.reason,
-            checks,
-            seconds: result.detected_s,
-            situations: counted.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
-        })
+    let mut safe = servers.iter().filter(|server| server.is_safe(variants));
+    let has_false_alarm = safe.any(|server| score.of(server).any(Scored::is_violation));
+    code.map(|code| if has_false_alarm { exit::VIOLATION } else { code })
+}
+
+/// The chosen bugs, and their servers without a bug.
+fn select(args: &Args, variants: &[Variant]) -> anyhow::Result<Vec<Server>> {
+    let mut all = Vec::from_iter(variants.iter().map(Server::of));
+    all.extend(args.description.as_deref().map(described).transpose()?.unwrap_or_default());
+
+    let is_named = |server: &Server, name: &String| name == server.name() || name == server.target();
+    if let Some(unknown) = args.only.iter().find(|name| !all.iter().any(|server| is_named(server, name))) {
+        let known = Vec::from_iter(all.iter().map(Server::name)).join(", ");
+        return Err(usage(format!("--only {unknown}: known are {known}")));
     }
+
+    let is_chosen =
+        |server: &Server| args.only.is_empty() || args.only.iter().any(|name| is_named(server, name));
+    let is_control = |server: &Server| {
+        server.mutant.is_none() && all.iter().any(|other| other.target == server.target && is_chosen(other))
+    };
+    Ok(all.iter().filter(|server| is_chosen(server) || is_control(server)).cloned().collect())
 }
 
-/// A run that aims at mistakes that other runs seldom meet, and the mutants that it is for.
-struct Directed {
-    mutants: &'static [&'static str],
-    /// The options after `shakedown run`.
-    options: &'static str,
-    /// The situation in which the mistake shows.
-    situation: &'static str,
-}
+/// The server of a description, and its settings that expect a violation.
+fn described(file: &Path) -> anyhow::Result<Vec<Server>> {
+    let text = files::read_input(file, files::RECORD_LIMIT_MIB)?;
+    let description: toml::Table =
+        toml::from_str(&text).map_err(|error| usage(format!("{}: {error}", file.display())))?;
+    let target = file.file_stem().context("the description has no name")?.to_string_lossy();
 
-const DIRECTED: &[Directed] = &[
-    Directed {
-        mutants: &["A2"],
-        options: "--nemesis kill:voted,partition --time-limit 60s",
-        situation: "a node restarts after it has voted and before it hears from the new leader",
-    },
-    Directed {
-        mutants: &["A5"],
-        options: "--nemesis message,kill --time-limit 60s",
-        situation: "a vote reply arrives twice, and no majority has voted",
-    },
-    Directed {
-        mutants: &["A12"],
-        options: "--nemesis scenario:shorter-later-log --workload availability --time-limit 60s",
-        situation: "only nodes with a longer log of an older term can elect the candidate: the cluster is unavailable",
-    },
-    Directed {
-        mutants: &["A15"],
-        options: "--nemesis scenario:disruptive-server --workload availability --nodes 3 --time-limit 60s",
-        situation: "a node that hears no leader deposes it again and again: the cluster is unavailable",
-    },
-    Directed {
-        mutants: &["B1"],
-        options: "--nemesis scenario:raft-figure-8 --time-limit 60s",
-        situation: "a leader finds entries of an earlier term on a majority, and dies",
-    },
-    Directed {
-        mutants: &["B9", "G7"],
-        options: "--nemesis power,partition --time-limit 60s",
-        situation: "a node loses power soon after a write, or after it has replaced entries",
-    },
-    Directed {
-        mutants: &["G2"],
-        options: "--nemesis power,kill --nodes 3 --rate 3000 --concurrency 60 --time-limit 60s",
-        situation: "a node loses power while it writes a large batch, and restarts again later",
-    },
-    Directed {
-        mutants: &["C6"],
-        options: "--nemesis clock,partition",
-        situation: "the time of day jumps back while a leader that was cut off has a lease",
-    },
-    Directed {
-        mutants: &["E4"],
-        options: "--nemesis scenario:minority-long-tail --node-arg=--snapshot-entries=100 --time-limit 60s",
-        situation: "a node with more uncommitted entries than a snapshot covers is sent this snapshot",
-    },
-    Directed {
-        mutants: &["E5"],
-        options: "--nemesis message,kill --node-arg=--snapshot-entries=100 --time-limit 60s",
-        situation: "a snapshot arrives late",
-    },
-    Directed {
-        mutants: &["E12"],
-        options: "--nemesis kill:storing-snapshot,slow-disk --node-arg=--snapshot-entries=100 --time-limit 60s",
-        situation: "a node dies between two steps of storing a snapshot",
-    },
-    Directed {
-        mutants: &["F5", "F7"],
-        options: "--nemesis scenario:lost-member-changes --time-limit 60s",
-        situation: "a leader that was cut off is asked for two changes of members, and commits neither",
-    },
-    Directed {
-        mutants: &["G4", "G5"],
-        options: "--nemesis bit-flip --nodes 3 --time-limit 60s",
-        situation: "stored data changes, at the end of the log or before",
-    },
-    Directed {
-        mutants: &["G6"],
-        options: "--nemesis power --disk strict --time-limit 60s",
-        situation: "a node loses power soon after it has begun a new file",
-    },
-];
+    let settings = description.get("settings").and_then(toml::Value::as_table).into_iter().flatten();
+    let bugs = settings.filter(|(_, setting)| {
+        let expect = setting.get("expect").and_then(toml::Value::as_str);
+        matches!(expect.map(str::parse), Some(Ok(Expect::Violation(_))))
+    });
+    let mutants = [None].into_iter().chain(bugs.map(|(name, _)| Some(name.clone())));
+    Ok(mutants.map(|mutant| Server { target: Some(target.to_string()), mutant }).collect())
+}
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    pub(super) const VARIANTS: [Variant; 3] = [
+        Variant { mutant: None, title: "the unmodified server", is_safe: true },
+        Variant { mutant: Some("A1"), title: "forgets", is_safe: false },
+        Variant { mutant: Some("A5"), title: "counts twice", is_safe: false },
+    ];
+    pub(super) const FOUND: &[&str] = &["linearizable"];
+
+    /// A run of a minute and 10 s of CPU time. Names that begin with `m` are settings.
+    pub(super) fn run(effort: Effort, mutant: &str, seed: u64, checks: &[&str]) -> Scored {
+        let target = mutant.starts_with('m').then(|| "mistakes".to_owned());
+        let server = Server { target, mutant: (!mutant.is_empty()).then(|| mutant.to_owned()) };
+        Scored {
+            case: Case { effort, options: effort.lines(None)[0].to_owned(), server, seed },
+            commit: "abc".to_owned(),
+            outcome: if checks.is_empty() { RunOutcome::Valid } else { RunOutcome::Violation },
+            reason: String::new(),
+            checks: checks.iter().map(|check| (*check).to_owned()).collect(),
+            seconds: (!checks.is_empty()).then_some(7.2),
+            situations: BTreeMap::from([("elections".to_owned(), 5)]),
+            cpu_seconds: Some(10.0),
+            wall_seconds: Some(60.0),
+        }
+    }
+
+    fn args(line: &str) -> Args {
+        Args::parse_from(["selftest", "--score=score.json"].into_iter().chain(line.split(' ')))
+    }
+
+    fn due(line: &str, runs: &[Scored]) -> String {
+        let score = Score { runs: runs.to_vec(), ..Score::default() };
+        let due = score.due(&args(line), &VARIANTS.each_ref().map(Server::of), &VARIANTS);
+        Vec::from_iter(due.iter().map(Case::name)).join(" ")
+    }
 
     #[test]
     fn measurement_goes_on_with_the_runs_that_the_file_lacks() {
-        let variant = |mutant, is_safe| Variant { mutant, title: "", is_safe };
-        let variants = [variant(None, true), variant(Some("A1"), false), variant(Some("A2"), false)];
-        let efforts = [Effort::Default, Effort::Directed];
-        let known = page::tests::run(Effort::Default, Some("A1"), 1, &[raft_trace::NAME]);
-        let score = Score { schema: 1, environment: BTreeMap::new(), runs: vec![known] };
-        let missing = score.missing(1..3, &efforts, &variants);
-        let count = |effort, mutant| {
-            missing.iter().filter(|planned| (planned.effort, planned.mutant) == (effort, mutant)).count()
-        };
-        assert_eq!((count(Effort::Default, Some("A1")), count(Effort::Default, Some("A2"))), (1, 2));
-        assert_eq!((count(Effort::Directed, Some("A1")), count(Effort::Directed, Some("A2"))), (0, 2));
-        assert_eq!(count(Effort::Directed, None), 2 * DIRECTED.len());
+        let runs = [run(Effort::Default, "A1", 1, &[]), run(Effort::Default, "", 2, &[])];
+        assert_eq!(
+            due("--effort default --seeds 2", &runs),
+            "default-raft-1 default-A5-1 default-A1-2 default-A5-2"
+        );
     }
 
     #[test]
-    fn further_minutes_go_once_to_the_mutants_that_most_default_runs_miss() {
-        let variants = ["A1", "A2"].map(|id| Variant { mutant: Some(id), title: "", is_safe: false });
-        let run = |id, seed, checks: &[&str]| page::tests::run(Effort::Default, Some(id), seed, checks);
-        let runs = vec![run("A1", 1, &["crash"]), run("A2", 1, &["crash"]), run("A2", 2, &[])];
-        let score = Score { schema: 1, environment: BTreeMap::new(), runs };
-
-        let missing = score.missing(1..4, &[Effort::Situations], &variants);
-        assert_eq!(Vec::from_iter(missing.iter().map(|run| (run.mutant, run.seed))), [(Some("A2"), 1)]);
+    fn efforts_for_misses_wait_for_the_default_runs_and_have_one_seed() {
+        let runs = [
+            run(Effort::Default, "A1", 1, FOUND),
+            run(Effort::Default, "A1", 2, FOUND),
+            run(Effort::Default, "A5", 1, FOUND),
+            run(Effort::Default, "A5", 2, &[raft_trace::NAME]),
+            run(Effort::Default, "", 1, &[]),
+        ];
+        assert_eq!(due("--effort long,default --seeds 2", &runs), "default-raft-2 long-A5-1");
+        assert_eq!(due("--effort explore,default --seeds 2", &runs), "default-raft-2 explore-A5-1");
     }
 
     #[test]
-    fn page_shows_the_mutants_that_were_not_selected() {
+    fn further_exploration_repeats_only_the_misses() {
+        let runs = [run(Effort::Explore, "A1", 1, FOUND), run(Effort::Explore, "A5", 1, &[])];
+        assert_eq!(due("--effort explore --seed 2", &runs), "explore-raft-2 explore-A5-2");
+    }
+
+    #[test]
+    fn default_runs_are_repeated_until_a_find_or_for_two_minutes_of_the_cpu_rate_of_exploring() {
+        let mut runs = Vec::from(["", "A1", "A5"].map(|mutant| run(Effort::Explore, mutant, 1, &[])));
+        assert_eq!(due("--effort repeated", &runs), "repeated-A1-1000 repeated-A5-1000");
+
+        runs.extend([run(Effort::Repeated, "A1", 1000, FOUND), run(Effort::Repeated, "A5", 1000, &[])]);
+        assert_eq!(due("--effort repeated", &runs), "repeated-A5-1001");
+
+        runs.push(run(Effort::Repeated, "A5", 1001, &[]));
+        assert_eq!(due("--effort repeated", &runs), "");
+    }
+
+    #[test]
+    fn chosen_bugs_come_with_their_correct_server() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, page) = (dir.path().join("score.json"), dir.path().join("page.md"));
-        let shown = &["A1", "A2"].map(|id| Variant { mutant: Some(id), title: "", is_safe: false });
-        let args = Args { page: Some(page.clone()), effort: Vec::new(), ..clap::Parser::parse_from([""]) };
-        measure(&args, &file, &shown[..1], shown).unwrap();
-        let text = std::fs::read_to_string(page).unwrap();
-        assert!(text.contains("| A1 |") && text.contains("| A2 |"), "{text}");
+        let file = dir.path().join("kv.toml");
+        std::fs::write(
+            &file,
+            "settings = { fast = {}, m1.expect = 'violation', m2.expect = 'violation:lost' }",
+        )
+        .unwrap();
+
+        let chosen = |only: &str| {
+            let args = Args { description: Some(file.clone()), ..args(&format!("--only {only}")) };
+            Some(Vec::from_iter(select(&args, &VARIANTS).ok()?.iter().map(Server::name)).join(" "))
+        };
+        assert_eq!(chosen("kv").unwrap(), "kv m1 m2");
+        assert_eq!(chosen("A5,m2").unwrap(), "raft A5 kv m2");
+        assert_eq!(chosen("fast"), None);
     }
 }

@@ -1,304 +1,307 @@
-//! The page about the detection rate, docs/detection.md.
+//! The page about the detection rate, docs/detection.md. It does not say what the bugs of a description are, so that
+//! schedules can be developed without that knowledge.
+
+use std::collections::BTreeSet;
 
 use checker::RunOutcome;
 use checker::raft_trace::SITUATIONS;
-use clap::ValueEnum;
 use internal::lists::distinct;
 use sha2::{Digest, Sha256};
 
-use super::{DIRECTED, Effort, Score, Scored};
+use super::effort::DIRECTED;
+use super::{Effort, Score, Scored, Server, cpu_seconds, most};
 use crate::cli::selftest::{Variant, median};
 
 const INTRODUCTION: &str = "\
 # Detection rate
 
-This page shows how many [mutants](mutants.md) of the Raft server a run detects. Each mutant has a bug that
-real Raft servers have had. The second yardstick is a server on hashicorp/raft without helpful assertions: see its
-[results](../bench/mistakes.md) and [method](mistakes.md).
+This page shows how many deliberate bugs a test detects in two servers: the [mutants](mutants.md) of the included Raft server
+(`raft`), and the [mistakes](mistakes.md) in a server on hashicorp/raft that has no assertions or traces (`mistakes`).
 
+| server | effort | options | detected | runs that detected | with traces | held out | false alarms | CPU s a run |
+|---|---|---|---|---|---|---|---|---|
 ";
 
-const LEGEND: &str = "\
-* **detected** counts what is visible from outside, as with any system: wrong responses, nodes that exit or log
-  an error, unavailability, and replicas that differ.
-* **with traces** also counts what only this server's event traces show. In these runs a trace does not trigger
-  `--fail-fast`.
+const LEGEND: &str = "
+* **detected** counts the bugs that more than half of their runs show from outside, as with any system: by wrong responses,
+  nodes that exit or log an error, unavailability, or replicas that differ.
+* **with traces** also counts what only the event traces of `raft` show. In these runs a trace does not trigger `--fail-fast`.
 * **held out** counts the third of the mutants, chosen by a hash of their name, that is not used to tune
   schedules and workloads. B2, C1 and C3 are exceptions. A composition of the default faults was tuned on B2.
   The readers of `mixed` and the scenario in `all` were chosen for C4, which is of the same kind as C1 and C3.
   The [situations](situations.md) were written with knowledge of all mutants, and tried on A2, A7, A10, B4, B8, C1, C3,
   C4, C6, F6 and G7.
 * **random** is the default without `power@acked`, `idle`, `black-hole` and situations.
+* **crashes**, **situations** and **long** are for bugs that most default runs miss, until one of them detects the bug.
+  **directed** runs have options for single mutants that all others missed.
 
 ";
 
+const EXPLORING: &str = "
+## Exploring
+
+Each bug that most default runs miss gets two minutes of `campaign --explore`. It is compared with repeated default runs, which
+start until one finds the bug or they have used the same CPU time. An exploration that ends early counts as two minutes at its rate.
+Further attempts repeat only the misses.
+
+| server | attempts | bugs | found by exploring | bugs compared | by exploring | by repeated runs | CPU s exploring | CPU s repeated |
+|---|---|---|---|---|---|---|---|---|
+";
+
+const METHOD: &str = "
+## Method
+
+```
+go build -C bench/mistakes -o bin/mistakes
+cargo run --release --features mutants -- selftest --score bench/detection.json --page docs/detection.md \\
+    --description bench/mistakes/mistakes.toml --effort default,explore,repeated --seeds 3
+```
+
+This writes the page, and makes only the runs that [bench/detection.json](../bench/detection.json) lacks, so that it can be interrupted.
+[Measuring](mistakes.md#measuring) explains the options.
+
+";
+
+/// The servers of one target.
+struct Target {
+    name: String,
+    bugs: Vec<Server>,
+    safe: Vec<Server>,
+}
+
 impl Score {
-    /// Whether a safe variant was reported.
-    pub(super) fn has_false_alarm(&self, variants: &[Variant]) -> bool {
-        self.of_safe(variants).any(Scored::is_violation)
-    }
-
-    fn of_safe(&self, variants: &[Variant]) -> impl Iterator<Item = &Scored> {
-        variants.iter().filter(|variant| variant.is_safe).flat_map(|variant| self.of(variant.mutant))
-    }
-
-    fn with(&self, effort: Effort, mutant: Option<&str>) -> impl Iterator<Item = &Scored> {
-        self.of(mutant).filter(move |run| run.effort == effort)
-    }
-
-    fn measured(&self) -> impl Iterator<Item = Effort> {
-        let all = Effort::value_variants().iter().copied();
-        all.filter(|effort| self.runs.iter().any(|run| run.effort == *effort))
-    }
-
     pub(super) fn page(&self, variants: &[Variant]) -> String {
+        let measured = BTreeSet::from_iter(self.runs.iter().map(|run| &run.case.server));
+        let described = measured.into_iter().filter(|server| server.target.is_some()).cloned();
+        let servers = Vec::from_iter(variants.iter().map(Server::of).chain(described));
+        let target = |name: &str| {
+            let own = servers.iter().filter(|server| server.target() == name).cloned();
+            let (safe, bugs) = own.partition(|server| server.is_safe(variants));
+            Target { name: name.to_owned(), bugs, safe }
+        };
+        let targets = Vec::from_iter(distinct(servers.iter().map(Server::target)).into_iter().map(target));
+
         let mut text = String::from(INTRODUCTION);
-        self.summary(&mut text, variants);
-        self.mutants(&mut text, variants);
-        self.situations(&mut text);
-        self.method(&mut text);
+        text.extend(targets.iter().map(|target| self.rates(target)));
+        text += LEGEND;
+        text.extend(targets.iter().map(|target| self.totals(target)));
+        text += &self.exploring(&targets);
+        text.extend(targets.iter().map(|target| self.each_bug(target, variants)));
+        text + &self.situations() + METHOD + &self.conditions()
+    }
+
+    fn of_all<'a>(&'a self, servers: &'a [Server]) -> impl Iterator<Item = &'a Scored> + Clone {
+        self.runs.iter().filter(|run| servers.contains(&run.case.server))
+    }
+
+    fn efforts(&self, target: &Target) -> BTreeSet<Effort> {
+        self.of_all(&target.bugs).map(|run| run.case.effort).collect()
+    }
+
+    fn rates(&self, target: &Target) -> String {
+        let rates = |effort| {
+            let tried = target.bugs.iter().filter(|bug| self.with(effort, bug).next().is_some());
+            let is_detected = |bug: &Server| most(self.with(effort, bug), Scored::is_detected);
+            let runs = self.of_all(&target.bugs).filter(|run| run.case.effort == effort);
+            let options = if effort == Effort::Directed { "" } else { effort.lines(None)[0] };
+            row([
+                target.name.clone(),
+                effort.to_string(),
+                if options.is_empty() { String::new() } else { format!("`{options}`") },
+                share(tried.clone(), is_detected),
+                share(runs.clone(), Scored::is_detected),
+                share(tried.clone().filter(|bug| bug.target.is_none()), |bug| {
+                    most(self.with(effort, bug), Scored::is_violation)
+                }),
+                share(tried.filter(|bug| is_held_out(bug)), is_detected),
+                share(
+                    self.of_all(&target.safe).filter(|run| run.case.effort == effort),
+                    Scored::is_violation,
+                ),
+                rounded_median(runs.filter_map(|run| run.cpu_seconds)),
+            ])
+        };
+        self.efforts(target).into_iter().filter(|effort| *effort < Effort::Explore).map(rates).collect()
+    }
+
+    fn totals(&self, target: &Target) -> String {
+        format!(
+            "In `{}`, default runs and a few more minutes detect {}. All runs together detected {} at least once.\n",
+            target.name,
+            share(target.bugs.iter(), |bug| self.is_detected_in_minutes(bug)),
+            share(target.bugs.iter(), |bug| self.of(bug).any(Scored::is_detected))
+        )
+    }
+
+    fn exploring(&self, targets: &[Target]) -> String {
+        if self.runs.iter().all(|run| run.case.effort != Effort::Explore) {
+            return String::new();
+        }
+
+        let mut text = String::from(EXPLORING);
+        let all = Vec::from_iter(targets.iter().flat_map(|target| target.bugs.clone()));
+        let has_further_attempts = all.iter().any(|bug| self.with(Effort::Explore, bug).count() > 1);
+        for (name, bugs) in
+            targets.iter().map(|target| (&*target.name, &target.bugs)).chain([("**all**", &all)])
+        {
+            text += &self.comparison([name, "first"], bugs, 1);
+            if has_further_attempts {
+                text += &self.comparison([name, "all"], bugs, usize::MAX);
+            }
+        }
+
+        let safe = targets.iter().flat_map(|target| self.of_all(&target.safe));
+        let safe = safe.filter(|run| run.case.effort == Effort::Explore);
+        text + &format!(
+            "\nFalse alarms in explorations of correct servers: {}.\n",
+            share(safe, Scored::is_violation)
+        )
+    }
+
+    /// Bugs whose repeated runs have not come to an end are not compared.
+    fn comparison(&self, labels: [&str; 2], bugs: &[Server], attempts: usize) -> String {
+        let explored = bugs.iter().map(|bug| Vec::from_iter(self.with(Effort::Explore, bug).take(attempts)));
+        let explored = Vec::from_iter(explored.filter(|runs| !runs.is_empty()));
+
+        let mut compared = explored.clone();
+        compared.retain(|runs| runs.iter().all(|run| self.repetitions(run).1));
+        let repeated =
+            compared.iter().map(|runs| runs.iter().flat_map(|run| self.repetitions(run).0).collect());
+        let repeated: Vec<Vec<&Scored>> = repeated.collect();
+
+        let found = |bugs: &[Vec<&Scored>]| {
+            bugs.iter().filter(|runs| runs.iter().any(|run| run.is_detected())).count()
+        };
+        let counts = [explored.len(), found(&explored), compared.len(), found(&compared), found(&repeated)];
+        let times =
+            [&compared, &repeated].map(|bugs| format!("{:.0}", cpu_seconds(bugs.iter().flatten().copied())));
+        row(labels.map(str::to_owned).into_iter().chain(counts.map(|count| count.to_string())).chain(times))
+    }
+
+    fn each_bug(&self, target: &Target, variants: &[Variant]) -> String {
+        let efforts = self.efforts(target);
+        let mut text = format!(
+            "\n## Each bug of `{}`\n\nRuns that detected it, of all runs; the checks that did; and the median time until clients \
+             saw an anomaly.\n\n| bug | {} | checks | seconds |\n|---|---|---|{}\n",
+            target.name,
+            Vec::from_iter(efforts.iter().map(Effort::to_string)).join(" | "),
+            "---|".repeat(efforts.len())
+        );
+
+        let mut missed = String::new();
+        for bug in &target.bugs {
+            let variant = variants.iter().find(|variant| Server::of(variant) == *bug);
+            let name =
+                variant.map_or(bug.name().to_owned(), |variant| format!("{}: {}", bug.name(), variant.title));
+            let shares = efforts.iter().map(|effort| share(self.with(*effort, bug), Scored::is_detected));
+            let checks = distinct(self.of(bug).flat_map(|run| &run.checks).map(String::as_str)).join(", ");
+            let time = rounded_median(self.of(bug).filter_map(|run| run.seconds));
+            text += &row([name].into_iter().chain(shares).chain([checks, time]));
+
+            let directed = DIRECTED.iter().find(|run| variant.is_some() && run.mutants.contains(&bug.name()));
+            if let Some(run) = directed.filter(|_| !self.of(bug).any(Scored::is_detected)) {
+                missed += &format!("* **{}**: {}\n", bug.name(), run.situation);
+            }
+        }
+        if missed.is_empty() {
+            text
+        } else {
+            format!("{text}\nWhat some of the undetected ones need:\n\n{missed}")
+        }
+    }
+
+    fn situations(&self) -> String {
+        let mut text = String::from(
+            "\n## Situations\n\nA bug shows only in a certain situation. This is how often a run of `raft` without a mutant reached \
+             each, as the median\nover its seeds, counted in the traces of all nodes.\n\n| situation | default | random |\n|---|---|---|\n",
+        );
+        let unmodified = Server { target: None, mutant: None };
+        for name in SITUATIONS {
+            let count = |effort| {
+                let counts = self.with(effort, &unmodified).filter_map(|run| run.situations.get(name));
+                rounded_median(counts.map(|count| *count as f64))
+            };
+            text += &row([name.to_owned(), count(Effort::Default), count(Effort::Random)]);
+        }
         text
     }
 
-    fn summary(&self, text: &mut String, variants: &[Variant]) {
-        text.push_str(
-            "| effort | options of `shakedown run` | seeds | detected (median) | with traces | held out | false alarms |\n\
-             |---|---|---|---|---|---|---|\n",
-        );
-        let faulty: Vec<&str> = faulty_mutants(variants).collect();
-        let held: Vec<&str> = faulty.iter().copied().filter(|mutant| is_left_out(mutant)).collect();
-        for effort in self.measured().filter(|effort| !Effort::LATER.contains(effort)) {
-            let rate = |mutants: &[&str], is: fn(&Scored) -> bool| {
-                let found = median(self.per_seed(effort, mutants, is).into_iter().map(|count| count as f64));
-                found.map_or("-".to_owned(), |found| format!("{found} of {}", mutants.len()))
-            };
-            let safe = || self.of_safe(variants).filter(|run| run.effort == effort);
-            *text += &format!(
-                "| {} | {} | {} | {} | {} | {} | {} of {} |\n",
-                name(effort),
-                options(effort.lines(None)[0]),
-                self.per_seed(effort, &faulty, Scored::is_violation).len(),
-                rate(&faulty, Scored::is_detected),
-                rate(&faulty, Scored::is_violation),
-                rate(&held, Scored::is_detected),
-                safe().filter(|run| run.is_violation()).count(),
-                safe().count()
-            );
-        }
-        let all = faulty.iter().filter(|mutant| self.has_detected(Some(mutant)));
-        *text += &format!(
-            "\n{LEGEND}All runs together detected {} of {} at least once.\n\n",
-            all.count(),
-            faulty.len()
-        );
-        self.further_minutes(text, &faulty);
-
-        let detected = |effort| mean(&self.per_seed(effort, &faulty, Scored::is_detected));
-        if let (Some((default, a)), Some((random, b))) = (detected(Effort::Default), detected(Effort::Random))
-        {
-            let gain = default / random;
-            let error = 2.0 * gain * (a / default).hypot(b / random);
-            *text += &format!(
-                "On average `default` detects {default:.1} and `random` {random:.1}: {gain:.2} times as many ({:.2} to {:.2}, two standard \
-                 errors of the seeds).\n\n",
-                gain - error,
-                gain + error
-            );
-        }
-    }
-
-    fn further_minutes(&self, text: &mut String, faulty: &[&str]) {
-        let efforts = [Effort::Crashes, Effort::Situations];
-        if !self.measured().any(|effort| efforts.contains(&effort)) {
-            return;
-        }
-
-        let detected = faulty.iter().filter(|mutant| self.is_detected_in_minutes(Some(mutant))).count();
-        *text += &format!(
-            "Up to three more minutes for mutants that most default runs miss bring it to {detected}:\n\n"
-        );
-        for effort in efforts {
-            let tried =
-                faulty.iter().filter(|mutant| self.with(effort, Some(mutant)).next().is_some()).count();
-            *text +=
-                &format!("* **{}**, for {tried} of them: {}\n", name(effort), options(effort.lines(None)[0]));
-        }
-        text.push('\n');
-    }
-
-    /// For each complete seed, how many mutants were detected.
-    fn per_seed(&self, effort: Effort, mutants: &[&str], is: fn(&Scored) -> bool) -> Vec<usize> {
-        let seeds = distinct(self.runs.iter().filter(|run| run.effort == effort).map(|run| run.seed));
-        let runs = |mutant, seed| self.with(effort, Some(mutant)).filter(move |run| run.seed == seed);
-        let is_whole = |seed: &u64| mutants.iter().all(|mutant| runs(*mutant, *seed).next().is_some());
-        let count = |seed| mutants.iter().filter(|mutant| runs(**mutant, seed).any(is)).count();
-        seeds.into_iter().filter(is_whole).map(count).collect()
-    }
-
-    fn mutants(&self, text: &mut String, variants: &[Variant]) {
-        let names = Vec::from_iter(self.measured().map(name));
-        *text += &format!(
-            "## Each mutant\n\nRuns that detected it, of all runs; the checks that did; and the median time until clients saw an \
-             anomaly.\n\n| mutant | what is wrong | {} | checks | time |\n|---|---|---|---|{}\n",
-            names.join(" | "),
-            "---|".repeat(names.len())
-        );
-        for variant in variants.iter().filter(|variant| !variant.is_safe) {
-            let mutant = variant.mutant.unwrap_or_default();
-            let share = |effort| {
-                let all = self.with(effort, Some(mutant)).count();
-                let found = self.with(effort, Some(mutant)).filter(|run| run.is_detected()).count();
-                if all == 0 { "-".to_owned() } else { format!("{found} of {all}") }
-            };
-            let runs = || self.of(variant.mutant);
-            let checks = distinct(runs().flat_map(|run| &run.checks).map(String::as_str)).join(", ");
-            let times = runs().filter_map(|run| run.seconds).map(f64::round);
-            let shares = Vec::from_iter(self.measured().map(share)).join(" | ");
-            let time = median(times).map_or("-".to_owned(), |seconds| format!("{seconds} s"));
-            *text += &format!("| {mutant} | {} | {shares} | {checks} | {time} |\n", variant.title);
-        }
-        let missed: Vec<_> =
-            faulty_mutants(variants).filter(|mutant| !self.has_detected(Some(mutant))).collect();
-        if !missed.is_empty() {
-            text.push_str("\n## Not detected\n\nThe situation in which each shows:\n\n");
-        }
-        for mutant in missed {
-            let run = DIRECTED.iter().find(|run| run.mutants.contains(&mutant));
-            let is_traced = self.of(Some(mutant)).any(Scored::is_violation);
-            let unexplained = if is_traced { "only the traces show it" } else { "not explained yet" };
-            let situation = run.map_or(unexplained, |run| run.situation);
-            *text += &format!("* **{mutant}**: {situation}\n");
-        }
-    }
-
-    fn situations(&self, text: &mut String) {
-        text.push_str(
-            "\n## Situations\n\nA bug shows only in a certain situation. This is how often a run without a mutant reached each, as the \
-             median\nover its seeds, counted in the traces of all nodes.\n\n| situation | default | random |\n|---|---|---|\n",
-        );
-        for name in SITUATIONS {
-            let count = |effort| {
-                let runs = self.with(effort, None);
-                let counts = runs.filter_map(|run| run.situations.get(name)).map(|count| *count as f64);
-                median(counts).map_or("-".to_owned(), |count| count.to_string())
-            };
-            *text += &format!("| {name} | {} | {} |\n", count(Effort::Default), count(Effort::Random));
-        }
-    }
-
-    fn method(&self, text: &mut String) {
-        let undecided = self.runs.iter().filter(|run| run.outcome == RunOutcome::Unknown).count();
-        let broken = self.runs.iter().filter(|run| run.outcome == RunOutcome::Infrastructure).count();
+    fn conditions(&self) -> String {
+        let ended = |outcome| self.runs.iter().filter(|run| run.outcome == outcome).count();
         let of_machine = |name: &str| self.environment.get(name).cloned().unwrap_or_default();
-        let commits = distinct(self.runs.iter().map(|run| run.commit.as_str()));
-        *text += &format!(
-            "\n## Method\n\n```\ncargo run --release --features mutants -- selftest --score bench/detection.json --page \
-             docs/detection.md --effort default,random,all,crashes,situations,directed --seeds 3\n```\n\nThis writes the page, and makes only the runs that \
-             [bench/detection.json](../bench/detection.json) lacks, so that it can be interrupted.\nDirected runs are made for mutants that \
-             the others missed.\n\n{} runs, of which {undecided} ended `unknown` and {broken} `infrastructure`; several runs at a time, the last ones on \
-             {} cores ({}); \
+        format!(
+            "{} runs, of which {} ended `unknown` and {} `infrastructure`; several runs at a time, the last ones on {} cores ({}); \
              {} different commits, which the JSON file names.\n",
             self.runs.len(),
+            ended(RunOutcome::Unknown),
+            ended(RunOutcome::Infrastructure),
             of_machine("processors"),
             of_machine("processor"),
-            commits.len()
-        );
+            distinct(self.runs.iter().map(|run| run.commit.as_str())).len()
+        )
     }
 }
 
-fn faulty_mutants(variants: &[Variant]) -> impl Iterator<Item = &'static str> {
-    variants.iter().filter(|variant| !variant.is_safe).filter_map(|variant| variant.mutant)
+fn row(cells: impl IntoIterator<Item = String>) -> String {
+    format!("| {} |\n", Vec::from_iter(cells).join(" | "))
 }
 
-fn name(effort: Effort) -> String {
-    effort.to_possible_value().unwrap_or_default().get_name().to_owned()
+/// `2 of 3`.
+fn share<'a, T: 'a>(all: impl Iterator<Item = &'a T>, has: impl Fn(&T) -> bool) -> String {
+    let (found, total) = all.fold((0, 0), |(found, total), one| (found + usize::from(has(one)), total + 1));
+    if total == 0 { "-".to_owned() } else { format!("{found} of {total}") }
 }
 
-fn options(line: &str) -> String {
-    if line.is_empty() { "none".to_owned() } else { format!("`{line}`") }
+fn rounded_median(values: impl Iterator<Item = f64>) -> String {
+    median(values).map_or("-".to_owned(), |value| format!("{value:.0}"))
 }
 
 /// Whether a mutant is not looked at when schedules and workloads are improved: every third one.
-fn is_left_out(mutant: &str) -> bool {
-    Sha256::digest(mutant)[0].is_multiple_of(3)
-}
-
-/// The mean of at least two counts, and its standard error.
-fn mean(counts: &[usize]) -> Option<(f64, f64)> {
-    let number = counts.len() as f64;
-    let mean = counts.iter().sum::<usize>() as f64 / number;
-    let squares: f64 = counts.iter().map(|count| (*count as f64 - mean).powi(2)).sum();
-    (counts.len() > 1).then(|| (mean, (squares / (number - 1.0) / number).sqrt()))
+fn is_held_out(bug: &Server) -> bool {
+    bug.target.is_none() && Sha256::digest(bug.name())[0].is_multiple_of(3)
 }
 
 #[cfg(test)]
-pub(super) mod tests {
-    use std::collections::BTreeMap;
-
+mod tests {
+    use super::super::tests::{FOUND, VARIANTS, run};
     use super::*;
 
-    pub(crate) fn run(effort: Effort, mutant: Option<&str>, seed: u64, checks: &[&str]) -> Scored {
-        let outcome = if checks.is_empty() { RunOutcome::Valid } else { RunOutcome::Violation };
-        Scored {
-            effort,
-            options: effort.lines(None)[0].to_owned(),
-            mutant: mutant.map(str::to_owned),
-            seed,
-            commit: "abc".to_owned(),
-            outcome,
-            reason: String::new(),
-            checks: checks.iter().map(|check| (*check).to_owned()).collect(),
-            seconds: (!checks.is_empty()).then_some(7.2),
-            situations: BTreeMap::from([("elections".to_owned(), 5)]),
-        }
+    fn assert_page_has(runs: Vec<Scored>, rows: &[&str]) {
+        let page = Score { runs, ..Score::default() }.page(&VARIANTS);
+        rows.iter().for_each(|row| assert!(page.contains(row), "{row}\n{page}"));
     }
 
-    const VARIANTS: [Variant; 3] = [
-        Variant { mutant: None, title: "the unmodified server", is_safe: true },
-        Variant { mutant: Some("A1"), title: "forgets", is_safe: false },
-        Variant { mutant: Some("A5"), title: "counts twice", is_safe: false },
-    ];
-
     #[test]
-    fn rate_is_the_median_over_seeds_in_which_every_mutant_was_tested() {
-        let default = |mutant, seed, checks: &[&str]| run(Effort::Default, mutant, seed, checks);
+    fn bug_is_detected_by_most_of_its_runs_and_not_by_traces() {
         let runs = vec![
-            default(None, 1, &[]),
-            default(Some("A1"), 1, &["raft-trace"]),
-            default(Some("A5"), 1, &["linearizable"]),
-            default(Some("A1"), 2, &["raft-trace"]),
+            run(Effort::Default, "", 1, &[]),
+            run(Effort::Default, "A1", 1, &["raft-trace"]),
+            run(Effort::Default, "A5", 1, FOUND),
+            run(Effort::Default, "m01", 1, FOUND),
+            run(Effort::Default, "m01", 2, &[]),
         ];
-        let mut score = Score { schema: 1, environment: BTreeMap::new(), runs };
-        let page = score.page(&VARIANTS);
-        assert!(page.contains("| default | none | 1 | 1 of 2 | 2 of 2 | 1 of 1 | 0 of 1 |"), "{page}");
-        assert!(page.contains("| A1 | forgets | 0 of 2 | raft-trace | 7 s |"), "{page}");
-        assert!(page.contains("| elections | 5 | - |"), "{page}");
-        assert!(!score.has_false_alarm(&VARIANTS));
-        score.runs.push(default(None, 3, &["linearizable"]));
-        assert!(score.has_false_alarm(&VARIANTS));
+        let rows = [
+            "| raft | default |  | 1 of 2 | 1 of 2 | 2 of 2 | 1 of 1 | 0 of 1 | 10 |",
+            "| mistakes | default |  | 0 of 1 | 1 of 2 | - | - | - | 10 |",
+            "| A1: forgets | 0 of 1 | raft-trace | 7 |",
+            "| elections | 5 | - |",
+        ];
+        assert_page_has(runs, &rows);
     }
 
     #[test]
-    fn gain_has_an_interval() {
-        let found = [
-            (Effort::Default, 1, 2),
-            (Effort::Default, 2, 1),
-            (Effort::Random, 1, 1),
-            (Effort::Random, 2, 1),
+    fn exploring_is_compared_only_with_repeated_runs_that_have_come_to_an_end() {
+        let runs = vec![
+            run(Effort::Explore, "A1", 1, FOUND),
+            run(Effort::Repeated, "A1", 1000, &[]),
+            run(Effort::Explore, "A5", 1, &[]),
+            run(Effort::Repeated, "A5", 1000, FOUND),
+            run(Effort::Explore, "A5", 2, FOUND),
         ];
-        let runs = found.into_iter().flat_map(|(effort, seed, found)| {
-            let checks = |at| if at < found { &["crash"][..] } else { &[] };
-            [run(effort, Some("A1"), seed, checks(0)), run(effort, Some("A5"), seed, checks(1))]
-        });
-        let page = Score { schema: 1, environment: BTreeMap::new(), runs: runs.collect() }.page(&VARIANTS);
-        assert!(page.contains("| default | none | 2 | 1.5 of 2 |"), "{page}");
-        assert!(page.contains("detects 1.5 and `random` 1.0: 1.50 times as many (0.50 to 2.50,"), "{page}");
-    }
-
-    #[test]
-    fn about_a_third_of_the_names_is_left_out() {
-        let left_out = (0..300).filter(|i| is_left_out(&format!("M{i}"))).count();
-        assert!((70..130).contains(&left_out), "{left_out}");
-        assert!(is_left_out("A5") && !is_left_out("A1"));
+        let rows = [
+            "| raft | first | 2 | 1 | 1 | 0 | 1 | 10 | 10 |",
+            "| raft | all | 2 | 2 | 1 | 1 | 1 | 20 | 10 |",
+        ];
+        assert_page_has(runs, &rows);
     }
 }
