@@ -103,7 +103,8 @@ impl Score {
             let tried = target.bugs.iter().filter(|bug| self.with(effort, bug).next().is_some());
             let is_detected = |bug: &Server| most(self.with(effort, bug), Scored::is_detected);
             let runs = self.of_all(&target.bugs).filter(|run| run.case.effort == effort);
-            let options = if effort == Effort::Directed { "" } else { effort.lines(None)[0] };
+            let last = runs.clone().last().filter(|_| effort != Effort::Directed);
+            let options = last.map_or("", |run| &run.case.options);
             row([
                 target.name.clone(),
                 effort.to_string(),
