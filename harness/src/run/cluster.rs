@@ -135,8 +135,8 @@ impl RunCluster {
 
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
-        let mut network = match (plan.sweep, plan.net()) {
-            (Some(_), Net::Links) => Network::without_links(&plan.nodes, &addresses)?,
+        let mut network = match plan.net() {
+            Net::Links if !network::needs_proxies(plan) => Network::without_links(&plan.nodes, &addresses)?,
             _ => Network::open(&plan.nodes, &links, &addresses).await?,
         };
         // Only a proxy shows that commands use an existing cluster.

@@ -22,6 +22,8 @@ use nemesis::links::{ANY_PORT, Unattributed};
 use targets::access::{self, Hosts};
 use targets::{Node, Peering, Ports, Transport};
 
+use crate::plan::Plan;
+
 /// The port of the socket that reserves a block, on its last address.
 const CLAIM_PORT: u16 = 20_001;
 const CLIENT_PORT: u16 = 20_010;
@@ -45,6 +47,15 @@ pub(super) struct Network {
     /// For each node the addresses by which it reaches the others. Its own entry is the address on which it listens, unless all
     /// nodes use the same addresses.
     pub(super) peers: BTreeMap<NodeId, PeerAddresses>,
+}
+
+/// Whether a run on loopback has proxies. They cost CPU time, and only faults and commands use them.
+///
+/// A described system has them even without faults, because such a run is also the test of the ports in its description.
+pub(super) fn needs_proxies(plan: &Plan) -> bool {
+    let is_built_in = plan.nodes.iter().all(|node| matches!(node.transport, Transport::AnyPort(_)));
+    let has_faults = !plan.nemesis.is_empty() || !plan.schedule.is_empty();
+    plan.sweep.is_none() && (has_faults || plan.commands.is_some() || !is_built_in)
 }
 
 /// The addresses of one node.
@@ -319,6 +330,13 @@ pub(crate) struct ListenAddresses {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::arguments::tests::plan_of;
+
+    #[test]
+    fn built_in_target_has_proxies_only_with_faults() {
+        let needs = |options| needs_proxies(&plan_of(options).unwrap());
+        assert_eq!(["--nemesis=none", "--nemesis=kill"].map(needs), [false, true]);
+    }
 
     #[test]
     fn blocks_of_two_runs_differ() {
