@@ -143,7 +143,10 @@ impl RunCluster {
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
         let mut network = match plan.net() {
-            Net::Links if !network::needs_proxies(plan) => Network::without_links(&plan.nodes, &addresses)?,
+            Net::Links if !network::needs_proxies(plan) => {
+                links.exclude_nodes();
+                Network::without_links(&plan.nodes, &addresses)?
+            }
             _ => Network::open(&plan.nodes, &links, &addresses).await?,
         };
         // Only a proxy shows that commands use an existing cluster.
