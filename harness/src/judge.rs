@@ -175,6 +175,8 @@ pub(crate) type Recorded = (History, Option<Truncation>);
 pub(crate) struct Unrecorded {
     pub(crate) events: Vec<RunEvent>,
     pub(crate) caveats: Vec<Caveat>,
+    /// `--ignore-traces`.
+    pub(crate) ignores_traces: bool,
 }
 
 /// Checks the files of a run directory, for another claim than its own if one is given. Also returns the
@@ -234,7 +236,10 @@ fn load(
 
     let (of_terms, about_terms) = terms::check(&record.terms, data_was_damaged(&events));
     caveats.extend(about_terms);
-    let mut other_findings = Vec::from_iter(check_traces(paths, &record.info, &events)?);
+    let mut other_findings = Vec::new();
+    if !unrecorded.ignores_traces {
+        other_findings.extend(check_traces(paths, &record.info, &events)?);
+    }
     other_findings.extend(of_terms);
     other_findings.extend(roles::other_replicas(&record.origin.roles, &entries));
 
@@ -250,7 +255,11 @@ fn load(
 }
 
 /// `None` if the nodes have no traces.
-fn check_traces(paths: &RunPaths, info: &RunInfo, events: &[RunEvent]) -> anyhow::Result<Option<Finding>> {
+pub(crate) fn check_traces(
+    paths: &RunPaths,
+    info: &RunInfo,
+    events: &[RunEvent],
+) -> anyhow::Result<Option<Finding>> {
     let traces = traces(paths, &info.nodes);
     if traces.is_empty() {
         return Ok(None);

@@ -121,7 +121,7 @@ pub(crate) struct Options {
     /// Run a deliberately faulty variant of the Raft server (needs a build with `--features mutants`)
     #[arg(long, value_name = "ID")]
     pub(crate) mutant: Option<String>,
-    /// With --fail-fast: go on after a violation that only the event traces of the Raft server show
+    /// Do not check the event traces of the Raft server, so that only what is visible from outside counts
     #[arg(long, hide = true)]
     #[serde(skip)]
     pub(crate) ignore_traces: bool,

@@ -189,6 +189,7 @@ fn conclude(
         || format!("the recorded files are kept in {dir}; `shakedown report {dir}` completes the report");
 
     progress.now("Judging", "");
+    let unrecorded = judge::Unrecorded { ignores_traces: plan.options.ignore_traces, ..unrecorded };
     let checked = check_progress::with_progress(progress, Budget::default(), |budget| {
         judge::run_as(&paths, None, budget, &unrecorded)
     });

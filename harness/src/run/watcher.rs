@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::{Budget, CheckOutcome, Claim, RunOutcome, Spec, Verdict, raft_trace, run_health};
+use checker::{Budget, CheckOutcome, Claim, RunOutcome, Spec, Verdict, run_health};
 use history::assertions::{self, Entry, State};
 use history::{RunPaths, read_run_events};
 
@@ -86,7 +86,8 @@ pub(super) fn start(
 impl Watcher {
     /// The verdict so far, which is a violation only if that is to end the run.
     fn judge(&self) -> anyhow::Result<CheckReport> {
-        let (mut checked, _) = judge::run_as(&self.paths, None, &self.budget, &judge::Unrecorded::default())?;
+        let unrecorded = judge::Unrecorded { ignores_traces: self.ignores_traces, ..Default::default() };
+        let (mut checked, _) = judge::run_as(&self.paths, None, &self.budget, &unrecorded)?;
         if !self.counts(&checked.verdict) {
             checked.verdict.outcome = RunOutcome::Unknown;
         }
@@ -94,11 +95,10 @@ impl Watcher {
     }
 
     fn counts(&self, verdict: &Verdict) -> bool {
-        let mut violated = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
+        let is_violated = verdict.checks.iter().any(|check| check.outcome == CheckOutcome::Violation);
         let is_sought = |kind: &String| checker::Expect::Violation(Some(kind.clone())).is_met_by(verdict);
 
-        violated.any(|check| !self.ignores_traces || check.name != raft_trace::NAME)
-            && self.sought_kind.as_ref().is_none_or(is_sought)
+        is_violated && self.sought_kind.as_ref().is_none_or(is_sought)
     }
 
     /// A check that fails proves nothing. The verdict of the whole run reports its error.

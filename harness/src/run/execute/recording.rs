@@ -33,7 +33,7 @@ pub(super) async fn record(
     let broken = |error| RunEvent::Infrastructure { time: clock.now(), detail: with_causes(&error) };
     let (recorder, ending) = match Recorder::start(paths, &header(record, clock), clock) {
         Ok(started) => started,
-        Err(error) => return Unrecorded { events: vec![broken(error)], caveats: Vec::new() },
+        Err(error) => return Unrecorded { events: vec![broken(error)], ..Unrecorded::default() },
     };
 
     let reserve = reserve_space(&paths.dir);
@@ -87,7 +87,7 @@ fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock
     let Err(error) = stored else { return Unrecorded::default() };
 
     let failure = RunEvent::Infrastructure { time: clock.now(), detail: with_causes(&error) };
-    Unrecorded { events: vec![failure], caveats }
+    Unrecorded { events: vec![failure], caveats, ..Unrecorded::default() }
 }
 
 pub(in crate::run) fn header(record: &Record, clock: Clock) -> Header {

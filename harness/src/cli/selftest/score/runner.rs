@@ -10,9 +10,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::raft_trace::situations;
+use checker::raft_trace::{self, situations};
 use checker::{CheckOutcome, RunOutcome, Verdict};
-use history::{RunPaths, read_history};
+use history::{RunPaths, read_history, read_run_events};
 use nemesis::procfs;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
@@ -214,14 +214,28 @@ fn scored(case: &Case, paths: &RunPaths) -> anyhow::Result<Scored> {
         (is_single_run && !checks.is_empty()).then(|| read_history(&paths.history()).unwrap_or_default().0);
     let seconds = history.and_then(|history| crate::run::first_anomaly(&history, paths, &verdict));
 
-    let has_traces = is_single_run && case.server.target.is_none() && case.server.mutant.is_none();
-    let traces = has_traces.then(|| situations(&judge::traces(paths, &record.info.nodes)));
+    // The run has ignored the traces, so that they end neither it nor an exploration.
+    let (mut outcome, mut reason) = (verdict.outcome, verdict.reason);
+    if is_single_run {
+        let (events, _) = read_run_events(&paths.nemesis())?;
+        let finding = judge::check_traces(paths, &record.info, &events)?;
+        if finding.is_some_and(|finding| finding.result.outcome == CheckOutcome::Violation) {
+            if checks.is_empty() {
+                reason = "The traces show a violation.".to_owned();
+            }
+            outcome = RunOutcome::Violation;
+            checks.push(raft_trace::NAME.to_owned());
+        }
+    }
+
+    let is_unmodified = is_single_run && case.server.target.is_none() && case.server.mutant.is_none();
+    let traces = is_unmodified.then(|| situations(&judge::traces(paths, &record.info.nodes)));
     let counted = traces.transpose().context("cannot read the traces")?.into_iter().flatten();
     Ok(Scored {
         case: case.clone(),
         commit: REVISION.unwrap_or_default().to_owned(),
-        outcome: verdict.outcome,
-        reason: verdict.reason,
+        outcome,
+        reason,
         checks,
         seconds,
         situations: counted.map(|(name, count)| (name.to_owned(), count)).collect(),
