@@ -91,7 +91,7 @@ def serve(ip: str, store: Store) -> None:
             self.respond(404 if value is None else 200, value or b"")
 
         def do_PUT(self) -> None:
-            length = int(self.headers.get("Content-Length", 0))
+            length = int(self.headers["Content-Length"])
             value = self.rfile.read(length)
             with store.lock:
                 status = store.write(unquote_to_bytes(self.path[1:]), value) if len(value) == length else 400

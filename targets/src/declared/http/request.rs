@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 
@@ -134,6 +134,10 @@ impl HttpCall {
         headers.extend(self.headers.map(values)?);
 
         let body = self.body.as_ref().map(|body| filled_body(body, &headers, values));
+        // The HTTP library would send an empty value without a length, which many servers take for an error.
+        if body.as_deref() == Some("") && self.body.iter().flat_map(names).next().is_some() {
+            headers.insert(CONTENT_LENGTH, 0.into());
+        }
         Ok(FilledRequest { method: self.send.method.clone(), path, headers, body })
     }
 
