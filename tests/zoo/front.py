@@ -25,8 +25,8 @@ async def serve(ip: str, store: tuple[str, int]) -> None:
 
 
 def main() -> None:
-    ip, store_ip, store_port = sys.argv[1:]
-    asyncio.run(serve(ip, (store_ip, int(store_port))))
+    ip, store_ips, store_port = sys.argv[1:]
+    asyncio.run(serve(ip, (store_ips.split(",")[0], int(store_port))))
 
 
 if __name__ == "__main__":

@@ -26,7 +26,8 @@ fn container_reaches_the_situations_that_need_no_leader() {
         return;
     }
     let machine = Machine::new(Rights::Container, "", PROXIES);
-    machine.run(&[0], "run store.toml --time-limit 20s --situations 75 --extend 90s --rate 150 --seed 1");
+    let cases = "--situations 75 --min-cases 1";
+    machine.run(&[0], &format!("run store.toml --time-limit 20s {cases} --extend 90s --rate 150 --seed 1"));
 
     let metrics: Value = serde_json::from_str(&machine.dir.read("store/latest/metrics.json")).unwrap();
     let rows = metrics["situations"].as_array().unwrap();
@@ -53,7 +54,7 @@ fn log_shows_the_leader_behind_a_gateway() {
         return;
     }
 
-    // The gateway uses the first node, which is never killed here.
+    // The gateway uses only the first node, so the script stops none.
     let keys = format!(
         "{CLIENT}
          [role.api]
@@ -62,13 +63,14 @@ fn log_shows_the_leader_behind_a_gateway() {
          after   = ['kv']
 
          [role.kv]
+         nodes = 3
          {PROXIES}
          status.leader_log = 'became leader'"
     );
     let machine = Machine::new(Rights::Own, "--announce", &keys);
     machine.dir.write("front.py", include_str!("front.py"));
 
-    let script =
-        "write keys; wait leader of kv as L; pick follower of kv as F; pause F; change keys at L; ask F";
+    let script = "write keys; wait leader of kv as L; pick follower of kv as F; \
+                  slow L -> F by 10ms; change keys at L; ask F";
     assert_has(&steps_of(&machine, script), &["change keys at L: api1 served", "ask F: api1 served"]);
 }
