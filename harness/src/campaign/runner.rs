@@ -49,11 +49,8 @@ pub(crate) struct Settings {
     pub(crate) shard: Option<Shard>,
 }
 
-/// Is told of every run that was not interrupted, by the user or at the end of the budget. An error ends the campaign.
-pub(crate) type Observer<'a> = &'a (dyn Fn(&PlannedRun, &RunResult) -> anyhow::Result<()> + Sync);
-
 /// Runs everything that has no result. Returns whether the user interrupted it.
-pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<'_>) -> anyhow::Result<bool> {
+pub(crate) fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
     let ended = directory.ended()?;
     let is_mine = |run: &&PlannedRun| settings.shard.is_none_or(|shard| shard.has(run));
     let mine: Vec<&PlannedRun> = directory.plan.runs.iter().filter(is_mine).collect();
@@ -78,7 +75,6 @@ pub(crate) fn run(directory: &Directory, settings: Settings, observer: Observer<
     })?;
     let work = Work {
         directory,
-        observer,
         jobs: settings.jobs,
         deadline: settings.budget.map(|budget| Instant::now() + budget),
         interrupted,
@@ -142,7 +138,6 @@ fn clusters(runs: &VecDeque<&PlannedRun>) -> BTreeMap<Vec<String>, ClusterAddres
 /// What the threads share.
 struct Work<'a> {
     directory: &'a Directory,
-    observer: Observer<'a>,
     jobs: usize,
     deadline: Option<Instant>,
     interrupted: watch::Receiver<bool>,
@@ -271,8 +266,7 @@ impl<'a> Work<'a> {
             }
             None => collect::broken(&self.directory.path, run, elapsed, &how(status)),
         };
-        self.add(run, &result)?;
-        (self.observer)(run, &result)
+        self.add(run, &result)
     }
 
     /// A run that has found a violation and could not store its report must not be forgotten or repeated.

@@ -85,7 +85,7 @@ struct PlanOptions {
     /// The systems under test, separated by commas [default: raft]
     #[arg(long, value_delimiter = ',')]
     target: Vec<String>,
-    /// Spend the --budget on everything that the system supports and promises: default runs, all workloads, varied data and
+    /// Spend the --budget on all that the system promises: default runs, all workloads, varied data and
     /// clients, few kinds of faults at a time, scenarios and crash states. The next campaign goes on where this one stopped
     #[arg(long)]
     explore: bool,
@@ -279,7 +279,7 @@ fn run_and_merge(
             "note:"
         );
     }
-    runner::run(&directory, Settings { jobs, budget: how.budget, shard }, &|_, _| Ok(()))?;
+    runner::run(&directory, Settings { jobs, budget: how.budget, shard })?;
     let Some(shard) = shard else {
         // The runs that a full disk has prevented are not missing from an open-ended plan.
         let is_cut_short = is_open_ended && FreeSpace::of(folder).is_full();

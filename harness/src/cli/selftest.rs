@@ -132,7 +132,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let folder = args.out.join(Timestamp::now().strftime("selftest-%Y%m%dT%H%M%S%.3fZ").to_string());
     let (jobs, budget) = (args.jobs.map_or(1, NonZeroUsize::get), args.time_limit.or(Some(TIME_LIMIT)));
     let directory = Directory::open(&folder, plan, false)?;
-    let ended = runner::run(&directory, Settings { jobs, budget, shard: None }, &|_, _| Ok(()));
+    let ended = runner::run(&directory, Settings { jobs, budget, shard: None });
     // The results so far took long, so they are printed even after an error.
     let summary = merge::summary(std::slice::from_ref(&folder))?;
     let table = Table::of(&variants, &summary.runs);

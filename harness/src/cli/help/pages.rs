@@ -37,7 +37,7 @@ pub(super) const PAGES: &[Page] = &[
         .with_verdict()
         .showing(&["budget", "workload", "nemesis", "nodes", "seed", "binary", "image", "setting", "dry-run"]),
     Page::new("campaign", "campaign --target etcd --explore --budget 30m")
-        .showing(&["config", "target", "explore", "workload", "nemesis", "seeds", "budget"]),
+        .showing(&["config", "target", "explore", "nemesis", "budget"]),
     Page::new("campaign plan", "campaign plan --config campaign.toml")
         .showing(&["config", "target", "workload", "nemesis", "seeds", "out"]),
     Page::new("campaign run", "campaign run plan.jsonl --shard 3/8"),
