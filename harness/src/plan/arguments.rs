@@ -267,9 +267,11 @@ pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
         _ => args.nemesis.clone(),
     };
 
+    // The runs of an ordinary campaign have to fit into its budget, which their time limits were chosen for.
+    let has_fixed_time = args.labels.campaign.as_ref().is_some_and(|campaign| !campaign.explores);
     let open = Open {
         faults: origin == Origin::Defaults,
-        time_limit: args.is_time_limit_default,
+        time_limit: args.is_time_limit_default && !has_fixed_time,
         extension: args.extend.is_none(),
     };
 

@@ -22,6 +22,9 @@ const LONG_FAULTS: [(Kind, &str, &str); 5] = [
     (Kind::Pause, "leader", "one"),
     (Kind::Kill, "leader", "one"),
 ];
+/// The additional pauses of a round for a role whose nodes coordinate through other roles. A lock or lease expires
+/// only if a pause begins while the node holds it, so several pauses find more than a long one.
+const EXTRA_PAUSES: usize = 3;
 /// A round has room for at most so many links that the description does not suggest.
 const UNDECLARED_LINKS_LIMIT: usize = 4;
 /// The number of the first busy link is below this. It is a multiple of most numbers of links.
@@ -184,10 +187,17 @@ impl Rounds<'_> {
 
             let visit = Some(Visit::Role(role.name.clone()));
             self.draft.enter(visit.clone(), whole);
-            let steps = match whole.elects(role) || here.iter().any(Nemesis::waits_long) {
+            let pause = Nemesis::from(Kind::Pause);
+            let coordinates_through_others =
+                role.nodes.len() > 1 && !role.needs.is_empty() && !whole.elects(role);
+            let extra_pauses =
+                if coordinates_through_others && here.contains(&pause) { EXTRA_PAUSES } else { 0 };
+
+            let mut steps = match whole.elects(role) || here.iter().any(Nemesis::waits_long) {
                 true => self.draft.steps_of(&here, is_first),
                 false => here.into_iter().map(Step::Single).collect(),
             };
+            steps.extend(std::iter::repeat_n(Step::Single(pause), extra_pauses));
             placed.extend(steps.into_iter().map(|step| (step, visit.clone())));
         }
 
