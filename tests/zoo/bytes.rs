@@ -102,10 +102,7 @@ fn sweep_finds_a_record_that_is_torn_behind_its_first_page() {
     if !has("disks (FUSE)") {
         return;
     }
-    let machine = machine(
-        "checks-one-page",
-        &format!("limits.value_bytes = 16384\ncrashes.start_timeout = '3s'\n{TABLE}"),
-    );
+    let machine = machine("checks-one-page", &format!("limits.value_bytes = 16384\n{TABLE}"));
     let sweep =
         "crashes store.toml --vary values --workload durability --nemesis power --time-limit 1s --rate 100";
     assert_has(&machine.run(&[1], &format!("{sweep} --budget 4m --fail-fast --seed 1")), &["wrong bytes"]);

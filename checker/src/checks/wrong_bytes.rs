@@ -10,7 +10,8 @@ use crate::checks::inspection::{Inspection, Proof};
 use crate::{Anomaly, Budget, Finding};
 
 const NAME: &str = "bytes";
-const KIND: &str = "wrong-bytes";
+/// The kind of its anomalies.
+pub const KIND: &str = "wrong-bytes";
 
 /// Reads an error: the number that the bytes resemble, and a clause about the difference.
 pub type Difference = fn(&str) -> Option<(Option<i64>, String)>;

@@ -130,7 +130,9 @@ impl<'a> Requests<'a> {
                 return Ok(());
             };
 
-            if !may_be_late || failure.sign != Sign::Proof {
+            // Waiting brings missing data, but does not take back a wrong response.
+            let is_damaged = failure.anomaly.kind == checker::wrong_bytes::KIND;
+            if !may_be_late || is_damaged || failure.sign != Sign::Proof {
                 return failure.raise();
             }
             if !self.is_patient || !wait.goes_on().await {
