@@ -12,6 +12,7 @@ mod members;
 mod overlaps;
 mod preconditions;
 mod processes;
+mod rules;
 mod scenarios;
 mod scene;
 mod triggers;

@@ -14,7 +14,7 @@ use nemesis::links::{ANY_PORT, LinkStats, Unattributed};
 use nemesis::procfs::{Identity, Image, TaskCount};
 use nemesis::runner::{Part, Rules, Summary, run};
 use nemesis::scenario::Scripts;
-use nemesis::schedule::{self, Quorum, Setting, Timing};
+use nemesis::schedule::{self, Setting, Timing};
 use nemesis::{
     Cluster, CustomFault, Endpoint, Kind, Link, Links, Nemesis, NodeStatus, Operation, Processes,
     RequestError, Upgrade,
@@ -25,6 +25,7 @@ use tokio::sync::watch;
 
 use crate::common::cluster::{TestHost, has_disks, has_switch, role_arguments};
 use crate::common::{LIMIT, holds, n, within};
+pub(crate) use crate::rules::{KEEP_QUORUM, ON_TIME};
 use crate::{MESSAGE, PREAMBLE, READ};
 
 pub(crate) const NODES: usize = 3;
@@ -38,12 +39,6 @@ const SWITCHED_PORT: u16 = 20_010;
 pub(crate) const A_WHILE: Duration = Duration::from_millis(200);
 /// Long enough for a fault that repeats its effect.
 pub(crate) const A_LONG_WHILE: Duration = Duration::from_secs(2);
-/// No fault may take the majority away.
-pub(crate) const KEEP_QUORUM: Rules =
-    Rules { quorum: Quorum::Never, served: None, has_quiet_times: false, cases: None };
-/// A fault waits for others only within its planned time, and is skipped then.
-pub(crate) const ON_TIME: Rules =
-    Rules { quorum: Quorum::AtMost, served: None, has_quiet_times: true, cases: None };
 /// Longer than any test runs.
 pub(crate) const FOR_EVER: Duration = Duration::from_secs(3600);
 

@@ -1,3 +1,5 @@
+//! Texts and names of varied data, and the client that verifies them.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
