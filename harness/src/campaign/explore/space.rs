@@ -294,6 +294,15 @@ impl<'a> Space<'a> {
 
     /// Records that cross a page come first. One node tries the most states, and only a cluster receives snapshots.
     fn add_crashes(&mut self, workloads: &[Options]) {
+        // `shakedown crashes` would fall back to kills, and to nodes of its own.
+        if !self.faults.iter().any(|fault| [Kind::Kill, Kind::Power].contains(&fault.kind())) {
+            return self.add_list(
+                Approach::Crashes,
+                Vec::new(),
+                "neither `kill` nor `power` is among the faults",
+            );
+        }
+
         let nodes = self.base.cell.nodes.min(FEW_NODES);
         let has_size = self.plan.roles().is_uniform()
             && nodes > 1

@@ -88,7 +88,7 @@ fn every_promised_fault_gets_runs_with_few_others_and_no_other_fault_does() {
     let aspects = &plan.header.exploration.unwrap().aspects;
     assert_eq!(aspects.iter().filter(|aspect| aspect.is_required).count(), 4);
     let sweeps = aspects.iter().find(|aspect| aspect.name == Approach::Crashes.to_string()).unwrap();
-    assert!(sweeps.obstacle.as_ref().unwrap().contains("does not promise to survive a crash"), "{sweeps:?}");
+    assert!(sweeps.obstacle.as_ref().unwrap().contains("neither `kill` nor `power`"), "{sweeps:?}");
 }
 
 #[test]
