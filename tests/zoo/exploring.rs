@@ -9,6 +9,8 @@ use crate::machine::{Machine, PROXIES, Rights};
 const EXPLORE: &str =
     "campaign --target store.toml --explore --workload register --nemesis kill --time-limit 5s --jobs 3";
 const OF_RUNS: &str = "-- --extend 90s --rate 100";
+/// The store takes keys and values from the path of a request, and does not decode them.
+const LIMITS: &str = "limits = { value_characters = [], value_bytes = 4096, key_bytes = 256 }";
 
 fn summary(machine: &Machine, campaign: &str) -> Summary {
     serde_json::from_str(&machine.dir.read(&format!("{campaign}/summary.json"))).unwrap()
@@ -19,7 +21,7 @@ fn green_night_names_what_it_lacked_and_the_next_one_goes_on_to_a_new_bug() {
     if !Rights::Container.are_available() {
         return;
     }
-    let machine = Machine::new(Rights::Container, "", PROXIES);
+    let machine = Machine::new(Rights::Container, "", &format!("{PROXIES}\n{LIMITS}"));
 
     assert_has(
         &machine.run(&[0], &format!("{EXPLORE} --out first {OF_RUNS}")),
