@@ -114,6 +114,16 @@ impl Run<'_> {
     async fn prepare_and_test(&self, stalls: &StallDetector) -> anyhow::Result<()> {
         let baseline =
             self.phases.run("Starting", "waiting for the cluster to serve", self.prepare()).await??;
+        let result = self.watched_test(baseline, stalls).await;
+
+        // Such a node also fails its restarts, and so the test. The error of a failed start has the same advice.
+        for caveat in self.cluster.possible_jobs() {
+            self.sink.caveat(caveat);
+        }
+        result
+    }
+
+    async fn watched_test(&self, baseline: Baseline, stalls: &StallDetector) -> anyhow::Result<()> {
         if let Some(commands) = &self.commands {
             self.phases.run("Running", "the commands before the load", commands.prepare()).await??;
         }
@@ -328,10 +338,6 @@ impl Run<'_> {
         let result = if is_cut_off { Ok(()) } else { result };
         self.cluster.report_disk_limits(self.sink);
 
-        // The error of a failed start has the same advice.
-        for caveat in self.cluster.possible_jobs().into_iter().filter(|_| result.is_ok()) {
-            self.sink.caveat(caveat);
-        }
         self.record_early_end(is_cut_off).await;
 
         let frozen =

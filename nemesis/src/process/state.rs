@@ -60,8 +60,8 @@ pub(super) struct NodeState {
     /// Set once it was upgraded.
     pub(super) upgrade: Option<Upgrade>,
     pub(super) upgraded_container: Option<Container>,
-    /// Whether one of its exits was not expected.
-    has_crashed: bool,
+    /// The status of its first exit that was not expected.
+    first_crash: Option<ExitStatus>,
     /// Where its server listens for clients, if that identifies the server's processes.
     pub(super) server_address: Option<SocketAddr>,
     /// Those processes, when the last fault began that they need not survive.
@@ -202,7 +202,7 @@ async fn record_exit(
         state.running = None;
         state.paused = false;
         state.last_end = Some((process, status));
-        state.has_crashed |= !licensed;
+        state.first_crash = state.first_crash.or((!licensed).then_some(status));
         if let Some(refusal) = refusal {
             state.keep_newer(refusal);
         }
@@ -281,7 +281,12 @@ impl Processes {
 
     /// Whether a process of a node has exited unexpectedly.
     pub fn has_crashed(&self, node: &NodeId) -> bool {
-        self.get(node, |state| state.has_crashed).unwrap_or(false)
+        self.first_crash(node).is_some()
+    }
+
+    /// The status of the first such exit.
+    pub fn first_crash(&self, node: &NodeId) -> Option<ExitStatus> {
+        self.get(node, |state| state.first_crash).ok().flatten()
     }
 
     pub(crate) fn set_place(&self, node: &NodeId, place: Place) {

@@ -54,8 +54,7 @@ impl RunCluster {
     pub(crate) fn possible_jobs(&self) -> Vec<Caveat> {
         let has_completed = |node: &&NodeId| {
             self.launches[node].client_listen.port() == NO_PORT
-                && self.processes.has_crashed(node)
-                && matches!(self.processes.last_end(node), Some((_, ExitStatus::Code(0))))
+                && matches!(self.processes.first_crash(node), Some(ExitStatus::Code(0)))
         };
         let caveat = |node: &NodeId| {
             let hint = self.part_of(node).hint(Situation::LateExit)?;
