@@ -29,7 +29,8 @@ fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
     header.about = [("commit".into(), commit.into())].into();
     header.exploration = Some(Exploration { is_open_ended: true, aspects, ..Exploration::default() });
 
-    let (mut plan, mut ended) = (Vec::new(), Vec::new());
+    let mut plan = Vec::new();
+    let mut ended = Vec::new();
     for (run, line) in (1..).zip(runs) {
         let [faults, variant, result] = Vec::from_iter(line.split(' '))[..] else { panic!("{line}") };
         let cell = Cell::new("kv", "set", words(faults), 3).varied(words(variant));

@@ -124,7 +124,8 @@ mod tests {
             let part = |number| plan.extension_part(number, &missing(&[], operations)).unwrap().faults;
             Vec::from_iter((0..100).flat_map(part))
         };
-        let (usual, longer) = (added(false), added(true));
+        let usual = added(false);
+        let longer = added(true);
         // Controls and clocks stop no node.
         let removes_two = |fault: &ScheduledFault| {
             let stops_nodes = !fault.kind.starts_with("hold") && fault.kind != "clock";

@@ -179,7 +179,8 @@ fn shorten(steps: &mut [DraftedStep], room: f64) {
     let time_of = |is_timed: bool| -> f64 {
         times(steps.iter()).filter(|(step, _)| step.is_timed == is_timed).map(|(_, time)| time).sum()
     };
-    let (timed, others) = (time_of(true), time_of(false));
+    let timed = time_of(true);
+    let others = time_of(false);
 
     let granted = timed.min(room * TIMED_SHARE).max(timed * common);
     for step in steps.iter_mut().filter(|_| common < 1.0) {

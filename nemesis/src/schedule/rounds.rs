@@ -169,7 +169,8 @@ impl Rounds<'_> {
     }
 
     fn placed_steps(&mut self) -> Vec<Placed> {
-        let (nemeses, whole) = (self.nemeses, self.setting);
+        let nemeses = self.nemeses;
+        let whole = self.setting;
         let those = |such: &dyn Fn(&Nemesis) -> bool| -> Vec<Nemesis> {
             nemeses.iter().filter(|nemesis| such(nemesis)).cloned().collect()
         };

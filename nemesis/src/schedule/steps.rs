@@ -228,7 +228,8 @@ impl Draft {
 
     fn single(&mut self, at: f64, nemesis: Nemesis) -> f64 {
         if let Some(script) = self.setting.scripts.get(&nemesis) {
-            let (units, selector) = (script.units(self.setting.election_timeout), script.one_line());
+            let units = script.units(self.setting.election_timeout);
+            let selector = script.one_line();
             return self.add(at, (units, units), nemesis, &selector);
         }
         if nemesis.waits_for_a_line() {
@@ -275,7 +276,8 @@ impl Draft {
     }
 
     fn idle_successor(&mut self) -> f64 {
-        let (unit, once) = (self.election_timeout, |units| (units, units));
+        let unit = self.election_timeout;
+        let once = |units| (units, units);
         let selector = self.pick(&["strand-leader", "leader-minority"]);
         let healed = self.add(0.0, once(ELECTION_UNITS), Kind::Partition.into(), selector);
         let restart = healed + self.seconds(RECOVERY_UNITS);

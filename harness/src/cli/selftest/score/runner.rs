@@ -215,7 +215,8 @@ fn scored(case: &Case, paths: &RunPaths) -> anyhow::Result<Scored> {
     let seconds = history.and_then(|history| crate::run::first_anomaly(&history, paths, &verdict));
 
     // The run has ignored the traces, so that they end neither it nor an exploration.
-    let (mut outcome, mut reason) = (verdict.outcome, verdict.reason);
+    let mut outcome = verdict.outcome;
+    let mut reason = verdict.reason;
     if is_single_run {
         let (events, _) = read_run_events(&paths.nemesis())?;
         let finding = judge::check_traces(paths, &record.info, &events)?;
