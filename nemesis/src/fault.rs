@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use history::{FaultScope, NodeId};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::hits::Touched;
@@ -264,6 +264,8 @@ pub(crate) struct Action {
     /// The step, if the fault has a script.
     pub(crate) step: Option<FaultScope>,
     pub(crate) detail: String,
+    /// The fault waits until this is dropped.
+    pub(crate) unrecorded: oneshot::Sender<()>,
 }
 
 /// Tells a fault whether its time is over, and records what it does meanwhile.
@@ -288,9 +290,13 @@ impl Activity {
         *self.end.lock() += by;
     }
 
+    /// Returns when the event has its time, so that nothing of the next step is recorded as earlier.
     pub(crate) async fn record(&self, step: Option<FaultScope>, detail: String) {
+        let (unrecorded, recorded) = oneshot::channel();
+
         // Only an activity that records nothing has no receiver.
-        let _ = self.steps.send(Action { step, detail }).await;
+        let _ = self.steps.send(Action { step, detail, unrecorded }).await;
+        let _ = recorded.await;
     }
 
     /// Waits; returns `false` when the time of the fault is over before.

@@ -58,14 +58,19 @@ fn paused_clients_send_nothing_while_the_script_reads_and_writes() {
     dir.write("quiet.scenario", &script);
     dir.run(0, &format!("{RUN} --nemesis scenario:quiet.scenario --time-limit 4s --extend 90s"));
 
-    let time_of = |step: &str| {
+    let times_of = |step: &str| {
         let is_step =
             |event: &RunEvent| matches!(event, RunEvent::Fault { detail, .. } if detail.starts_with(step));
-        dir.events().into_iter().find(is_step).unwrap_or_else(|| panic!("{step}: {}", steps(&dir))).time()
+        Vec::from_iter(dir.events().into_iter().filter(is_step).map(|event| event.time()))
     };
-    let pause = time_of("pause clients")..time_of("sleep 300ms");
+    // An earlier round may have been cut short.
+    let end = *times_of("sleep 300ms").first().unwrap_or_else(|| panic!("{}", steps(&dir)));
+    let begin = times_of("pause clients").into_iter().rfind(|time| *time < end).unwrap();
+
     let operations = dir.history().operations;
-    assert!((0..operations.len()).all(|at| !pause.contains(&operations.get(at).call)));
+    let calls = (0..operations.len()).map(|at| operations.get(at).call);
+    let during = Vec::from_iter(calls.filter(|call| (begin..end).contains(call)));
+    assert_eq!(during, [], "from {begin:?} to {end:?}\n{}", steps(&dir));
     assert_has(&steps(&dir), &["within 60s: 5", "served 4 operations", "steps were done"]);
 }
 

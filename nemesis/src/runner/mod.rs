@@ -43,8 +43,6 @@ use crate::{Aim, Answer, Cluster, Event, EventSink, Kind, Nemesis};
 
 /// Faults are healed early after this time without a successful operation, in election timeouts.
 const SILENCE_TIMEOUTS: u32 = 3;
-/// The capacity for steps that are not recorded yet.
-const STEPS_LIMIT: usize = 16;
 /// The interval at which the leader is checked while a fault is active.
 const LEADER_INTERVAL: Duration = Duration::from_millis(50);
 /// A fault that waits for a trigger is active for at least this part of its time.
@@ -427,7 +425,7 @@ impl Record<'_> {
         until: Instant,
         early_heal: Option<&watch::Receiver<()>>,
     ) {
-        let (over, (sender, mut steps)) = (watch::Sender::new(false), mpsc::channel(STEPS_LIMIT));
+        let (over, (sender, mut steps)) = (watch::Sender::new(false), mpsc::channel(1));
         let wait = async {
             let is_early = || early_heal.is_some_and(|request| request.has_changed().unwrap_or(false));
             let mut is_over = over.subscribe();
@@ -450,9 +448,10 @@ impl Record<'_> {
             acted
         };
         let record = async {
-            while let Some(Action { step, detail }) = steps.recv().await {
+            while let Some(Action { step, detail, unrecorded }) = steps.recv().await {
                 let leaves_quorum = self.is_script().then(|| is_undisturbed(self.cluster));
                 self.record(FaultPhase::Acted, nodes, leaves_quorum, step, detail).await;
+                drop(unrecorded);
             }
         };
         let ((), Err(error), ()) = tokio::join!(wait, act, record) else { return };
