@@ -22,7 +22,7 @@ const SHARES_WITH_ROLES: &[(u32, u32)] = &[(35, 300)];
 const SHARES_OF_FEW_NODES: &[(u32, u32)] = &[(20, 25)];
 /// The cases that a run completes if the user has not limited its time.
 const MIN_CASES: u32 = 3;
-/// The default extension of such a run, in election timeouts, and its limit.
+/// The default extension of such a run, in election timeouts for each role, and its limit.
 const EXTENSION_UNITS: u32 = 100;
 const EXTENSION_LIMIT: Duration = Duration::from_secs(180);
 
@@ -73,7 +73,9 @@ impl Plan {
 
     /// The default of `--extend`.
     pub(super) fn default_extend_ms(&self) -> u64 {
-        let for_cases = (self.target.election_timeout() * EXTENSION_UNITS).min(EXTENSION_LIMIT);
+        // After an election, the other roles have to find the new leader before the system serves.
+        let units = EXTENSION_UNITS * self.roles().all().len() as u32;
+        let for_cases = (self.target.election_timeout() * units).min(EXTENSION_LIMIT);
         let waits_for_cases = self.has_cases() && self.min_cases() > 0;
         self.time_limit_ms.max(if waits_for_cases { for_cases.as_secs() * 1000 } else { 0 })
     }

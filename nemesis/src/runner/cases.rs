@@ -5,7 +5,8 @@
 //! to need, and ends with the window.
 //!
 //! A case that is *due* ignores the end of its window, and the load waits for it. Cases are due until enough of them are
-//! completed or too many were tried, and if the run that is repeated has begun them.
+//! completed or too many were tried, and if the run that is repeated has begun them. Its own time limit doubles with each
+//! case that was not completed, because a system may need many election timeouts to serve again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,6 +22,8 @@ use crate::situations::{ATTEMPTS, lacks_leader, usual_duration};
 
 /// Until one is completed, a case begins only if this part of the usual duration is left.
 const LEAST_SHARE: f64 = 0.8;
+/// The most times that the limit of a case doubles. A system may never serve in the state that a case makes.
+const DOUBLINGS: usize = 3;
 
 /// How far the cases of a run have got. A case is known by its seed. Clones share the progress.
 #[derive(Debug, Clone, Default)]
@@ -44,6 +47,12 @@ impl Progress {
         // The last attempt stays due until it is over.
         let has_attempts = self.begun.len() < self.least * ATTEMPTS || self.begun.last() == Some(&seed);
         self.completed.len() < self.least && has_attempts || self.repeated.contains(&seed)
+    }
+
+    /// The factor for the time limit of the next case that is due.
+    fn patience(&self) -> u32 {
+        let given_up = self.begun.len() - self.completed.len();
+        1 << given_up.min(DOUBLINGS)
     }
 
     fn is_pending(&self) -> bool {
@@ -117,6 +126,7 @@ impl Record<'_> {
         let progress = self.runner.cases.0.borrow();
         let is_due = progress.is_due(seed) && !self.runner.rules.has_quiet_times;
         let seen = progress.completed.iter().min().copied();
+        let patience = if is_due { progress.patience() } else { 1 };
         drop(progress);
 
         let needed = seen.unwrap_or_else(|| usual_duration(unit, &self.cluster.roles()).mul_f64(LEAST_SHARE));
@@ -126,7 +136,7 @@ impl Record<'_> {
 
         self.window_end.take_if(|_| is_due);
         if let Ok(script) = Script::parse("", &self.scheduled.selector) {
-            self.scheduled.duration = unit.mul_f64(script.units(unit)).into();
+            self.scheduled.duration = (unit.mul_f64(script.units(unit)) * patience).into();
         }
         self.runner.cases.begin(seed);
         true
@@ -168,6 +178,20 @@ mod tests {
     #[test]
     fn cases_are_due_until_enough_are_completed_or_too_many_were_tried() {
         assert_eq!([tried(0, &[], 1), tried(3, &[], 1), tried(3, &[], 2), tried(3, &[], 99)], [0, 3, 6, 9]);
+    }
+
+    #[test]
+    fn time_limit_doubles_with_each_case_that_was_not_completed() {
+        let cases = Cases::default();
+        let patience_after = |(seed, is_completed)| {
+            cases.begin(seed);
+            if is_completed {
+                cases.complete();
+            }
+            cases.0.borrow().patience()
+        };
+        let outcomes = [true, false, true, false, false, false];
+        assert_eq!(Vec::from_iter((1..).zip(outcomes).map(patience_after)), [1, 2, 2, 4, 8, 8]);
     }
 
     #[test]
