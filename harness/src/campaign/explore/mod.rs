@@ -20,9 +20,11 @@ use super::plan::{CampaignPlan, Inputs, failure, number, planned};
 use super::timing;
 
 /// One round of turns. A short night gets only its beginning, so that has what a default run lacks.
+///
+/// The sweep comes first, because it needs the longest time that is left. Later in a short night it would be passed over.
 const ROUND: [Approach; 10] = {
     use Approach::{Crashes, Data, Default, Faults, Scenarios, Workloads};
-    [Data, Scenarios, Crashes, Data, Workloads, Default, Faults, Scenarios, Workloads, Faults]
+    [Crashes, Data, Scenarios, Data, Workloads, Default, Faults, Scenarios, Workloads, Faults]
 };
 
 /// How many times longer than its budget a plan is.
