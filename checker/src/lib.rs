@@ -24,7 +24,7 @@
 //! }
 //! let finding = linearizable(Spec::Register, &pairing.finish(None), &Budget::default())?;
 //! assert_eq!(finding.result.outcome, CheckOutcome::Violation);
-//! assert!(finding.anomalies[0].explanation.contains("returned nothing, but held 5"));
+//! assert!(finding.anomalies[0].explanation.contains("returned nothing, although it should have held 5"));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
@@ -85,6 +85,8 @@ mod parallel;
 mod plain;
 #[cfg(test)]
 mod rows;
+#[cfg(test)]
+mod sentences;
 mod text;
 mod verdicts;
 

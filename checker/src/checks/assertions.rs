@@ -5,7 +5,7 @@
 //! For the crates of shakedown; not part of the public API.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use history::assertions::{Entry, Gap, GapKind, Kind, Report, State};
 use history::{Caveat, FaultPhase, Nanos, RunEvent};

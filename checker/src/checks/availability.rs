@@ -297,4 +297,4 @@ fn steps(windows: &[Window], events: &[RunEvent]) -> Vec<Window> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -185,7 +185,7 @@ impl<'a> Faults<'a> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use expect_test::expect;
 
     use super::*;
@@ -248,5 +248,11 @@ mod tests {
         ] {
             assert_eq!(check(&history(&executions), &events).result.outcome, expected, "{events:?}");
         }
+    }
+
+    /// For the snapshot of all sentences.
+    pub(crate) fn examples() -> Vec<Finding> {
+        let interrupted = history(&[("run", Outcome::Info, 1), ("run", Outcome::Fail, 9)]);
+        vec![check(&history(&[("final", Outcome::Fail, 1)]), &[]), check(&interrupted, &kills(&[1, 9], true))]
     }
 }

@@ -14,7 +14,7 @@
 
 mod state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use history::{History, NameId, Outcome};
 

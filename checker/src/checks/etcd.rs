@@ -356,4 +356,4 @@ fn shown(text: Text, found: &Found) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

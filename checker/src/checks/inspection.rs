@@ -179,7 +179,7 @@ impl Proof {
         let damage = format!("{what} went back from {} to {}", earlier.number, later.number);
         let (who, end) = (capitalized(&text.who(earlier.at)), text.ended(earlier.at));
         let then = format!("{} began at {}", text.who(later.at), text.began(later.at));
-        let sentence = format!("{damage}. {who} had completed with the larger one at {end}, before {then}");
+        let sentence = format!("{damage}. {who} had received the larger one at {end}, before {then}");
         Self::by(&[earlier.at, later.at], sentence)
     }
 }

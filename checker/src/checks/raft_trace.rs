@@ -276,4 +276,4 @@ pub fn situations(traces: &[Trace]) -> io::Result<BTreeMap<&'static str, u64>> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

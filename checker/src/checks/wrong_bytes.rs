@@ -71,7 +71,7 @@ fn writer(operations: &Operations, read: usize, number: i64) -> Option<usize> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use serde_json::{Value, json};
 
     use super::*;
@@ -100,5 +100,14 @@ mod tests {
     #[test]
     fn difference_before_the_history_is_a_violation() {
         assert_eq!(check(&Rows::default(), Some("It changed.")).result.outcome, CheckOutcome::Violation);
+    }
+
+    /// For the snapshot of all sentences.
+    pub(crate) fn examples() -> Vec<Finding> {
+        let mut rows = Rows::default();
+        rows.push(0, ("write", json!(2)), (Outcome::Ok, Value::Null), (0, 1));
+        rows.push(1, ("read", Value::Null), (Outcome::Fail, Value::Null), (4, 5));
+        rows.last().error = Some("2".to_owned());
+        vec![check(&rows, None)]
     }
 }

@@ -341,7 +341,7 @@ impl Explainer<'_> {
         let text = if self.trace.is_versioned {
             format!("{old_name} is older than {new_name}")
         } else if old.position == NONE {
-            "only the initial value is nothing".to_owned()
+            "the key was empty only before its first write".to_owned()
         } else if self.text.operations.get(old.position as usize).is_assumed() {
             format!("{old_name} is the assumed initial value")
         } else if old.known < new.call {

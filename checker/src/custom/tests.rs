@@ -88,7 +88,7 @@ fn explanation_has_the_state_and_the_result_that_the_model_returns() {
     let rows = sequence(json!([["write", 5], ["read", null, 5], ["write", 7], ["read", null, 5]]));
     let finding = linearizable_as(&Reference(Spec::Register), &rows.history(), &Budget::default()).unwrap();
     let anomaly = &finding.anomalies[0];
-    expect![[r#"The object returned 5 to `read`, but was "7" and had to return 7. Process 2 (via n3) had completed write 7 at 0.000000025 s, before the read by process 3 (via n1) began at 0.000000030 s."#]].assert_eq(&anomaly.explanation);
+    expect![[r#"The object returned 5 to `read`, although it should have been "7" and had to return 7. Process 2 (via n3) had completed write 7 at 0.000000025 s, before the read by process 3 (via n1) began at 0.000000030 s."#]].assert_eq(&anomaly.explanation);
     assert!(anomaly.operations.len() < 4, "reads that fit are left out: {anomaly:?}");
 }
 
@@ -154,24 +154,24 @@ fn explained(operations: Value) -> String {
 #[test]
 fn second_sale_is_named_rather_than_a_read_that_misses_the_first() {
     let both = explained(json!([["reserve", 7, true], ["owner", null, null], ["reserve", 8, true]]));
-    expect!["The object returned true to `reserve 8`, but was Number(7) and had to return false. Process 0 (via n1) had completed reserve 7 → true at 0.00000001 s, before the reserve by process 2 (via n3) began at 0.00000002 s."].assert_eq(&both);
+    expect!["The object returned true to `reserve 8`, although it should have been Number(7) and had to return false. Process 0 (via n1) had completed reserve 7 → true at 0.00000001 s, before the reserve by process 2 (via n3) began at 0.00000002 s."].assert_eq(&both);
     let read = explained(json!([["reserve", 7, true], ["owner", null, null]]));
-    expect!["The object returned nothing to `owner`, but was Number(7) and had to return 7. Process 0 (via n1) had completed reserve 7 → true at 0.000000005 s, before the owner by process 1 (via n2) began at 0.000000010 s."].assert_eq(&read);
+    expect!["The object returned nothing to `owner`, although it should have been Number(7) and had to return 7. Process 0 (via n1) had completed reserve 7 → true at 0.000000005 s, before the owner by process 1 (via n2) began at 0.000000010 s."].assert_eq(&read);
 }
 
 #[test]
 fn sale_after_a_release_is_not_named_as_a_second_one() {
     let (first, again) = (json!(["reserve", 7, true]), json!(["reserve", 8, true]));
     let wrong_result = explained(json!([first, ["release", null, null], again]));
-    expect!["The object returned nothing to `release`, but was Number(7) and had to return true. Process 0 (via n1) had completed reserve 7 → true at 0.000000005 s, before the release by process 1 (via n2) began at 0.000000010 s."].assert_eq(&wrong_result);
+    expect!["The object returned nothing to `release`, although it should have been Number(7) and had to return true. Process 0 (via n1) had completed reserve 7 → true at 0.000000005 s, before the release by process 1 (via n2) began at 0.000000010 s."].assert_eq(&wrong_result);
     let stale_read = explained(json!([first, ["owner", null, null], ["release", null, true], again]));
-    expect!["The object returned nothing to `owner`, but was Number(7) and had to return 7. Process 0 (via n1) had completed reserve 7 → true at 0.000000005 s, before the owner by process 1 (via n2) began at 0.000000010 s."].assert_eq(&stale_read);
+    expect!["The object returned nothing to `owner`, although it should have been Number(7) and had to return 7. Process 0 (via n1) had completed reserve 7 → true at 0.000000005 s, before the owner by process 1 (via n2) began at 0.000000010 s."].assert_eq(&stale_read);
 }
 
 #[test]
 fn sale_is_named_rather_than_a_later_attempt_without_an_answer() {
     let read = explained(json!([["reserve", 7, true], ["reserve", 8, "?"], ["owner", null, null]]));
-    expect!["The object returned nothing to `owner`, but was Number(7) and had to return 7. Process 0 (via n1) had completed reserve 7 → true at 0.00000001 s, before the owner by process 2 (via n3) began at 0.00000002 s."].assert_eq(&read);
+    expect!["The object returned nothing to `owner`, although it should have been Number(7) and had to return 7. Process 0 (via n1) had completed reserve 7 → true at 0.00000001 s, before the owner by process 2 (via n3) began at 0.00000002 s."].assert_eq(&read);
 }
 
 /// Numbered tickets, and a price.
@@ -232,6 +232,6 @@ fn function_that_the_model_was_not_asked_about_is_not_taken_for_a_read() {
     let proof = proof_in_shop(iter::once(json!(["ticket", null, 1])).chain(reads).chain(correct));
     expect![[r#"
         impossible result [0, 1]
-        The object returned 7 to `price`, but was 1. Process 0 (via n1) had completed ticket → 1 at 0.000000005 s, before the price by process 1 (via n2) began at 0.000000010 s.
+        The object returned 7 to `price`, although it should have been 1. Process 0 (via n1) had completed ticket → 1 at 0.000000005 s, before the price by process 1 (via n2) began at 0.000000010 s.
         No order of these 2 operations explains all results."#]].assert_eq(&proof);
 }

@@ -98,7 +98,7 @@ impl Explanation<'_> {
         let instead = instead.unwrap_or_default();
         let again = if is_repeated { " again" } else { "" };
         let objection = if around.states == [excerpt.last_state] {
-            format!("but {instead}")
+            self.objection(&instead)
         } else if excerpt.is_stale {
             "which was out of date".to_owned()
         } else if is_repeated {
@@ -132,7 +132,21 @@ impl Explanation<'_> {
         }
     }
 
-    /// `counter c17 read 115, but must have been at least 123.`
+    /// What contradicts a result. The state follows from the other results, and the system need not have had it.
+    fn objection(&self, instead: &str) -> String {
+        // That a lock was held is what its other clients were told.
+        let is_lock = matches!(self.object.noun().word(), "lock" | "semaphore");
+
+        let clause = match instead.split_once(' ') {
+            Some(("token", _)) => return format!("although {instead}"),
+            Some(("was", state)) if !is_lock => format!("should have been {state}"),
+            Some(("held" | "contained", _)) => format!("should have {instead}"),
+            _ => instead.replace("did not contain", "should not have contained"),
+        };
+        format!("although it {clause}")
+    }
+
+    /// `counter c17 read 115, although it must have been at least 123.`
     fn damage(&self, key: Option<&str>, contrast: &Contrast, around: &Surroundings) -> String {
         let subject = self.subject(key);
         match &contrast.instead {
@@ -140,7 +154,7 @@ impl Explanation<'_> {
                 let fault = if self.is_stale() { "was out of date" } else { "is impossible" };
                 format!("{subject} {}, which {fault}.", contrast.result)
             }
-            Some(instead) => format!("{subject} {}, but {instead}.", contrast.result),
+            Some(instead) => format!("{subject} {}, {}.", contrast.result, self.objection(instead)),
             None => format!("{subject} {}, which contradicts the other results.", contrast.result),
         }
     }

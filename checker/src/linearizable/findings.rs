@@ -10,6 +10,7 @@ use super::rounds::{PartitionResult, Violation, is_illegal};
 use super::shrink::{shrink, without_reads};
 use crate::meter::{Limit, Meter};
 use crate::text::{count, grouped};
+use crate::verdict::ViolatedKeys;
 use crate::verdicts::order::{TimeSpan, repetitions};
 use crate::{Anomaly, Budget};
 
@@ -68,8 +69,7 @@ pub(super) fn explain_all(
 /// Says that some violated keys are not shown.
 pub(super) fn omitted_note(results: &[PartitionResult<'_>]) -> Option<String> {
     let violated = results.iter().filter(|result| is_illegal(result)).count();
-    (violated > MAX_ANOMALIES)
-        .then(|| format!("{violated} keys are violated, {MAX_ANOMALIES} of them are shown"))
+    (violated > MAX_ANOMALIES).then(|| ViolatedKeys(violated).note(MAX_ANOMALIES))
 }
 
 /// Why some keys are undecided, and the numbers of keys by result: `999 of 1,000 keys are valid, 1 undecided`.

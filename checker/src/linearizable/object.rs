@@ -144,7 +144,7 @@ pub(crate) trait Object: Sync {
 pub(crate) struct Contrast {
     /// After the noun: `returned 3`.
     pub result: String,
-    /// After "but": `held 5`. `None` when the possible states are unknown.
+    /// What the other results show: `held 5`. `None` when the possible states are unknown.
     pub instead: Option<String>,
     /// The values that are there according to the result; `None` when the object does not return what was written.
     pub seen: Option<Vec<ValueId>>,

@@ -149,14 +149,13 @@ pub(super) fn measure_with_caveats(
 
     let mut measured = Vec::new();
     for Calls { name, least, load, .. } in &functions {
-        let what = format!("of {} `{name}` operations ended ok", load.all());
-        measured.push(Measured::new(Need::Operations, load.ok, *least, &what));
+        measured.push(Measured::new(Need::Operations, load.ok, *least, &ended_ok(name, *load)));
     }
     if !info.nemesis.is_empty() {
         measured.extend(effects(info, events, caveats));
         if windows.iter().any(|window| window.leaves_quorum) {
             for Calls { name, least, inside, .. } in &functions {
-                let ended = format!("of {} `{name}` operations ended ok", inside.all());
+                let ended = ended_ok(name, *inside);
                 let what = format!("{ended} while a fault was active that left a quorum");
                 measured.push(Measured::new(Need::OperationsUnderFaults, inside.ok, *least, &what));
             }
@@ -170,6 +169,12 @@ pub(super) fn measure_with_caveats(
         measured.push(replicas(info.nodes.len(), events));
     }
     measured
+}
+
+/// What follows the number of successes: ``of 50 `read` operations ended ok``.
+fn ended_ok(function: &str, counts: Counts) -> String {
+    let of_all = if counts.ok < counts.all() { format!("of {} ", counts.all()) } else { String::new() };
+    format!("{of_all}`{function}` operations ended ok")
 }
 
 /// A system whose faults take the quorum serves only between them, so its whole load counts. The few seconds in which

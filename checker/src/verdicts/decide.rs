@@ -12,6 +12,7 @@ use super::caveats::Caveats;
 use super::decision::{Cause, Decision};
 use super::lost_append;
 use super::order::{self, TimeSpan};
+use super::reason::followed_by;
 use crate::coverage::{Requirements, advice, measure_with_caveats, never_succeeded, tallies, without_effect};
 use crate::events::{faults, is_client_replacement};
 use crate::text::{Precision, grouped};
@@ -273,7 +274,8 @@ fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<Cause> {
     if let Some((_, check)) = open {
         let result = if check.is_untested() { "was not tested" } else { "could not decide" };
         let why = check.note.as_deref().unwrap_or("it had no result");
-        return stated(&format!("The check `{}` {result}: {why}.", check.name));
+        let advice = context.advice.as_deref().filter(|_| check.is_untested()).unwrap_or_default();
+        return stated(&followed_by(&format!("The check `{}` {result}: {why}.", check.name), advice));
     }
     if context.has_failed_fast {
         return stated(
@@ -285,12 +287,15 @@ fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<Cause> {
 
 /// When the user interrupted the run: `The run was interrupted 3.2 s into a load of 30 s`.
 fn interrupted(info: &RunInfo, events: &[RunEvent]) -> Option<String> {
-    events.iter().find(|event| matches!(event, RunEvent::Interrupted { .. }))?;
+    let interrupt = events.iter().find(|event| matches!(event, RunEvent::Interrupted { .. }))?;
     let Some(load) = RunPhase::Load.began(events) else {
         return Some("The run was interrupted before its load began".to_owned());
     };
     let lasted = RunPhase::Heal.began(events).unwrap_or(load).saturating_sub(load).as_secs_f64();
     let limit = Nanos::from_millis(info.time_limit_ms).as_secs_f64();
+    if lasted >= limit && RunPhase::Heal.began(events).is_some_and(|heal| heal <= interrupt.time()) {
+        return Some("The run was interrupted after its load".to_owned());
+    }
     Some(format!("The run was interrupted {lasted:.1} s into a load of {limit} s"))
 }
 

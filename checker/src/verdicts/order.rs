@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 use crate::Anomaly;
 use crate::coverage::windows;
 use crate::run_health::first_acknowledged;
-use crate::verdict::LOSSES;
+use crate::verdict::{LOSSES, LOST_WRITE};
 
 /// From the first invocation of a proof to its last event.
 #[derive(Clone, Copy)]
@@ -59,7 +59,7 @@ impl Ranked {
     }
 }
 
-/// Puts one anomaly of each kind before any repeat, and within a kind the shortest proof in time first.
+/// Puts one anomaly of each kind before any repeat, and within a kind lost writes and then the shortest proof first.
 ///
 /// Among kinds, lost writes come first, because others may be their consequence, and those without operations
 /// last. Only unavailability comes behind these, because it often is a consequence of a crash. A crash comes
@@ -78,7 +78,11 @@ pub(super) fn sort(anomalies: &mut Vec<Anomaly>, history: &History, events: &[Ru
         });
         Ranked { anomaly, span, difficulty }
     }));
-    ranked.sort_by_key(|one| (one.span.map_or(usize::MAX, TimeSpan::seconds), one.difficulty));
+    // One kind can have both titles, and a stale read is the weaker statement about the same bug.
+    let is_named_loss = |one: &Ranked| one.anomaly.title == LOST_WRITE;
+    ranked.sort_by_key(|one| {
+        (!is_named_loss(one), one.span.map_or(usize::MAX, TimeSpan::seconds), one.difficulty)
+    });
 
     let rounds = repetitions(ranked.iter().map(|one| &*one.anomaly.kind));
     let mut ranked = Vec::from_iter(rounds.into_iter().zip(ranked));

@@ -131,6 +131,24 @@ impl Unchecked<'_> {
     }
 }
 
+/// The number of keys with an anomaly, if a check shows only some. It writes and reads the beginning of
+/// [`CheckResult::note`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ViolatedKeys(pub usize);
+
+impl ViolatedKeys {
+    const WORDS: &'static str = " keys are violated";
+
+    pub(crate) fn note(&self, shown: usize) -> String {
+        format!("{}{}, {shown} of them are shown", self.0, Self::WORDS)
+    }
+
+    pub fn of(check: &CheckResult) -> Option<Self> {
+        check.note.as_deref()?.split_once(Self::WORDS)?.0.parse().ok().map(Self)
+    }
+}
+
 impl CheckResult {
     /// Whether the outcome is `unknown` because the check had nothing to examine. The note says what it lacked.
     pub fn is_untested(&self) -> bool {
@@ -192,6 +210,9 @@ pub struct Anomaly {
 
 /// The kinds of anomalies in which acknowledged writes are gone.
 pub(crate) const LOSSES: [&str; 3] = ["lost", "lost-write", "unseen"];
+/// The title of anomalies of any kind in which an acknowledged write is gone.
+#[doc(hidden)]
+pub const LOST_WRITE: &str = "lost write";
 
 impl Anomaly {
     /// An anomaly that operations prove, by the indices of their invocations; the last one contradicts the others. The
@@ -294,7 +315,7 @@ const NAMES: [(&str, &str); 21] = [
     ("duplicated", "duplicate"),
     ("gap", "missed change"),
     ("internal", "internal contradiction"),
-    ("lost", "lost write"),
+    ("lost", LOST_WRITE),
     ("monotonic-reads", "nonmonotonic read"),
     ("monotonic-writes", "writes out of order"),
     ("nonlinearizable", "impossible result"),

@@ -123,3 +123,15 @@ fn kinds_tell_assertions_apart() {
     assert!(covers(FAILED, &kind) && covers("assertion-failed:a-b", &kind));
     assert!(!covers("assertion-failed:a", &kind) && !covers(FAILED, "crash"));
 }
+
+/// For the snapshot of all sentences.
+pub(crate) fn examples() -> Vec<Finding> {
+    let placed = Report {
+        location: "bank.py:7 in audit".to_owned(),
+        details: r#"{"total":99}"#.to_owned(),
+        ..report(Kind::Always, State::Failed, "Total is unchanged")
+    };
+    let entries = [Entry::Assertion(placed), entry(Kind::Unreachable, State::Failed, "Balance is negative")];
+    let kill = rows::fault(Nanos::from_millis(4000), (0, "kill"), FaultPhase::Injected, (2, None));
+    Vec::from_iter(check(&entries, &[kill], false).0)
+}

@@ -191,3 +191,8 @@ fn only_requests_to_the_system_count() {
     let finding = availability(LIMITS, &history, &events, &budget).unwrap();
     assert_eq!(finding.result.outcome, CheckOutcome::Violation);
 }
+
+/// For the snapshot of all sentences.
+pub(crate) fn examples() -> Vec<Finding> {
+    vec![judge(&[500, 1500, 4000, 5100, 9900], &events(true, &[])), judge(&[500, 11_000], &events(true, &[]))]
+}

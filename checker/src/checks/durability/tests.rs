@@ -134,3 +134,18 @@ fn summary_counts_each_acknowledged_write_once() {
     let expected = Summary { acknowledged: 5, survived: 2, recovered: 1, nodes: vec![node] };
     assert_eq!(summary(&history(steps)).unwrap(), expected);
 }
+
+/// For the snapshot of all sentences.
+pub(crate) fn examples() -> Vec<Finding> {
+    [
+        "a ok, n1 a null, n2 a null",
+        "a ok, n1 a 1, n2 a null",
+        "a ok, n1 a 1, n1 a null",
+        "a ok, n1 a 2",
+        "a ok, b info, n1 a 1, n2 a 1, n1 b 1, n2 b null, n2 b null",
+        "a ok, b info, n1 a 1, n2 a 1, n2 b null, n1 b 1",
+        "a ok, n1 a timeout",
+    ]
+    .map(|steps| checked(&history(steps)))
+    .into()
+}

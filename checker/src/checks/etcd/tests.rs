@@ -175,3 +175,27 @@ fn every_contradicted_answer_is_reported() {
     assert_eq!(finding.anomalies.len(), 1);
     assert_eq!(finding.anomalies[0].details, ["1 more case, shown by #4"]);
 }
+
+/// For the snapshot of all sentences.
+pub(crate) fn examples() -> Vec<Finding> {
+    let one = || put("1", made(2), 0);
+    let two = || put("2", made(3), 10);
+    let compare =
+        |asked: i64, output| ("txn", json!([[["a", asked]], [["put", "a", "9", false]], []]), output, 20);
+    let delete = ("txn", json!([[], [["delete", "a"]], []]), json!([9, true, [1]]), 10);
+    [
+        vec![one(), two(), get(2, json!([["a", "1", 2]]), 20)],
+        vec![one(), put("2", made(2), 3)],
+        vec![one(), get(3, json!([]), 20)],
+        vec![one(), list(1, 0, 2, json!([2, [["a", "1", 2]]]), 20)],
+        vec![one(), two(), get(3, json!([["a", "1", 2]]), 20)],
+        vec![one(), two(), get(3, json!([]), 20)],
+        vec![one(), two(), get(3, json!([["a", "1", 3]]), 20)],
+        vec![one(), two(), compare(2, made(4))],
+        vec![one(), two(), compare(3, json!([3, false, []]))],
+        vec![list(0, 0, 8, json!([]), 0), delete],
+        vec![get(8, json!([["a", "0", 7]]), 0), put("1", made(9), 10)],
+    ]
+    .map(|operations| judged(&operations))
+    .into()
+}

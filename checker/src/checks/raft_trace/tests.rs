@@ -182,3 +182,36 @@ fn follower_acknowledges_only_durable_entries_that_its_leader_has() {
     assert_eq!(kinds(&["", successor, &follower("vote 2 n2; acknowledged 2 n2 1")]), "");
     assert_eq!(kinds(&["", successor, &follower("vote 2 n2; acknowledged 2 n2 2")]), "acknowledged-another");
 }
+
+/// For the snapshot of all sentences.
+pub(crate) fn examples() -> Vec<Finding> {
+    let alone =
+        ["commit 1 2; vote 2 null; write 3 [] 2", "vote 0 null", "vote 1 n2", "granted 1 n3", "applied 2 aa"];
+    let restarted =
+        ["commit 1 3", "acknowledged 1 n1 3", "begin 1 n1 [0,0] [[1,1,11]]", "begin 0 null [0,0] []"];
+    let mut all = Vec::from_iter(alone.into_iter().chain(restarted).map(|more| vec![follower(more)]));
+
+    let others = [
+        follower("lead 1"),
+        follower("commit 1 2; applied 2 bb"),
+        FOLLOWER.replace("[2,1,12]", "[2,1,13]"),
+        FOLLOWER.replace("durable 2; ", ""),
+        "vote 2 n2; write 1 [[1,2,99]]; lead 2".to_owned(),
+        "write 1 [[1,0,99]]; commit 1 1".to_owned(),
+    ];
+    all.extend(others.map(|other| vec![leader(), other]));
+
+    let successor = "write 1 [[1,1,11]]; vote 2 n2; write 2 [[2,2,22]]; lead 2".to_owned();
+    all.push(vec![String::new(), successor, follower("vote 2 n2; acknowledged 2 n2 2")]);
+    all.push(vec![format!("{ELECTED}; write 3 [] 2")]);
+
+    let leader =
+        "members 0 [n1,n2,n3] []; vote 1 n1; write 1 [[1,0,10]]; durable 1; write 2 [[2,1,12]]; lead 1";
+    let early =
+        ["elected 1 [n4]", "counted 1 1 [[n1,2],[n2,2],[n3,0]]", "read 1 2 null []", "members 2 [n1,n2] []"];
+    all.extend(early.map(|more| vec![format!("{leader}; {more}")]));
+
+    let judged =
+        |nodes: &Vec<String>| raft_trace(&traces(&Vec::from_iter(nodes.iter().map(String::as_str))), false);
+    all.iter().map(|nodes| judged(nodes).unwrap()).collect()
+}

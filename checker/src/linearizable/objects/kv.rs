@@ -285,7 +285,7 @@ impl Object for KvObject<'_> {
             Text::Beginning { of, len } => {
                 format!("{:?}", String::from_utf8_lossy(self.texts.bytes_of(*of, *len)))
             }
-            Text::Dead => "another string".to_owned(),
+            Text::Dead => "a value that no read returned".to_owned(),
         };
         any_of("held", states.iter().map(show))
     }

@@ -142,8 +142,13 @@ impl Object for RegisterObject<'_> {
         match (case.failing.op, case.failing.ret) {
             (_, Some(RegisterRet::Read(value))) => contrast.result = format!("returned {}", self.show(value)),
             (RegisterOp::Cas { expected, new }, Some(RegisterRet::Swapped(matched))) => {
-                let verb = if matched { "replaced" } else { "did not replace" };
-                contrast.result = format!("{verb} {} by {}", self.show(expected), self.show(new));
+                let verb = if matched { "accepted" } else { "refused" };
+                contrast.result = match expected {
+                    ValueId::ABSENT => format!("{verb} its creation with the value {}", self.show(new)),
+                    _ => {
+                        format!("{verb} a compare-and-set from {} to {}", self.show(expected), self.show(new))
+                    }
+                };
                 // It matched a value that had been replaced.
                 contrast.title = matched.then_some("lost update");
             }

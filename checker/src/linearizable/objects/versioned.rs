@@ -164,7 +164,10 @@ impl Object for VersionedObject<'_> {
                 format!("stored {} as version {version}", self.show(value))
             }
             (VersionedOp::Cas { expected, new }, _, Some(version)) => {
-                format!("replaced version {expected} by {} as version {version}", self.show(new))
+                format!("accepted a write of {} on version {expected} as version {version}", self.show(new))
+            }
+            (VersionedOp::Cas { expected, new }, _, None) => {
+                format!("refused a write of {} on version {expected}", self.show(new))
             }
             _ => format!("did not allow {}", self.show_call(call)),
         };

@@ -121,5 +121,5 @@ fn aborted_read_quotes_the_last_failed_write_and_counts_the_others() {
         row.outcome = Outcome::Fail;
         row.error = Some(error.to_owned());
     }
-    expect_test::expect!["The register returned 1, but held nothing. The write of 1 by process 1 (via n2) at 0.00000001 s had failed with `307: not the leader`, and the read by process 2 (via n3) ended at 0.00000003 s. 1 earlier write of that value had failed too."].assert_eq(&check(&rows).anomalies[0].explanation);
+    expect_test::expect!["The register returned 1, although it should have held nothing. The write of 1 by process 1 (via n2) at 0.00000001 s had failed with `307: not the leader`, and the read by process 2 (via n3) ended at 0.00000003 s. 1 earlier write of that value had failed too."].assert_eq(&check(&rows).anomalies[0].explanation);
 }

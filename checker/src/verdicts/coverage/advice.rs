@@ -40,9 +40,6 @@ pub(crate) fn advice(
             "No process or connection of the node changed. Correct the command. If its output proves the effect, name \
              that text in `effect` of [fault.NAME], or let the file of `command` print a line that begins with `effect:`."
         }
-        Need::Verified(_) | Need::Effect(_) if info.nemesis.len() > 1 => {
-            "Use a longer --time-limit or fewer kinds of faults (--nemesis)."
-        }
         Need::Verified(_) | Need::Effect(_) => "Use a longer --time-limit.",
         Need::Operations | Need::OperationsUnderFaults | Need::Overlaps => {
             let functions = function_counts(operations, events, &windows(operations, events), required);
@@ -79,7 +76,7 @@ fn for_failing(info: &RunInfo, functions: &[Calls]) -> Option<String> {
     Some(format!("{facts} See the most frequent errors of the clients.{with_faults}"))
 }
 
-/// What helps clients to do more.
+/// The one change that helps clients most to do more.
 fn for_clients(info: &RunInfo, operations: &Operations, events: &[RunEvent], need: &Need) -> String {
     // Operations that began while a fault was active, and all others.
     let mut during = Counts::default();
@@ -101,16 +98,14 @@ fn for_clients(info: &RunInfo, operations: &Operations, events: &[RunEvent], nee
     let load_ms = info.load_ms.unwrap_or(info.time_limit_ms) as f64;
     let has_kept_up = (during.all() + without.all()) as f64 >= STARTED_SHARE * info.rate * load_ms / 1000.0;
     let possible = possible_rate(info.concurrency, operations, events).unwrap_or(0.0);
-    let lower = format!("a lower --rate (the clients could have kept up with {})", possible as u64);
-    let changes = [
-        (harmed.is_some(), "fewer faults (--nemesis-interval)"),
-        (!has_kept_up && (1.0..info.rate).contains(&possible), &lower),
-        (true, "a longer --time-limit"),
-        (has_kept_up && harmed.is_none() && info.rate > 0.0, "a higher --rate"),
-        (*need == Need::Overlaps, "more clients (--concurrency)"),
-    ];
-    let mut changes =
-        Vec::from_iter(changes.into_iter().filter_map(|(helps, change)| helps.then_some(change)));
-    let last = changes.pop().unwrap_or_default();
-    format!("{shares}Use {}{}{last}.", changes.join(", "), if changes.is_empty() { "" } else { " or " })
+
+    let change = match need {
+        _ if harmed.is_some() => "fewer faults (--nemesis-interval)",
+        Need::Overlaps => "more clients (--concurrency)",
+        _ if !has_kept_up && (1.0..info.rate).contains(&possible) => {
+            &format!("a lower --rate (the clients could have kept up with {})", possible as u64)
+        }
+        _ => "a longer --time-limit",
+    };
+    format!("{shares}Use {change}.")
 }

@@ -203,18 +203,17 @@ fn advice_names_what_the_measured_load_lacked() {
     let overlaps = Requirements { writers: vec!["write"], overlaps: 1, ..at_least(1) };
     let final_reads = Requirements { final_reads: true, ..at_least(1) };
     for ((missing, found), advice) in [
-        (run(&[], [[0, 0], [100, 100]], at_least(101)), "Use a longer --time-limit or a higher --rate."),
-        // A higher rate would only add waiting operations.
+        (run(&[], [[0, 0], [100, 100]], at_least(101)), "Use a longer --time-limit."),
         (run(&[], [[0, 0], [20, 20]], at_least(101)), "Use a longer --time-limit."),
         (missing(info(&[], 0.0), [[0, 0], [100, 100]], 60, at_least(101)), "Use a longer --time-limit."),
         (
             missing(info(&[], 10.0), [[0, 0], [20, 20]], 1100, at_least(101)),
-            "Use a lower --rate (the clients could have kept up with 2) or a longer --time-limit.",
+            "Use a lower --rate (the clients could have kept up with 2).",
         ),
         (
             run(&["kill"], [[5, 50], [48, 50]], at_least(10)),
             "10 % of the operations during faults succeeded, and 96 % of the others. Use fewer faults \
-             (--nemesis-interval) or a longer --time-limit.",
+             (--nemesis-interval).",
         ),
         // The faults did not cause the failures.
         (run(&["kill"], [[9, 15], [9, 15]], at_least(10)), "Use a longer --time-limit."),
@@ -224,14 +223,8 @@ fn advice_names_what_the_measured_load_lacked() {
              clients. `--nemesis none` shows whether the faults are the cause; a system that recovers slowly needs a longer \
              `election_timeout`.",
         ),
-        (
-            run(&["kill"], [[50, 50], [50, 50]], overlaps),
-            "Use a longer --time-limit, a higher --rate or more clients (--concurrency).",
-        ),
-        (
-            run(&["kill", "pause"], [[5, 50], [48, 50]], at_least(1)),
-            "Use a longer --time-limit or fewer kinds of faults (--nemesis).",
-        ),
+        (run(&["kill"], [[50, 50], [50, 50]], overlaps), "Use more clients (--concurrency)."),
+        (run(&["kill", "pause"], [[5, 50], [48, 50]], at_least(1)), "Use a longer --time-limit."),
         (run(&[], [[0, 0], [9, 9]], final_reads), "See the logs of the nodes (nodes/*/*.log)."),
         (
             run(&[], [[0, 0], [0, 100]], at_least(25)),
