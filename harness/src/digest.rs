@@ -2,15 +2,38 @@
 //!
 //! Every run hashes tens of megabytes. Without SHA instructions in the processor, `aws_lc_rs` is much faster than `sha2`.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fs::{self, File};
 use std::io::Read;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use aws_lc_rs::digest::{self, SHA256};
+use parking_lot::Mutex;
 
 /// The SHA-256 of a file, in hexadecimal digits; of a folder that of the names and digests of its files.
+///
+/// Several roles often have one program, so a large file is read only once while it is unchanged.
 pub(crate) fn of_file(path: &Path) -> anyhow::Result<String> {
+    /// A smaller file could change twice within the resolution of its times.
+    const LARGE_BYTES: u64 = 16 << 20;
+    /// By the device, the inode and the time of the last change.
+    type Known = BTreeMap<(u64, u64, i64, i64), String>;
+    static KNOWN: Mutex<Known> = Mutex::new(BTreeMap::new());
+
+    let Some(file) = path.metadata().ok().filter(|file| file.is_file() && file.len() >= LARGE_BYTES) else {
+        return compute(path);
+    };
+    let identity = (file.dev(), file.ino(), file.ctime(), file.ctime_nsec());
+    match KNOWN.lock().entry(identity) {
+        Entry::Occupied(known) => Ok(known.get().clone()),
+        Entry::Vacant(unknown) => Ok(unknown.insert(compute(path)?).clone()),
+    }
+}
+
+fn compute(path: &Path) -> anyhow::Result<String> {
     const CHUNK_BYTES: usize = 1 << 16;
     let cannot = || format!("cannot read {}", path.display());
     let mut hash = digest::Context::new(&SHA256);

@@ -1,15 +1,57 @@
-//! What to try after a violation that the user may not have meant to ask about.
+//! What to try after a violation that the user may not have meant to ask about. A hint appears only where it can apply.
 
-use checker::Finding;
-use history::{Caveat, Operations, RunEvent, RunPhase};
+use std::collections::{HashMap, HashSet};
 
-/// In a store that reads locally by design, stale reads hide everything else.
-pub(super) fn durability(findings: &[Finding]) -> Option<Caveat> {
-    let detail = "If reads may be stale by design, `--workload durability` tests only whether acknowledged \
-                  writes survive.";
+use checker::verdict::LOST_WRITE;
+use checker::{Anomaly, Finding};
+use history::{Caveat, Operations, Outcome, RunEvent, RunPhase};
 
-    let mut anomalies = findings.iter().flat_map(|finding| &finding.anomalies);
-    anomalies.any(checker::Anomaly::is_stale_read).then(|| Caveat::Remark { detail: detail.to_owned() })
+/// So many reads of values have to exist before it means something that none came from another node.
+const LEAST_READS: usize = 20;
+
+/// A remark on the stale reads of a system with registers and so many `nodes`.
+pub(super) fn for_stale_reads(findings: &[Finding], operations: &Operations, nodes: usize) -> Option<Caveat> {
+    let anomalies = || findings.iter().flat_map(|finding| &finding.anomalies);
+    anomalies().find(|anomaly| !anomaly.operations.is_empty())?;
+
+    let is_loss = |anomaly: &Anomaly| anomaly.title == LOST_WRITE;
+    let detail = if share_nothing(operations) {
+        "No value that was written through one node was read through another. If the nodes are to be one cluster, \
+         see `peers` and `join` in the description; a single server needs `nodes = 1`."
+    } else if nodes > 1 && anomalies().any(Anomaly::is_stale_read) && !anomalies().any(is_loss) {
+        // In a store that reads locally by design, stale reads hide everything else.
+        "If reads may be stale by design, `--workload durability` tests only whether acknowledged writes survive."
+    } else {
+        return None;
+    };
+    Some(Caveat::Remark { detail: detail.to_owned() })
+}
+
+/// Whether several nodes returned values, and each only those that were written through itself.
+fn share_nothing(operations: &Operations) -> bool {
+    let values = operations.values();
+    let is_read = |at: &usize| operations.names().get(operations.function(*at)) == Some("read");
+
+    let mut written = HashSet::new();
+    for at in (0..operations.len()).filter(|at| !is_read(at)) {
+        // The new value of a compare-and-set is its last argument.
+        let input = operations.input(at);
+        let value = values.elements(input).last().copied().unwrap_or(input);
+        written.insert((operations.node(at), operations.key(at), value));
+    }
+
+    let mut reads_by_node = HashMap::new();
+    for at in (0..operations.len()).filter(|at| is_read(at) && operations.outcome(*at) == Outcome::Ok) {
+        let value = operations.output(at);
+        if value.is_absent() {
+            continue;
+        }
+        if !written.contains(&(operations.node(at), operations.key(at), value)) {
+            return false;
+        }
+        *reads_by_node.entry(operations.node(at)).or_insert(0) += 1;
+    }
+    reads_by_node.len() > 1 && reads_by_node.values().sum::<usize>() >= LEAST_READS
 }
 
 /// A user's check may take an early read for a final one. Only the user knows what its violations mean.
@@ -24,6 +66,56 @@ pub(super) fn mark_early_reads(findings: &mut [Finding], operations: &Operations
                 "#{index} was read before `settle` was over. Wrong and duplicate effects count there; a check \
                  should look for missing ones only in operations with \"final\": true."
             ));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use history::{NodeId, Operation};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// The remark on an anomaly, after each of two nodes has written a value, and returned that of the node `source` names.
+    fn remark(title: &str, nodes: usize, source: fn(usize) -> usize) -> String {
+        let operation = |index: usize| {
+            let node = index % 2 + 1;
+            let (f, input, output) = match index {
+                0 | 1 => ("write", json!(node), Value::Null),
+                _ => ("read", Value::Null, json!(source(node))),
+            };
+            let node = Some(NodeId::numbered(node as _));
+            Operation {
+                index: index as u64,
+                f: f.into(),
+                node,
+                input,
+                output,
+                outcome: Outcome::Ok,
+                ..Operation::default()
+            }
+        };
+
+        let anomaly = Anomaly { title: title.into(), operations: vec![0], ..Anomaly::default() };
+        let finding = Finding::new("linearizable", 1, vec![anomaly], None);
+        match for_stale_reads(&[finding], &(0..30).map(operation).collect(), nodes) {
+            Some(Caveat::Remark { detail }) => detail,
+            _ => String::new(),
+        }
+    }
+
+    #[test]
+    fn stale_reads_may_be_by_design_only_with_replicas_and_without_a_loss() {
+        assert!(remark("stale read", 2, |_| 1).contains("by design"));
+        assert_eq!(remark("stale read", 1, |_| 1), "");
+        assert_eq!(remark(LOST_WRITE, 2, |_| 1), "");
+    }
+
+    #[test]
+    fn nodes_that_return_only_their_own_values_are_named_as_such() {
+        for title in ["stale read", LOST_WRITE] {
+            assert!(remark(title, 2, |node| node).starts_with("No value that was written through one node"));
         }
     }
 }

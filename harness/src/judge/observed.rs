@@ -9,7 +9,7 @@ use anyhow::bail;
 use checker::coverage::faults_without_writes;
 use checker::wrong_bytes::wrong_bytes;
 use checker::{Budget, CheckError, Claim, Decision, Finding, Requirements, RunOutcome, Verdict};
-use history::{Caveat, History, Nanos, Operation, RunEvent, RunInfo, RunPaths};
+use history::{Caveat, History, Nanos, Operation, Roles, RunEvent, RunInfo, RunPaths};
 use reports::KnownKinds;
 use workloads::commands::Commands;
 use workloads::outcome::{self, unreadable_reads};
@@ -17,7 +17,7 @@ use workloads::{Promised, Run, Variation, Workload};
 
 use super::criterion::Criterion;
 use super::untested::Gaps;
-use super::{commands, failover, hints, journal, recorded_claim, recorded_workload, roles};
+use super::{commands, failover, hints, journal, losses, recorded_claim, recorded_workload, roles};
 use crate::availability::Limits;
 use crate::store::{Evidence, Record};
 
@@ -62,6 +62,7 @@ impl Observed {
 /// What a run has to satisfy.
 pub(crate) struct Judge {
     info: RunInfo,
+    roles: Roles,
     workload: Box<dyn Workload>,
     criterion: Criterion,
     claim: Option<Claim>,
@@ -142,6 +143,10 @@ impl Judge {
             claim.map_or_else(|| recorded_claim(&record.info, &*workload), |claim| Ok(Some(claim)))?;
         Ok(Self {
             info: roles::with_serving_nodes(record.info.clone(), &record.origin.roles),
+            roles: match record.origin.roles.is_uniform() {
+                true => Roles::uniform(record.info.nodes.clone()),
+                false => record.origin.roles.clone(),
+            },
             criterion: Criterion::of_workload(recorded_workload(record, paths)?, claim)?,
             workload,
             claim,
@@ -165,9 +170,11 @@ impl Judge {
             gaps = self.gaps(load, &run);
             caveats.append(&mut gaps.caveats);
             caveats.push(Caveat::ChosenFaults { faults: load.chosen_faults.clone() });
-            caveats.extend(
-                findings.as_deref().ok().and_then(hints::durability).filter(|_| load.offers_registers),
-            );
+
+            if let Some(findings) = findings.as_deref().ok().filter(|_| load.offers_registers) {
+                let nodes = self.roles.all().iter().map(|role| role.nodes.len()).sum();
+                caveats.splice(0..0, hints::for_stale_reads(findings, &history.operations, nodes));
+            }
         }
 
         let required = self.load.as_ref().map(|load| load.required.clone()).unwrap_or_default();
@@ -203,6 +210,7 @@ impl Judge {
             _ => self.criterion.check(run, budget)?,
         };
 
+        losses::retitle(&mut findings, operations, run.events, &self.roles);
         if self.needs_final_state {
             hints::mark_early_reads(&mut findings, operations, run.events);
         }

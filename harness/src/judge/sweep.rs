@@ -11,6 +11,8 @@ use crate::store::read_json;
 
 /// The states from after the first acknowledged write that a valid sweep has tried at least.
 pub(crate) const LEAST_STATES: u64 = 10;
+/// The remark of a sweep that the user has ended.
+pub(crate) const INTERRUPTED: &str = "The sweep was interrupted before the end of its budget.";
 
 /// The states are gone, so this repeats no check. Also returns the history of the first recording.
 pub(super) fn report(
@@ -131,12 +133,15 @@ fn missing(sweep: &Sweep) -> Vec<String> {
         missing.push(format!("{} That did not happen again; see {directory}.", anomaly.explanation));
     }
 
+    let was_interrupted = sweep.remarks.iter().any(|remark| remark == INTERRUPTED);
+    let advice = if was_interrupted { "Repeat the sweep, and let it end." } else { "Use a longer --budget." };
+
     // Without classes the reason is known already.
     let later = sweep.total(|row| row.states).saturating_sub(sweep.first_start_states);
     if later < LEAST_STATES && (missing.is_empty() || !sweep.crashes.is_empty()) {
         missing.push(format!(
             "A verdict needs {LEAST_STATES} states from after the first acknowledged write, and has {later}. \
-             Use a longer --budget."
+             {advice}"
         ));
         return missing;
     }
@@ -144,7 +149,7 @@ fn missing(sweep: &Sweep) -> Vec<String> {
     for (name, is_power_failure) in [("kill", false), ("power failure", true)] {
         let such = |row: &&CrashTally| row.crash.is_power_failure() == is_power_failure;
         if sweep.crashes.iter().filter(such).map(|row| row.classes_tried).max() == Some(0) {
-            missing.push(format!("No state after a {name} was tried. Use a longer --budget."));
+            missing.push(format!("No state after a {name} was tried. {advice}"));
         }
     }
     missing

@@ -60,7 +60,9 @@ pub(crate) fn run(plan: Plan, interrupted: watch::Receiver<bool>) -> anyhow::Res
     if !matches!(result, Ok(exit::VALID | exit::INTERRUPTED)) {
         let kept = directory.keep();
         redact::directory(&kept, &plan.secrets()).context("cannot remove secrets from the logs")?;
-        let logs = format!("the logs of nodes and clients are kept in {}", kept.display());
+        let folder =
+            crate::files::folders(&kept).find(|folder| folder.join("nodes").is_dir()).unwrap_or(kept);
+        let logs = format!("the logs of nodes and clients are kept in {}", folder.display());
         print::notice("Logs", &logs);
     }
     result

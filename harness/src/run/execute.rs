@@ -113,7 +113,7 @@ struct EndedLoad {
 impl Run<'_> {
     async fn prepare_and_test(&self, stalls: &StallDetector) -> anyhow::Result<()> {
         let baseline =
-            self.phases.run("Starting", "waiting for the cluster to serve", self.prepare()).await??;
+            self.phases.run("Starting", "waiting for the nodes and their clients", self.prepare()).await??;
         let result = self.watched_test(baseline, stalls).await;
 
         // Such a node also fails its restarts, and so the test. The error of a failed start has the same advice.

@@ -168,6 +168,11 @@ pub struct Login {
     pub password: Option<String>,
     /// The path of the URL. For HTTP it precedes that of each request.
     pub database: Option<String>,
+    /// The parameters of libpq with these names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub options: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub channel_binding: Option<String>,
 }
 
 impl Login {
@@ -177,6 +182,8 @@ impl Login {
             ("users", &mut self.user, &other.user),
             ("passwords", &mut self.password, &other.password),
             ("paths", &mut self.database, &other.database),
+            ("options", &mut self.options, &other.options),
+            ("channel bindings", &mut self.channel_binding, &other.channel_binding),
         ] {
             if let Some(other) = other
                 && own.get_or_insert_with(|| other.clone()) != other
@@ -227,9 +234,23 @@ impl Address {
                 ("sslrootcert", _) => self.files.ca = decoded(value),
                 ("sslcert", _) => self.files.cert = decoded(value),
                 ("sslkey", _) => self.files.key = decoded(value),
+                ("options", _) => self.login.options = decoded(value),
+                ("channel_binding", "disable" | "prefer" | "require") => {
+                    self.login.channel_binding = decoded(value)
+                }
+                // Every host is a node, and a standby is refused in any case.
+                ("target_session_attrs", "any" | "read-write" | "primary") => {}
+                ("channel_binding", _) => {
+                    return Err("has a wrong channel_binding; write require, prefer or disable".to_owned());
+                }
+                ("target_session_attrs", _) => {
+                    return Err("has target_session_attrs for a standby; a run writes, so write read-write"
+                        .to_owned());
+                }
                 _ => {
                     return Err(format!(
-                        "has the unknown parameter `{name}`; expected sslmode, sslrootcert, sslcert or sslkey"
+                        "has the unknown parameter `{name}`; expected sslmode, sslrootcert, sslcert, sslkey, \
+                         channel_binding, options or target_session_attrs"
                     ));
                 }
             }
@@ -274,6 +295,7 @@ fn parse(url: &str, mut wire: Wire, mut usual_port: Option<u16>) -> Result<Vec<A
         user: decoded(user),
         password: password.and_then(decoded).or_else(usual_password),
         database: decoded(path.trim_end_matches('/')),
+        ..common.login
     };
 
     // redis-cli and NATS take such a user for the password, which would then be stored.

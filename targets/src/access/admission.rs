@@ -137,6 +137,10 @@ fn certificate_advice(problem: &CertificateError) -> &'static str {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             "the server's certificate is not signed by a trusted CA; name its CA with --tls-ca"
         }
+        CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+            "the server's certificate has no subjectAltName, and its common name does not count; make it with \
+             `-addext subjectAltName=DNS:NAME`, or skip the verification with --tls-insecure"
+        }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
             "the server's certificate is for another name; give one of its names with --tls-server-name"
         }

@@ -150,7 +150,7 @@ impl RedisClient {
 }
 
 fn login_commands(login: &Login) -> Vec<Vec<String>> {
-    let Login { user, password, database } = login.clone();
+    let Login { user, password, database, .. } = login.clone();
     let mut commands = Vec::new();
 
     if user.is_some() || password.is_some() {

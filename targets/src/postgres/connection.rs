@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use history::NodeId;
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
-use tokio_postgres::config::SslMode;
+use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{Client as Session, Config, Error, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -37,6 +37,14 @@ pub(super) async fn connect(to: &Destination) -> Result<Session, SessionError> {
     if let Some(password) = &login.password {
         config.password(password);
     }
+    if let Some(options) = &login.options {
+        config.options(options);
+    }
+    config.channel_binding(match login.channel_binding.as_deref() {
+        Some("require") => ChannelBinding::Require,
+        Some("disable") => ChannelBinding::Disable,
+        _ => ChannelBinding::Prefer,
+    });
 
     // Errors of a connection are also returned by its pending request.
     if !to.uses_tls {

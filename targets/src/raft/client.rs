@@ -376,7 +376,7 @@ impl RaftClient {
         let session = match self.session().await {
             Ok(session) => session,
             // The write has not been sent.
-            Err(why) => return Completion::Fail(format!("no session: {why:?}")),
+            Err(why) => return Completion::Fail(format!("no session: {why}")),
         };
         let write = self.numbers.number(session, Step::Append { key: key.to_owned(), element });
         if let Some(late) = self.numbers.late.take() {

@@ -164,4 +164,8 @@ impl StatusProbe for ProgramProbe {
     async fn is_ready(&self, client: SocketAddr) -> bool {
         self.readiness.is_ready(client).await
     }
+
+    async fn why_not_ready(&self, client: SocketAddr) -> Option<String> {
+        self.readiness.why_not_ready(client).await
+    }
 }

@@ -192,7 +192,7 @@ pub(super) struct Setting {
     pub(super) options: Words,
     /// The expected outcome, as `--expect` takes it.
     pub(super) expect: Option<String>,
-    /// What the system promises with this setting.
+    /// What the system promises with this setting. By default that is the promise of the system, or none if a violation is expected.
     pub(super) promise: Option<String>,
     pub(super) promise_source: Option<Source>,
 }

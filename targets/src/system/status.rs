@@ -14,6 +14,7 @@ use internal::cluster::{Reply, moved_port};
 use internal::text::shortened;
 use parking_lot::Mutex;
 use reqwest::Method;
+use reqwest::header::LOCATION;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use workloads::outcome::Exchange;
@@ -171,7 +172,12 @@ impl Probe {
         let answer = http::exchange(request.timeout(limit)).await.map_err(failed)?;
         match answer.status {
             200..300 => Ok(String::from_utf8_lossy(&answer.body).into_owned()),
-            _ => Err(failed(answer.rejected())),
+            _ => {
+                let location = answer.headers.get(LOCATION).and_then(|location| location.to_str().ok());
+                let location =
+                    location.map(|location| format!(" (Location: {})", shortened(location, SHOWN_CHARS)));
+                Err(failed(answer.rejected()) + &location.unwrap_or_default())
+            }
         }
     }
 }
@@ -265,6 +271,16 @@ impl StatusProbe for Arc<Probe> {
             Ok(answer) => format!("`{leader}` is not in the response: {answer}"),
             Err(error) => error,
         })
+    }
+
+    async fn why_not_ready(&self, node: SocketAddr) -> Option<String> {
+        match &self.ready {
+            Some(Ready::Http(url)) => self.get(node, &self.values(node).fill(url), self.limit).await.err(),
+            Some(Ready::Tcp(place)) => {
+                Some(format!("{} keeps no connection open", self.values(node).fill(place)))
+            }
+            Some(Ready::Log(_)) | None => None,
+        }
     }
 
     fn only_connects(&self) -> bool {

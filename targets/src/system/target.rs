@@ -245,7 +245,13 @@ impl Target for System {
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
         let (own, setting) = (&self.description, self.setting());
-        let text = setting.and_then(|setting| setting.promise.as_ref()).or(own.promise.as_ref())?;
+
+        // A setting that is expected to fail may have given up what the system promises otherwise.
+        let is_weakened =
+            setting.and_then(|setting| setting.expect.as_deref()).is_some_and(|expect| expect != "valid");
+        let inherited = own.promise.as_ref().filter(|_| !is_weakened);
+        let text = setting.and_then(|setting| setting.promise.as_ref()).or(inherited)?;
+
         let source =
             setting.and_then(|setting| setting.promise_source.as_ref()).or(own.promise_source.as_ref());
         Some(Promise { text: text.clone(), source: source.map(|source| source.0.clone()) })

@@ -243,6 +243,11 @@ pub trait StatusProbe: Send + Sync {
         self.leadership(client).await.is_some()
     }
 
+    /// Asks the node again, and describes its response or the error; `None` if there is nothing to tell.
+    async fn why_not_ready(&self, _client: SocketAddr) -> Option<String> {
+        None
+    }
+
     /// Whether [`Self::is_ready`] only tests that a connection stays open, which every response shows too.
     fn only_connects(&self) -> bool {
         false

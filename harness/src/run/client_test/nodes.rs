@@ -21,6 +21,8 @@ const FIRST_WRITTEN: i64 = 11;
 const ABSENT: i64 = FIRST_NUMBER - 1;
 /// The time limit for a replica to show a value.
 const COPY_LIMIT: Duration = Duration::from_secs(2);
+const SHARE_NOTHING: &str = "only one node returns the first value. If the nodes are to be one cluster, see `peers` \
+                             and `join` in the description; a single server needs `nodes = 1`";
 const IF_REFUSAL: &str = "If this response is a refusal, it must count as `fail`";
 
 /// Prints the exchanges with each node, and their outcomes.
@@ -30,6 +32,7 @@ pub(super) async fn call_each(
     observers: &mut Observers,
     output: &Output<'_>,
 ) {
+    let mut lacking = Vec::new();
     for (number, node) in (FIRST_WRITTEN..).zip(&cluster.serving) {
         let key = object.key(number);
         let write = observers.of(node).invoke(&object.write(&key, number)).await;
@@ -51,6 +54,7 @@ pub(super) async fn call_each(
         output.outcome(&format!("{node} read"), &read);
         if read.is_ok() && !serves_reads {
             output.line("Warning", &format!("{FIRST_NUMBER} was written before this read. {IF_REFUSAL}"));
+            lacking.push(node);
         }
 
         if object.is_overwritten() {
@@ -59,6 +63,10 @@ pub(super) async fn call_each(
         if object == Object::Register && cluster.target.offers().contains(&Feature::CompareAndSet) {
             compare_and_set(observers.of(node), output).await;
         }
+    }
+
+    if !lacking.is_empty() && lacking.len() + 1 == cluster.serving.len() {
+        output.line("Warning", SHARE_NOTHING);
     }
 }
 

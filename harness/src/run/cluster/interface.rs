@@ -245,14 +245,20 @@ impl Cluster for RunCluster {
     }
 
     async fn wait_ready(&self, node: &NodeId, limit: Duration) -> Result<(), String> {
-        let address = self.shown_address(&self.peer(node)?.node);
-        let mut patience = Patience::new(limit.max(self.part_of(node).start_timeout()));
+        self.peer(node)?;
+        let limit = limit.max(self.part_of(node).start_timeout());
+        let mut patience = Patience::new(limit);
         while !self.is_ready(node).await {
             if !self.processes.is_running(node) {
                 return Err(format!("it has ended. {}", self.last_words(node)));
             }
             if patience.is_over() {
-                return Err(format!("no status at {address}; {}", self.log_end(node)));
+                let why = self.why_not_ready(node).await;
+                return Err(format!(
+                    "{why} after {} s (`start_timeout`); {}",
+                    limit.as_secs(),
+                    self.log_end(node)
+                ));
             }
             tokio::time::sleep(WRITE_PAUSE).await;
         }

@@ -70,7 +70,7 @@ impl RunCluster {
             self.all_alive()?;
             if Instant::now() > deadline {
                 let limit = self.part_of(node).start_timeout().as_secs();
-                let why = self.why_not_ready(node);
+                let why = self.why_not_ready(node).await;
                 let option =
                     self.target.hint(Situation::SlowStart).map(|key| format!(" ({key})")).unwrap_or_default();
                 let instead = self.wrong_address(node).map(|why| format!(". {why}")).unwrap_or_default();
@@ -149,10 +149,16 @@ impl RunCluster {
         (!process.is_some_and(is_found)).then_some(text)
     }
 
-    pub(super) fn why_not_ready(&self, node: &NodeId) -> String {
+    pub(super) async fn why_not_ready(&self, node: &NodeId) -> String {
         if let Some(missing) = self.links.missing_answer(node) {
             return missing;
         }
+
+        let is_asked = self.listens(node) && self.missing_text(node).is_none();
+        if is_asked && let Some(response) = self.probe_of(node).why_not_ready(self.direct[node]).await {
+            return format!("it is not ready (the last attempt: {response})");
+        }
+
         match self.missing_text(node) {
             _ if self.processes.is_external(node) => format!("{} does not answer", self.shown_address(node)),
             _ if !self.listens(node) => "it does not listen on its port".to_owned(),

@@ -109,7 +109,7 @@ impl RunCluster {
         if self.listens(node) && (is_needless || self.is_ready(node).await) {
             Ok(())
         } else {
-            Err(self.why_not_ready(node))
+            Err(self.why_not_ready(node).await)
         }
     }
 
