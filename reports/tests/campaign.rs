@@ -111,9 +111,8 @@ fn texts_stay_within_the_limits_of_github() {
     let markdown = render(&summary, "").unwrap().markdown;
     assert!((10_000..65_536).contains(&markdown.len()), "{}", markdown.len());
     expect![[r#"
-        - … and 1338 more, see index.html
-        - … and 1473 more, see index.html
-        - … and 28 more, see index.html"#]]
+        - … and 1267 more, see index.html
+        - … and 1473 more, see index.html"#]]
     .assert_eq(&lines_with(&markdown, &["see index.html"]));
     let commands = annotations(&summary);
     let of = |level: &str| commands.lines().filter(|line| line.starts_with(level)).count();
@@ -149,13 +148,20 @@ fn names_of_violations_are_explained_on_the_page() {
 }
 
 #[test]
-fn time_of_detection_is_listed_only_with_a_kind_of_anomaly() {
-    let (header, planned, results) = campaign(1);
-    let unnamed = RunResult { detected_s: Some(1.0), ..results[0].clone() };
-    for (result, is_listed) in [(lost_write(&unnamed), true), (unnamed, false)] {
-        let page = render(&Summary::of(&header, &planned, [result]), "").unwrap().html;
-        assert_eq!(page.contains("to the first anomaly"), is_listed);
+fn bug_has_one_entry_with_its_smallest_run_and_counts_once_in_the_trend() {
+    let (mut header, mut planned, results) = campaign(4);
+    header.known.clear();
+    for (run, faults) in planned.iter_mut().zip(["kill+pause", "kill", "kill+pause", "kill"]) {
+        run.cell = Cell::new("mykv", "set", faults.split('+').map(str::to_owned).collect(), 3);
     }
+    let lost = |result: &RunResult| RunResult { kinds: vec!["lost".into()], ..lost_write(result) };
+    let bugs = |runs: usize| Summary::of(&header, &planned[..runs], results.iter().map(lost));
+
+    let page = render(&bugs(4), "").unwrap().html;
+    expect![[r##"
+        <h3>mykv: set, kill, 3 nodes <a class="tag" href="#name-lost-write">lost write</a> <span class="since new">new</span></h3>
+        <p class="quiet">4 of 4 runs in 2 combinations, first detected after 2.40 s</p>"##]].assert_eq(&lines_with(&page, &["<h3>", "4 of 4 runs"]));
+    assert_eq!([2, 4].map(|runs| bugs(runs).plan.nights.last().unwrap().bugs), [Some(1); 2]);
 }
 
 #[test]
@@ -239,16 +245,18 @@ fn gone(summary: &Summary) -> Option<(Gone, String)> {
 #[test]
 fn failure_is_new_in_its_first_night_and_then_has_a_date() {
     let all = nights(&[(1, 0, 3), (2, 2, 3), (3, 3, 3)]);
-    expect!["3 runs: 3 passed"].assert_eq(&headline(&all[0]));
-    expect!["3 runs: 1 cell fails, new since 2026-12-20. 2 failed, 1 passed"].assert_eq(&headline(&all[1]));
-    expect!["3 runs: 1 cell fails, not new. 3 failed"].assert_eq(&headline(&all[2]));
+    expect!["0 new, 0 ongoing, 0 fixed (no earlier campaign). 3 runs: 3 passed"]
+        .assert_eq(&headline(&all[0]));
+    expect!["1 new, 0 ongoing, 0 fixed since 2026-12-20. 3 runs: 2 failed, 1 passed"]
+        .assert_eq(&headline(&all[1]));
+    expect!["0 new, 1 ongoing, 0 fixed since 2026-12-21. 3 runs: 3 failed"].assert_eq(&headline(&all[2]));
 }
 
 #[test]
 fn fixed_failure_is_not_flaky_and_a_flaky_one_is_not_fixed() {
     let fixed = nights(&[(1, 3, 3), (2, 0, 6)]);
     assert_eq!(gone(&fixed[1]).unwrap().0, Gone::Fixed);
-    expect!["6 runs: 2 failures fixed. 6 passed"].assert_eq(&headline(&fixed[1]));
+    expect!["0 new, 0 ongoing, 1 fixed since 2026-12-20. 6 runs: 6 passed"].assert_eq(&headline(&fixed[1]));
     let flaky = nights(&[(1, 3, 3), (1, 0, 60)]);
     assert_eq!(gone(&flaky[1]).unwrap().0, Gone::Flaky);
     let not_seen = nights(&[(1, 2, 6), (2, 0, 6)]);
@@ -280,7 +288,9 @@ fn known_failure_that_is_gone_is_not_reported_as_fixed() {
     let mut summary = nights(&[(1, 3, 3), (2, 0, 6)]).remove(1);
     let known = &mut summary.plan.known;
     known.push(Known { cell: "mykv".into(), kind: "lost".into(), ..known[0].clone() });
-    assert_eq!(headline(&summary), "6 runs: 1 failure fixed. 6 passed");
+    expect![[r#"
+        ## 0 new, 0 ongoing, 1 fixed since 2026-12-20. 6 runs: 6 passed
+        - **mykv: set, no faults, 3 nodes** stale, last on 2026-12-20 (before: 3 of 3 runs; since then 6 runs of other builds passed)"#]].assert_eq(&lines_with(&render(&summary, "").unwrap().markdown, &["fixed", "**mykv"]));
 }
 
 #[test]
@@ -306,8 +316,13 @@ fn seed_that_failed_and_passes_is_flaky_only_with_the_same_build() {
 #[test]
 fn failure_that_comes_back_after_it_was_fixed_is_new() {
     let all = nights(&[(1, 3, 3), (2, 0, 6), (2, 0, 6), (3, 1, 3)]);
-    assert_eq!(headline(&all[2]), "6 runs: 6 passed", "a fix is news once");
-    expect!["3 runs: 1 cell fails, new since 2026-12-22. 1 failed, 2 passed"].assert_eq(&headline(&all[3]));
+    assert_eq!(
+        headline(&all[2]),
+        "0 new, 0 ongoing, 0 fixed since 2026-12-21. 6 runs: 6 passed",
+        "a fix is news once"
+    );
+    expect!["1 new, 0 ongoing, 0 fixed since 2026-12-22. 3 runs: 1 failed, 2 passed"]
+        .assert_eq(&headline(&all[3]));
 }
 
 proptest! {
@@ -356,11 +371,12 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     header.past.add(old.plan.date, old.plan.commit(), &old.runs);
     let planned: Vec<PlannedRun> = old.runs.iter().map(|row| row.planned.clone()).collect();
     let again = Summary::of(&header, &planned, old.runs.iter().filter_map(|row| row.result.clone()));
-    expect!["4 runs: 1 cell fails, not new. 1 failed, 1 unknown, 2 passed"].assert_eq(&headline(&again));
+    expect!["0 new, 1 ongoing, 0 fixed since 2026-12-21. 4 runs: 1 failed, 1 unknown, 2 passed"]
+        .assert_eq(&headline(&again));
     let page = render(&again, "").unwrap().html;
     expect![[r#"
-        <h3>liar: set, no faults, 3 nodes <span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>
-        <h3>liar: set, no faults, 3 nodes <span class="tag">stale</span> <span class="since">since 2026-12-21, 2 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
+        <h1>violation:<span> 0 new, 1 ongoing, 0 fixed since 2026-12-21</span></h1>
+        <h3>liar: set, no faults, 3 nodes <span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
     let passed = old.runs.iter().filter_map(|row| row.result.clone()).filter(|result| result.run != 1);
     let summary = Summary::of(&header, &planned, passed);
     let (state, words) = gone(&summary).unwrap();
@@ -378,7 +394,7 @@ fn rare_kind_is_shown_before_the_repeats_of_a_frequent_one() {
     let summary = Summary::of(&header, &planned, results);
 
     let lines = reports::campaign::annotations(&summary);
-    assert!(lines.lines().nth(1).unwrap().contains("rare"), "{lines}");
+    assert!(lines.lines().next().unwrap().contains("rare"), "{lines}");
     let files = reports::campaign::render(&summary, "").unwrap();
     assert!(files.html.contains("kind <code>rare</code>.") && files.markdown.contains("kind `rare`."));
     assert!(files.junit.contains("also rare"));

@@ -153,15 +153,17 @@ fn bug_is_expected_where_everything_is_that_its_runs_share() {
 #[test]
 fn bug_stays_old_in_other_cells_until_it_is_fixed() {
     let mut summary = night(None, "a", &["kill+pause - lost"]);
-    expect!["1 run: 1 bug. 1 failed"].assert_eq(&headline(&summary));
+    expect!["1 new, 0 ongoing, 0 fixed (no earlier campaign). 1 run: 1 failed"]
+        .assert_eq(&headline(&summary));
 
     summary = night(Some(&summary), "b", &["kill+pause - valid", "pause values lost"]);
-    expect!["2 runs: 1 bug, not new. 1 failed, 1 passed"].assert_eq(&headline(&summary));
+    expect!["0 new, 1 ongoing, 0 fixed since 2027-01-01. 2 runs: 1 failed, 1 passed"]
+        .assert_eq(&headline(&summary));
     assert!(!render(&summary, "").unwrap().markdown.contains("Not seen"));
 
     summary = night(Some(&summary), "c", &["pause values valid"; 5]);
-    expect!["5 runs: 1 failure fixed. 5 passed"].assert_eq(&headline(&summary));
+    expect!["0 new, 0 ongoing, 1 fixed since 2027-01-02. 5 runs: 5 passed"].assert_eq(&headline(&summary));
 
     summary = night(Some(&summary), "d", &["pause bursts lost"]);
-    expect!["1 run: 1 bug, new since 2027-01-03. 1 failed"].assert_eq(&headline(&summary));
+    expect!["1 new, 0 ongoing, 0 fixed since 2027-01-03. 1 run: 1 failed"].assert_eq(&headline(&summary));
 }

@@ -375,7 +375,7 @@ impl<'a> Work<'a> {
     fn kinds(&self, run: &PlannedRun, result: &RunResult) -> String {
         let marked = |kind| {
             let is_known = self.directory.plan.header.tolerates(&run.cell, kind);
-            format!("{kind}{}", if is_known { " (known)" } else { "" })
+            format!("{}{}", result.title_of(kind).unwrap_or(kind), if is_known { " (known)" } else { "" })
         };
         Vec::from_iter(result.ordered_kinds().into_iter().map(marked)).join(", ")
     }

@@ -3,7 +3,8 @@
 //! GitHub shows 10 errors, 10 warnings and 10 notices of a step, and 50 annotations of a job, and drops the others without a
 //! message.
 
-use super::finding::{Finding, Topic, Words, findings};
+use super::entries::entries;
+use super::finding::{Finding, Topic, Words};
 use super::{Gone, Status, Summary};
 use crate::text::{prefixed, printable};
 
@@ -16,7 +17,7 @@ const LEVELS: [(&str, [Status; 2]); 2] =
 
 /// The commands, one per line.
 pub fn annotations(summary: &Summary) -> String {
-    let (findings, mut lines) = (findings(summary), String::new());
+    let (findings, mut lines) = (entries(summary), String::new());
     for (level, statuses) in LEVELS {
         let found = findings.iter().filter(|finding| statuses.map(Topic::Runs).contains(&finding.topic));
         for finding in found.take(MAX_PER_LEVEL) {

@@ -85,7 +85,7 @@ fn ingredients(cell: &Cell) -> BTreeSet<&str> {
 }
 
 /// Fewer ingredients, then fewer nodes, then an earlier anomaly.
-fn size(row: &Row) -> (usize, usize, u64, u32) {
+pub(super) fn size(row: &Row) -> (usize, usize, u64, u32) {
     let cell = &row.planned.cell;
     let detected_s = row.result.as_ref().and_then(|result| result.detected_s);
     let detected_ms = detected_s.map_or(u64::MAX, |seconds| (seconds * 1e3) as u64);

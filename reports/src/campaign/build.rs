@@ -39,12 +39,18 @@ pub enum Change {
     Unknown(&'static str),
 }
 
+impl PlannedRun {
+    /// The options that say how the system is tested.
+    pub fn options(&self) -> impl Iterator<Item = &str> {
+        let counts = |option: &&str| !IGNORED.iter().any(|ignored| option.starts_with(ignored));
+        self.arguments.iter().skip(1).map(String::as_str).filter(counts)
+    }
+}
+
 impl Build {
     /// The build of a run. `commit` is that of its campaign.
     pub fn of(planned: &PlannedRun, result: &RunResult, commit: &str) -> Self {
-        let counts = |option: &&String| !IGNORED.iter().any(|ignored| option.starts_with(ignored));
-        let options: Vec<&str> =
-            planned.arguments.iter().skip(1).filter(counts).map(String::as_str).collect();
+        let options = Vec::from_iter(planned.options());
         let build = Self::new(commit, &result.target_version, &result.build_digest, &result.target_digest);
         Self { options: options.join(" "), ..build }
     }

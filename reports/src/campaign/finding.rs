@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
+use jiff::civil::Date;
 
 use super::bugs::{Bug, shows_bug};
 use super::past::{Failure, UNEXPECTED_PASS};
 use super::summary::by_cell;
-use super::{Build, Cell, Gone, Row, RunResult, Status, Summary};
+use super::{Build, Cell, Gone, Known, Row, RunResult, Status, Summary};
 use crate::text::{clip, joined, plural, prefixed};
 
 /// How many further kinds of anomalies the entry of a bug names.
@@ -33,6 +34,10 @@ pub(crate) struct Finding<'a> {
     pub(crate) words: Words<'a>,
     /// The kinds of anomalies of a [`Bug`]; empty for other findings.
     pub(super) bug_kinds: Vec<&'a str>,
+    /// The further cells and kinds of an entry that stands for several findings.
+    pub(super) symptoms: Vec<(&'a Cell, &'a str)>,
+    /// The first campaign that had it, unless that is this one.
+    first_seen: Option<Date>,
     is_new: bool,
 }
 
@@ -88,7 +93,8 @@ pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
         if is_news && plan.known(cell, &failure.kind).next().is_none() {
             let rows = all.iter().copied().filter(|row| failure.repeated_by(row).is_some()).take(1).collect();
             let seen = format!("last on {}", failure.last);
-            let words = Words { title: failure.name(), seen, sentence, ..Words::default() };
+            let words =
+                Words { kind: &failure.kind, title: failure.name(), seen, sentence, ..Words::default() };
             found.push(Finding::other(Topic::Gone(gone), cell, rows, words));
         }
     }
@@ -125,7 +131,16 @@ fn of_cell<'a>(summary: &Summary, all: &[&'a Row]) -> Vec<Finding<'a>> {
 
 impl<'a> Finding<'a> {
     fn other(topic: Topic, cell: &'a Cell, rows: Vec<&'a Row>, words: Words<'a>) -> Self {
-        Self { topic, cell, rows, words, bug_kinds: Vec::new(), is_new: false }
+        Self {
+            topic,
+            cell,
+            rows,
+            words,
+            bug_kinds: Vec::new(),
+            symptoms: Vec::new(),
+            first_seen: None,
+            is_new: false,
+        }
     }
 
     /// It is described by its smallest run.
@@ -178,12 +193,45 @@ impl<'a> Finding<'a> {
             started: started_before(summary, row),
         };
         let is_new = failure.is_some_and(|failure| failure.is_new);
-        Self { is_new, ..Self::other(Topic::Runs(status), cell, rows, words) }
+        let first_seen = failure.filter(|failure| !failure.is_new).map(|failure| failure.since);
+        Self { is_new, first_seen, ..Self::other(Topic::Runs(status), cell, rows, words) }
     }
 
     /// Whether no earlier campaign had it.
     pub(crate) fn is_new(&self) -> bool {
         self.is_new
+    }
+
+    /// Whether an earlier campaign had it. In the first campaign a finding is neither this nor new.
+    pub(crate) fn is_ongoing(&self) -> bool {
+        self.first_seen.is_some()
+    }
+
+    /// Where a known failure is described.
+    pub(crate) fn issue<'s>(&self, summary: &'s Summary) -> Option<&'s Known> {
+        let latest = summary.plan.known(self.cell, self.words.kind).max_by_key(|known| known.until);
+        latest.filter(|_| self.topic == Topic::Runs(Status::Known))
+    }
+
+    /// A bug is as old as the oldest of its findings.
+    pub(super) fn take_age(&mut self, other: &Self) {
+        if other.first_seen.is_some_and(|then| self.first_seen.is_none_or(|own| then < own)) {
+            self.first_seen = other.first_seen;
+            self.is_new = false;
+            self.words.since.clone_from(&other.words.since);
+            self.words.last_pass.clone_from(&other.words.last_pass);
+        }
+    }
+
+    /// Makes it stand for another finding of the same bug, too.
+    pub(super) fn add_symptom(&mut self, other: &Self) {
+        self.symptoms.push((other.cell, other.words.kind));
+        self.symptoms.extend(&other.symptoms);
+
+        let also = format!(", also as {}", clip(other.words.title, 100));
+        if other.words.title != self.words.title && !self.words.seen.contains(&also) {
+            self.words.seen += &also;
+        }
     }
 
     /// The sentence in at most so many characters, and whether a build that did not start had started before.
@@ -248,9 +296,26 @@ fn started_before(summary: &Summary, row: &Row) -> Option<String> {
     Some(started.compared_with(&build, Some(summary.plan.date)))
 }
 
+/// The command that repeats a run on any machine. `rerun` would need a directory of the machine that has run it.
 pub(crate) fn repro(row: &Row) -> String {
     match &row.result {
-        Some(result) if !result.repro.is_empty() => result.repro.clone(),
-        _ => format!("shakedown run {}", row.planned.arguments.join(" ")),
+        Some(result) if !result.repro.is_empty() && !result.repro.starts_with("shakedown rerun ") => {
+            result.repro.clone()
+        }
+        _ => {
+            let words = row.planned.arguments.iter().map(|word| quoted(word));
+            format!("shakedown run {}", Vec::from_iter(words).join(" "))
+        }
     }
+}
+
+/// A word for a shell. The name of an option and its `=` need no quotes.
+fn quoted(word: &str) -> String {
+    let is_name =
+        |name: &str| name.starts_with("--") && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+    let (name, value) = match word.split_once('=') {
+        Some((name, value)) if is_name(name) => word.split_at(word.len() - value.len()),
+        _ => ("", word),
+    };
+    format!("{name}{}", shlex::try_quote(value).unwrap_or_default())
 }

@@ -41,8 +41,11 @@ impl KnownEntry {
             kinds.clone_from(&finding.bug_kinds);
         }
 
+        let own = kinds.into_iter().map(|kind| (cell, kind));
+        let others = finding.symptoms.iter().map(|(cell, kind)| (&cell.name, *kind));
+
         let mut entry = Self::default();
-        for kind in kinds {
+        for (cell, kind) in own.chain(others) {
             let fields = [
                 "issue = \"link to the issue\"".to_owned(),
                 format!("cell = {}", toml_string(cell)),

@@ -3,7 +3,8 @@
 //! GitHub drops a job summary of more than 1 MiB per step, and rejects a comment of more than 65,536 characters. The text fits
 //! into both.
 
-use super::finding::{Finding, Topic, Words, findings, repro};
+use super::entries::entries;
+use super::finding::{Finding, Topic, Words, repro};
 use super::{Gone, Status, Summary};
 use crate::code_spans;
 use crate::text::{commit, joined, printable, span};
@@ -21,7 +22,7 @@ pub(super) fn render(summary: &Summary) -> String {
     }
     text += &builds(summary);
 
-    let findings = findings(summary);
+    let findings = entries(summary);
     for (title, topic) in [
         ("Failures", Topic::Runs(Status::Failed)),
         ("Fixed", Topic::Gone(Gone::Fixed)),

@@ -3,11 +3,12 @@
 //! [`Summary::of`] is a pure function of the plan and the results: their order, repeated results and the place of the run
 //! directories make no difference. A planned run without a result is *not run*, and never counts as passed.
 //!
-//! Start reading at `plan` (the input), then `summary` and `finding`, then `page/campaign.rs`.
+//! Start reading at `plan` (the input), then `summary`, `finding` and `entries`, then `page/campaign.rs`.
 
 mod annotations;
 mod bugs;
 mod build;
+pub(crate) mod entries;
 pub(crate) mod exploration;
 pub(crate) mod finding;
 mod goals;
@@ -33,8 +34,8 @@ pub use summary::{Row, Status, Summary};
 use history::MissingFault;
 use strum::VariantArray;
 
-use self::finding::{Topic, findings};
-use crate::text::{joined, plural, prefixed};
+use self::entries::News;
+use crate::text::{plural, prefixed};
 use crate::{ReportError, generated};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,13 +60,17 @@ pub fn render(summary: &Summary, place: &str) -> Result<Files, ReportError> {
     })
 }
 
-/// The result in one line: `18 runs: 3 cells fail, 1 of them new since 2026-12-21. 6 failed, 12 passed`.
+/// The result in one line: `1 new, 2 ongoing, 0 fixed. 18 runs: 6 failed, 12 passed`.
 pub fn headline(summary: &Summary) -> String {
+    format!("{}. {}", news(summary), runs(summary))
+}
+
+/// `18 runs: 6 failed, 12 passed`.
+pub(crate) fn runs(summary: &Summary) -> String {
     let counts = Status::VARIANTS.iter().copied().map(|status| (summary.count(status), status.name()));
     let counts = counts.filter(|(count, _)| *count > 0);
     let counts: Vec<String> = counts.map(|(count, name)| format!("{count} {name}")).collect();
-    let all = plural(summary.runs.len(), "run");
-    all + &prefixed(": ", &joined(&[&news(summary), &counts.join(", ")], ". "))
+    plural(summary.runs.len(), "run") + &prefixed(": ", &counts.join(", "))
 }
 
 /// Says which faults the campaign did not test, why, and what to change.
@@ -94,33 +99,14 @@ pub(crate) fn last_pass(summary: &Summary) -> Option<String> {
     summary.earlier_nights().find(passed).map(|night| night.name(" with "))
 }
 
-/// What has changed since the last campaign.
-fn news(summary: &Summary) -> String {
-    let findings = findings(summary);
-    let of = |topic| findings.iter().filter(move |finding| finding.topic == topic);
-    let Some(Night { date, .. }) = summary.earlier_nights().next() else {
-        let bugs = of(Topic::Runs(Status::Failed)).count();
-        return if summary.plan.explores() && bugs > 0 { plural(bugs, "bug") } else { String::new() };
-    };
+/// The bugs, compared with the last campaign.
+pub(crate) fn news(summary: &Summary) -> String {
+    let News { new, ongoing, fixed, known } = News::of(summary);
+    let known = if known > 0 { format!(", {known} known") } else { String::new() };
 
-    let cells = |only_new: bool| {
-        let failed = of(Topic::Runs(Status::Failed)).filter(|finding| !only_new || finding.is_new());
-        match summary.plan.explores() {
-            true => failed.count(),
-            false => summary::by_cell(failed.map(|finding| finding.rows[0])).len(),
-        }
+    let since = match summary.earlier_nights().next() {
+        Some(night) => format!("since {}", night.date),
+        None => "(no earlier campaign)".to_owned(),
     };
-    let (one, many) = if summary.plan.explores() { ("bug", "bugs") } else { ("cell fails", "cells fail") };
-    let failing = match (cells(false), cells(true)) {
-        (0, _) => String::new(),
-        (1, 0) => format!("1 {one}, not new"),
-        (1, _) => format!("1 {one}, new since {date}"),
-        (all, 0) => format!("{all} {many}, none of them new"),
-        (all, new) if new == all => format!("{all} {many}, all new since {date}"),
-        (all, new) => format!("{all} {many}, {new} of them new since {date}"),
-    };
-    match of(Topic::Gone(Gone::Fixed)).count() {
-        0 => failing,
-        fixed => joined(&[&failing, &format!("{} fixed", plural(fixed, "failure"))], "; "),
-    }
+    format!("{new} new, {ongoing} ongoing, {fixed} fixed{known} {since}")
 }

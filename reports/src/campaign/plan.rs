@@ -254,6 +254,9 @@ pub struct Night {
     /// The tested commit, if it is known.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub commit: String,
+    /// The new and the ongoing bugs; `None` if an earlier version has made the campaign.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bugs: Option<usize>,
     /// The number of runs with each status; see [`super::Status`].
     #[serde(flatten)]
     pub counts: BTreeMap<super::Status, u32>,
@@ -306,6 +309,9 @@ pub struct RunResult {
     /// The SHA-256 digest of all files that the command of a node names, if they are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build_digest: Option<String>,
+    /// The number and model of the processors; empty if they are not known.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub machine: String,
     /// The command that repeats the run.
     pub repro: String,
     pub figures: Figures,
@@ -349,7 +355,7 @@ impl RunResult {
         self.anomalies.iter().find(|anomaly| anomaly.kind == kind)
     }
 
-    pub(crate) fn title_of(&self, kind: &str) -> Option<&str> {
+    pub fn title_of(&self, kind: &str) -> Option<&str> {
         let own = self.title.as_deref().filter(|_| self.begins_with(kind));
         own.or_else(|| Some(&self.anomaly(kind)?.title)).filter(|title| !title.is_empty())
     }

@@ -8,6 +8,7 @@ use history::MissingFault;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change};
+use super::entries::News;
 use super::exploration::{self, Tried};
 use super::goals::Goal;
 use super::plan::{Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA};
@@ -165,7 +166,7 @@ impl Summary {
         }
         let mut counts = BTreeMap::new();
         runs.iter().for_each(|row| *counts.entry(row.status).or_default() += 1);
-        plan.nights.push(Night { date: plan.date, digest: plan.digest.clone(), commit, counts });
+        plan.nights.push(Night { date: plan.date, digest: plan.digest.clone(), commit, bugs: None, counts });
         plan.nights.drain(..plan.nights.len().saturating_sub(NIGHTS));
 
         let lacks_fault = plan.missing_faults.iter().any(|missing| missing.required);
@@ -173,7 +174,13 @@ impl Summary {
         let best = if lacks_fault || lacks_coverage { Status::Unknown } else { Status::Passed };
         let statuses = runs.iter().map(|row| row.status).filter(|status| *status != Status::LowCoverage);
         let outcome = statuses.fold(best, Status::min);
-        Self { schema: SCHEMA, outcome, plan, runs, assertions, tried }
+        let mut summary = Self { schema: SCHEMA, outcome, plan, runs, assertions, tried };
+
+        let News { new, ongoing, .. } = News::of(&summary);
+        if let Some(night) = summary.plan.nights.last_mut() {
+            night.bugs = Some(new + ongoing);
+        }
+        summary
     }
 
     /// The campaigns before this one, the newest first.

@@ -1,4 +1,4 @@
-//! `index.html` of a campaign: what failed first, then the table of all cells, then everything else that deserves a look.
+//! `index.html` of a campaign: the new, ongoing and fixed bugs first, then the table of all cells; the rest is folded.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -6,17 +6,22 @@ use std::fmt::Write as _;
 use askama::Template;
 use checker::run_health::NOT_STARTED;
 
+use super::Page;
 use super::context::{self, Fact, about};
-use super::{Page, SENTENCE_CHARACTERS};
-use crate::campaign::finding::{self, Finding, Topic, findings, share};
+use crate::campaign::entries::entries;
+use crate::campaign::finding::{self, Finding, Topic, share};
 use crate::campaign::known_entry::KnownEntry;
 use crate::campaign::summary::group_by;
 use crate::campaign::{
-    Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, Tried, extent, headline, last_pass, limits,
+    Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, Tried, extent, last_pass, limits, news,
+    runs,
 };
+use crate::conclusion::Conclusion;
 use crate::glossary;
 use crate::svg::escape;
-use crate::text::{self, clip, grouped, joined, plural, prefixed, printable, span, versioned, wall};
+use crate::text::{
+    self, SENTENCE_CHARACTERS, clip, joined, plural, prefixed, printable, span, versioned, wall,
+};
 
 /// The style sheet, in addition to that of all pages.
 const STYLE: &str = include_str!("../../templates/campaign.css");
@@ -27,16 +32,15 @@ const CHARACTERS: usize = 600;
 /// How many entries a list has, and how many of them are shown at once.
 const MAX_ENTRIES: usize = 100;
 const MAX_OPEN: usize = 20;
-/// How many runs the lists of extremes have.
-const MAX_EXTREMES: usize = 5;
 /// A known failure that has been absent for so many campaigns may be fixed.
 const ABSENT: u32 = 14;
 /// How much of a digest is shown. `summary.json` has all of it.
 const DIGITS: usize = 12;
 
 /// The ids, titles and notes of the lists of findings.
-const LISTS: [(&str, &str, &str); 10] = [
-    ("failures", "Failures", ""),
+const LISTS: [(&str, &str, &str); 11] = [
+    ("failures", "New", ""),
+    ("ongoing", "Ongoing", ""),
     (
         "not-started",
         "Node did not start",
@@ -59,8 +63,8 @@ const LISTS: [(&str, &str, &str); 10] = [
     ("not-seen", "Not seen this time", ""),
     ("low-coverage", "Low coverage", "These runs found nothing, but covered too little to count as passed."),
 ];
-/// The ids of the lists before the table of all results: what is new to a reader.
-const FIRST: [&str; 3] = ["failures", "not-started", "fixed"];
+/// The ids of the lists before the table of all results: what the headline counts.
+const FIRST: [&str; 4] = ["failures", "ongoing", "not-started", "fixed"];
 
 #[derive(Template)]
 #[template(path = "campaign.html")]
@@ -86,13 +90,15 @@ struct List<'a> {
 }
 
 pub(crate) fn render(summary: &Summary) -> Result<String, askama::Error> {
-    let findings = findings(summary);
+    let findings = entries(summary);
     let (mut lists, mut anchors, mut names) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
     for (id, title, note) in LISTS {
         let mut found = findings.iter().filter(|finding| finding.list() == id);
         let entries: Vec<_> = found.by_ref().take(MAX_ENTRIES).collect();
         for (number, entry) in (1..).zip(&entries) {
-            anchors.entry(entry.cell.name.clone()).or_insert(format!("{id}-{number}"));
+            for cell in entry.rows.iter().map(|row| &row.planned.cell).chain([entry.cell]) {
+                anchors.entry(cell.name.clone()).or_insert(format!("{id}-{number}"));
+            }
             names.extend(entry.tag().and_then(|tag| glossary::meaning(&tag).map(|meaning| (tag, meaning))));
         }
         if !entries.is_empty() {
@@ -100,11 +106,32 @@ pub(crate) fn render(summary: &Summary) -> Result<String, askama::Error> {
         }
     }
     let (first, others): (Vec<_>, Vec<_>) = lists.iter().partition(|list| FIRST.contains(&list.id));
-    let again = || "shakedown campaign run plan.jsonl --out again".to_owned();
     let failure = findings.iter().find(|finding| finding.topic == Topic::Runs(Status::Failed));
-    let repro = failure.map_or_else(again, |failure| finding::repro(failure.rows[0]));
-    let page = head(summary, &repro, &first, &others);
+    let repro = failure.map_or_else(|| again(summary), |failure| finding::repro(failure.rows[0]));
+    let page = head(summary, repro);
     Ok(printable(&CampaignPage { page, summary, first, others, anchors, names }.render()?))
+}
+
+/// The command that repeats the campaign, in its directory. An open-ended plan needs a budget.
+fn again(summary: &Summary) -> String {
+    let minutes = summary.results().map(|(_, result)| result.seconds / 60.0).sum::<f64>().ceil();
+    let budget =
+        if summary.plan.is_open_ended() { format!(" --budget {minutes}m --jobs 1") } else { String::new() };
+    format!("shakedown campaign run plan.jsonl --out again{budget}")
+}
+
+impl List<'_> {
+    /// The names of the cells or findings in it, as far as a line has room.
+    fn line(&self) -> String {
+        let names = self.entries.iter().map(|entry| entry.tag().unwrap_or_else(|| entry.cell.title()));
+        let names = internal::lists::distinct(names).join("; ");
+        format!("{}: {}", self.entries.len() + self.hidden, text::shortened(&names, 100))
+    }
+
+    /// The lists that explain the outcome are not folded.
+    fn is_open(&self, summary: &Summary) -> bool {
+        FIRST.contains(&self.id) || self.entries[0].topic == Topic::Runs(summary.outcome)
+    }
 }
 
 impl Finding<'_> {
@@ -112,6 +139,7 @@ impl Finding<'_> {
     fn list(&self) -> &'static str {
         match self.topic {
             Topic::Runs(_) if self.words.kind == NOT_STARTED => "not-started",
+            Topic::Runs(Status::Failed) if self.is_ongoing() => "ongoing",
             Topic::Runs(Status::Failed) => "failures",
             Topic::Runs(Status::NotRun) => "not-run",
             Topic::Runs(Status::Known) => "known",
@@ -140,12 +168,6 @@ impl Finding<'_> {
         }
     }
 
-    /// Where a known failure is described.
-    fn issue<'a>(&self, summary: &'a Summary) -> Option<&'a Known> {
-        let latest = summary.plan.known(self.cell, self.words.kind).max_by_key(|known| known.until);
-        latest.filter(|_| self.topic == Topic::Runs(Status::Known))
-    }
-
     fn known_entry(&self, summary: &Summary) -> Option<KnownEntry> {
         KnownEntry::of(self, &summary.plan)
     }
@@ -171,22 +193,14 @@ impl Finding<'_> {
     }
 }
 
-fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&List<'_>]) -> Page<'a> {
+fn head(summary: &Summary, repro: String) -> Page<'static> {
     let outcome = match summary.outcome {
         Status::Failed => "violation",
         Status::Infrastructure | Status::NotRun => "infrastructure",
         Status::Unknown => "unknown",
         Status::Known | Status::LowCoverage | Status::Passed => "valid",
     };
-    let failed = summary.outcome == Status::Failed;
     let plan = &summary.plan;
-    let mut sections: Vec<(&str, &str)> = first.iter().map(|list| (list.id, list.title)).collect();
-    sections.extend(plan.explores().then_some(("tried", "Tested and not tested")));
-    sections.push(("cells", "All results"));
-    sections.extend(others.iter().map(|list| (list.id, list.title)));
-    sections.extend((!sweeps(summary).is_empty()).then_some(("sweeps", "Crash sweeps")));
-    sections.extend((!summary.assertions.is_empty()).then_some(("assertions", "Assertions")));
-    sections.push(("environment", "Plan and builds"));
     let mut facts = vec![Fact::new("Campaign", &plan.campaign), Fact::new("Date", plan.date.to_string())];
     facts.extend(about(&plan.about, None));
     facts.extend(last_pass(summary).map(|last| Fact::new("Last passing night", last)));
@@ -194,14 +208,13 @@ fn head<'a>(summary: &Summary, repro: &'a str, first: &[&List<'_>], others: &[&L
     let total = summary.results().map(|(_, result)| result.seconds).sum();
     facts.push(Fact::new("Time of all runs", seconds(total)));
     let tested = prefixed("Tested: ", &extent(&summary.tried));
+    let text = joined(&[&runs(summary), &tested, &limits(summary).join(" ")], ". ");
     Page {
         outcome,
         title: format!("{outcome}: {}, {}", plan.campaign, plan.date),
-        reason: joined(&[&headline(summary), &tested, &limits(summary).join(" ")], ". "),
+        conclusion: Conclusion { headline: news(summary), text, ..Conclusion::default() },
         facts,
-        repeat: if failed { "Repeat the first failure" } else { "Repeat" },
-        repro,
-        sections,
+        commands: vec![("Repeat", repro)],
         ..Page::default()
     }
 }
@@ -215,31 +228,6 @@ fn overdue(summary: &Summary) -> Vec<(&Known, String)> {
         absent => Some(format!("has not appeared for {}", plural(absent as usize, "campaign"))),
     };
     summary.plan.known.iter().filter_map(|known| Some((known, state(known)?))).collect()
-}
-
-/// How soon each kind of anomaly was detected: the number of runs, the shortest time, the median and the longest one.
-fn detection(summary: &Summary) -> Vec<(&str, [String; 4])> {
-    let mut kinds: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-    for (_, result) in summary.results() {
-        // Two kinds of a run can have the same title, and the run counts once.
-        let mut earliest = BTreeMap::new();
-        for kind in result.kinds.iter().chain(&result.kind) {
-            let Some(time) = result.detected_s_of(kind) else { continue };
-            let first = earliest.entry(result.title_of(kind).unwrap_or(kind)).or_insert(time);
-            *first = time.min(*first);
-        }
-        for (title, time) in earliest {
-            kinds.entry(title).or_default().push(time);
-        }
-    }
-
-    let rows = kinds.into_iter().filter_map(|(kind, mut times)| {
-        times.sort_by(f64::total_cmp);
-        let last = times.len().checked_sub(1)?;
-        let median = f64::midpoint(times[last / 2], times[times.len() / 2]);
-        Some((kind, [grouped(times.len() as u64), seconds(times[0]), seconds(median), seconds(times[last])]))
-    });
-    rows.collect()
 }
 
 /// The names of what was not tested, by the reason.
@@ -259,25 +247,6 @@ fn sweeps(summary: &Summary) -> Vec<(&Row, SweepFigures)> {
         Vec::from_iter(summary.results().filter_map(|(row, result)| Some((row, result.figures.sweep?))));
     all.sort_by_key(|&(row, _)| (row.status, !row.is_notable(), &row.planned.cell));
     all
-}
-
-/// A title, the name of a figure, and the runs with the most extreme values of it.
-type Extremes<'a> = (&'static str, &'static str, Vec<(&'a Row, String)>);
-
-/// The slowest runs, and the passed ones with the fewest operations.
-fn extremes<'a>(summary: &'a Summary) -> [Extremes<'a>; 2] {
-    let least = |mut runs: Vec<(&'a Row, f64)>, shown: fn(f64) -> String| {
-        runs.sort_by(|(_, one), (_, other)| one.total_cmp(other));
-        runs.into_iter().take(MAX_EXTREMES).map(|(row, figure)| (row, shown(figure))).collect()
-    };
-    let times = summary.results().map(|(row, result)| (row, -result.seconds)).collect();
-    let passed =
-        summary.results().filter(|(row, _)| row.status == Status::Passed && !row.planned.cell.is_sweep);
-    let operations = passed.map(|(row, result)| (row, result.figures.ok as f64)).collect();
-    [
-        ("Slowest runs", "Time", least(times, |negated| seconds(-negated))),
-        ("Passed runs with the fewest operations", "ok", least(operations, |ok| grouped(ok as u64))),
-    ]
 }
 
 fn environment(summary: &Summary) -> Vec<Fact> {
@@ -315,10 +284,11 @@ fn seconds(seconds: f64) -> String {
 
 /// With more workloads than fit side by side, every target has a table of its own.
 const MAX_WORKLOADS: usize = 10;
-/// The width of a bar of the trend, the distance between two, and their height.
+/// The width of a bar of the trend, the distance between two, and their greatest and least height.
 const BAR: usize = 22;
 const STEP: usize = 30;
-const HEIGHT: f64 = 72.0;
+const HEIGHT: f64 = 48.0;
+const MIN_HEIGHT: f64 = 8.0;
 /// The height of the numbers above the bars, and of the dates below.
 const MARGIN: f64 = 16.0;
 
@@ -384,40 +354,51 @@ fn field<'a>(rows: &[&'a Row]) -> Option<Field<'a>> {
     Some(Field { cell, class, text, words: format!("{cell}: {} {}", share(count, all), status.name()) })
 }
 
-/// Draws the last campaigns as stacked bars, the newest at the right. Every bar is as high as the others: it shows shares, not numbers of runs.
+/// Draws the last campaigns, the newest at the right. A bar has the colour of the worst run, and grows with the number of bugs.
+/// The number of failed runs would grow without any change, because failing seeds are repeated.
 fn trend(nights: &[Night]) -> String {
     let (width, height) = (nights.len() * STEP, HEIGHT + 2.0 * MARGIN);
     let mut svg = format!(
         r#"<svg class="trend" viewBox="0 0 {width} {height}" width="{width}" height="{height}" role="img" aria-label="Results of the last campaigns">"#
     );
+    let most = nights.iter().filter_map(|night| night.bugs).fold(1, usize::max);
     for (position, night) in nights.iter().enumerate() {
-        bar(&mut svg, position * STEP + (STEP - BAR) / 2, night);
+        bar(&mut svg, position * STEP + (STEP - BAR) / 2, night, most);
     }
     svg + "</svg>"
 }
 
-fn bar(svg: &mut String, x: usize, night: &Night) {
-    let all: u32 = night.counts.values().sum();
+fn bar(svg: &mut String, x: usize, night: &Night, most_bugs: usize) {
+    let worst = night.counts.keys().copied().find(|status| *status != Status::LowCoverage);
+    let (symbol, class, colour) = style(worst.unwrap_or(Status::NotRun));
+
+    let bugs = night.bugs.filter(|bugs| *bugs > 0);
+    let height = MIN_HEIGHT + (HEIGHT - MIN_HEIGHT) * bugs.unwrap_or(0) as f64 / most_bugs as f64;
+    let y = MARGIN + HEIGHT - height;
+    let label = bugs.map_or(symbol.to_string(), |bugs| bugs.to_string());
+
+    let middle = x + BAR / 2;
     let _ = write!(svg, "<g><title>{}</title>", escape(&night_words(night)));
-    let mut y = MARGIN;
-    for (status, count) in &night.counts {
-        let height = HEIGHT * f64::from(*count) / f64::from(all.max(1));
-        let (_, class, colour) = style(*status);
-        let _ = write!(
-            svg,
-            r#"<rect class="{class}" fill="{colour}" x="{x}" y="{y:.2}" width="{BAR}" height="{height:.2}"/>"#
-        );
-        y += height;
-    }
-    let (middle, below) = (x + BAR / 2, HEIGHT + MARGIN + 12.0);
-    if let Some(failed) = night.counts.get(&Status::Failed) {
-        let _ = write!(svg, r#"<text class="failed" x="{middle}" y="{}">{failed}</text>"#, MARGIN - 4.0);
-    }
-    let _ = write!(svg, r#"<text x="{middle}" y="{below}">{}</text></g>"#, night.date.strftime("%d"));
+    let _ = write!(
+        svg,
+        r#"<rect class="{class}" fill="{colour}" x="{x}" y="{y:.2}" width="{BAR}" height="{height:.2}"/>"#
+    );
+    let _ = write!(svg, r#"<text class="{class}" x="{middle}" y="{:.2}">{label}</text>"#, y - 4.0);
+    let _ = write!(
+        svg,
+        r#"<text x="{middle}" y="{}">{}</text></g>"#,
+        HEIGHT + MARGIN + 12.0,
+        night.date.strftime("%d")
+    );
 }
 
-/// `2026-12-20, 4f1c22ab904f: 3 failed, 97 passed`.
+/// `2026-12-20, 4f1c22ab904f: 1 bug; runs: 3 failed, 97 passed`.
 fn night_words(night: &Night) -> String {
     let counts = night.counts.iter().map(|(status, count)| format!("{count} {}", status.name()));
-    format!("{}: {}", night.name(", "), counts.collect::<Vec<_>>().join(", "))
+    let bugs = night.bugs.map(|bugs| plural(bugs, "bug")).unwrap_or_default();
+    format!(
+        "{}: {}",
+        night.name(", "),
+        joined(&[&bugs, &format!("runs: {}", Vec::from_iter(counts).join(", "))], "; ")
+    )
 }

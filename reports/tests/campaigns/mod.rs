@@ -20,6 +20,7 @@ pub(crate) fn campaign(runs: u32) -> (PlanHeader, Vec<PlannedRun>, Vec<RunResult
 
 fn header(runs: u32) -> PlanHeader {
     let night = |day: i8| Night {
+        bugs: (day % 2 == 0).then_some(day as usize % 3),
         date: jiff::civil::date(2026, 12, day),
         digest: format!("{day:064}"),
         commit: format!("{day:040x}"),
@@ -110,6 +111,7 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         target_version: "3.4.23".into(),
         target_digest: "7".repeat(64),
         build_digest: None,
+        machine: String::new(),
         repro: format!("shakedown run {}", planned.arguments.join(" ")),
         figures: Figures { ok: 9000 + u64::from(run * 31 % 4000), ..Figures::default() },
     })
