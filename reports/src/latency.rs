@@ -24,9 +24,9 @@ pub(crate) type Window = (Nanos, Nanos);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Request {
     process: Process,
-    call: Nanos,
+    pub(crate) call: Nanos,
     /// The completion, or the end of the load if there is none.
-    end: Nanos,
+    pub(crate) end: Nanos,
     outcome: Outcome,
     /// Whether the system did its part: the outcome is `ok`, or the workload itself gave up.
     is_served: bool,

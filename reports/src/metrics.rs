@@ -3,7 +3,7 @@
 //! Fields named `response_time` and `with_waiting` are those of [`crate::latency`], and reports show them.
 //! All other quantiles of operations count from the *intended* start, and are kept for the programs that read
 //! them. Quantiles are exact, by sorting and nearest rank. Operations of the final phase are counted, but
-//! they are not part of latency and availability.
+//! they are not part of latency and availability. Nor is a time in which shakedown itself held the clients.
 
 use std::collections::BTreeMap;
 use std::{fs, mem};
@@ -96,6 +96,7 @@ pub(crate) struct LatencyRow {
 #[derive(Default)]
 struct Group {
     count: u64,
+    never_completed: u64,
     latencies: Vec<u64>,
     response_times: Vec<u64>,
 }
@@ -106,7 +107,7 @@ impl Group {
             function,
             outcome,
             count: self.count,
-            never_completed: self.count - self.response_times.len() as u64,
+            never_completed: self.never_completed,
             quantiles: Quantiles::of(self.latencies),
             response_time: Quantiles::of(self.response_times),
         }
@@ -181,7 +182,7 @@ struct Samples {
 }
 
 impl Samples {
-    fn of(run: &Run) -> Self {
+    fn of(run: &Run, pauses: &[Window]) -> Self {
         let (mut samples, readers) = (Self::default(), final_readers(&run.history.operations));
         let early_reads = history::RunPhase::FinalReads.began(&run.events).unwrap_or(Nanos(u64::MAX));
         for operation in run.history.operations.iter() {
@@ -195,7 +196,8 @@ impl Samples {
             let is_early_read = !is_write && operation.call >= early_reads;
             let is_before_load = operation.call < run.load.0;
             if !operation.is_final && !is_early_read && !is_before_load {
-                let latency = latency(&operation).map(|latency| latency.0);
+                let is_held = operation.ret.is_some_and(|ret| meets(pauses, operation.call, ret));
+                let latency = latency(&operation).filter(|_| !is_held).map(|latency| latency.0);
                 samples.load.add(operation.outcome);
                 samples.requests.push(Request::new(&operation, is_write, run.load.1));
                 samples
@@ -207,7 +209,10 @@ impl Samples {
                 let group = samples.by_function.entry((operation.f, operation.outcome)).or_default();
                 group.count += 1;
                 group.latencies.extend(latency);
-                group.response_times.extend(operation.ret.map(|ret| (ret - operation.call).0));
+                group.never_completed += u64::from(operation.ret.is_none());
+                group
+                    .response_times
+                    .extend(operation.ret.filter(|_| !is_held).map(|ret| (ret - operation.call).0));
             }
         }
         samples.latencies.sort_unstable();
@@ -218,15 +223,18 @@ impl Samples {
 
 impl Metrics {
     pub(crate) fn of(run: &Run) -> Self {
-        let (counts, mut samples) = (Counts::of(&run.history), Samples::of(run));
+        let pauses = run.own_pauses();
+        let (counts, mut samples) = (Counts::of(&run.history), Samples::of(run, &pauses));
         let groups = mem::take(&mut samples.by_function).into_iter();
         let latency = groups.map(|((function, outcome), group)| group.row(function, outcome)).collect();
         let intervals = samples.writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();
+        let intervals = outages::without(intervals, &pauses);
         let load_s = run.load.1.saturating_sub(run.load.0).as_secs_f64();
         let per_s = |n: u64| if load_s > 0.0 { thousandths(n as f64 / load_s) } else { 0.0 };
         let stalls = checker::events::stalls(&run.events);
 
         let availability = availability(run, &samples, &intervals);
+        samples.requests.retain(|request| !meets(&pauses, request.call, request.end));
         let acknowledged = Series::acknowledged(&samples.requests);
         let with_waiting = waiting::series(&mem::take(&mut samples.requests), &run.info, run.load, &stalls);
 

@@ -1,7 +1,7 @@
 //! What each kind of fault costs: throughput and response time before, during and after it, and the time to
 //! recover.
 //!
-//! Faults that are active at the same time share their figures. They are counted, not separated.
+//! What happens while several faults are active belongs to none of them. Such faults are only counted.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub(crate) struct KindRow {
     #[serde(skip)]
     pub(crate) style: usize,
     pub(crate) count: usize,
-    /// How many were active together with another fault.
+    /// How many were active together with another fault, or began in its outage. The figures are those of the others.
     pub(crate) overlapping: usize,
     pub(crate) before: Period,
     pub(crate) during: Period,
@@ -102,7 +102,9 @@ impl Impact<'_> {
         let disturbed = joined([&self.windows, self.outages].concat());
 
         let mut rows = Vec::new();
-        for ((_, hit, kind, style), windows) in groups {
+        for ((_, hit, kind, style), mut windows) in groups {
+            let count = windows.len();
+            windows.retain(|window| !self.overlaps_another(*window));
             let recoveries: Vec<u64> =
                 windows.iter().filter_map(|window| Some(self.time_to_recover(*window)?.0)).collect();
 
@@ -110,8 +112,8 @@ impl Impact<'_> {
                 kind: kind.clone(),
                 hit,
                 style,
-                count: windows.len(),
-                overlapping: windows.iter().filter(|window| self.overlaps_another(**window)).count(),
+                count,
+                overlapping: count - windows.len(),
                 before: self.period(
                     windows.iter().map(|window| self.before(window.0, &disturbed)),
                     &active,
@@ -131,7 +133,8 @@ impl Impact<'_> {
     }
 
     fn overlaps_another(&self, (from, to): Window) -> bool {
-        self.windows.iter().filter(|other| other.0 < to && other.1 > from).nth(1).is_some()
+        let is_in_outage = self.outages.iter().any(|outage| outage.0 + MIN_QUIET < from && from < outage.1);
+        is_in_outage || self.windows.iter().filter(|other| other.0 < to && other.1 > from).nth(1).is_some()
     }
 
     /// The last time before an injection that is not `disturbed`. Of a time between two faults, each gets

@@ -31,6 +31,20 @@ pub(crate) fn find(requests: &[Request], gaps: &[Window], load_end: Nanos) -> Ve
     long.filter_map(|gap| outage(*gap, &trouble)).collect()
 }
 
+/// The parts of gaps that lie outside of `pauses`. Both are in ascending order.
+pub(crate) fn without(gaps: Vec<Window>, pauses: &[Window]) -> Vec<Window> {
+    let mut parts = Vec::with_capacity(gaps.len());
+    for (mut from, to) in gaps {
+        let later = &pauses[pauses.partition_point(|pause| pause.1 <= from)..];
+        for &(paused, resumed) in later.iter().take_while(|pause| pause.0 < to) {
+            parts.extend((from < paused).then_some((from, paused)));
+            from = resumed;
+        }
+        parts.extend((from <= to).then_some((from, to)));
+    }
+    parts
+}
+
 fn slow_response(requests: &[Request]) -> Nanos {
     let writes = requests.iter().filter(|request| request.is_write && request.outcome == Outcome::Ok);
     let mut durations: Vec<u64> = writes.map(|request| request.duration().0).collect();

@@ -192,13 +192,26 @@ fn death_of_the_leader_is_measured_apart_from_that_of_a_follower() {
 }
 
 #[test]
-fn outage_that_begins_with_a_second_fault_belongs_to_it() {
+fn overlapping_faults_have_no_figures_of_their_own() {
     let rows = by_kind(&client(10, 0, stalling), &kills(&[("n2", 3000, 5000), ("n1", 4000, 7000)]), None);
-    let found = |row: &impact::KindRow| {
-        (row.overlapping, row.before.ok_per_s, row.after.ok_per_s, row.time_to_recover.unwrap().max_ms)
+    let found =
+        |row: &impact::KindRow| (row.count, row.overlapping, row.during.ok_per_s, row.time_to_recover);
+    assert_eq!(Vec::from_iter(rows.iter().map(found)), [(1, 1, None, None); 2]);
+}
+
+#[test]
+fn outage_that_begins_with_a_second_fault_belongs_to_it() {
+    let requests = client(10, 0, stalling);
+    let windows = [(ms(3000), ms(5000)), (ms(4000), ms(7000))];
+    let impact = Impact {
+        load: LOAD,
+        windows: windows.into(),
+        acknowledged: &Series::acknowledged(&requests),
+        with_waiting: &with_waiting(&requests, 100.0, &[]),
+        outages: &outages_of(&requests),
+        recovered: None,
     };
-    assert_eq!(found(&rows[0]), (1, Some(100.0), Some(125.0), 2008.0));
-    assert_eq!(found(&rows[1]), (1, Some(100.0), Some(125.0), 0.0));
+    assert_eq!(windows.map(|window| impact.time_to_recover(window)), [Some(ms(0)), Some(ms(2008))]);
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use std::fs;
 
 use checker::RunOutcome;
-use expect_test::expect;
 use serde_json::json;
 
 use crate::snapshot::lines_with;
@@ -38,12 +37,27 @@ fn page_has_the_faults_with_the_longest_outages() {
     fs::write(run.dir.nemesis(), faults.map(|fault| format!("{fault}\n")).collect::<String>()).unwrap();
     silenced(&run, 26..28);
     let html = run.html();
-    let (_, behaviour) = html.split_once("The 10 faults with the longest time").unwrap();
-    let rows = behaviour.split("</table>").next().unwrap().matches("<tr><th scope=\"row\"").count();
-    assert_eq!(rows, 10);
-    assert!(behaviour.contains("kill n2, 26."), "the worst moment is missing");
-    expect![[r#"
-        <summary>The worst of 900 faults</summary>
-        </div><p class="quiet">nemesis.jsonl lists 890 more.</p>"#]]
-    .assert_eq(&lines_with(&html, &["The worst of", "lists 890", "Shaded areas are faults"]));
+    let (_, listed) = html.split_once("had the longest time to recover").unwrap();
+    let listed = listed.split("</table>").next().unwrap();
+    assert_eq!(listed.matches("<tr><th scope=\"row\"").count(), 10);
+    assert!(listed.contains(">26.0"), "the worst moment is missing");
+    assert!(html.contains("nemesis.jsonl lists 890 more.") && !html.contains("Shaded areas are faults"));
+}
+
+#[test]
+fn pause_of_all_clients_is_no_outage() {
+    let longest_ms = |kind: &str| {
+        let run = TestRun::new(RunOutcome::Valid);
+        let fault = |phase, second: u64| json!({"event": "fault", "time": second * 1_000_000_000, "fault": 99, "kind": kind, "phase": phase});
+        let events =
+            format!("{}{}\n{}\n", run.read("nemesis.jsonl"), fault("injected", 26), fault("healed", 31));
+        fs::write(run.dir.nemesis(), events).unwrap();
+        silenced(&run, 26..31);
+
+        let metrics: serde_json::Value = serde_json::from_str(&run.read("metrics.json")).unwrap();
+        ["longest_outage_ms", "longest_without_ok_write_ms"]
+            .map(|name| metrics["availability"][name].as_f64().unwrap())
+    };
+    assert!(longest_ms("pause").iter().all(|ms| *ms > 4500.0));
+    assert!(longest_ms("idle").iter().all(|ms| *ms < 4000.0));
 }
