@@ -91,3 +91,18 @@ fn pattern_without_a_file_is_named() {
     assert_has(&dir.verdict().reason, &["`{dir}/log/*.txt` in `logs` matched no file"]);
     assert!(!dir.join("store/latest/kept-logs").exists(), "an intact log needs no copy");
 }
+
+#[test]
+fn line_without_a_timestamp_is_placed_where_it_arrived() {
+    let script = r#"echo early; (await_load; sleep 1; echo late | tee own.log) &"#;
+    let dir = server_after(script, "logs = ['{dir}/own.log']");
+    dir.run_any(&[0, 3], &format!("{RUN} --nemesis none"));
+
+    let load = history::RunPhase::Load.began(&dir.events()).unwrap().as_secs_f64();
+    let text = dir.run(0, &format!("logs store/latest --from {load}s"));
+    assert_eq!(
+        [" early", " late"].map(|word| text.lines().filter(|line| line.ends_with(word)).count()),
+        [0, 2],
+        "{text}"
+    );
+}

@@ -22,7 +22,7 @@ pub(super) struct Args {
     /// Show two seconds before and after each operation that proves this anomaly, such as `A1`
     #[arg(long, value_name = "ANOMALY", conflicts_with_all = ["from", "to"])]
     around: Option<String>,
-    /// Show only the logs, operations and faults of these nodes
+    /// Show only the logs, operations and faults of these nodes or roles
     #[arg(long = "node", value_name = "NODE", value_delimiter = ',')]
     shown_nodes: Vec<String>,
     /// Show only the operations on this key, and the log lines that contain it; can be repeated

@@ -8,16 +8,31 @@ use std::path::Path;
 use anyhow::Context;
 use history::RunPaths;
 use reports::crashes::Sweep;
-use reports::merged::{Filter, Period, Recording, Selection};
+use reports::merged::{Filter, Period, Recording, Selection, Sources};
 
 use super::output::{self, Existing, cannot_write};
 use crate::exit::{self, usage};
 use crate::run::log_sources::sources;
+use crate::store::Record;
 use crate::{judge, print};
 
 type Format = fn(&Selection<'_>, &mut dyn Write) -> io::Result<Vec<String>>;
 
-pub(super) fn write(run: &Path, filter: Filter, format: Format, out: &Path) -> anyhow::Result<u8> {
+pub(super) fn write(run: &Path, mut filter: Filter, format: Format, out: &Path) -> anyhow::Result<u8> {
+    if let Some((sweep, finding)) = finding_of(run) {
+        print::notice(
+            "note:",
+            "these are the operations of a finding; its logs are in its folder, on another clock",
+        );
+        let sources = Sources { logs: Vec::new(), ..sources(&sweep)? };
+        return write_recording(
+            &Recording::read_part(&sweep, &finding, sources).map_err(usage)?,
+            filter,
+            format,
+            out,
+        );
+    }
+
     // The patterns of a server's own logs need an absolute path.
     let paths = run.canonicalize().ok().and_then(|run| judge::run_of(&run)).ok_or_else(|| {
         usage(format!(
@@ -35,7 +50,38 @@ pub(super) fn write(run: &Path, filter: Filter, format: Format, out: &Path) -> a
     note_sweep(&paths);
 
     let recording = Recording::read(&paths, sources(&paths)?).map_err(usage)?;
-    let selection = Selection::new(&recording, filter).map_err(usage)?;
+    filter.nodes = with_roles(&paths, &filter.nodes);
+    write_recording(&recording, filter, format, out)
+}
+
+/// The directories of the crash sweep and of its finding, if the path is such a folder or its history.
+fn finding_of(path: &Path) -> Option<(RunPaths, RunPaths)> {
+    let path = path.canonicalize().ok()?;
+    let folder = if path.is_dir() { &path } else { path.parent()? };
+
+    let findings = folder.parent().filter(|findings| findings.ends_with("findings"))?;
+    let sweep = RunPaths::new(findings.parent()?);
+    Sweep::path(&sweep).exists().then(|| (sweep, RunPaths::new(folder)))
+}
+
+/// The nodes that these names mean. As in faults, a role stands for its nodes, and `n2` for the second node of the run.
+fn with_roles(run: &RunPaths, names: &[String]) -> Vec<String> {
+    let Ok(Record { info, origin, .. }) = Record::read(run) else { return names.to_vec() };
+
+    let meant = |name: &String| {
+        let role = origin.roles.all().iter().find(|role| role.name == *name);
+        let position = name.strip_prefix('n').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
+        match (role, position.and_then(|position| info.nodes.get(position))) {
+            _ if info.nodes.iter().any(|node| node.0 == *name) => vec![name.clone()],
+            (Some(role), _) => role.nodes.iter().map(ToString::to_string).collect(),
+            (None, node) => vec![node.map_or_else(|| name.clone(), ToString::to_string)],
+        }
+    };
+    names.iter().flat_map(meant).collect()
+}
+
+fn write_recording(recording: &Recording, filter: Filter, format: Format, out: &Path) -> anyhow::Result<u8> {
+    let selection = Selection::new(recording, filter).map_err(usage)?;
 
     let content = |output: &mut dyn Write| format(&selection, output).with_context(|| cannot_write(out));
     for note in output::write(out, Existing::Kept, content)?.unwrap_or_default() {

@@ -1,13 +1,13 @@
 //! Finds the logs and secrets of a stored run, for its report, `logs` and `export --format trace`.
 
-use std::path::Path;
+use std::path::PathBuf;
 
 use history::{NodeId, RunPaths};
 use internal::lists::distinct;
 use reports::merged::{LogFile, Sources};
 use targets::{Server, Target};
 
-use super::logs;
+use super::logs::{self, arrivals::Arrivals};
 use crate::exit::usage;
 use crate::logs::without_escapes;
 use crate::plan::node_env::NodeVariable;
@@ -45,8 +45,9 @@ pub(crate) fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
     let planned = target.as_ref().and_then(|target| counts.nodes(&**target).ok()).unwrap_or_default();
     let server = |name: &NodeId| planned.iter().find(|node| node.id == *name)?.server.as_deref();
 
+    let arrivals = Arrivals::read(paths);
     Ok(Sources {
-        logs: names.iter().flat_map(|node| log_files(paths, node, server(node))).collect(),
+        logs: names.iter().flat_map(|node| log_files(paths, node, server(node), &arrivals)).collect(),
         decode: |line| String::from_utf8_lossy(&without_escapes(line)).into_owned(),
         redact: Box::new(redact::in_place(&secrets)),
     })
@@ -58,7 +59,12 @@ pub(crate) fn nodes(paths: &RunPaths) -> Vec<NodeId> {
     distinct(folders.iter().filter_map(|folder| Some(NodeId(folder.file_name()?.to_str()?.to_owned()))))
 }
 
-fn log_files(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<LogFile> {
+fn log_files(
+    paths: &RunPaths,
+    node: &NodeId,
+    server: Option<&dyn Server>,
+    arrivals: &Arrivals,
+) -> Vec<LogFile> {
     let mut all = distinct(files::entries(&paths.dir.join(logs::KEPT_LOGS).join(&node.0)));
     all.extend(logs::of_node(paths, node, server));
 
@@ -67,11 +73,13 @@ fn log_files(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Ve
     all.extend(missing.map(|log| log.with_extension("log.gz")));
     all.retain(|path| path.is_file());
 
-    let exits = |log: &Path| match log.extension() {
-        Some(extension) if extension == "gz" => internal::output::lines_at_exits(&log.with_extension("")),
-        _ => internal::output::lines_at_exits(log),
+    let described = |path: PathBuf| {
+        let is_compressed = path.extension().is_some_and(|extension| extension == "gz");
+        let plain = if is_compressed { path.with_extension("") } else { path.clone() };
+        let exits = internal::output::lines_at_exits(&plain);
+        LogFile { node: node.clone(), exits, arrivals: arrivals.of(paths, &plain), path }
     };
-    all.into_iter().map(|path| LogFile { node: node.clone(), exits: exits(&path), path }).collect()
+    all.into_iter().map(described).collect()
 }
 
 /// The system of a run, if a file describes it or if the run may still have the secrets of `--at`.

@@ -76,6 +76,7 @@ impl Content {
     fn of(path: &Path) -> Self {
         let parts = Vec::from_iter(path.iter().map(|part| part.to_str().unwrap_or_default()));
         match parts[..] {
+            ["log-times.json"] => Self::Fixed,
             [name] if name.ends_with(".jsonl") => Self::Lines,
             [name] if name.ends_with(".json") => Self::Record,
             ["nodes", _, "trace.jsonl" | "stdout.exits" | "stderr.exits"] => Self::Fixed,

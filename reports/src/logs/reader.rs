@@ -2,7 +2,8 @@
 //!
 //! The order of a file is certain, and its timestamps are not: lines may have none, and clocks may be wrong.
 //! So lines keep their order, and the timestamps that count are the longest sequence that never goes back and
-//! lies within the lifetime of the process. All other times are estimates, and are marked.
+//! lies within the lifetime of the process. All other lines get the time at which they arrived, or else an
+//! estimate, and are marked.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -24,6 +25,8 @@ const LOOKAHEAD_BYTES: usize = 2 << 20;
 const TOLERANCE: Nanos = Nanos::from_millis(1500);
 /// How many lines without timestamps before a crash are taken for its message.
 const CRASH_LINES: usize = 200;
+/// A line that arrives so soon after one with a timestamp is a part of its message.
+const SAME_MESSAGE: Nanos = Nanos::from_millis(200);
 /// The fault that changes the time of day.
 const CLOCK_FAULT: &str = "clock";
 
@@ -73,6 +76,7 @@ pub(crate) struct Reader<'a> {
     /// The first one wrote the lines of `unplaced`.
     lifetimes: VecDeque<Lifetime>,
     clock_faults: Vec<(Nanos, Nanos)>,
+    arrivals: &'a [(Nanos, usize)],
     unplaced: Vec<Unplaced>,
     placed: VecDeque<Line>,
     lines_read: usize,
@@ -99,6 +103,7 @@ impl<'a> Reader<'a> {
             input: input.unwrap_or_else(|_| Box::new(io::empty())),
             lifetimes: lifetimes(run, file),
             clock_faults: clock_faults.filter_map(|fault| fault.window).collect(),
+            arrivals: &file.arrivals,
             unplaced: Vec::new(),
             placed: VecDeque::new(),
             lines_read: 0,
@@ -177,10 +182,17 @@ impl<'a> Reader<'a> {
             let clock_fault =
                 |from, to| self.clock_faults.iter().find(|fault| fault.0 <= to && from <= fault.1);
 
-            let time = match own {
-                Some(time) => time,
-                None if position >= count - crash_lines => lifetime.end - RESOLUTION,
-                None => {
+            let arrival = self.arrivals.get(self.arrivals.partition_point(|(_, lines)| *lines < line.number));
+            let is_crash_line = position >= count - crash_lines;
+            let time = match (own, arrival) {
+                (Some(time), _) => time,
+                (None, Some(&(arrived, _))) => {
+                    let is_continued =
+                        self.has_timestamps && !is_crash_line && arrived - self.latest < SAME_MESSAGE;
+                    if is_continued { self.latest } else { arrived.min(next).min(lifetime.end - RESOLUTION) }
+                }
+                (None, None) if is_crash_line => lifetime.end - RESOLUTION,
+                (None, None) => {
                     let fault = line.parsed.as_ref().and_then(|_| clock_fault(self.latest, next));
                     fault.map_or(lifetime.start, |(start, _)| lifetime.start.max(*start)).min(next)
                 }
@@ -198,9 +210,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Whether lines were read, and none had a timestamp that counts.
+    /// Whether lines were read, and neither a timestamp nor their arrival says when they were written.
     pub(crate) fn lacks_timestamps(&self) -> bool {
-        self.lines_read > 0 && !self.has_timestamps
+        self.lines_read > 0 && !self.has_timestamps && self.arrivals.is_empty()
     }
 }
 

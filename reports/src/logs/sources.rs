@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use history::{NodeId, RunPaths};
+use history::{Nanos, NodeId, RunPaths};
 
 use super::names;
 
@@ -12,6 +12,8 @@ pub struct LogFile {
     pub path: PathBuf,
     /// Its length in lines at each exit of the node; empty if that was not recorded.
     pub exits: Vec<usize>,
+    /// Its length in lines at some times, in ascending order; empty if that was not recorded.
+    pub arrivals: Vec<(Nanos, usize)>,
 }
 
 /// What only the caller knows about the system of a run.
@@ -24,6 +26,11 @@ pub struct Sources {
 }
 
 impl LogFile {
+    /// A log of which only its text is known.
+    pub fn new(node: NodeId, path: PathBuf) -> Self {
+        Self { node, path, exits: Vec::new(), arrivals: Vec::new() }
+    }
+
     /// The path below the directory of the node, or else of the run.
     pub(crate) fn name(&self, dir: &RunPaths) -> String {
         let name = self.path.strip_prefix(dir.node(&self.node));
@@ -41,7 +48,7 @@ impl Sources {
         let mut logs = Vec::new();
         for node in names(&dir.nodes()).into_iter().map(NodeId) {
             let paths = ["stdout.log", "stderr.log"].map(|file| dir.node(&node).join(file));
-            logs.extend(paths.map(|path| LogFile { node: node.clone(), path, exits: Vec::new() }));
+            logs.extend(paths.map(|path| LogFile::new(node.clone(), path)));
         }
         logs.retain(|log| log.path.exists());
 

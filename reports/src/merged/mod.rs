@@ -61,15 +61,24 @@ impl Recording {
     /// # Errors
     /// When `run.json` cannot be read.
     pub fn read(dir: &RunPaths, sources: Sources) -> Result<Self, ReportError> {
-        let info: RunInfo = read_json(&dir.run())?;
-        let origin: Origin = read_json(&dir.run())?;
+        Self::read_part(dir, dir, sources)
+    }
+
+    /// Reads the files of `dir`, which is the directory of the run, or that of a finding of it.
+    ///
+    /// # Errors
+    /// When `run.json` cannot be read.
+    pub fn read_part(run: &RunPaths, dir: &RunPaths, sources: Sources) -> Result<Self, ReportError> {
+        let info: RunInfo = read_json(&run.run())?;
+        let origin: Origin = read_json(&run.run())?;
         let mut problems = Vec::new();
 
         let (history, damage) = or_empty(read_history(&dir.history()), "The history", dir, &mut problems);
         problems.extend(damage.map(|damage| damaged(&dir.history(), damage)));
 
-        let (entries, damage) =
-            or_empty(read_run_entries(&dir.nemesis()), "The run events", dir, &mut problems);
+        let entries =
+            if run.dir == dir.dir { read_run_entries(&dir.nemesis()) } else { Ok(Default::default()) };
+        let (entries, damage) = or_empty(entries, "The run events", dir, &mut problems);
         problems.extend(damage.map(|damage| damaged(&dir.nemesis(), damage)));
         let events = RunEntry::events(&entries);
 
@@ -180,13 +189,13 @@ pub fn read_anomalies(dir: &RunPaths) -> Result<Vec<Anomaly>, ReportError> {
     read_json(&dir.verdict()).map(|stored: Stored| stored.anomalies)
 }
 
-/// The lines with both commands, for the terminal.
-pub(crate) fn summary_lines(dir: &RunPaths, anomaly: &Anomaly) -> String {
+/// The command that shows the logs around an anomaly, for the terminal.
+pub(crate) fn logs_of_anomaly(dir: &RunPaths, anomaly: &Anomaly) -> String {
     // `--around` reads the stored verdict. A later check of the run may find other anomalies.
     let stored = read_anomalies(dir).unwrap_or_default();
     let same =
         stored.iter().find(|other| other.kind == anomaly.kind && other.operations == anomaly.operations);
-    format!("logs    {}\ntrace   {}\n", logs_command(&dir.dir, same), trace_command(&dir.dir))
+    logs_command(&dir.dir, same)
 }
 
 /// The command that shows the logs of a run, around an anomaly if there is one.

@@ -10,6 +10,7 @@ use nemesis::{KeptLog, ProcessError, Processes};
 use parking_lot::Mutex;
 use targets::Server;
 
+use super::arrivals::Arrivals;
 use super::scan::{Line, Rules};
 use super::{BUFFERING, own};
 use crate::logs::{plain, shown};
@@ -86,7 +87,14 @@ impl RunLogs {
 
     /// Searches everything that the nodes have logged. They must have exited.
     pub(crate) fn search(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
-        let mut result = self.search_in(processes, now, |node| processes.finish_logs(node))?;
+        let mut arrivals = Arrivals::default();
+        let mut result = self.search_in(processes, now, |node| {
+            let logs = processes.finish_logs(node);
+            logs.iter().for_each(|log| arrivals.add(&self.paths, log));
+            logs
+        })?;
+        // Without the file, lines are placed by their timestamps alone. A full disk is reported elsewhere.
+        let _optional = arrivals.write(&self.paths);
         let _not_empty = std::fs::remove_dir(self.paths.dir.join(KEPT_LOGS));
 
         result.caveats.extend(self.unmatched_now().into_iter().map(|detail| Caveat::Untested { detail }));
@@ -105,7 +113,7 @@ impl RunLogs {
         &self,
         processes: &Processes,
         now: Nanos,
-        logs: impl Fn(&NodeId) -> Vec<KeptLog>,
+        mut logs: impl FnMut(&NodeId) -> Vec<KeptLog>,
     ) -> anyhow::Result<SearchResult> {
         let mut result = SearchResult::default();
         let mut lines = 0;
