@@ -16,6 +16,7 @@ pub(crate) mod follow;
 mod hints;
 mod input;
 mod journal;
+mod losses;
 mod not_recovered;
 mod observed;
 mod questions;
@@ -37,7 +38,7 @@ use history::{
     read_run_entries,
 };
 pub(crate) use reports::raft_traces as traces;
-use reports::{HistoryInfo, Proof, StoredVerdict};
+use reports::{HistoryInfo, Layout, Proof, StoredVerdict};
 use serde::Serialize;
 use workloads::Workload;
 
@@ -105,13 +106,13 @@ impl HowChecked {
 }
 
 impl CheckReport {
-    /// The verdict for a terminal, with prose that is wrapped to its width.
-    pub(crate) fn summary(&self, width: Option<usize>) -> String {
+    /// The verdict for a terminal.
+    pub(crate) fn summary(&self, layout: &Layout) -> String {
         match &self.how_checked {
             Some(how_checked) => {
-                reports::summary_with(&self.verdict, self.run.as_ref(), &how_checked.proof(), width)
+                reports::summary_with(&self.verdict, self.run.as_ref(), &how_checked.proof(), layout)
             }
-            None => reports::summary_within(&self.verdict, self.run.as_ref(), width),
+            None => reports::summary(&self.verdict, self.run.as_ref(), layout),
         }
     }
 

@@ -41,6 +41,11 @@ pub(crate) fn width(of: impl AsFd) -> Option<usize> {
     Some(usize::from(size.ws_col)).filter(|width| *width >= LEAST_WIDTH)
 }
 
+/// How a summary is printed to the standard output.
+pub(crate) fn layout(is_verbose: bool) -> reports::Layout {
+    reports::Layout { width: width(io::stdout()), is_verbose, rows: Vec::new() }
+}
+
 /// A status word and its text, wrapped to a width, without a trailing line feed. Control characters are escaped.
 pub(crate) fn status(word: &str, text: &str, width: Option<usize>) -> String {
     let (mut first, next) = (format!("{word:>WORD_WIDTH$} "), " ".repeat(WORD_WIDTH + 1));

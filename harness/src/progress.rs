@@ -18,6 +18,8 @@ const PLAIN_PERIOD: Duration = Duration::from_secs(5);
 pub(crate) struct Progress {
     live: Option<ProgressBar>,
     pub(crate) is_silent: bool,
+    /// Whether the summary has all tables and proofs.
+    pub(crate) is_verbose: bool,
     /// The faults that are active, by their positions in the schedule.
     faults: Arc<Mutex<BTreeMap<u32, String>>>,
 }
@@ -29,11 +31,15 @@ impl Progress {
         let style = ProgressStyle::with_template("{prefix:>12.cyan.bold} {wide_msg}")
             .expect("invariant: the template is constant");
         let live = (!bar.is_hidden()).then(|| bar.with_style(style));
-        Self { live, is_silent: false, faults: Arc::default() }
+        Self { live, is_silent: false, is_verbose: false, faults: Arc::default() }
+    }
+
+    pub(crate) fn verbose(self, is_verbose: bool) -> Self {
+        Self { is_verbose, ..self }
     }
 
     pub(crate) fn silent() -> Self {
-        Self { live: None, is_silent: true, faults: Arc::default() }
+        Self { live: None, is_silent: true, is_verbose: false, faults: Arc::default() }
     }
 
     pub(crate) fn is_live(&self) -> bool {
@@ -98,7 +104,7 @@ impl Progress {
 /// `kill n2`, `partition n1 n3 | n2 n4 n5`.
 fn fault_label(kind: &str, nodes: &[NodeId], scope: Option<&FaultScope>) -> String {
     if let Some(situation) = kind.strip_prefix(internal::situations::PREFIX) {
-        return format!("situation {situation}");
+        return format!("scenario {situation}");
     }
 
     let nodes = || nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(" ");

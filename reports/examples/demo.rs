@@ -27,7 +27,7 @@ fn main() {
         let verdict: Verdict =
             serde_json::from_slice(&std::fs::read(dir.verdict()).expect("it was just written"))
                 .expect("it was just written");
-        println!("{}{:?}\n", reports::summary_within(&verdict, Some(&dir), None), problems);
+        println!("{}{:?}\n", reports::summary(&verdict, Some(&dir), &reports::Layout::default()), problems);
     }
     for runs in [1, 50, 1000] {
         let (header, planned, results) = campaigns::campaign(runs);

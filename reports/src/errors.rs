@@ -116,6 +116,16 @@ impl Errors {
         )
     }
 
+    /// The total and the first error in one line; `None` without errors.
+    pub(crate) fn most_frequent(&self) -> Option<String> {
+        let ErrorRow { share, text, functions, .. } = self.rows.first()?;
+        Some(format!(
+            "{}. {share} of them ({functions}) got: {}",
+            self.total(),
+            shortened(text, LINE_CHARACTERS)
+        ))
+    }
+
     /// The most frequent errors as text for terminals; empty without errors.
     pub(crate) fn lines(&self, width: Option<usize>) -> String {
         if self.rows.is_empty() {

@@ -29,7 +29,7 @@ pub(crate) fn compare(expected: &str, verdict: &Verdict) -> Option<Expectation> 
     let first = verdict.anomalies.first().map(|first| first.kind.as_str());
     let other = first.filter(|first| expected.split_once(':').is_some_and(|(_, kind)| kind != *first));
     let message = match other {
-        _ if !is_met => format!("{found}, but expected: {words}"),
+        _ if !is_met => format!("{found}; the run was meant to end in: {words}"),
         Some(other) => format!("As expected: {words}, but also {}", clip(other, 100)),
         None => format!("As expected: {words}"),
     };
@@ -48,8 +48,16 @@ mod tests {
         for (expected, outcome, result) in [
             ("violation:stale", Violation, Some((true, "As expected: violation (stale)"))),
             ("violation", Violation, Some((true, "As expected: violation"))),
-            ("violation:lost", Violation, Some((false, "violation, but expected: violation (lost)"))),
-            ("violation:stale", Valid, Some((false, "valid, but expected: violation (stale)"))),
+            (
+                "violation:lost",
+                Violation,
+                Some((false, "violation; the run was meant to end in: violation (lost)")),
+            ),
+            (
+                "violation:stale",
+                Valid,
+                Some((false, "valid; the run was meant to end in: violation (stale)")),
+            ),
             ("valid", Violation, None),
         ] {
             let anomalies = vec![Anomaly { kind: "stale".into(), ..Anomaly::default() }];

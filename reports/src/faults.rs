@@ -2,13 +2,22 @@
 //!
 //! A partition is described by its groups, `n1 n3 | n2 n4 n5`, or by the nodes that cannot receive from others.
 
+use checker::FaultTally;
 use history::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent};
 use internal::lists::distinct;
+use internal::situations::is_case;
 use serde::Serialize;
 
 use crate::events::leaders;
+use crate::load::Run;
 use crate::svg::FAULTS;
-use crate::text::joined;
+use crate::text::{joined, prefixed};
+
+/// The fault that holds the requests of all clients.
+pub(crate) const IDLE: &str = "idle";
+/// The first words of the steps of scenarios that change neither nodes nor links.
+const OBSERVING_STEPS: [&str; 9] =
+    ["ask", "change", "only", "others", "pick", "read", "sleep", "wait", "write"];
 
 /// What the nodes that a fault hit were at the time of the injection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -115,8 +124,7 @@ impl Fault {
         let nodes = Vec::from_iter(self.nodes.iter().filter(|node| group.contains(node)).cloned());
         let is_in_group = |name: &str| group.iter().any(|node| node.0 == name);
 
-        let is_scenario = fault_name(&self.kind) != self.kind;
-        if is_scenario || nodes.is_empty() || cluster_size < 2 {
+        if self.is_scenario() || nodes.is_empty() || cluster_size < 2 {
             return None;
         }
         let leaves_majority = |lost: usize| 2 * lost < cluster_size;
@@ -166,6 +174,95 @@ impl Fault {
             None => format!("{} {}", without_aim(name), self.node_list()),
         }
     }
+
+    /// The groups or links of a network fault, or else the nodes.
+    pub(crate) fn extent(&self) -> String {
+        link_shape(&self.kind, self.scope.as_ref()).unwrap_or_else(|| self.node_list())
+    }
+
+    /// A phrase for a sentence: `power failure of n2`, `partition n1 | n2 n3`, `scenario deposed-leader`.
+    pub(crate) fn in_words(&self) -> String {
+        if self.is_scenario() {
+            return format!("scenario {}", fault_name(&self.kind));
+        }
+
+        // The event that a fault has waited for does not change what it is.
+        let kind = without_aim(&self.kind);
+        let kind = kind.split('@').next().unwrap_or_default();
+        let name = match kind {
+            IDLE => return "pause of all clients".to_owned(),
+            "power" => "power failure",
+            "lost-reply" => "loss of replies",
+            name => name,
+        };
+
+        let injected = self.scope.as_ref().filter(|_| self.reached(FaultPhase::Injected));
+        match link_shape(kind, injected) {
+            Some(shape) => format!("{name} {shape}"),
+            None => format!("{name}{}", prefixed(" of ", &self.node_list())),
+        }
+    }
+
+    pub(crate) fn is_scenario(&self) -> bool {
+        fault_name(&self.kind) != self.kind
+    }
+
+    /// The steps with which a scenario has changed the cluster until a time.
+    pub(crate) fn changes_until(&self, end: Nanos) -> Vec<String> {
+        let is_change = |step: &str| {
+            let verb = step.trim_start_matches("try ").split(' ').next();
+            self.is_scenario() && verb.is_some_and(|verb| !OBSERVING_STEPS.contains(&verb))
+        };
+        self.script()
+            .into_iter()
+            .filter(|(time, step)| *time <= end && is_change(step))
+            .map(|(_, step)| step)
+            .collect()
+    }
+
+    /// The times in which it held the requests of all clients, or kept the clients from sending any.
+    pub(crate) fn pauses_of_clients(&self) -> Vec<(Nanos, Nanos)> {
+        let Some((from, to)) = self.window else { return Vec::new() };
+        if self.kind == IDLE {
+            return vec![(from, to)];
+        }
+
+        let resumed = |paused: Nanos| {
+            let mut later = self.actions.iter().filter(|(time, _)| *time > paused);
+            later.find(|(_, step)| step == "resume clients" || step == "heal").map_or(to, |(time, _)| *time)
+        };
+        let pauses = self.actions.iter().filter(|(_, step)| step == "pause clients");
+        pauses.map(|(time, _)| (*time, resumed(*time))).collect()
+    }
+}
+
+/// The faults of a run by kind, without its generated scenarios. All outputs count these. A verdict has only the kinds that were
+/// asked for; a schedule adds others, such as the restart after the load.
+pub(crate) fn tallies(run: &Run) -> Vec<FaultTally> {
+    let is_added =
+        |kind: &String| !is_case(kind) && run.verdict.faults.iter().all(|tally| tally.kind != *kind);
+
+    let added = kinds(&run.faults).into_iter().filter(is_added).map(|kind| {
+        let count = |such: &dyn Fn(&Fault) -> bool| {
+            run.faults.iter().filter(|fault| fault.kind == kind && such(fault)).count() as u64
+        };
+        FaultTally {
+            planned: count(&|_| true),
+            skipped: count(&|fault| fault.window.is_none()),
+            injected: count(&|fault| fault.window.is_some()),
+            evidenced: count(&|fault| fault.reached(FaultPhase::Verified)),
+            effective: count(&|fault| fault.reached(FaultPhase::Effect)),
+            kind,
+        }
+    });
+    run.verdict.faults.iter().cloned().chain(added).collect()
+}
+
+/// The faults that a run has injected, each with its start, its end, and the nodes or links that it hit.
+pub fn injected_faults(entries: &[RunEntry]) -> Vec<(Nanos, Nanos, String)> {
+    let end = entries.iter().map(|entry| entry.event.time()).max().unwrap_or_default();
+    let injected = |fault: &Fault| fault.window.map(|(from, to)| (from, to, fault.label()));
+    collect(entries, end).iter().filter_map(injected).collect()
 }
 
 /// `kill` for `kill db`, and `kill:REGEX` for `kill db:REGEX`.

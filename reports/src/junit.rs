@@ -23,6 +23,7 @@ use crate::load::Run;
 use crate::logs::Log;
 use crate::op::OpRow;
 use crate::order;
+use crate::summary::Layout;
 use crate::text::{clip, more, prefixed, printable};
 
 /// The maximum size of the included standard error, for all nodes together.
@@ -60,7 +61,8 @@ pub(crate) fn of_sweep(
     entries: &[Entry<'_>],
 ) -> Result<String, quick_junit::SerializeError> {
     let verdict = &run.verdict;
-    let details = plain::details(sweep, entries, "", Path::new(""), None);
+    let details =
+        plain::details(sweep, entries, "", Path::new(""), &Layout { is_verbose: true, ..Layout::default() });
     let description = format!("Tried {}.\n{details}\nrepeat: {}\n", sweep.tried(), verdict.repro);
 
     let time = Duration::from(run.end) + sweep.elapsed();

@@ -7,13 +7,14 @@
 //! (values, errors, logs, names) is escaped in all outputs. If a plot fails, a log cannot be read or the history is truncated,
 //! the report is written nevertheless and describes the problem.
 //!
-//! This crate makes no verdicts: it reads them from `verdict.json`. Start reading at [`render`], then `load` (the input), `page`
-//! and `plots` (the output).
+//! This crate makes no verdicts: it reads them from `verdict.json`. Start reading at [`render`], then `load` (the input),
+//! `conclusion` (what the result means), `page` and `plots` (the output).
 
 mod assertions;
 pub mod campaign;
 mod code_spans;
 mod commands;
+mod conclusion;
 pub mod crashes;
 mod cycle;
 mod diagram;
@@ -48,6 +49,7 @@ mod surroundings;
 mod svg;
 mod text;
 mod traffic;
+mod why;
 
 use std::fs;
 use std::path::PathBuf;
@@ -61,7 +63,7 @@ use crate::metrics::Metrics;
 use crate::plots::Drawing;
 
 pub use evidence::traced::raft_traces;
-pub use faults::{link_shape, without_aim};
+pub use faults::{injected_faults, link_shape, without_aim};
 pub use hits::{HitRow, Hits};
 pub use load::StoredVerdict;
 pub use order::{KnownKinds, first_of_each_kind};
@@ -70,7 +72,7 @@ pub use page::HistoryInfo;
 pub use proof::Proof;
 pub use roles::excused_exits;
 pub use spread::carries;
-pub use summary::{headline, summary_with, summary_within};
+pub use summary::{Layout, headline, summary, summary_with};
 pub use text::{printable, wrapped};
 
 #[derive(Debug, thiserror::Error)]

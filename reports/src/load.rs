@@ -9,8 +9,8 @@ use std::path::Path;
 use checker::{Anomaly, Verdict};
 use history::Operations;
 use history::{
-    History, Message, MissingFault, Nanos, Operation, ReadError, RunEntry, RunEvent, RunInfo, RunPaths,
-    RunPhase, Truncation, read_history, read_run_entries,
+    EventReader, Format, History, Message, MissingFault, Nanos, Operation, ReadError, RunEntry, RunEvent,
+    RunInfo, RunPaths, RunPhase, Truncation, read_history, read_run_entries,
 };
 use internal::lists::{distinct, merge_ranges};
 use serde::de::DeserializeOwned;
@@ -20,6 +20,7 @@ use serde_json::Value;
 use crate::assertions::Assertions;
 use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
+use crate::logs::reader::Context;
 use crate::logs::sources::Sources;
 use crate::logs::{self, Log};
 use crate::order::KnownKinds;
@@ -36,10 +37,17 @@ pub struct StoredVerdict {
     pub missing_faults: Vec<MissingFault>,
 }
 
+/// An entry of `run.json`.
+#[derive(Deserialize)]
+struct ChosenSetting {
+    setting: Option<String>,
+}
+
 pub(crate) struct Run {
     /// `run.json`.
     pub(crate) info: RunInfo,
     pub(crate) origin: Origin,
+    pub(crate) setting: Option<String>,
     pub(crate) verdict: Verdict,
     pub(crate) missing_faults: Vec<MissingFault>,
     /// The history, empty when it cannot be read.
@@ -72,9 +80,34 @@ impl Run {
         history: Option<(History, Option<Truncation>)>,
         sources: Sources,
     ) -> Result<Self, ReportError> {
+        Self::with_verdict(dir, read_json(&dir.verdict()), history, sources)
+    }
+
+    /// Reads what a terminal shows. The verdict may be that of a later check, and of the history only the header is read.
+    pub(crate) fn without_operations(dir: &RunPaths, verdict: &Verdict) -> Result<Self, ReportError> {
+        let missing_faults = read_json(&dir.verdict()).map(|stored: StoredVerdict| stored.missing_faults);
+        let stored =
+            StoredVerdict { verdict: verdict.clone(), missing_faults: missing_faults.unwrap_or_default() };
+
+        let reader = EventReader::open(&dir.history(), Some(Format::Jsonl)).ok();
+        let history =
+            History { header: reader.and_then(|reader| reader.header().cloned()), ..History::default() };
+
+        let mut sources = Sources::outputs(dir);
+        sources.logs.retain(|_| !verdict.anomalies.is_empty());
+        Self::with_verdict(dir, Ok(stored), Some((history, None)), sources)
+    }
+
+    fn with_verdict(
+        dir: &RunPaths,
+        stored: Result<StoredVerdict, ReportError>,
+        history: Option<(History, Option<Truncation>)>,
+        sources: Sources,
+    ) -> Result<Self, ReportError> {
         let info: RunInfo = read_json(&dir.run())?;
         let origin: Origin = read_json(&dir.run())?;
-        let StoredVerdict { mut verdict, missing_faults } = read_json(&dir.verdict())?;
+        let ChosenSetting { setting } = read_json(&dir.run())?;
+        let StoredVerdict { mut verdict, missing_faults } = stored?;
         KnownKinds::of_run(&info.expect, origin.campaign.as_ref()).sort(&mut verdict);
         let messages = spread::read(dir, &verdict);
         let (path, mut problems) = (dir.history(), Vec::new());
@@ -105,6 +138,7 @@ impl Run {
         Ok(Self {
             info,
             origin,
+            setting,
             verdict,
             missing_faults,
             history,
@@ -121,6 +155,18 @@ impl Run {
             end,
             load,
         })
+    }
+
+    pub(crate) fn log_context(&self) -> Context<'_> {
+        let Self { sources, events, faults, .. } = self;
+        Context { sources, events, faults, wall_origin_ms: self.wall_origin_ms, end: self.end }
+    }
+
+    /// The times in which shakedown itself kept the clients from being served, in ascending order.
+    pub(crate) fn own_pauses(&self) -> Vec<(Nanos, Nanos)> {
+        let mut pauses = Vec::from_iter(self.faults.iter().flat_map(Fault::pauses_of_clients));
+        merge_ranges(&mut pauses, |end, next| next <= end);
+        pauses
     }
 
     pub(crate) fn has_commands(&self) -> bool {

@@ -70,7 +70,7 @@ impl LoadRate {
 
         let decimals = usize::from(self.actual_per_s < 10.0);
         Some(format!(
-            "the clients reached only {:.decimals$} of {} requested operations per second: {reason}",
+            "the clients reached only {:.decimals$} of the planned {} operations per second: {reason}",
             self.actual_per_s, self.requested_per_s
         ))
     }
@@ -122,13 +122,13 @@ mod tests {
             assert_eq!(rate.kept_up, kept_up, "{what}: {rate:?}");
         }
         let warning = LoadRate::of(800.0, 114.2, Some(115.0), true).warning().unwrap();
-        expect!["the clients reached only 114 of 800 requested operations per second: responses take too long for this rate; lower --rate or raise --concurrency"].assert_eq(&warning);
+        expect!["the clients reached only 114 of the planned 800 operations per second: responses take too long for this rate; lower --rate or raise --concurrency"].assert_eq(&warning);
     }
 
     #[test]
     fn rate_that_late_clients_missed_is_reported_without_an_overload() {
         let warning = |actual, was_late| LoadRate::of(800.0, actual, Some(3000.0), was_late).warning();
-        expect!["the clients reached only 374 of 800 requested operations per second: they waited for responses or paused after errors"].assert_eq(&warning(374.0, true).unwrap());
+        expect!["the clients reached only 374 of the planned 800 operations per second: they waited for responses or paused after errors"].assert_eq(&warning(374.0, true).unwrap());
         assert_eq!([warning(374.0, false), warning(790.0, true)], [None, None]);
     }
 }

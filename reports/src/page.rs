@@ -1,8 +1,8 @@
 //! The HTML pages: `report.html` of a run, the page of a single history, and `index.html` of a campaign.
 //!
-//! The sections answer the questions of a reader in this order: the outcome and its reason, the anomalies, the behaviour of the
-//! system over time, the coverage of the run, the faults, and the environment. This module decides what is shown, and the templates
-//! format it. At the end [`printable`] escapes all invisible characters of the page.
+//! The first screen is the answer: the [`Conclusion`], the system, the commands to go on with, the proof or what was tested, and the
+//! timeline. Below it only the response time is visible; everything else is in a [`fold`]. This module decides what is shown, and the
+//! templates format it. At the end [`printable`] escapes all invisible characters of the page.
 
 mod anomaly;
 mod campaign;
@@ -11,9 +11,7 @@ mod crashes;
 mod moments;
 mod near;
 mod tables;
-mod why;
-
-use std::collections::BTreeMap;
+mod tested;
 
 use askama::Template;
 use checker::{Anomaly, RunOutcome, Verdict, durability};
@@ -21,7 +19,9 @@ use history::RunPaths;
 
 use self::anomaly::AnomalyView;
 use self::context::Fact;
-use self::why::NoResult;
+use self::tested::Tested;
+use crate::conclusion::{self, Conclusion};
+use crate::diagram::Diagram;
 use crate::errors::Errors;
 use crate::expect::{self, Expectation};
 use crate::load::Run;
@@ -31,15 +31,16 @@ use crate::order::{KnownKinds, first_of_each_kind};
 use crate::origin::Promise;
 use crate::plots::Drawing;
 use crate::proof::Proof;
-use crate::text::{self, by_outcome, clip, printable};
+use crate::text::{self, SENTENCE_CHARACTERS, by_outcome, clip, grouped, joined, plural, printable};
+use crate::why::{self, NoResult};
 
 pub(crate) use self::campaign::render as campaign;
 pub(crate) use self::crashes::render as of_sweep;
 
 /// How many anomalies have one line each, after those that are shown in full.
 const MAX_SHORT_ANOMALIES: usize = 200;
-/// The maximum length of reasons and explanations, in characters.
-const SENTENCE_CHARACTERS: usize = 4000;
+/// The maximum length of a headline, in characters: about two lines.
+const HEADLINE_CHARACTERS: usize = 200;
 
 /// How many errors of clients are listed.
 const MAX_ERRORS: usize = 10;
@@ -52,18 +53,21 @@ pub(crate) const STYLE: &str = include_str!("../templates/page.css");
 struct Page<'a> {
     outcome: &'static str,
     title: String,
-    reason: String,
+    conclusion: Conclusion,
     promise: Option<Promise>,
     expectation: Option<Expectation>,
+    /// What was tested, in one line.
     facts: Vec<Fact>,
-    /// The heading of `repro`.
-    repeat: &'static str,
-    /// The command that repeats the run or the check.
-    repro: &'a str,
-    /// The ids and names of the sections.
-    sections: Vec<(&'static str, &'static str)>,
+    /// The commands with which a reader goes on, each with a short label.
+    commands: Vec<(&'static str, String)>,
+    /// The drawing that proves the first anomaly, with its name for assistive technology.
+    diagram: Option<(String, Diagram)>,
+    /// In its place: the output of the command that failed, with its heading.
+    output: Option<(String, String)>,
     why: Option<NoResult>,
     problems: &'a [String],
+    /// The line that stands for the folded anomalies.
+    about_anomalies: String,
     anomalies: Vec<AnomalyView<'a>>,
     /// Those that are not shown in full.
     more_anomalies: &'a [Anomaly],
@@ -78,6 +82,8 @@ struct RunPage<'a> {
     verdict: &'a Verdict,
     metrics: &'a Metrics,
     errors: Errors,
+    tested: Option<Tested>,
+    configuration: Vec<Fact>,
     durability: Option<durability::Summary>,
     drawings: &'a [Drawing],
     /// The logs whose last lines are shown. A valid run has its logs only as files.
@@ -89,6 +95,8 @@ struct RunPage<'a> {
 struct HistoryPage<'a> {
     page: Page<'a>,
     verdict: &'a Verdict,
+    /// How the file was read.
+    reading: Vec<Fact>,
     remarks: &'a [String],
 }
 
@@ -118,7 +126,7 @@ impl<'a> Page<'a> {
     fn heading(&self) -> &str {
         let failed = self.why.as_ref().filter(|why| why.cause == why::Cause::NotStarted);
         let expected = self.expectation.as_ref().map(|expectation| expectation.message.as_str());
-        failed.map(|why| why.cause.title()).or(expected).unwrap_or(self.outcome)
+        failed.map(|_| "failed start").or(expected).unwrap_or(self.outcome)
     }
 
     /// The outcome whose colour and symbol the page has: a run that ended as expected has passed.
@@ -130,15 +138,52 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// The parts of a page that follow from the verdict, with the first sections.
-    fn new(verdict: &'a Verdict, anomalies: Vec<AnomalyView<'a>>, why: Option<NoResult>) -> Self {
-        let mut sections = Vec::from_iter(why.is_some().then_some(("why", "Why")));
-        sections.extend((!anomalies.is_empty()).then_some(("anomalies", "Anomalies")));
-        let outcome = verdict.outcome.name();
-        let reason = clip(&verdict.reason, SENTENCE_CHARACTERS);
-        let more_anomalies = &verdict.anomalies[anomalies.len()..];
-        Self { outcome, reason, sections, why, anomalies, more_anomalies, ..Self::default() }
+    /// The sentences below the headline.
+    fn paragraph(&self) -> String {
+        joined(&[&clip(&self.conclusion.text, SENTENCE_CHARACTERS), &self.conclusion.extent], " ")
     }
+
+    /// The parts of a page that follow from the verdict.
+    fn new(verdict: &Verdict, mut conclusion: Conclusion, why: Option<NoResult>) -> Self {
+        let headline = clip(&conclusion.headline, HEADLINE_CHARACTERS);
+        if headline != conclusion.headline {
+            conclusion.text = joined(&[&conclusion.headline, &conclusion.text], " ");
+            conclusion.headline = headline;
+        }
+        Self { outcome: verdict.outcome.name(), conclusion, why, ..Self::default() }
+    }
+
+    fn add_anomalies(&mut self, verdict: &'a Verdict, mut views: Vec<AnomalyView<'a>>, known: &KnownKinds) {
+        if let Some(first) = views.first_mut() {
+            self.take_proof(first);
+        }
+
+        self.about_anomalies = match first_of_each_kind(&verdict.anomalies).count() {
+            0 | 1 => format!("{} with events and log lines", plural(verdict.anomalies.len(), "proof")),
+            _ => format!("the proofs, by kind: {}", known.tally(&verdict.anomalies)),
+        };
+        self.more_anomalies = &verdict.anomalies[views.len()..];
+        self.anomalies = views;
+    }
+
+    /// Moves what shows an anomaly best to the first screen.
+    fn take_proof(&mut self, view: &mut AnomalyView<'_>) {
+        if !view.outputs.is_empty() {
+            self.output = Some(view.outputs.remove(0));
+        } else if !view.drawings.is_empty() {
+            self.diagram = Some(view.drawings.remove(0));
+        }
+    }
+}
+
+/// The HTML that begins a folded section. `line` says what is in it. The template closes `details` and `section`.
+pub(crate) fn fold(id: &str, title: impl AsRef<str>, line: impl AsRef<str>) -> String {
+    let title = crate::code_spans::html(title);
+    let line = crate::code_spans::html(line);
+    format!(
+        "<section id=\"{id}\" class=\"fold\" aria-labelledby=\"h-{id}\"><details class=\"matters\">\n\
+         <summary><h2 id=\"h-{id}\">{title}</h2> {line}</summary>"
+    )
 }
 
 impl RunPage<'_> {
@@ -147,17 +192,25 @@ impl RunPage<'_> {
         if self.run.has_commands() { "Duration of commands" } else { "Response time" }
     }
 
-    /// The injected faults of kinds that were not asked for, such as the restart after the load: `1 power`.
-    fn added_faults(&self) -> String {
-        let mut counts = BTreeMap::new();
-        for fault in self.run.faults.iter().filter(|fault| fault.window.is_some()) {
-            let is_named = self.verdict.faults.iter().any(|tally| tally.kind == fault.kind);
-            if !is_named && !internal::situations::is_case(&fault.kind) {
-                *counts.entry(&fault.kind).or_insert(0) += 1;
-            }
-        }
-        Vec::from_iter(counts.iter().map(|(kind, count)| format!("{count} {}", clip(kind, 60)))).join(", ")
+    fn about_coverage(&self) -> String {
+        let operations = plural(self.metrics.operations.all() as usize, "operation");
+        format!(
+            "{operations} and their errors, faults by kind, {}",
+            plural(self.verdict.checks.len(), "check")
+        )
     }
+
+    fn about_faults(&self) -> String {
+        joined(&[&conclusion::injected(self.run), "events of the cluster"], ", and ")
+    }
+
+    fn about_assertions(&self) -> String {
+        format!("{} of nodes and commands", plural(self.run.assertions.rows.len(), "assertion"))
+    }
+}
+
+fn about_durability(summary: &durability::Summary) -> String {
+    format!("{} of {} acknowledged writes survived", grouped(summary.survived), grouped(summary.acknowledged))
 }
 
 pub(crate) fn of_run(
@@ -166,31 +219,47 @@ pub(crate) fn of_run(
     metrics: &Metrics,
     drawings: &[Drawing],
 ) -> askama::Result<String> {
-    let (verdict, errors) = (&run.verdict, Errors::of(&run.history));
-    let is_shown = |log: &&Log| verdict.outcome != RunOutcome::Valid && !log.tail.is_empty();
-    let logs: Vec<&Log> = run.logs.iter().filter(is_shown).collect();
-    let mut page = Page::new(verdict, anomaly::of_run(run), why::of_run(run, &errors));
+    let verdict = &run.verdict;
+    let errors = Errors::of(&run.history);
+    let first = verdict.anomalies.first();
+    let proof = first.map(|first| run.operations(first)).unwrap_or_default();
+
+    let mut page = Page::new(verdict, Conclusion::of_run(run, &proof, &errors), why::of_run(run, &errors));
+    let known = KnownKinds::of_run(&run.info.expect, run.origin.campaign.as_ref());
+    page.add_anomalies(verdict, anomaly::of_run(run), &known);
     page.title =
         format!("{}: {} × {}, seed {}", page.outcome, verdict.target, verdict.workload, verdict.seed);
     page.promise.clone_from(&run.origin.promise);
     page.expectation = expect::compare(&run.info.expect, verdict);
-    page.facts = context::facts(run, metrics);
-    if first_of_each_kind(&verdict.anomalies).count() > 1 {
-        let known = KnownKinds::of_run(&run.info.expect, run.origin.campaign.as_ref());
-        page.facts.insert(0, Fact::new("Anomalies by kind", known.tally(&verdict.anomalies)));
-    }
+    page.facts = context::system(run);
     page.problems = &run.problems;
-    (page.repeat, page.repro) = ("Repeat this run", &verdict.repro);
+    page.commands.push(("Repeat", verdict.repro.clone()));
+    page.commands.extend(first.map(|_| ("Logs", crate::merged::logs_command(".", first))));
 
+    let tested = (verdict.outcome == RunOutcome::Valid).then(|| Tested::of(run, metrics));
+    if tested.is_some() {
+        page.conclusion.extent.clear();
+    }
+
+    let is_shown = |log: &&Log| verdict.outcome != RunOutcome::Valid && !log.tail.is_empty();
+    let logs = Vec::from_iter(run.logs.iter().filter(is_shown));
+    let configuration =
+        Vec::from_iter(context::options(run, metrics).into_iter().chain(context::environment(run)));
     let durability = durability_of(run);
-    page.sections.extend(durability.is_some().then_some(("durability", "Durability")));
-    page.sections.extend((!run.assertions.rows.is_empty()).then_some(("assertions", "Assertions")));
-    page.sections.push(("debugging", "Logs and trace"));
-    page.sections.push(("behaviour", "Behaviour over time"));
-    page.sections.extend([("coverage", "Coverage"), ("faults", "Faults")]);
-    page.sections.extend((!logs.is_empty()).then_some(("logs", "Logs")));
-    page.sections.push(("environment", "Environment and files"));
-    Ok(printable(&RunPage { page, dir, run, verdict, metrics, errors, durability, drawings, logs }.render()?))
+    let page = RunPage {
+        page,
+        dir,
+        run,
+        verdict,
+        metrics,
+        errors,
+        tested,
+        configuration,
+        durability,
+        drawings,
+        logs,
+    };
+    Ok(printable(&page.render()?))
 }
 
 fn durability_of(run: &Run) -> Option<durability::Summary> {
@@ -205,17 +274,24 @@ fn durability_of(run: &Run) -> Option<durability::Summary> {
 pub(crate) fn of_history(verdict: &Verdict, info: &HistoryInfo, proof: &Proof) -> askama::Result<String> {
     let times =
         if info.has_times { "timestamps of the file" } else { "none; the order of the lines is used" };
-    let mut page = Page::new(verdict, anomaly::of_history(verdict, proof), why::of_history(verdict));
+    let why = why::of_history(verdict);
+    let mut conclusion = Conclusion::of_history(verdict);
+    conclusion.rows.extend(why.as_ref().map(|why| ("next", why.next.clone())));
+
+    let mut page = Page::new(verdict, conclusion, why);
+    page.add_anomalies(verdict, anomaly::of_history(verdict, proof), &KnownKinds::default());
     page.title = format!("{}: {}", page.outcome, clip(&info.name, 100));
     page.facts = vec![
         Fact::new("History", &info.name),
-        Fact::new("Format", &info.format),
         Fact::new("Model", &info.model),
         Fact::new("Claim", format!("{}, {}", info.claim, info.claimed_by)),
+    ];
+    page.commands.push(("Repeat", info.command.clone()));
+
+    let reading = vec![
+        Fact::new("Format", &info.format),
         Fact::new("Operations", by_outcome(verdict.operations)),
         Fact::new("Times", times),
     ];
-    (page.repeat, page.repro) = ("Repeat this check", &info.command);
-    page.sections.push(("checks", "Checks"));
-    Ok(printable(&HistoryPage { page, verdict, remarks: &info.remarks }.render()?))
+    Ok(printable(&HistoryPage { page, verdict, reading, remarks: &info.remarks }.render()?))
 }

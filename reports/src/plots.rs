@@ -34,9 +34,6 @@ pub(crate) const STYLE: &str =
 /// The patterns that the style sheet refers to.
 pub(crate) const PATTERNS: &str = include_str!("../templates/patterns.svg");
 
-/// The name of the plot that a page shows only on request.
-pub(crate) const BY_FUNCTION: &str = "latency-by-function";
-
 pub(crate) struct Drawing {
     /// The file name without extension, which is also the id in a page.
     pub(crate) name: &'static str,

@@ -81,13 +81,35 @@ fn result(
     SituationResult { name, summary, cases, begun: begun.len(), completed, not_reached }
 }
 
-/// `5 of 11 situations; no time: 2; not promised: 4`; `None` if the run was not meant to have any.
-pub(crate) fn words(results: &[SituationResult]) -> Option<String> {
-    let causes = Vec::from_iter(results.iter().filter_map(|one| Some(one.not_reached.as_ref()?.cause)));
-    let mut text = format!("{} of {} situations", results.len() - causes.len(), results.len());
-
-    for cause in distinct(causes.iter()) {
-        text += &format!("; {cause}: {}", causes.iter().filter(|other| *other == cause).count());
+impl Cause {
+    /// What follows a number of situations.
+    pub(crate) fn phrase(self, is_one: bool) -> String {
+        let needs = if is_one { "needs" } else { "need" };
+        match self {
+            Self::NotCompleted => "did not get to the last step".to_owned(),
+            Self::NoTime => format!("{needs} more time"),
+            Self::NotRequested => format!("{needs} other faults"),
+            Self::NotPossible => "cannot be done with this system".to_owned(),
+            Self::NotPromised => format!("{needs} a fault that the system need not survive"),
+        }
     }
-    (!results.is_empty()).then_some(text)
+}
+
+/// `5 of 11 kinds of generated scenarios`; `None` if the run was not meant to have any.
+pub(crate) fn words(results: &[SituationResult]) -> Option<String> {
+    let reached = results.iter().filter(|one| one.not_reached.is_none()).count();
+    (!results.is_empty()).then(|| format!("{reached} of {} kinds of generated scenarios", results.len()))
+}
+
+/// `6 of 11 kinds of generated scenarios (2 need more time, 4 need other faults)`; `None` if all were reached.
+pub(crate) fn unreached(results: &[SituationResult]) -> Option<String> {
+    let causes = Vec::from_iter(results.iter().filter_map(|one| Some(one.not_reached.as_ref()?.cause)));
+    let counted = distinct(causes.iter()).into_iter().map(|cause| {
+        let count = causes.iter().filter(|other| *other == cause).count();
+        format!("{count} {}", cause.phrase(count == 1))
+    });
+
+    let why = Vec::from_iter(counted).join(", ");
+    (!causes.is_empty())
+        .then(|| format!("{} of {} kinds of generated scenarios ({why})", causes.len(), results.len()))
 }

@@ -1,20 +1,21 @@
-//! The summary of a run in plain text, for terminals and logs.
+//! The summary of a run in plain text, for terminals and logs: the evidence, and then the [`Conclusion`].
 
 use std::iter::once;
 use std::ops::Range;
 
-use checker::{Anomaly, FaultTally, RunOutcome, Verdict};
+use checker::verdict::ViolatedKeys;
+use checker::{Anomaly, CheckOutcome, CheckResult, FaultTally, RunOutcome, Verdict};
 use history::RunPaths;
 
-use crate::assertions::Assertions;
 use crate::commands::{self, Execution};
+use crate::conclusion::{self, Conclusion};
 use crate::crashes::{self, Sweep};
 use crate::errors::{self, Errors};
-use crate::evidence::Evidence;
-use crate::evidence::terminal::Records;
-use crate::faults::fault_name;
+use crate::evidence::{Evidence, terminal};
+use crate::faults::{fault_name, tallies};
+use crate::load::Run;
 use crate::metrics::Stored;
-use crate::order;
+use crate::order::{self, first_of_each_kind};
 use crate::proof::{self, Proof};
 use crate::text::{by_outcome, bytes, clip, grouped, more, or_dash, plural, prefixed, printable, wrapped};
 
@@ -23,118 +24,170 @@ pub(crate) const MAX_ANOMALIES: usize = 5;
 const MAX_OPERATIONS: usize = 12;
 /// How many lines of the output of a failed command are shown.
 const MAX_OUTPUT_LINES: usize = 20;
-/// Below a violation, more lines of missing coverage than these are only counted.
-const MAX_MISSING: usize = 2;
 /// The maximum length of an explanation, in characters.
 pub(crate) const EXPLANATION_CHARACTERS: usize = 1200;
 
-/// The summary of a run: the outcome and its reason, anomalies, missing coverage, checks, faults, the path of the report, and the
-/// command that repeats the run. If the outcome is `unknown`, or if fewer than half of the operations succeeded, it has the most
-/// frequent errors, too. It ends with a line feed. Escape sequences in the output of the system under test are escaped.
-///
-/// `dir` is `None` for a single history, which has no run directory. Sentences are wrapped to `width` characters. Commands and
-/// paths are not wrapped, so that they can be copied.
-pub fn summary_within(verdict: &Verdict, dir: Option<&RunPaths>, width: Option<usize>) -> String {
-    let proof = dir.map_or_else(Proof::default, |dir| Proof::of_run(verdict, dir));
-    summary_with(verdict, dir, &proof, width)
+/// How a summary is printed.
+#[derive(Debug, Clone, Default)]
+pub struct Layout {
+    /// Sentences are wrapped to this many characters.
+    pub width: Option<usize>,
+    /// Whether it has several anomalies of one kind, and the whole tables of checks and faults.
+    pub is_verbose: bool,
+    /// What the caller adds to the verdict, each with a label of at most seven letters.
+    pub rows: Vec<(&'static str, String)>,
 }
 
-/// Like [`summary_within`], for callers that have already read the operations of the anomalies.
-pub fn summary_with(
-    verdict: &Verdict,
-    dir: Option<&RunPaths>,
-    proof: &Proof,
-    width: Option<usize>,
-) -> String {
-    if let Some(dir) = dir
-        && let Ok(Some(sweep)) = Sweep::read(dir)
-    {
-        return crashes::plain::summary(verdict, dir, &sweep, width);
+impl Layout {
+    pub(crate) fn labelled(&self, label: &str, text: &str) -> String {
+        wrapped(&format!("{label:8}"), "        ", text, self.width)
     }
 
-    let labelled = |label: &str, text: &str| wrapped(&format!("{label:8}"), "        ", text, width);
-    let Verdict { run_id, target, workload, nemesis, seed, operations, anomalies, .. } = verdict;
-    let mut out = reason(verdict, width);
-    if !target.is_empty() {
-        let run = format!("{run_id}: {target} × {workload}, nemesis {}, seed {seed}", nemesis_words(nemesis));
-        out += &format!("\n{}", labelled("run", &run));
+    /// The evidence, an empty line and the conclusion.
+    pub(crate) fn finish(
+        &self,
+        evidence: &str,
+        mut conclusion: Conclusion,
+        outcome: RunOutcome,
+        commands: &[(&str, String)],
+    ) -> String {
+        conclusion.rows.extend_from_slice(&self.rows);
+
+        let evidence = evidence.trim_matches('\n');
+        let separator = if evidence.is_empty() { "" } else { "\n\n" };
+        printable(&format!("{evidence}{separator}{}", conclusion.for_terminal(outcome, commands, self.width)))
     }
+}
+
+/// The summary of a run: one anomaly of each kind, or what kept the run from a result; and the verdict in the last lines. It
+/// ends with a line feed. Escape sequences in the output of the system under test are escaped.
+///
+/// `dir` is `None` for a single history, which has no run directory.
+pub fn summary(verdict: &Verdict, dir: Option<&RunPaths>, layout: &Layout) -> String {
+    let proof = dir.map_or_else(Proof::default, |dir| Proof::of_run(verdict, dir));
+    summary_with(verdict, dir, &proof, layout)
+}
+
+/// Like [`summary`], for callers that have already read the operations of the anomalies.
+pub fn summary_with(verdict: &Verdict, dir: Option<&RunPaths>, proof: &Proof, layout: &Layout) -> String {
+    let Some((dir, run)) = dir.and_then(|dir| Some((dir, Run::without_operations(dir, verdict).ok()?)))
+    else {
+        return of_history(verdict, proof, layout);
+    };
+    match Sweep::read(dir) {
+        Ok(Some(sweep)) => crashes::plain::summary(&run, dir, &sweep, layout),
+        _ => of_run(&run, dir, proof, layout),
+    }
+}
+
+fn of_history(verdict: &Verdict, proof: &Proof, layout: &Layout) -> String {
+    let mut out = if layout.is_verbose { operation_counts(verdict, layout) } else { String::new() };
+    out += &anomalies(verdict, None, proof, &verdict.reason, layout);
+    out += &missing_coverage(verdict, layout);
+    out += &checks(verdict, layout);
+
+    layout.finish(&out, Conclusion::of_history(verdict), verdict.outcome, &[])
+}
+
+fn of_run(run: &Run, dir: &RunPaths, proof: &Proof, layout: &Layout) -> String {
+    let verdict = &run.verdict;
+    let first = verdict.anomalies.first();
+    let errors = if errors::are_needed(verdict) { Errors::of_run(dir) } else { Errors::default() };
+    let stored = Stored::read(dir);
+
+    let operations = Vec::from_iter(first.iter().flat_map(|first| proof.operations(first)).cloned());
+    let mut conclusion = Conclusion::of_run(run, &operations, &errors);
+    let mut out = String::new();
+
+    let figures = figures(run, stored.as_ref());
+    if layout.is_verbose {
+        let nemesis = nemesis_words(&verdict.nemesis);
+        out += &layout
+            .labelled("run", &format!("{}: {}, nemesis {nemesis}", verdict.run_id, conclusion::system(run)));
+        out += &operation_counts(verdict, layout);
+        out.extend(
+            figures
+                .iter()
+                .chain(&details(run, stored.as_ref()))
+                .map(|(label, text)| layout.labelled(label, text)),
+        );
+    } else if verdict.outcome == RunOutcome::Valid {
+        conclusion.rows.push(("system", conclusion::system(run)));
+        conclusion.rows.extend(figures);
+    }
+
+    out += &anomalies(verdict, Some(run), proof, &conclusion.text, layout);
+    out += &missing_coverage(verdict, layout);
+    out += &prefixed("\n", &errors.lines(layout.width));
+    out += &checks(verdict, layout);
+    out += &faults(run, layout);
+
+    let mut commands = Vec::from_iter(report_path(dir));
+    commands.extend(first.map(|first| ("logs", crate::merged::logs_of_anomaly(dir, first))));
+    commands.extend((!verdict.repro.is_empty()).then(|| ("repeat", verdict.repro.clone())));
+    layout.finish(&out, conclusion, verdict.outcome, &commands)
+}
+
+/// `None` if the disk was too full for a report.
+pub(crate) fn report_path(dir: &RunPaths) -> Option<(&'static str, String)> {
+    dir.report().is_file().then(|| ("report", dir.report().display().to_string()))
+}
+
+fn operation_counts(verdict: &Verdict, layout: &Layout) -> String {
     let has_commands = verdict.checks.iter().any(|check| check.name == checker::commands::NAME);
     let (label, noun) = if has_commands { ("tests", "execution") } else { ("clients", "operation") };
-    out += &format!("{label:8}{}: {}\n", plural(operations.all() as usize, noun), by_outcome(*operations));
-    if let Some(Stored { pace, response_time, messages, situations }) = dir.and_then(Stored::read) {
-        if has_commands {
-            let durations = response_time.and_then(|times| times.quantiles());
-            out.extend(durations.map(|words| labelled("time", &format!("duration of commands {words}"))));
-        } else {
-            out.extend(
-                response_time.and_then(|times| times.words()).map(|words| labelled("latency", &words)),
-            );
-            out.extend(pace.and_then(|rate| rate.warning()).map(|warning| labelled("load", &warning)));
-        }
-        out.extend(messages.map(|traffic| labelled("network", &traffic.words())));
-        out.extend(crate::situations::words(&situations).map(|words| labelled("reached", &words)));
-    }
-    let reached = dir.and_then(|dir| Assertions::read(dir, &mut Vec::new()).reached());
-    out.extend(reached.map(|words| labelled("reached", &words)));
 
-    let read = |dir| Records::read(dir, anomalies.iter().take(MAX_ANOMALIES), proof);
-    let records = dir.filter(|_| !anomalies.is_empty()).map(read).unwrap_or_default();
-    out.extend(
-        anomalies.iter().take(MAX_ANOMALIES).map(|found| anomaly(verdict, found, proof, &records, width)),
-    );
-    if let Some(line) = order::omitted(anomalies, MAX_ANOMALIES, "the report") {
-        out += &wrapped("\n   ", "   ", &line, width);
-    }
-    out += &missing_coverage(verdict, width);
-    if let Some(dir) = dir.filter(|_| errors::are_needed(verdict)) {
-        out += &prefixed("\n", &Errors::of_run(dir).lines(width));
-    }
-    out += &checks_and_faults(verdict, width);
-    // A full disk leaves no report.
-    let report = dir.map(RunPaths::report).filter(|report| report.is_file());
-    out.extend(report.map(|report| format!("\nreport  {}\n", report.display())));
-    out.extend(dir.zip(anomalies.first()).map(|(dir, first)| crate::merged::summary_lines(dir, first)));
-    if !verdict.repro.is_empty() {
-        out += &format!("repeat  {}\n", verdict.repro);
-    }
-    printable(&out)
+    let counts = verdict.operations;
+    layout.labelled(label, &format!("{}: {}", plural(counts.all() as usize, noun), by_outcome(counts)))
 }
 
-fn missing_coverage(verdict: &Verdict, width: Option<usize>) -> String {
+/// What a reader of a valid run wants to know, with labels.
+fn figures(run: &Run, stored: Option<&Stored>) -> Vec<(&'static str, String)> {
+    let times = stored.and_then(|stored| stored.response_time.as_ref());
+    let time = match run.has_commands() {
+        true => times
+            .and_then(|times| times.quantiles())
+            .map(|words| ("time", format!("duration of commands {words}"))),
+        false => times.and_then(|times| times.words()).map(|words| ("latency", words)),
+    };
+
+    let mut rows =
+        Vec::from_iter(Some(("faults", conclusion::by_kind(run))).filter(|(_, kinds)| !kinds.is_empty()));
+    rows.extend(time);
+    rows.extend(
+        stored.and_then(|stored| stored.messages.as_ref()).map(|traffic| ("network", traffic.words())),
+    );
+    rows.extend(run.assertions.reached().map(|words| ("reached", words)));
+    rows
+}
+
+/// The same for `--verbose`.
+fn details(run: &Run, stored: Option<&Stored>) -> Vec<(&'static str, String)> {
+    let Some(Stored { pace, situations, .. }) = stored else { return Vec::new() };
+    let warning = pace.filter(|_| !run.has_commands()).and_then(|rate| rate.warning());
+
+    let mut rows = Vec::from_iter(warning.map(|warning| ("load", warning)));
+    rows.extend(crate::situations::words(situations).map(|words| ("reached", words)));
+    rows
+}
+
+/// The first missing requirement is in the verdict. Below a violation, or a failure of the environment, all are only consequences.
+fn missing_coverage(verdict: &Verdict, layout: &Layout) -> String {
     let missing = &verdict.coverage.missing;
-    match verdict.outcome {
-        _ if missing.is_empty() => String::new(),
-        // After a failure of the test environment missing coverage is only a consequence.
-        RunOutcome::Infrastructure => String::new(),
-        // A violation needs no coverage, and is often the reason why it is missing.
-        RunOutcome::Violation if missing.len() > MAX_MISSING => {
-            let text =
-                format!("{} requirements, listed in the report. The violation holds anyway.", missing.len());
-            wrapped("\nMissing coverage: ", "  ", &text, width)
-        }
-        _ => {
-            let lines: String =
-                missing.iter().map(|missing| wrapped("  - ", "    ", missing, width)).collect();
-            format!("\nMissing coverage:\n{lines}")
-        }
-    }
+    let is_shown = match verdict.outcome {
+        RunOutcome::Unknown => missing.iter().any(|one| !verdict.reason.contains(one)) || layout.is_verbose,
+        RunOutcome::Violation => layout.is_verbose,
+        RunOutcome::Valid | RunOutcome::Infrastructure => false,
+    };
+
+    let lines =
+        missing.iter().filter(|_| is_shown).map(|missing| wrapped("  - ", "    ", missing, layout.width));
+    prefixed("\nMissing coverage:\n", &String::from_iter(lines))
 }
 
 /// Only the outcome and its reason.
 pub fn headline(verdict: &Verdict) -> String {
-    printable(&reason(verdict, None))
-}
-
-pub(crate) fn reason(verdict: &Verdict, width: Option<usize>) -> String {
-    // The symbols can be distinguished without colours.
-    let mark = match verdict.outcome {
-        RunOutcome::Valid => '✓',
-        RunOutcome::Violation => '✗',
-        RunOutcome::Unknown => '?',
-        RunOutcome::Infrastructure => '!',
-    };
-    wrapped(&format!("{mark} {}: ", verdict.outcome.name().to_uppercase()), "  ", &verdict.reason, width)
+    printable(&wrapped(&conclusion::mark(verdict.outcome), "  ", &verdict.reason, None))
 }
 
 /// How many faults were planned, skipped, injected, verified and effective.
@@ -147,21 +200,30 @@ pub(crate) fn nemesis_words(kinds: &[String]) -> String {
     if names.is_empty() { "none".to_owned() } else { names.join(", ") }
 }
 
+/// The first anomalies with their proofs. An explanation that the verdict has `said` is not repeated.
+fn anomalies(verdict: &Verdict, run: Option<&Run>, proof: &Proof, said: &str, layout: &Layout) -> String {
+    let all = &verdict.anomalies;
+    let shown: Vec<&Anomaly> = match layout.is_verbose {
+        true => all.iter().take(MAX_ANOMALIES).collect(),
+        false => first_of_each_kind(all).take(MAX_ANOMALIES).collect(),
+    };
+    run.inspect(|run| terminal::read_logs(run, &shown, proof));
+
+    let mut out = String::from_iter(shown.iter().map(|found| anomaly(found, run, proof, said, layout.width)));
+    let omitted = order::omitted(all, MAX_ANOMALIES, "the report").filter(|_| layout.is_verbose);
+    out.extend(omitted.map(|line| wrapped("\n   ", "   ", &line, layout.width)));
+    out
+}
+
 /// An anomaly with a table of the operations that prove it, or only their indices if the history is not available.
-fn anomaly(
-    verdict: &Verdict,
-    anomaly: &Anomaly,
-    proof: &Proof,
-    records: &Records,
-    width: Option<usize>,
-) -> String {
+fn anomaly(anomaly: &Anomaly, run: Option<&Run>, proof: &Proof, said: &str, width: Option<usize>) -> String {
     let mut out = format!("\n{}\n", heading(anomaly));
-    // The reason of the verdict is already in the first line.
-    if !verdict.reason.starts_with(&anomaly.explanation) {
+    if !said.contains(&anomaly.explanation) {
         out += &wrapped("   ", "   ", &clip(&anomaly.explanation, EXPLANATION_CHARACTERS), width);
     }
+
     let found: Vec<_> = proof.operations(anomaly).cloned().collect();
-    out += &records.lines(&Evidence::of(anomaly, &found), width);
+    out.extend(run.map(|run| terminal::lines(run, &Evidence::of(anomaly, &found), width)));
     out += &operations(anomaly, proof);
 
     for execution in found.iter().filter(|_| commands::has_failed(anomaly)).filter_map(Execution::of) {
@@ -197,8 +259,18 @@ pub(crate) fn operations(anomaly: &Anomaly, proof: &Proof) -> String {
     out + &prefixed("   ", &more(anomaly.operations.len(), MAX_OPERATIONS, "in the report"))
 }
 
-fn checks_and_faults(verdict: &Verdict, width: Option<usize>) -> String {
-    let checks = verdict.checks.iter().map(|check| {
+/// Without `--verbose` only the checks that have decided the outcome, if their notes add to the verdict.
+fn checks(verdict: &Verdict, layout: &Layout) -> String {
+    let explains = |check: &CheckResult| {
+        let has_news = check.note.as_ref().is_some_and(|note| !verdict.reason.contains(note));
+        match check.outcome {
+            CheckOutcome::Unknown => has_news && verdict.outcome == RunOutcome::Unknown,
+            CheckOutcome::Violation => has_news && ViolatedKeys::of(check).is_none(),
+            CheckOutcome::Valid => false,
+        }
+    };
+
+    let rows = verdict.checks.iter().filter(|check| layout.is_verbose || explains(check)).map(|check| {
         vec![
             check.name.clone(),
             check.shown_outcome().to_owned(),
@@ -209,10 +281,21 @@ fn checks_and_faults(verdict: &Verdict, width: Option<usize>) -> String {
             check.note.clone().unwrap_or_default(),
         ]
     });
-    let faults = verdict.faults.iter().map(|tally| once(tally.kind.clone()).chain(by_phase(tally)).collect());
-    let phases = ["fault", "planned", "skipped", "injected", "verified", "effective"];
-    table(&["check", "outcome", "examined", "time", "memory", ""], checks.collect(), 2..5, width)
-        + &table(&phases, faults.collect(), 1..6, width)
+    table(&["check", "outcome", "examined", "time", "memory", ""], rows.collect(), 2..5, layout.width)
+}
+
+/// Without `--verbose` only the faults without an effect, if the outcome is open.
+fn faults(run: &Run, layout: &Layout) -> String {
+    let explains = |tally: &FaultTally| run.verdict.outcome == RunOutcome::Unknown && tally.effective == 0;
+
+    let shown = tallies(run).into_iter().filter(|tally| layout.is_verbose || explains(tally));
+    let rows = shown.map(|tally| once(tally.kind.clone()).chain(by_phase(&tally)).collect());
+    table(
+        &["fault", "planned", "skipped", "injected", "verified", "effective"],
+        rows.collect(),
+        1..6,
+        layout.width,
+    )
 }
 
 /// A table after an empty line; nothing without rows. The columns `right` are aligned to the right. The last column is wrapped.
@@ -245,14 +328,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_coverage_is_only_counted_below_a_violation() {
+    fn missing_coverage_is_listed_below_a_violation_only_on_request() {
         let mut verdict = checker::decide_counted(None, checker::Counts::default(), Vec::new());
         verdict.coverage.missing = vec!["too few".to_owned(); 22];
-        assert_eq!(summary_within(&verdict, None, None).matches("too few").count(), 22);
+        let listed = |verdict: &Verdict, is_verbose| {
+            summary(verdict, None, &Layout { is_verbose, ..Layout::default() }).matches("too few").count()
+        };
+        assert_eq!(listed(&verdict, false), 22);
 
         verdict.outcome = RunOutcome::Violation;
-        let text = summary_within(&verdict, None, None);
-        assert!(text.contains("22 requirements") && !text.contains("too few"), "{text}");
+        assert_eq!([false, true].map(|is_verbose| listed(&verdict, is_verbose)), [0, 22]);
     }
 
     #[test]

@@ -9,6 +9,9 @@ use serde_json::Value;
 
 pub(crate) use internal::text::{grouped, shortened};
 
+/// The maximum length of reasons and explanations, in characters.
+pub(crate) const SENTENCE_CHARACTERS: usize = 4000;
+
 /// Whether a character is invisible, changes the direction of text, or is not allowed in XML.
 pub(crate) fn is_unprintable(c: char) -> bool {
     let control = c.is_control() && c != '\n' && c != '\t';
@@ -64,6 +67,33 @@ pub fn wrapped(first: &str, next: &str, text: &str, width: Option<usize>) -> Str
         }
     }
     out + line.trim_end() + "\n"
+}
+
+/// The first sentences of a text, and the rest. A full stop in quotation marks, code or parentheses ends none.
+pub(crate) fn first_sentences(text: &str, count: usize) -> (&str, &str) {
+    let mut closing = Vec::new();
+    let mut ended = 0;
+    for (at, character) in text.char_indices() {
+        let is_literal = matches!(closing.last(), Some('"' | '`'));
+        match character {
+            _ if closing.last() == Some(&character) => _ = closing.pop(),
+            _ if is_literal => {}
+            '"' | '`' => closing.push(character),
+            '(' => closing.push(')'),
+            '.' if closing.is_empty() && begins_sentence(&text[at + 1..]) => ended += 1,
+            _ => {}
+        }
+
+        if ended == count && character == '.' {
+            return (&text[..=at], text[at + 1..].trim_start());
+        }
+    }
+    (text, "")
+}
+
+/// Whether the text after a full stop is another sentence, and not the rest of a number or an abbreviation.
+fn begins_sentence(text: &str) -> bool {
+    text.starts_with([' ', '\n']) && text.trim_start().starts_with(|first: char| !first.is_lowercase())
 }
 
 /// The parts that are not empty, with a separator between them.
@@ -226,5 +256,21 @@ mod tests {
     fn wall_time_is_utc() {
         assert_eq!(wall(0), "1970-01-01 00:00:00 UTC");
         assert_eq!(wall(u64::MAX), "unknown");
+    }
+
+    #[test]
+    fn sentences_end_only_outside_of_quotations() {
+        let text = "It took 1.5 s, e.g. here. It said \"No. Never.\" (Twice. Then `a. B`). #2 missed it.";
+        assert_eq!(first_sentences(text, 1).0, "It took 1.5 s, e.g. here.");
+        assert_eq!(first_sentences(text, 2).1, "#2 missed it.");
+        assert_eq!(first_sentences(text, 3), (text, ""));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn splitting_sentences_loses_nothing(text in "[aB. \n\"`()é]{0,40}", count in 1..4_usize) {
+            let (first, rest) = first_sentences(&text, count);
+            assert_eq!(text.strip_prefix(first).map(str::trim_start), Some(rest));
+        }
     }
 }

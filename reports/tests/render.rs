@@ -4,6 +4,7 @@ mod context;
 mod crashes;
 mod fixture;
 mod latency;
+mod markup;
 
 mod snapshot;
 
@@ -16,6 +17,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::fixture::{MALICIOUS, Scenario, write};
+use crate::markup::{assert_escaped, assert_no_request, without_drawings};
 use crate::snapshot::{assert_stored, lines_with};
 
 #[test]
@@ -33,7 +35,7 @@ fn stored_run_shows_the_expected_kind_last_and_keeps_its_identifiers() {
     let expect = format!("violation:{}", run.verdict().anomalies[0].kind);
     run.edit("run.json", &|info| info["expect"] = json!(expect)).render();
 
-    assert!(run.html().contains(", but also crash</h1>"));
+    assert!(run.html().contains(", but also crash.<"));
     for (text, ids) in [(run.html(), ["A2</span> crash", "A1</span>"]), (run.junit(), ["A2 crash", "A1 "])] {
         assert!(ids.map(|id| text.find(id).unwrap()).is_sorted());
     }
@@ -42,9 +44,10 @@ fn stored_run_shows_the_expected_kind_last_and_keeps_its_identifiers() {
 #[test]
 fn faults_of_kinds_that_were_not_asked_for_are_counted_too() {
     let run = rendered(RunOutcome::Valid);
-    let last = run.verdict().faults.pop().unwrap();
+    let counted = || lines_with(&run.html(), &["<h1>", "<li>Faults: "]);
+    let before = counted();
     run.edit("verdict.json", &|verdict| _ = verdict["faults"].as_array_mut().unwrap().pop()).render();
-    assert!(run.html().contains(&format!("the run injected {} {}", last.injected, last.kind)));
+    assert!(before.contains("under 6 faults") && counted() == before, "{before}");
 }
 
 #[test]
@@ -65,7 +68,7 @@ fn check_outputs(name: &str, run: &TestRun) {
     assert_escaped(&junit, "junit.xml");
     assert_no_request(&html);
     quick_junit::Report::deserialize_from_str(&junit).unwrap();
-    let summary = reports::summary_within(&run.verdict(), Some(&run.dir), None);
+    let summary = reports::summary(&run.verdict(), Some(&run.dir), &reports::Layout::default());
     let all = [summary, without_drawings(&html), junit, run.read("metrics.json")].join("\n---\n");
     // The logs of the nodes have hundreds of these lines.
     let all: String = all.split_inclusive('\n').filter(|line| !line.contains("last_index")).collect();
@@ -122,15 +125,16 @@ fn section(html: &str, number: usize) -> &str {
 }
 
 #[test]
-fn faults_are_listed_only_for_anomalies_with_a_known_time() {
+fn headline_names_faults_only_for_an_anomaly_with_a_known_time() {
     let run = without(RunOutcome::Violation, "exited");
-    let faults = || lines_with(section(&run.html(), 2), &["Faults at that time", "No fault was active"]);
-    assert_eq!(faults(), "", "the time of the crash is unknown");
+    run.edit("verdict.json", &|verdict| verdict["anomalies"] = json!([verdict["anomalies"][1]])).render();
+    let faults = || lines_with(&run.html(), &["<h1>"]);
+    expect!["<h1>violation:<span> crash in a run with 1 clock, 2 kill, 2 partition, 1 pause</span></h1>"]
+        .assert_eq(&faults());
     let exit = r#"{"event":"exited","time":1900000000,"node":"n2","pid":4002,"status":"exit status 101","licensed":false}"#;
     fs::write(run.dir.nemesis(), run.read("nemesis.jsonl") + exit + "\n").unwrap();
     run.render();
-    expect![[r#"<p class="quiet">No fault was active within two seconds of the anomaly.</p>"#]]
-        .assert_eq(&faults());
+    expect!["<h1>violation:<span> crash on n2, before the first fault</span></h1>"].assert_eq(&faults());
 }
 
 #[test]
@@ -237,9 +241,7 @@ fn promise_is_shown_with_a_link_to_its_source() {
         with_key(RunOutcome::Valid, "promise", promise).html()
     };
     let html = page("https://example.org/?a=1&b=\"2\"");
-    expect![[r#"
-        <p class="promise"><span>Tested promise</span> Reads are &#60;b&#62;linearizable&#60;/b&#62;. <a href="https://example.org/?a=1&#38;b=&#34;2&#34;">https://example.org/?a=1&#38;b=&#34;2&#34;</a></p>
-        <dl class="facts">"#]].assert_eq(&lines_with(&html, &["Tested promise", "<dl class=\"facts\">"]));
+    expect![[r#"<p class="promise"><span>Tested promise</span> Reads are &#60;b&#62;linearizable&#60;/b&#62;. <a href="https://example.org/?a=1&#38;b=&#34;2&#34;">Source</a></p>"#]].assert_eq(&lines_with(&html, &["Tested promise"]));
     for other in ["javascript://example.org/%0aalert(1)", "the manual, page 7", "https:example.org"] {
         let html = page(other);
         assert!(html.contains(&format!("({other})")), "{other} is missing");
@@ -262,8 +264,9 @@ fn unknown_version_of_a_node_that_did_not_start_is_not_another_build() {
     });
     run.render();
     expect![[r#"
-        <h1>Node did not start</h1>
-        <p class="next"><strong>Next step.</strong> Either this build cannot start, or an option of its nodes is wrong. Same build on 2026-12-20: started.</p>"#]].assert_eq(&lines_with(&run.html(), &["<h1>", "Next step"]));
+        <h1>failed start:<span> Node n3 did not start: port 7003 is in use.</span></h1>
+        <p class="row next"><strong>next:</strong> Either this build cannot start, or an option of its nodes is wrong. Same build on 2026-12-20: started.</p>"#]]
+        .assert_eq(&lines_with(&run.html(), &["<h1>", ">next:<"]));
 }
 
 #[test]
@@ -320,24 +323,33 @@ fn silenced(run: &TestRun, seconds: std::ops::Range<u64>) {
 fn silence_with_a_majority_is_a_fact() {
     let run = TestRun::new(RunOutcome::Valid);
     silenced(&run, 26..31);
-    expect!["<div><dt>Silence although a majority was up</dt><dd>5.00 s from 26.000 s on: no operation of any client succeeded</dd></div>"].assert_eq(&lines_with(&run.html(), &["<dt>Silence"]));
+    expect!["<div><dt>No operation succeeded although a majority was up</dt><dd>for 5.00 s, from 26.000 s on</dd></div>"].assert_eq(&lines_with(&run.html(), &["<dt>No operation succeeded"]));
 }
 
 #[test]
 fn most_frequent_errors_are_in_every_report_and_in_the_summary_if_they_matter() {
     let run = TestRun::new(RunOutcome::Unknown);
     silenced(&run, 4..36);
-    let (summary, html) = (reports::summary_within(&run.verdict(), Some(&run.dir), Some(100)), run.html());
+    let (summary, html) = (
+        reports::summary(
+            &run.verdict(),
+            Some(&run.dir),
+            &reports::Layout { width: Some(100), ..Default::default() },
+        ),
+        run.html(),
+    );
     expect![[r#"
         96 %  <i>no leader</i> after … ns
         1,231 operations: read 641, write 350, cas 240; via n4 248, n5 248, n1 246, n2 246, others
         19 operations: read 10, write 6, cas 3; via n1 4, n2 4, n3 4, n4 4, others 3
         8 operations: read 3, write 3, cas 2; via n3 4, n2 3, n1 1
+        <i>no leader</i> after … ns
         96 %  &lt;i&gt;no leader&lt;/i&gt; after … ns
         1,231 operations: read 641, write 350, cas 240; via n4 248, n5 248, n1 246, n2 246, others 243
         19 operations: read 10, write 6, cas 3; via n1 4, n2 4, n3 4, n4 4, others 3
         8 operations: read 3, write 3, cas 2; via n3 4, n2 3, n1 1
-        <li>Clients: 1,280 of 1,368 operations did not succeed. The most frequent error (96 %): &#60;i&#62;no leader&#60;/i&#62; after … ns</li>
+        <p class="row errors"><strong>errors:</strong> 1,280 of 1,368 operations did not succeed. 96 % of them (read 641, write 350, cas 240) got: &#60;i&#62;no leader&#60;/i&#62; after … ns</p>
+        <li>Clients: 1,280 of 1,368 operations did not succeed. 96 % of them (read 641, write 350, cas 240) got: &#60;i&#62;no leader&#60;/i&#62; after … ns</li>
         <tr><td class="n">96 %</td><td class="value">&#60;i&#62;no leader&#60;/i&#62; after … ns</td><td>1,231 operations: read 641, write 350, cas 240</td><td>n4 248, n5 248, n1 246, n2 246, others 243</td></tr>
         <tr><td class="n">1 %</td><td class="value">timed out after 1 s</td><td>19 operations: read 10, write 6, cas 3</td><td>n1 4, n2 4, n3 4, n4 4, others 3</td></tr>
         <tr><td class="n">&#60;1 %</td><td class="value">no leader is known</td><td>8 operations: read 3, write 3, cas 2</td><td>n3 4, n2 3, n1 1</td></tr>"#]].assert_eq(&lines_with(
@@ -352,8 +364,8 @@ fn next_step_is_the_advice_of_the_verdict() {
     let missing = &run.verdict().coverage.missing[0];
     let reason = format!("The coverage of the run is too low: {missing}. Use a lower --rate.");
     run.edit("verdict.json", &|verdict| verdict["reason"] = json!(reason)).render();
-    expect![[r#"<p class="next"><strong>Next step.</strong> Use a lower --rate.</p>"#]]
-        .assert_eq(&lines_with(&run.html(), &["Next step"]));
+    expect![[r#"<p class="row next"><strong>next:</strong> Use a lower --rate.</p>"#]]
+        .assert_eq(&lines_with(&run.html(), &[">next:<"]));
 }
 
 #[test]
@@ -364,16 +376,16 @@ fn expected_violation_is_a_success_and_a_valid_run_a_failure() {
     };
     expect![[r#"
         <body class="valid">
-        <h1>As expected: violation (stale), but also crash</h1>"#]]
+        <h1>As expected: violation (stale), but also crash.<span class="apart"> crash on n2; no fault was active, the last was the pause of n3</span></h1>"#]]
     .assert_eq(&shown(RunOutcome::Violation));
     expect![[r#"
         <body class="violation">
-        <h1>valid, but expected: violation (stale)</h1>
-        <failure message="valid, but expected: violation (stale)" type="unexpected-pass"/>"#]]
+        <h1>valid; the run was meant to end in: violation (stale).<span class="apart"> no violation in 34.0 s under 6 faults</span></h1>
+        <failure message="valid; the run was meant to end in: violation (stale)" type="unexpected-pass"/>"#]]
     .assert_eq(&shown(RunOutcome::Valid));
     expect![[r#"
         <body class="infrastructure">
-        <h1>infrastructure, but expected: violation (stale)</h1>
+        <h1>infrastructure; the run was meant to end in: violation (stale).<span class="apart"> Node n3 did not start: port 7003 is in use.</span></h1>
         <error message="Node n3 did not start: port 7003 is in use." type="infrastructure">repeat: shakedown run --target raft --workload register --nemesis kill,pause,partition,clock --seed 7341"#]].assert_eq(&shown(RunOutcome::Infrastructure));
 }
 
@@ -418,10 +430,8 @@ fn empty_history_is_rendered() {
     fs::write(run.dir.history_plain(), "").unwrap();
     fs::write(run.dir.nemesis(), "").unwrap();
     assert_eq!(run.render(), Vec::<String>::new());
-    expect![[r#"
-        <p class="quiet">No operations were recorded, so there are no plots of latency and throughput.</p>
-        <p class="quiet">No operations were recorded.</p>"#]]
-    .assert_eq(&lines_with(&run.html(), &["No operations"]));
+    expect![[r#"<p class="quiet">No operations were recorded.</p>"#]]
+        .assert_eq(&lines_with(&run.html(), &["No operations"]));
 }
 
 #[test]
@@ -476,7 +486,7 @@ fn malicious_strings_are_escaped_in_all_outputs() {
     }
     assert_no_request(&run.html());
     quick_junit::Report::deserialize_from_str(&run.junit()).unwrap();
-    let summary = reports::summary_within(&run.verdict(), Some(&run.dir), None);
+    let summary = reports::summary(&run.verdict(), Some(&run.dir), &reports::Layout::default());
     assert!(summary.chars().all(|c| c == '\n' || !c.is_control()));
 }
 
@@ -558,37 +568,4 @@ fn rendered(outcome: RunOutcome) -> TestRun {
     let run = TestRun::new(outcome);
     run.render();
     run
-}
-
-/// A page without its style sheet, and with only the title and the description of each drawing.
-fn without_drawings(html: &str) -> String {
-    let (head, rest) = html.split_once("<style>").unwrap();
-    let mut parts = rest.split_once("</style>").unwrap().1.split("<svg ");
-    let mut page = [head, parts.next().unwrap()].concat();
-    for part in parts {
-        let (drawing, after) = part.split_once("</svg>").unwrap();
-        let described = drawing.find("<title").zip(drawing.find("</desc>"));
-        page.extend([described.map_or("", |(start, end)| &drawing[start..end + "</desc>".len()]), after]);
-    }
-    page
-}
-
-/// Checks that no input is interpreted as markup.
-fn assert_escaped(text: &str, what: &str) {
-    let lower = text.to_lowercase();
-    let tags = ["<script", "<img", "<link", "<iframe", "<b on"];
-    for forbidden in tags.into_iter().chain(["javascript:", " onerror=alert(1)>\"", "src=\"", "@import"]) {
-        let found = lower.find(forbidden);
-        assert!(found.is_none(), "{what} contains {forbidden}: {:?}", found.map(|at| lower.get(at..at + 80)));
-    }
-    let invisible = text.chars().find(|c| (c.is_control() && !"\n\t".contains(*c)) || *c == '\u{202e}');
-    assert_eq!(invisible, None, "{what} contains an invisible character");
-}
-
-/// Checks that the page loads no other files.
-fn assert_no_request(html: &str) {
-    assert!(html.contains("default-src 'none'; style-src 'unsafe-inline'; img-src data:"));
-    for target in ["href=\"", "url("].into_iter().flat_map(|attribute| html.split(attribute).skip(1)) {
-        assert!(target.starts_with('#') || target.starts_with("./"), "refers to another file: {target:.40}");
-    }
 }

@@ -8,7 +8,7 @@
 //! | `> h.edn` | a file, or a program if it begins with `#!`. Its text follows, up to the next `>`, `$` or `##`; after a last line that ends with `\` there is no line break |
 //! | `> h.edn after g.edn` | a file that begins with the lines of another one |
 //! | `~write 5 -> 5` | in a file: both events of an operation, in the format that its name says. Each has a process of its own, unless one is named: `~0 write 5 -> 5`. `=fail>` and `=info>` are other outcomes; `write@x` has the key `x` in `.jsonl` |
-//! | `$ check h.edn` | a command. Below it: its exit code, and what it printed up to the first empty line, then its notes. `FOLDER` is where it ran |
+//! | `$ check h.edn` | a command. Below it: its exit code, and its verdict or else what it printed up to the first empty line, then its notes. `FOLDER` is where it ran |
 //! | `$ check h.edn \| words` | the same with the rest of each line that contains the words, from these on, instead |
 
 use std::fmt::Write;
@@ -70,12 +70,15 @@ fn repeat(case: &str) -> String {
     transcript
 }
 
-/// The exit code, the first paragraph or what certain words begin, and the notes.
+/// The exit code, the verdict, the first paragraph or what certain words begin, and the notes.
 fn printed(dir: &Folder, command: &str) -> String {
     let (command, words) = command.split_once(" | ").unwrap_or((command, ""));
     let output = dir.output(command);
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-    let paragraph = stdout.lines().take_while(|line| !words.is_empty() || !line.is_empty());
+    let verdict =
+        ["\n\n✗ VIOLATION: ", "\n\n? UNKNOWN: ", "\n\n✓ VALID: "].iter().find_map(|start| stdout.find(start));
+    let start = verdict.filter(|_| words.is_empty()).map_or(0, |at| at + 2);
+    let paragraph = stdout[start..].lines().take_while(|line| !words.is_empty() || !line.is_empty());
     let shown = paragraph
         .filter(|line| !line.starts_with("clients "))
         .filter_map(|line| line.find(words).map(|at| &line[at..]));

@@ -143,7 +143,7 @@ fn load_without_extension_ends_in_time_with_advice() {
     dir.run(3, &format!("{SLOW_RUN} --extend 0"));
     assert!(dir.info().load_ms.unwrap() <= 1000);
     let reason = dir.verdict().reason;
-    assert!(reason.ends_with("Use a longer --time-limit or a higher --rate."), "{reason}");
+    assert!(reason.ends_with("Use a longer --time-limit."), "{reason}");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn tutorial_leads_from_a_violation_to_a_passed_campaign() {
 
     let quoted = [
         "no bug in the client was found",
-        "VIOLATION: Key",
+        "VIOLATION: ",
         "(nonlinearizable)",
         "[A1 contradiction]",
         "satisfy every check",

@@ -41,6 +41,9 @@ pub(super) struct Args {
     /// Print JSON: one object for a single file, otherwise one line per file
     #[arg(long)]
     json: bool,
+    /// Print more before the verdict: further proofs, and the tables of checks and faults
+    #[arg(short, long)]
+    verbose: bool,
     /// Check a history (or a run directory `….partial`) while it is being written, until there is a violation, the run ends, or
     /// you press Ctrl-C
     #[arg(long, conflicts_with_all = ["format", "independent"])]
@@ -103,7 +106,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         files if files.len() == 1 || args.reading.merge => {
             let checked = check(files, &args.reading, args.budget()).map_err(usage)?;
             args.draw.as_ref().map_or(Ok(()), |folder| draw(&checked.verdict, folder))?;
-            show(&checked, args.json)
+            show(&checked, args)
         }
         _ if args.draw.is_some() => Err(usage("--draw takes a single file")),
         files => Ok(many(files, args)),
@@ -136,12 +139,12 @@ fn draw(verdict: &Verdict, folder: &Path) -> anyhow::Result<()> {
 }
 
 /// Prints a single verdict; returns its exit code.
-fn show(checked: &CheckReport, as_json: bool) -> anyhow::Result<u8> {
+fn show(checked: &CheckReport, args: &Args) -> anyhow::Result<u8> {
     tell_remarks(checked);
-    if as_json {
+    if args.json {
         println!("{}", checked.to_json()?);
     } else {
-        print!("{}", checked.summary(crate::print::width(std::io::stdout())));
+        print!("{}", checked.summary(&crate::print::layout(args.verbose)));
     }
     Ok(exit::of(checked.verdict.outcome))
 }
@@ -224,7 +227,7 @@ fn follow(file: &Path, args: &Args) -> anyhow::Result<u8> {
         )),
         _ => usage(error),
     });
-    show(&checked?, args.json)
+    show(&checked?, args)
 }
 
 fn growing_history(file: &Path) -> anyhow::Result<PathBuf> {
@@ -315,7 +318,12 @@ mod tests {
         for check in &mut checked.verdict.checks {
             (check.duration_ms, check.peak_memory_bytes) = (0, 0);
         }
-        format!("{:?}\n{}\n{}", checked.remarks, checked.to_json().unwrap(), checked.summary(None))
+        format!(
+            "{:?}\n{}\n{}",
+            checked.remarks,
+            checked.to_json().unwrap(),
+            checked.summary(&reports::Layout { is_verbose: true, ..Default::default() })
+        )
     }
 
     #[test]

@@ -60,8 +60,9 @@ pub(super) fn line(arguments: &[String]) -> anyhow::Result<u8> {
 
 fn start(args: Arguments) -> anyhow::Result<u8> {
     let (out, is_dry) = (args.out.clone(), args.dry_run);
+    let progress = Progress::new().verbose(args.verbose);
     let plan = plan(args)?;
-    if is_dry { dry_run(&plan) } else { Ok(run::perform(plan, &out, Progress::new())?.code) }
+    if is_dry { dry_run(&plan) } else { Ok(run::perform(plan, &out, progress)?.code) }
 }
 
 /// Says what a run would do, and which events its faults could wait for. Nothing is started.

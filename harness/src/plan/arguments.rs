@@ -110,6 +110,9 @@ pub(crate) struct Arguments {
     /// Print what would be run, and which events faults can wait for. Nothing is started
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Print more before the verdict: further proofs, and the tables of checks and faults
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
     #[command(flatten)]
     labels: Labels,
     #[command(flatten)]
@@ -476,7 +479,7 @@ pub(crate) mod tests {
         let typed = "--nemesis power,upgrade --disk strict --upgrade-to /other/build --seed 7";
         let mut smaller = plan_of(typed).unwrap();
         smaller.schedule.clear();
-        smaller.forget_unused_nemeses();
+        smaller.forget_unused_nemeses(false);
         let command = smaller.repro();
         let again = plan(Arguments::parse_from(command.split(' ').skip(1)));
         assert_eq!(again.map_err(|error| format!("{command}: {error}")), Ok(smaller));

@@ -228,7 +228,7 @@ fn conclude(
 
     let (code, expectation) = exit::expected(&plan.expect, &verdict);
     if !progress.is_silent {
-        print_summary(plan, &paths, &verdict, expectation.as_deref());
+        print_summary(plan, &paths, &verdict, expectation, progress.is_verbose);
     }
     Ok(Outcome { verdict, code, paths, first_anomaly_seconds, interrupted: *interrupted.borrow() })
 }
@@ -261,18 +261,21 @@ fn report(
     Ok(paths)
 }
 
-fn print_summary(plan: &Plan, paths: &RunPaths, verdict: &Verdict, expectation: Option<&str>) {
-    print!("{}", reports::summary_within(verdict, Some(paths), print::width(io::stdout())));
+fn print_summary(
+    plan: &Plan,
+    paths: &RunPaths,
+    verdict: &Verdict,
+    expectation: Option<String>,
+    is_verbose: bool,
+) {
+    let mut layout = print::layout(is_verbose);
+    layout.rows.extend(expectation.map(|words| ("expect", words)));
+    layout.rows.extend(next_step(plan, verdict).map(|step| ("next", step)));
+    layout.rows.extend(
+        paths.dir.parent().and_then(|store| other_outcomes(store, verdict)).map(|words| ("flaky", words)),
+    );
 
-    if let Some(expectation) = expectation {
-        println!("{:>12} {expectation}", "Expected");
-    }
-    if let Some(step) = next_step(plan, verdict) {
-        println!("next    {step}");
-    }
-    if let Some(store) = paths.dir.parent() {
-        print_if_flaky(store, verdict);
-    }
+    print!("{}", reports::summary(verdict, Some(paths), &layout));
 }
 
 /// What the target has not been tested with yet, if its runs have no faults unless they are named.
@@ -283,15 +286,13 @@ fn next_step(plan: &Plan, verdict: &Verdict) -> Option<String> {
     plan.target.hint(Situation::ValidWithoutFaults { nodes: plan.nodes.len() })
 }
 
-/// Prints a line if other runs with the same plan had another outcome.
-fn print_if_flaky(store: &Path, verdict: &Verdict) {
+/// Says which runs with the same plan had another outcome.
+fn other_outcomes(store: &Path, verdict: &Verdict) -> Option<String> {
     let others = store::other_verdicts(store, &verdict.plan_id, &verdict.run_id);
     let shown = |other: &Verdict| format!("{} was {:?}", other.run_id, other.outcome).to_lowercase();
     let different =
         Vec::from_iter(others.iter().filter(|other| other.outcome != verdict.outcome).map(shown)).join(", ");
-    if !different.is_empty() {
-        println!("{:>12} other runs with the same plan had another outcome: {different}", "Flaky");
-    }
+    (!different.is_empty()).then(|| format!("other runs with the same plan had another outcome: {different}"))
 }
 
 /// The verdict without anomalies of other kinds than the one that the plan seeks.

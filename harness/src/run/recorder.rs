@@ -4,6 +4,7 @@
 //! file is a valid history. After a write error recording ends: the written lines are kept, nothing is written after a gap, and
 //! the run is notified.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use history::{
-    Clock, Event, EventKind, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths, RunPhase,
+    Clock, Event, EventKind, FaultPhase, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths,
+    RunPhase,
 };
 use nemesis::runner::Served;
 use parking_lot::Mutex;
@@ -76,7 +78,10 @@ impl Recorder {
         let run_events = RunEventWriter::new(create(paths.nemesis())?);
         let (queue, receiver) = mpsc::channel(QUEUE_RECORDS);
         let counts = Arc::new(LiveCounts::default());
-        let (mut files, dir) = (Files { history, run_events, counts: counts.clone() }, paths.dir.clone());
+        let (mut files, dir) = (
+            Files { history, run_events, counts: counts.clone(), faults: BTreeSet::new() },
+            paths.dir.clone(),
+        );
         let kept = "everything before that is kept. Free some space or choose another store with --out";
         let explain = move |error| anyhow!("cannot record to {}: {error}; {kept}", dir.display());
         let thread = std::thread::Builder::new()
@@ -138,9 +143,22 @@ struct Files {
     history: HistoryWriter<File>,
     run_events: RunEventWriter<File>,
     counts: Arc<LiveCounts>,
+    /// The faults that reports count, by their positions in the schedule.
+    faults: BTreeSet<u32>,
 }
 
 impl Files {
+    /// Generated scenarios are not counted, and a fault can be given up after its injection has begun.
+    fn count_fault(&mut self, event: &RunEvent) {
+        let RunEvent::Fault { fault, kind, phase, .. } = event else { return };
+        match phase {
+            FaultPhase::Injected if !internal::situations::is_case(kind) => _ = self.faults.insert(*fault),
+            FaultPhase::Skipped => _ = self.faults.remove(fault),
+            _ => return,
+        }
+        self.counts.faults.store(self.faults.len() as u64, Ordering::Relaxed);
+    }
+
     /// An error closes the queue.
     fn record_all(&mut self, mut queue: mpsc::Receiver<Record>) -> io::Result<()> {
         let mut records = Vec::with_capacity(BATCH_RECORDS);
@@ -168,9 +186,7 @@ impl Files {
                 Ok(())
             }
             Record::Run(entry) => {
-                if matches!(entry.event, RunEvent::Fault { phase: history::FaultPhase::Injected, .. }) {
-                    self.counts.faults.fetch_add(1, Ordering::Relaxed);
-                }
+                self.count_fault(&entry.event);
                 self.run_events.append_entry(&entry)
             }
         }

@@ -5,7 +5,7 @@ use std::path::{Component, Path};
 use std::slice;
 
 use checker::{Anomaly, Verdict};
-use history::{History, NodeId, RunPaths, read_history};
+use history::{History, Nanos, NodeId, RunPaths, read_history};
 use internal::crash::Crash;
 use internal::lists::distinct;
 
@@ -26,8 +26,8 @@ pub(crate) struct Entry<'a> {
     /// `None` if it is missing.
     pub(crate) folder: Option<RunPaths>,
     pub(crate) proof: Proof,
-    /// The crash, for the drawings of operations over time.
-    pub(crate) outage: Option<Fault>,
+    /// The crashes, for the drawings of operations over time.
+    pub(crate) outages: Vec<Fault>,
     /// Those that are not empty. The node of the cut comes first.
     pub(crate) logs: Vec<Log>,
 }
@@ -64,8 +64,14 @@ impl<'a> Entry<'a> {
     ) -> Self {
         let id = finding.directory.rsplit('/').next().unwrap_or_default();
         let anomaly = Anomaly { id: id.to_owned(), ..finding.anomaly.clone() };
-        let mut entry =
-            Self { finding, anomaly, folder: None, proof: Proof::default(), outage: None, logs: Vec::new() };
+        let mut entry = Self {
+            finding,
+            anomaly,
+            folder: None,
+            proof: Proof::default(),
+            outages: Vec::new(),
+            logs: Vec::new(),
+        };
 
         // A file is written there, and `crashes.json` may come from another machine.
         let is_inside =
@@ -80,7 +86,7 @@ impl<'a> Entry<'a> {
             let what = format!("The history of {id}");
             let (history, _) = or_empty(read_history(&folder.history()), &what, dir, problems);
             entry.proof = Proof::of_anomalies(slice::from_ref(&entry.anomaly), &history);
-            entry.outage = finding.cut.as_ref().map(|cut| outage(cut, &history));
+            entry.outages = outages(finding, &history);
         }
 
         entry.logs = logs::read_files(&folder, &log_files(dir, &folder, sources), sources, problems);
@@ -132,7 +138,8 @@ impl<'a> Entry<'a> {
 
     /// The heading of the file operations of its cut.
     pub(crate) fn caption(&self, cut: &Cut) -> String {
-        let crash = if self.finding.second_crash.is_some() { "first crash" } else { "crash" };
+        let crash =
+            if self.finding.second_crash.is_some() { "first crash, which it survived" } else { "crash" };
         format!("File operations of {} around the {crash}", cut.node)
     }
 
@@ -192,15 +199,33 @@ impl Standing {
     }
 }
 
-/// The time from the cut to the first operation after the restart.
-fn outage(cut: &Cut, history: &History) -> Fault {
+/// The first crash, and the second one if the failure needed it.
+fn outages(finding: &CrashFinding, history: &History) -> Vec<Fault> {
+    let Some(cut) = &finding.cut else { return Vec::new() };
+    let mut outages = vec![outage(cut.crash, cut.time, history)];
+
+    // The second crash follows the writes after the first start. From then on a trial only reads, as its final operations do.
+    let operations = &history.operations;
+    let positions = || 0..operations.len();
+    let reads =
+        Vec::from_iter(positions().filter(|at| operations.is_final(*at)).map(|at| operations.function(at)));
+    let writes = positions().filter(|at| !reads.contains(&operations.function(*at)));
+    let last_write = writes.filter_map(|at| operations.ret(at)).max().filter(|time| *time > cut.time);
+
+    outages.extend(finding.second_crash.zip(last_write).map(|(crash, time)| outage(crash, time, history)));
+    outages
+}
+
+/// From a crash to the first operation after the restart.
+fn outage(crash: Crash, time: Nanos, history: &History) -> Fault {
     let operations = &history.operations;
     let calls = (0..operations.len()).map(|at| operations.call(at));
-    let end = calls.filter(|call| *call > cut.time).min().unwrap_or(cut.time);
+    let end = calls.filter(|call| *call > time).min().unwrap_or(time);
 
     let mut fault = Fault::default();
-    fault.kind = if cut.crash.is_power_failure() { "power" } else { "kill" }.to_owned();
-    fault.window = Some((cut.time, end));
+    fault.kind = if crash.is_power_failure() { "power" } else { "kill" }.to_owned();
+    fault.style = usize::from(crash.is_power_failure());
+    fault.window = Some((time, end));
     fault.healed = Some(end);
     fault
 }
@@ -220,7 +245,7 @@ fn log_files(dir: &RunPaths, folder: &RunPaths, sources: &Sources) -> Vec<LogFil
         names.retain(|name| Path::new(name).is_relative() && !Path::new(name).starts_with("data"));
 
         let paths = distinct(names).into_iter().map(|name| folder.node(&node).join(name));
-        files.extend(paths.map(|path| LogFile { node: node.clone(), path, exits: Vec::new() }));
+        files.extend(paths.map(|path| LogFile::new(node.clone(), path)));
     }
 
     files.retain(|log| log.path.is_file());

@@ -12,8 +12,9 @@ mod sweep;
 use std::time::Duration;
 
 use history::RunPaths;
+use internal::crash::Crash;
 
-pub use self::sweep::{CrashFinding, CrashTally, Cut, Standing, Step, Sweep};
+pub use self::sweep::{CrashFinding, CrashTally, Cut, Program, Standing, Step, Sweep};
 use crate::campaign::SweepFigures;
 use crate::load::{Run, read_json};
 use crate::text::{grouped, plural};
@@ -38,12 +39,30 @@ impl Sweep {
         }
     }
 
-    /// `1,204 distinct states, 91 of 93 classes`.
+    /// `1,204 crash states, 91 of 93 kinds`.
     pub(crate) fn tried(&self) -> String {
         let SweepFigures { states, classes, classes_tried, .. } = self.figures();
-        let states = plural(states as usize, "distinct state");
+        let states = plural(states as usize, "crash state");
 
-        format!("{states}, {} of {} classes", grouped(classes_tried), grouped(classes))
+        format!("{states}, {} of {} kinds", grouped(classes_tried), grouped(classes))
+    }
+
+    /// The findings that a kind of crash has caused, by the names of their folders: `F1, F3`. A state that fails is tried
+    /// with weaker crashes, and may fail only after a second one, so the failed states of that kind can be others.
+    pub(crate) fn findings_after(&self, crash: Crash) -> String {
+        let caused = self.findings.iter().filter(|finding| finding.deciding_crash() == Some(crash));
+        Vec::from_iter(caused.filter_map(|finding| finding.directory.rsplit('/').next())).join(", ")
+    }
+
+    /// The tallies, and empty ones for crashes that only findings have.
+    pub(crate) fn rows(&self) -> Vec<CrashTally> {
+        let mut rows = self.crashes.clone();
+        for crash in self.findings.iter().filter_map(CrashFinding::deciding_crash) {
+            if rows.iter().all(|row| row.crash != crash) {
+                rows.push(CrashTally { crash, classes: 0, classes_tried: 0, states: 0, failed: 0 });
+            }
+        }
+        rows
     }
 
     /// Some errors are normal, because a recording includes a restart.
@@ -53,6 +72,13 @@ impl Sweep {
 
     pub(crate) fn elapsed(&self) -> Duration {
         Duration::from_millis(self.elapsed_ms)
+    }
+}
+
+impl CrashFinding {
+    /// The crash after which the system failed.
+    fn deciding_crash(&self) -> Option<Crash> {
+        self.second_crash.or(self.cut.as_ref().map(|cut| cut.crash))
     }
 }
 

@@ -2,14 +2,18 @@
 
 use std::path::Path;
 
-use checker::{RunOutcome, Verdict};
+use checker::RunOutcome;
 use history::RunPaths;
+use internal::lists::distinct;
 
 use super::entry::{self, Entry};
 use super::{Standing, Sweep, file_operations};
+use crate::conclusion::{self, Conclusion};
+use crate::errors::Errors;
+use crate::load::Run;
 use crate::logs::sources::Sources;
-use crate::summary::{self, EXPLANATION_CHARACTERS, MAX_ANOMALIES};
-use crate::text::{by_outcome, clip, grouped, joined, plural, printable, shortened, span_ms, wrapped};
+use crate::summary::{self, EXPLANATION_CHARACTERS, Layout, MAX_ANOMALIES};
+use crate::text::{by_outcome, clip, grouped, joined, plural, prefixed, shortened, span_ms, wrapped};
 
 /// How many file operations are shown for a violation.
 const MAX_FILE_OPERATIONS: usize = 8;
@@ -18,36 +22,49 @@ const SHORT_CHARACTERS: usize = 240;
 
 const INDENT: &str = "   ";
 
-/// The counterpart of [`crate::summary_within`].
-pub(crate) fn summary(verdict: &Verdict, dir: &RunPaths, sweep: &Sweep, width: Option<usize>) -> String {
-    let labelled = |label: &str, text: &str| wrapped(&format!("{label:8}"), "        ", text, width);
-    let Verdict { run_id, target, workload, seed, .. } = verdict;
-
-    let mut out = summary::reason(verdict, width) + "\n";
-    out += &labelled("sweep", &format!("{run_id}: {target} × {workload}, seed {seed}"));
-    if !sweep.steps.is_empty() {
-        let steps = Vec::from_iter(sweep.steps.iter().map(|step| step.name.as_str()));
-        let operations = plural(sweep.operations.all() as usize, "operation");
-        out += &labelled("steps", &steps.join(", "));
-        out += &labelled("clients", &format!("{operations}: {}", by_outcome(sweep.operations)));
-    }
-    if !sweep.crashes.is_empty() {
-        out += &labelled("tried", &format!("{}, in {}", sweep.tried(), effort(sweep)));
-    }
+/// The counterpart of [`crate::summary()`].
+pub(crate) fn summary(run: &Run, dir: &RunPaths, sweep: &Sweep, layout: &Layout) -> String {
+    let verdict = &run.verdict;
+    let is_unanswered = verdict.outcome == RunOutcome::Unknown && sweep.has_mostly_errors();
+    let errors = if is_unanswered { Errors::of_run(dir) } else { Errors::default() };
 
     // The report names what cannot be read.
     let entries = entry::read_all(dir, sweep, verdict, &Sources::outputs(dir), &mut Vec::new());
-    out += &details(sweep, &entries, &verdict.reason, &dir.dir, width);
+    let mut conclusion = Conclusion::of_sweep(run, sweep, &entries, &errors);
 
-    if verdict.outcome == RunOutcome::Unknown && sweep.has_mostly_errors() {
-        out += &format!("\n{}", crate::errors::Errors::of_run(dir).lines(width));
+    let mut out = String::new();
+    if layout.is_verbose {
+        out += &layout.labelled("sweep", &format!("{}: {}", verdict.run_id, conclusion::system(run)));
+        out += &recording(sweep, layout);
+    } else if verdict.outcome == RunOutcome::Valid {
+        conclusion.rows.push(("system", conclusion::system(run)));
     }
 
-    out += "\n";
-    if dir.report().is_file() {
-        out += &format!("report  {}\n", dir.report().display());
+    let said = format!("{} {}", conclusion.headline, conclusion.text);
+    out += &details(sweep, &entries, &said, &dir.dir, layout);
+    out += &prefixed("\n", &errors.lines(layout.width));
+
+    let first = entries.first().filter(|_| verdict.outcome == RunOutcome::Violation);
+    let start = first.and_then(|first| first.command(dir.dir.join(&first.finding.directory)));
+    let mut commands = Vec::from_iter(summary::report_path(dir));
+    commands.extend(start.map(|command| ("start", command)));
+    commands.push(("repeat", verdict.repro.clone()));
+    layout.finish(&out, conclusion, verdict.outcome, &commands)
+}
+
+/// What was recorded, and what was tried.
+fn recording(sweep: &Sweep, layout: &Layout) -> String {
+    let mut out = String::new();
+    if !sweep.steps.is_empty() {
+        let steps = Vec::from_iter(sweep.steps.iter().map(|step| step.name.as_str()));
+        let operations = plural(sweep.operations.all() as usize, "operation");
+        out += &layout.labelled("steps", &steps.join(", "));
+        out += &layout.labelled("clients", &format!("{operations}: {}", by_outcome(sweep.operations)));
     }
-    printable(&format!("{out}repeat  {}\n", verdict.repro))
+    if !sweep.crashes.is_empty() {
+        out += &layout.labelled("tried", &format!("{}, in {}", sweep.tried(), effort(sweep)));
+    }
+    out
 }
 
 /// `60.0 s with 2 jobs`.
@@ -62,9 +79,14 @@ pub(crate) fn details(
     entries: &[Entry<'_>],
     said: &str,
     dir: &Path,
-    width: Option<usize>,
+    layout: &Layout,
 ) -> String {
-    let (full, rest) = entries.split_at(sweep.violations().count().min(MAX_ANOMALIES));
+    let width = layout.width;
+
+    // One of each kind comes first.
+    let kinds = distinct(sweep.violations().map(|finding| &finding.anomaly.kind)).len();
+    let in_full_count = if layout.is_verbose { sweep.violations().count() } else { kinds };
+    let (full, rest) = entries.split_at(in_full_count.min(MAX_ANOMALIES));
     let mut out: String = full.iter().map(|entry| in_full(entry, said, dir, width)).collect();
 
     for group in rest.chunk_by(|one, other| one.finding.standing == other.finding.standing) {
@@ -84,11 +106,17 @@ pub(crate) fn details(
         }
     }
 
-    let rows = sweep.crashes.iter().map(|tally| {
+    let explains = entries.is_empty() && !sweep.untested.is_empty();
+    let rows = sweep.rows().into_iter().filter(|_| layout.is_verbose || explains).map(|tally| {
         let classes = format!("{} of {}", grouped(tally.classes_tried), grouped(tally.classes));
-        vec![classes, grouped(tally.states), grouped(tally.failed), tally.crash.description().to_owned()]
+        vec![
+            classes,
+            grouped(tally.states),
+            sweep.findings_after(tally.crash),
+            tally.crash.description().to_owned(),
+        ]
     });
-    out + &summary::table(&["classes", "states", "failed", "after"], rows.collect(), 0..3, width)
+    out + &summary::table(&["kinds", "states", "findings", "after"], rows.collect(), 0..2, width)
 }
 
 fn in_full(entry: &Entry<'_>, said: &str, dir: &Path, width: Option<usize>) -> String {
@@ -102,7 +130,8 @@ fn in_full(entry: &Entry<'_>, said: &str, dir: &Path, width: Option<usize>) -> S
         out += &wrapped(INDENT, INDENT, &clip(sentence, EXPLANATION_CHARACTERS), width);
     }
 
-    if let Some(cut) = &finding.cut {
+    // The file operations are those before the first crash.
+    if let Some(cut) = finding.cut.as_ref().filter(|_| finding.second_crash.is_none()) {
         let caption = format!("Seen in {}. {}:", entry.frequency(), entry.caption(cut));
         out += &wrapped(INDENT, INDENT, &caption, width);
         out += "\n";

@@ -2,7 +2,7 @@
 //! shakedown nor the rest of the run directory.
 
 use super::entry::Entry;
-use super::{Cut, Standing, file_operations};
+use super::{Cut, Program, Standing, file_operations};
 use crate::load::Run;
 use crate::summary;
 use crate::text::{joined, printable, versioned, wall, wrapped};
@@ -41,12 +41,18 @@ fn paragraph(text: &str) -> String {
 
 fn facts(run: &Run, entry: &Entry<'_>) -> String {
     let info = &run.info;
+    let (executable, digest) = match &entry.finding.program {
+        Some(Program { role, path, sha256 }) => (format!("{path} (role {role})"), sha256),
+        None => (info.target_binary.clone(), &info.target_digest),
+    };
+
     let mut facts = vec![
-        ("Executable", info.target_binary.clone()),
-        ("SHA-256", info.target_digest.clone()),
+        ("Executable", executable),
+        ("SHA-256", digest.clone()),
         ("Nodes", info.nodes.len().to_string()),
         ("Date", wall(info.started_wall_ms)),
     ];
+    facts.extend(run.setting.clone().map(|setting| ("Setting", setting)));
     facts.extend(run.origin.about.get("commit").map(|commit| ("Commit", commit.clone())));
     facts.extend(info.mutant.clone().map(|mutant| ("Mutant", mutant)));
     facts.extend(entry.facts());

@@ -108,6 +108,16 @@ pub struct CrashFinding {
     pub was_repeated: bool,
     /// Whether the data in the folder is from before the failing start. If not, it is what the first crash left.
     pub has_failing_data: bool,
+    /// The program of the node whose data was cut, if it is not the tested one of `run.json`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<Program>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Program {
+    pub role: String,
+    pub path: String,
+    pub sha256: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! An anomaly: its explanation, the drawings and operations that prove it, and what happened near it.
 
-use checker::{Anomaly, Reason, Verdict};
+use checker::{Anomaly, Verdict};
 use history::Operation;
 
 use super::moments::{self, Moment};
@@ -9,13 +9,11 @@ use crate::crashes::entry::Entry;
 use crate::diagram::lanes::{self, Lanes};
 use crate::diagram::{self, Background, Diagram, range};
 
-use crate::evidence::{Evidence, RADIUS, facts, later_reads};
-use crate::faults::active;
+use crate::evidence::{Evidence, facts, later_reads};
 use crate::load::Run;
 use crate::logs;
 use crate::logs::excerpt::{self, Interest};
 use crate::logs::mentions::{self, Mentions};
-use crate::logs::reader::Context;
 use crate::op::{OpRow, decisive};
 use crate::proof::{MAX_ANOMALIES, Proof};
 use crate::surroundings::{self, Surroundings};
@@ -32,16 +30,12 @@ pub(super) const DETAIL_CHARACTERS: usize = 600;
 const OUTPUT_CHARACTERS: usize = 32 << 10;
 /// How many log lines with the key or the value of an anomaly are shown.
 const MAX_MENTIONS: usize = 12;
-/// How many faults are listed for one anomaly.
-const MAX_FAULTS: usize = 30;
 
 /// An anomaly with its proof and its drawings.
 pub(super) struct AnomalyView<'a> {
     pub(super) anomaly: &'a Anomaly,
     /// The id in the page: `anomaly-1`. The ids of a verdict are untrusted input, which must not become attributes.
     pub(super) anchor: String,
-    /// Whether the page begins with its explanation.
-    pub(super) is_reason: bool,
     pub(super) operations: Vec<OpRow>,
     /// The output of a failed command, with its heading.
     pub(super) outputs: Vec<(String, String)>,
@@ -68,8 +62,6 @@ pub(super) struct InRun<'a> {
     pub(super) moments: Vec<Moment<'a>>,
     /// Which logs the moments cannot show, and why.
     pub(super) log_gaps: Vec<String>,
-    /// All faults that were active at that time; `None` when the time of the anomaly is unknown.
-    pub(super) faults: Option<Vec<String>>,
 }
 
 /// The first anomalies of a run.
@@ -103,9 +95,7 @@ fn read_logs(run: &Run) {
         );
     }
 
-    let Run { sources, events, faults, .. } = run;
-    let context = Context { sources, events, faults, wall_origin_ms: run.wall_origin_ms, end: run.end };
-    excerpt::read(&run.logs, context, &interests);
+    excerpt::read(&run.logs, run.log_context(), &interests);
 }
 
 /// The first anomalies of a single history.
@@ -121,9 +111,9 @@ pub(super) fn of_history<'a>(verdict: &'a Verdict, proof: &Proof) -> Vec<Anomaly
 
 /// A finding of a crash sweep, at a position of its page.
 pub(super) fn of_finding<'a>(entry: &'a Entry<'_>, position: usize) -> AnomalyView<'a> {
-    let Entry { anomaly, proof, outage, .. } = entry;
+    let Entry { anomaly, proof, outages, .. } = entry;
     let found = Vec::from_iter(proof.operations(anomaly).cloned());
-    let background = Background { faults: outage.as_slice(), events: &[] };
+    let background = Background { faults: outages, events: &[] };
 
     drawn(anomaly, position, &found, proof.around.first(), background)
 }
@@ -136,8 +126,7 @@ fn view<'a>(
     around: Option<&Surroundings>,
     background: Background<'_>,
 ) -> AnomalyView<'a> {
-    let is_reason = position == 0 && matches!(Reason::of(verdict), Some(Reason::Anomaly { .. }));
-    AnomalyView { is_reason, ..drawn(&verdict.anomalies[position], position, found, around, background) }
+    drawn(&verdict.anomalies[position], position, found, around, background)
 }
 
 /// The drawings of an anomaly are the cycle of transactions, if there is one, and the possible range of a
@@ -161,7 +150,6 @@ fn drawn<'a>(
     AnomalyView {
         anomaly,
         anchor,
-        is_reason: false,
         outputs: found.iter().filter(|_| commands::has_failed(anomaly)).filter_map(output).collect(),
         has_errors: operations.iter().any(|row| !row.error.is_empty()),
         has_nodes: found.iter().any(|operation| operation.node.is_some()),
@@ -208,26 +196,7 @@ fn in_run<'a>(
         facts,
         terms: evidence.terms.all().map(|term| clip(term, 40)).collect::<Vec<_>>().join(" or "),
         mentions: mentions::find(&run.logs, &evidence, MAX_MENTIONS),
-        faults: faults(run, &moments, found),
         log_gaps: if moments.is_empty() { Vec::new() } else { logs::gaps(&run.logs) },
         moments,
     }
-}
-
-/// The faults that were active from two seconds before the first moment to two seconds after the last one.
-fn faults(run: &Run, moments: &[Moment<'_>], operations: &[Operation]) -> Option<Vec<String>> {
-    let ends = operations.iter().flat_map(|operation| [Some(operation.call), operation.ret]).flatten();
-    let first = ends.clone().fold(moments.first()?.focus.from, Ord::min);
-    let last = ends.chain(moments.iter().map(|moment| moment.focus.to)).max()?;
-
-    let active = active(&run.faults, first - RADIUS, last + RADIUS).into_iter().map(|(fault, (from, to))| {
-        let until = if fault.healed.is_some() { &to.to_string() } else { "the end of the run (not healed)" };
-        format!("{}, from {from} to {until}", clip(&fault.label(), 120))
-    });
-    let mut all: Vec<String> = active.collect();
-    if all.len() > MAX_FAULTS {
-        let between = format!("… {} more", all.len() - MAX_FAULTS);
-        all.splice(MAX_FAULTS / 2..all.len() - MAX_FAULTS / 2, [between]);
-    }
-    Some(all)
 }

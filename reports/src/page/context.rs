@@ -11,7 +11,7 @@ use crate::campaign::CampaignLink;
 use crate::commands;
 use crate::crashes::Sweep;
 use crate::latency::millis;
-use crate::load::Run;
+use crate::load::{Run, meets};
 use crate::logs::names;
 use crate::metrics::Metrics;
 use crate::summary::nemesis_words;
@@ -40,31 +40,40 @@ impl Fact {
     }
 }
 
-/// The facts at the top of the page.
-pub(super) fn facts(run: &Run, metrics: &Metrics) -> Vec<Fact> {
+/// The line of the first screen that says what was tested.
+pub(super) fn system(run: &Run) -> Vec<Fact> {
+    let info = &run.info;
+
+    let mut facts = vec![Fact::new("Target", target(info))];
+    facts.extend(run.setting.as_ref().map(|setting| Fact::new("Setting", setting)));
+    facts.extend(info.mutant.as_ref().map(|mutant| Fact::new("Mutant", mutant)));
+    facts.extend([
+        Fact::new("Nodes", info.nodes.len().to_string()),
+        Fact::new("Workload", workload(info)),
+        Fact::new("Seed", info.seed.to_string()),
+    ]);
+    facts.extend(about(&run.origin.about, run.origin.campaign.as_ref()));
+    facts
+}
+
+/// What else a run was asked to do, and did.
+pub(super) fn options(run: &Run, metrics: &Metrics) -> Vec<Fact> {
     let info = &run.info;
     let claim = if run.has_commands() { "no consistency level; the commands judge" } else { &info.claim };
 
-    let mut facts = vec![Fact::new("Target", target(info))];
-    facts.extend(info.mutant.as_ref().map(|mutant| Fact::new("Mutant", mutant)));
-    facts.extend(about(&run.origin.about, run.origin.campaign.as_ref()));
-    facts.extend([
-        Fact::new("Workload", workload(info)),
+    let mut facts = vec![
         Fact::new("Claim", claim),
         Fact::new("Nemesis", nemesis_words(&info.nemesis)),
-        Fact::new("Seed", info.seed.to_string()),
-        Fact::new("Nodes", info.nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(", ")),
         Fact::new("Operations", operations(run, metrics.operations)),
         Fact::new("Load", load(run, metrics)),
-        Fact::new("Started", wall(info.started_wall_ms)),
-    ]);
+    ];
     facts.extend(info.net.as_ref().map(|net| Fact::new("Network", net)));
     facts.extend(crate::excused_exits(&run.entries).map(|exits| Fact::new("Excused by restart", exits)));
     facts
 }
 
 /// The tested system. `maelstrom` is only the protocol that a program speaks.
-pub(super) fn target(info: &RunInfo) -> String {
+fn target(info: &RunInfo) -> String {
     match info.target_binary.rsplit('/').next() {
         Some(program) if info.target == "maelstrom" => format!("{program} (Maelstrom protocol)"),
         _ => versioned(&info.target, &info.target_version),
@@ -97,7 +106,7 @@ fn load(run: &Run, metrics: &Metrics) -> String {
 
     format!(
         "{length}, {}, {:.0} ok/s ({rate})",
-        plural(info.concurrency as usize, "worker"),
+        plural(info.concurrency as usize, "client"),
         metrics.ok_per_s
     )
 }
@@ -106,9 +115,10 @@ fn load(run: &Run, metrics: &Metrics) -> String {
 pub(super) fn environment(run: &Run) -> Vec<Fact> {
     let info = &run.info;
     let mut facts = vec![
+        Fact::new("Nodes", Vec::from_iter(info.nodes.iter().map(|node| node.0.as_str())).join(", ")),
+        Fact::new("Started", wall(info.started_wall_ms)),
         Fact::new("Run", &info.run_id),
         Fact::new("Plan", &info.plan_id),
-        Fact::new("Target", target(info)),
         Fact::new("Target binary", &info.target_binary),
         Fact::new("Target SHA-256", run.origin.build_digest.as_ref().unwrap_or(&info.target_digest)),
         Fact::new("Suite", &info.suite_version),
@@ -162,9 +172,8 @@ pub(super) fn availability(metrics: &Metrics, run: &Run) -> Vec<Fact> {
 
     let stalls = checker::events::stalls(&run.events);
     let total = span(checker::events::stalled(&stalls, Nanos(0), run.end));
-    let stalled =
-        if stalls.is_empty() { "none" } else { &format!("{total} in {}", plural(stalls.len(), "stall")) };
-    facts.push(Fact::new("Stalls of the test harness", stalled));
+    let stalled = (!stalls.is_empty()).then(|| format!("{total} in {}", plural(stalls.len(), "stall")));
+    facts.extend(stalled.map(|words| Fact::new("Stalls of the test harness", words)));
     facts
 }
 
@@ -181,7 +190,9 @@ fn of_requests(metrics: &Metrics, run: &Run) -> Vec<Fact> {
         let words = format!("{}, from {from} to {to}", span(to - from));
         facts.push(Fact::new("Longest outage (no acknowledged write)", words));
     }
-    facts.extend(silence(run).map(|words| Fact::new("Silence although a majority was up", words)));
+    facts.extend(
+        silence(run).map(|words| Fact::new("No operation succeeded although a majority was up", words)),
+    );
     facts.push(Fact::new("Acknowledged operations per second", format!("{:.1}", metrics.ok_per_s)));
     facts.extend(metrics.load_rate.warning().map(|warning| Fact::new("Load", warning)));
     facts
@@ -198,7 +209,8 @@ fn silence(run: &Run) -> Option<String> {
     let (from, to) = longest_silence(serving.len(), &run.history, &run.events)?;
     let election_ms = run.origin.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS);
     let is_long = to - from > Nanos(election_ms.saturating_mul(SILENT_ELECTIONS * 1_000_000));
-    is_long.then(|| format!("{} from {from} on: no operation of any client succeeded", span(to - from)))
+    let is_own = meets(&run.own_pauses(), from, to);
+    (is_long && !is_own).then(|| format!("for {}, from {from} on", span(to - from)))
 }
 
 /// A fault is shown if it lasts this number of election timeouts, so that the system had time to adapt.

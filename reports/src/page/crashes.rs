@@ -4,18 +4,20 @@ use askama::Template;
 use checker::RunOutcome;
 use history::RunPaths;
 use internal::crash::{FileOperation, Survival};
+use internal::lists::distinct;
 
+use super::Page;
 use super::anomaly::{self, AnomalyView};
 use super::context::{self, Fact};
-use super::{Page, why};
+use crate::conclusion::Conclusion;
 use crate::crashes::entry::Entry;
 use crate::crashes::file_operations::{self, Row};
 use crate::crashes::{Standing, Sweep, plain};
 use crate::errors::Errors;
-use crate::expect;
 use crate::load::Run;
 use crate::logs::Log;
-use crate::text::{self, by_outcome, plural, printable, wall};
+use crate::text::{self, by_outcome, plural, printable};
+use crate::{expect, why};
 
 /// The bar of a file operation has so many cells, each so many pixels wide.
 const BAR_CELLS: usize = 16;
@@ -31,6 +33,9 @@ struct SweepPage<'a> {
     run: &'a Run,
     sweep: &'a Sweep,
     groups: Vec<Group<'a>>,
+    /// The violation that the first screen shows.
+    first: Option<&'a Entry<'a>>,
+    configuration: Vec<Fact>,
     /// The logs of the first recording, if they may explain why there is no result.
     logs: Vec<&'a Log>,
 }
@@ -42,6 +47,12 @@ struct Group<'a> {
 }
 
 impl Group<'_> {
+    /// `2 findings: lost write, crash`.
+    fn line(&self) -> String {
+        let names = distinct(self.findings.iter().map(|(entry, _)| text::clip(entry.anomaly.name(), 60)));
+        format!("{}: {}", plural(self.findings.len(), "finding"), names.join(", "))
+    }
+
     fn anchor(&self) -> &'static str {
         match self.standing {
             Standing::Violation => "anomalies",
@@ -82,34 +93,40 @@ pub(crate) fn render(
     entries: &[Entry<'_>],
 ) -> askama::Result<String> {
     let verdict = &run.verdict;
-    let groups = groups(entries);
+    let mut groups = groups(entries);
     let has_result = matches!(verdict.outcome, RunOutcome::Valid | RunOutcome::Violation);
     let logs = Vec::from_iter(run.logs.iter().filter(|log| !has_result && !log.tail.is_empty()));
 
-    let mut page = Page {
-        title: format!(
-            "{}: crash states of {}, seed {}",
-            verdict.outcome.name(),
-            verdict.target,
-            verdict.seed
-        ),
-        promise: run.origin.promise.clone(),
-        expectation: expect::compare(&run.info.expect, verdict),
-        facts: facts(run, sweep),
-        repeat: "Record and sweep again",
-        repro: &verdict.repro,
-        problems: &run.problems,
-        more_anomalies: &[],
-        ..Page::new(verdict, Vec::new(), why::of_sweep(run, sweep, &Errors::of(&run.history)))
-    };
+    let errors = Errors::of(&run.history);
+    let conclusion = Conclusion::of_sweep(run, sweep, entries, &errors);
+    let mut page = Page::new(verdict, conclusion, why::of_sweep(run, sweep, &errors));
+    page.title = format!("{}: crash states of {}, seed {}", page.outcome, verdict.target, verdict.seed);
+    page.promise.clone_from(&run.origin.promise);
+    page.expectation = expect::compare(&run.info.expect, verdict);
+    page.facts = context::system(run);
+    page.problems = &run.problems;
+    page.commands.push(("Repeat", verdict.repro.clone()));
 
-    page.sections.extend(groups.iter().map(|group| (group.anchor(), group.standing.heading())));
-    page.sections.push(("states", "Crash states"));
-    page.sections.extend((!sweep.steps.is_empty()).then_some(("recording", "Recording")));
-    page.sections.extend((!logs.is_empty()).then_some(("logs", "Logs")));
-    page.sections.push(("environment", "Environment and files"));
+    let violations = groups.first_mut().filter(|group| group.standing == Standing::Violation);
+    let first = violations.and_then(|group| group.findings.first_mut()).map(|(entry, view)| {
+        page.take_proof(view);
+        page.commands.extend(entry.command(&entry.finding.directory).map(|command| ("Server", command)));
+        *entry
+    });
 
-    Ok(printable(&SweepPage { page, dir, run, sweep, groups, logs }.render()?))
+    let mut configuration = vec![
+        Fact::new("Time", plain::effort(sweep)),
+        Fact::new("Recorded operations", by_outcome(sweep.operations)),
+    ];
+    configuration.extend(context::environment(run));
+    Ok(printable(&SweepPage { page, dir, run, sweep, groups, first, configuration, logs }.render()?))
+}
+
+impl SweepPage<'_> {
+    /// Whether the first screen has the file operations of a finding. Those before a crash that did no harm explain nothing.
+    fn shows_cut_first(&self, entry: &Entry<'_>) -> bool {
+        entry.finding.second_crash.is_none() && self.first.is_some_and(|first| std::ptr::eq(first, entry))
+    }
 }
 
 fn groups<'a>(entries: &'a [Entry<'a>]) -> Vec<Group<'a>> {
@@ -124,28 +141,4 @@ fn groups<'a>(entries: &'a [Entry<'a>]) -> Vec<Group<'a>> {
         }
     }
     groups
-}
-
-fn facts(run: &Run, sweep: &Sweep) -> Vec<Fact> {
-    let info = &run.info;
-    let violations = sweep.violations().count();
-    let findings = match sweep.findings.len() - violations {
-        0 => plural(violations, "violation"),
-        others => format!("{}, {} listed apart", plural(violations, "violation"), plural(others, "failure")),
-    };
-
-    let mut facts = vec![Fact::new("Target", context::target(info))];
-    facts.extend(info.mutant.as_ref().map(|mutant| Fact::new("Mutant", mutant)));
-    facts.extend(context::about(&run.origin.about, run.origin.campaign.as_ref()));
-    facts.extend([
-        Fact::new("Findings", findings),
-        Fact::new("Tried", sweep.tried()),
-        Fact::new("Time", plain::effort(sweep)),
-        Fact::new("Workload", &info.workload),
-        Fact::new("Recorded operations", by_outcome(sweep.operations)),
-        Fact::new("Seed", info.seed.to_string()),
-        Fact::new("Nodes", Vec::from_iter(info.nodes.iter().map(|node| node.0.as_str())).join(", ")),
-        Fact::new("Started", wall(info.started_wall_ms)),
-    ]);
-    facts
 }

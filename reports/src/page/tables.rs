@@ -9,18 +9,18 @@ use checker::{CheckOutcome, Counts, FaultTally, Verdict};
 use history::{FaultPhase, Nanos, RunEntry};
 
 use crate::events::{describe, describe_entry, incident};
-use crate::faults::{Fault, Role, fault_name};
+use crate::faults::{Fault, IDLE, Role, fault_name};
 use crate::latency::impact::KindRow;
 use crate::latency::millis;
 use crate::load::{Run, meets};
-use crate::metrics::{FaultRow, LatencyRow, Metrics, Quantiles};
+use crate::metrics::{LatencyRow, Metrics, Quantiles};
 
 use crate::text::{clip, grouped, joined, or_dash, span};
 
 const MAX_FUNCTIONS: usize = 40;
-/// How many faults are compared.
-pub(super) const WORST: usize = 10;
-/// How many faults the log has. With more faults it has only the compared ones, and those that failed.
+/// How many of the faults with the longest time to recover are always listed.
+const WORST: usize = 10;
+/// How many faults the log has. With more faults it has only the worst ones, and those that failed.
 const MAX_FAULTS: usize = 100;
 const MAX_EVENTS: usize = 300;
 /// The maximum length of a text, in characters.
@@ -57,8 +57,8 @@ pub(super) fn remark(tally: &FaultTally) -> &'static str {
     }
 }
 
-pub(super) fn has_remarks(verdict: &Verdict) -> bool {
-    verdict.faults.iter().any(|tally| !remark(tally).is_empty())
+pub(super) fn has_remarks(tallies: &[FaultTally]) -> bool {
+    tallies.iter().any(|tally| !remark(tally).is_empty())
 }
 
 pub(super) fn has_notes(verdict: &Verdict) -> bool {
@@ -70,13 +70,11 @@ pub(super) fn has_limits(verdict: &Verdict) -> bool {
     verdict.checks.iter().any(|check| check.outcome == CheckOutcome::Unknown && !check.is_untested())
 }
 
-/// The faults of the load with the longest time to recover, the longest first.
-pub(super) fn worst<'a>(run: &'a Run, metrics: &'a Metrics) -> Rows<(&'a Fault, &'a FaultRow)> {
-    let all = run.faults.iter().zip(&metrics.faults);
-    let mut rows: Vec<_> = all.filter(|(_, row)| row.is_in_load).collect();
-    rows.sort_by_key(|(_, row)| Reverse(row.time_to_recover_ms.map_or(u64::MAX, |ms| (ms * 1e3) as u64)));
-    let hidden = rows.drain(WORST.min(rows.len())..).count();
-    (rows, hidden)
+/// The ids of the faults of the load with the longest time to recover.
+fn worst(metrics: &Metrics) -> Vec<u32> {
+    let mut rows = Vec::from_iter(metrics.faults.iter().filter(|row| row.is_in_load));
+    rows.sort_by_key(|row| Reverse(row.time_to_recover_ms.map_or(u64::MAX, |ms| (ms * 1e3) as u64)));
+    rows.iter().take(WORST).map(|row| row.fault).collect()
 }
 
 /// Median, 95 %, 99 % and maximum.
@@ -84,7 +82,7 @@ pub(super) fn latencies(quantiles: &Option<Quantiles>) -> [String; 4] {
     quantiles.map_or([None; 4], |q| [q.p50_ms, q.p95_ms, q.p99_ms, q.max_ms].map(Some)).map(duration)
 }
 
-pub(super) fn duration(ms: Option<f64>) -> String {
+fn duration(ms: Option<f64>) -> String {
     or_dash(ms.map(millis))
 }
 
@@ -109,18 +107,17 @@ pub(super) fn kind_name(row: &KindRow, metrics: &Metrics) -> String {
     }
 }
 
-/// Throughput, median response time and its 99th percentile with waiting: each before, during and after.
-pub(super) fn periods(row: &KindRow) -> [[String; 3]; 3] {
-    let periods = [&row.before, &row.during, &row.after];
-    let rate = |per_s: f64| if per_s < 10.0 { format!("{per_s:.1}") } else { grouped(per_s.round() as u64) };
-    [
-        periods.map(|period| or_dash(period.ok_per_s.map(rate))),
-        periods.map(|period| duration(period.response_time.map(|all| all.p50_ms))),
-        periods.map(|period| duration(period.with_waiting.map(|all| all.p99_ms))),
-    ]
+/// The kinds of faults that have figures of their own. A pause of all clients costs the system nothing.
+pub(super) fn costs(metrics: &Metrics) -> Vec<&KindRow> {
+    metrics.fault_kinds.iter().filter(|row| row.count > row.overlapping && row.kind != IDLE).collect()
 }
 
-pub(super) fn time_to_recover(ms: Option<f64>) -> String {
+/// The median response time, and its 99th percentile with waiting.
+pub(super) fn during(KindRow { during, .. }: &KindRow) -> [String; 2] {
+    [during.response_time.map(|all| all.p50_ms), during.with_waiting.map(|all| all.p99_ms)].map(duration)
+}
+
+fn time_to_recover(ms: Option<f64>) -> String {
     match ms {
         None => "not recovered".to_owned(),
         Some(ms) if ms > 0.0 => millis(ms),
@@ -140,7 +137,7 @@ pub(super) fn recoveries(row: &KindRow, metrics: &Metrics) -> [(String, f64); 2]
 
 /// The faults in the order of the schedule.
 pub(super) fn faults<'a>(run: &'a Run, metrics: &Metrics) -> Rows<&'a Fault> {
-    let worst: Vec<u32> = worst(run, metrics).0.iter().map(|(fault, _)| fault.id).collect();
+    let worst = worst(metrics);
     let is_listed = |fault: &&Fault| {
         run.faults.len() <= MAX_FAULTS || worst.contains(&fault.id) || fault.reached(FaultPhase::Failed)
     };

@@ -9,7 +9,7 @@ use plotters::prelude::*;
 use super::charts::{
     Canvas, FAIL, INFO, OK, OUTAGE, Scene, axes, decades, header, in_legend, legend_name, ms_label, plot,
 };
-use super::{BY_FUNCTION, Drawing, Drawn};
+use super::{Drawing, Drawn};
 use crate::load::Run;
 use crate::text::{grouped, printable, shortened};
 
@@ -94,7 +94,7 @@ pub(super) fn by_function(scene: &Scene<'_>) -> Drawing {
     let panels: Vec<(&str, Vec<Point>)> = functions.into_iter().take(shown).map(thin).collect();
 
     let title = scene.words("Response time by function", "Duration of each command");
-    plot(BY_FUNCTION, title, caption, 170.0 * shown as f64, &|canvas| {
+    plot("latency-by-function", title, caption, 170.0 * shown as f64, &|canvas| {
         legend(canvas)?;
         let range = decades(panels.iter().flat_map(|(_, points)| points).map(Point::ms));
         for (part, (name, points)) in canvas.split_evenly((shown, 1)).iter().zip(&panels) {

@@ -1,13 +1,15 @@
-//! The timeline: one row per kind of fault, and rows for anomalies, leaders, availability and incidents.
+//! The timeline: one row per kind of fault, one for all generated scenarios, and rows for anomalies, leaders, availability and incidents.
 //!
 //! An anomaly is a cross at the moment of the contradiction, with a line back to the first operation of its proof, and links to its
 //! section. Another row shows when the lost writes had been acknowledged.
 
 use checker::{Affected, Anomaly};
 use history::{Nanos, NodeId, RunEvent, RunPhase};
+use internal::lists::distinct;
+use internal::situations::is_case;
 
 use crate::events::{incident, leaders};
-use crate::faults::{self, Role, fault_name};
+use crate::faults::{Fault, Role, fault_name};
 use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::op::decisive;
@@ -17,8 +19,8 @@ use crate::roles::LeaderTrack;
 use crate::svg::{Anchor, Svg, text_width, through};
 use crate::text::{clip, grouped, plural, shortened, span};
 
-const ROW: f64 = 26.0;
-const TOP: f64 = 30.0;
+const ROW: f64 = 19.0;
+const TOP: f64 = 24.0;
 const BOTTOM: f64 = 24.0;
 /// How many incidents and phases are drawn.
 const MAX_MARKS: usize = 1000;
@@ -33,15 +35,9 @@ const CROSS: f64 = 5.0;
 const LONGEST_GAP: &str = "gap longest";
 
 pub(super) fn draw(frame: &Frame, run: &Run, metrics: &Metrics) -> Drawing {
-    let mut caption =
-        "Faults last from the injection until the heal was verified. All plots have the same time axis."
-            .to_owned();
+    let mut caption = "Faults last from their injection until they were healed.".to_owned();
     if run.faults.iter().any(|fault| fault.hit == Some(Role::Leader)) {
         caption += " ★ marks a fault that hit the leader.";
-    }
-    if let Some((from, to)) = metrics.availability.longest {
-        let length = span(to - from);
-        caption += &format!(" Longest outage: {length}, from {from} to {to}.");
     }
     guarded("timeline", "Timeline of the run", caption, &|title, caption| {
         let mut rows = Rows { frame, run, svg: Svg::default(), y: TOP - ROW, bars: Bars::default() };
@@ -49,7 +45,9 @@ pub(super) fn draw(frame: &Frame, run: &Run, metrics: &Metrics) -> Drawing {
         let affected =
             run.verdict.anomalies.iter().filter_map(|found| Some((found, found.affected.as_ref()?)));
         affected.take(MAX_AFFECTED).for_each(|(anomaly, writes)| rows.affected(anomaly, writes));
-        faults::kinds(&run.faults).iter().for_each(|kind| rows.faults(kind));
+        distinct(run.faults.iter().filter(|fault| fault.window.is_some()).map(row_of))
+            .into_iter()
+            .for_each(|name| rows.faults(name));
         LeaderTrack::all(&run.origin.roles, &run.entries).iter().for_each(|track| rows.leaders(track));
         rows.gaps(metrics);
         rows.incidents();
@@ -85,7 +83,7 @@ impl Rows<'_> {
     }
 
     fn text(&mut self, x: f64, anchor: Anchor, class: &str, text: &str) {
-        self.svg.text(x, self.y + 17.0, anchor, class, text);
+        self.svg.text(x, self.y + 13.5, anchor, class, text);
     }
 
     /// Draws a bar with a tooltip, and the first of the labels that fits inside.
@@ -93,7 +91,7 @@ impl Rows<'_> {
         let (from, to) = self.frame.extent(interval);
         if self.bars.shows((from, to)) || class == LONGEST_GAP {
             self.svg.open_tooltip(&tooltip());
-            self.svg.rounded(from, self.y + 5.0, (to - from).max(MIN_BAR), ROW - 10.0, 2.0, class);
+            self.svg.rounded(from, self.y + 2.0, (to - from).max(MIN_BAR), ROW - 4.0, 2.0, class);
             if let Some(label) = labels.iter().find(|label| fits(label, to - from)) {
                 self.text(from + 4.0, Anchor::Start, "inside", label);
             }
@@ -146,7 +144,7 @@ impl Rows<'_> {
         let writes = plural(*number as usize, "write");
         self.svg.open_tooltip(&format!("{writes} of {id}, acknowledged from {first} to {last}"));
         for x in times.iter().map(|time| self.frame.x(time.as_secs_f64())) {
-            self.svg.line(x, self.y + 6.0, x, self.y + ROW - 6.0, "affected");
+            self.svg.line(x, self.y + 3.0, x, self.y + ROW - 3.0, "affected");
         }
         let (label, x) = (grouped(*number), self.frame.x(last.as_secs_f64()) + 6.0);
         let (x, anchor) =
@@ -155,24 +153,28 @@ impl Rows<'_> {
         self.svg.close();
     }
 
-    fn faults(&mut self, kind: &str) {
-        let name = fault_name(kind);
+    fn faults(&mut self, name: &str) {
         self.begin(name, true);
-        for fault in self.run.faults.iter().filter(|fault| fault.kind == kind) {
-            let Some((from, to)) = fault.window else { continue };
-            let label = if name == kind { shortened(&fault.node_list(), 24) } else { shortened(name, 40) };
-            let tooltip = || format!("{}, {from} to {to}", clip(&fault.label(), 120));
-            self.bar(
-                (from, to),
-                &format!("fault fault-{}", fault.style),
-                &[&fault.starred(&label)],
-                &tooltip,
-            );
+        let own = self.run.faults.iter().filter(|fault| row_of(fault) == name);
+        let own = Vec::from_iter(own.filter_map(|fault| Some((fault, fault.window?))));
 
-            // A bar without room for its label has only the star.
+        for (index, &(fault, (from, to))) in own.iter().enumerate() {
+            let label = match fault.is_scenario() {
+                true => shortened(fault_name(&fault.kind), 40),
+                false => fault.starred(&shortened(&fault.extent(), 24)),
+            };
+            let tooltip = || format!("{}, {from} to {to}", clip(&fault.label(), 120));
+            self.bar((from, to), &format!("fault fault-{}", fault.style), &[&label], &tooltip);
+
+            // A bar without room for its label has it at its side, or else only the star.
             let (left, right) = self.frame.extent((from, to));
-            let is_narrow = !fits(&fault.starred(&label), right - left);
-            if fault.hit == Some(Role::Leader) && is_narrow && is_shaded(self.run) {
+            let next = own.get(index + 1).map_or(WIDTH, |(_, window)| self.frame.extent(*window).0);
+            if fits(&label, right - left) || !is_shaded(self.run) {
+                continue;
+            }
+            if fits(&label, next - right) {
+                self.text(right + 4.0, Anchor::Start, "inside", &label);
+            } else if fault.hit == Some(Role::Leader) {
                 self.text(f64::midpoint(left, right), Anchor::Middle, "inside", &fault.starred(""));
             }
         }
@@ -252,6 +254,11 @@ fn period(run: &Run, anomaly: &Anomaly) -> Option<(Nanos, Nanos)> {
     let decisive = decisive(anomaly, &operations)?;
     let first = operations.iter().map(|operation| operation.call).fold(decisive.call, Nanos::min);
     Some((first, decisive.ret.unwrap_or(decisive.call)))
+}
+
+/// The name of the row of a fault.
+fn row_of(fault: &Fault) -> &str {
+    if is_case(&fault.kind) { "scenarios" } else { fault_name(fault.kind.trim_start_matches("operation:")) }
 }
 
 fn fits(label: &str, bar_width: f64) -> bool {

@@ -37,7 +37,7 @@ fn run_with(events: &[RunEvent]) -> TestRun {
 fn sources(run: &TestRun, file: &str) -> Sources {
     let node = NodeId::numbered(1);
     Sources {
-        logs: vec![LogFile { path: run.dir.node(&node).join(file), node, exits: Vec::new() }],
+        logs: vec![LogFile::new(node.clone(), run.dir.node(&node).join(file))],
         decode: |line| String::from_utf8_lossy(line).into_owned(),
         redact: Box::new(|text| *text = text.replace("hunter2", "[removed]")),
     }

@@ -50,7 +50,11 @@ fn sweep(outcome: RunOutcome) -> TestRun {
 }
 
 fn summary(run: &TestRun) -> String {
-    let text = reports::summary_within(&run.verdict(), Some(&run.dir), Some(110));
+    let text = reports::summary(
+        &run.verdict(),
+        Some(&run.dir),
+        &reports::Layout { width: Some(110), ..Default::default() },
+    );
     text.replace(&run.dir.dir.display().to_string(), "RUN")
 }
 
@@ -90,14 +94,14 @@ fn only_the_outcome_and_the_expectation_decide_the_test_case() {
         seen += &format!("{expected}: {heading} {} failures, {} errors\n", junit.failures, junit.errors);
     }
     expect![[r#"
-        valid: <h1>valid</h1> 0 failures, 0 errors
-        violation:torn-write-refusal: <h1>valid, but expected: violation (torn-write-refusal)</h1> 1 failures, 0 errors
-        violation: <h1>As expected: violation</h1> 0 failures, 0 errors
-        violation:crash: <h1>As expected: violation (crash), but also lost</h1> 0 failures, 0 errors
-        violation:not-recovered: <h1>violation, but expected: violation (not-recovered)</h1> 1 failures, 0 errors
-        valid: <h1>unknown</h1> 0 failures, 1 errors
-        violation: <h1>unknown, but expected: violation</h1> 0 failures, 1 errors
-        valid: <h1>infrastructure</h1> 0 failures, 1 errors
+        valid: <h1>valid:<span> The history is linearizable: every key has an order of its operations that explains every result.</span></h1> 0 failures, 0 errors
+        violation:torn-write-refusal: <h1>valid; the run was meant to end in: violation (torn-write-refusal).<span class="apart"> The history is linearizable: every key has an order of its operations that explains every result.</span></h1> 1 failures, 0 errors
+        violation: <h1>As expected: violation.<span class="apart"> lost write after a power failure that keeps the first sectors of unsynced data</span></h1> 0 failures, 0 errors
+        violation:crash: <h1>As expected: violation (crash), but also lost.<span class="apart"> lost write after a power failure that keeps the first sectors of unsynced data</span></h1> 0 failures, 0 errors
+        violation:not-recovered: <h1>violation; the run was meant to end in: violation (not-recovered).<span class="apart"> lost write after a power failure that keeps the first sectors of unsynced data</span></h1> 1 failures, 0 errors
+        valid: <h1>unknown:<span> The checker ran out of memory on one key, and no read overlapped a fault that moved the leader.</span></h1> 0 failures, 1 errors
+        violation: <h1>unknown; the run was meant to end in: violation.<span class="apart"> The checker ran out of memory on one key, and no read overlapped a fault that moved the leader.</span></h1> 0 failures, 1 errors
+        valid: <h1>infrastructure:<span> Node n3 did not start: port 7003 is in use.</span></h1> 0 failures, 1 errors
     "#]].assert_eq(&seen);
 }
 
@@ -122,9 +126,10 @@ fn text_of_the_server_stays_text() {
 
     assert_escaped(&run.html(), "report.html");
     assert_escaped(&run.junit(), "junit.xml");
-    for text in
-        [reports::summary_within(&run.verdict(), Some(&run.dir), None), run.read("findings/F1/README.txt")]
-    {
+    for text in [
+        reports::summary(&run.verdict(), Some(&run.dir), &reports::Layout::default()),
+        run.read("findings/F1/README.txt"),
+    ] {
         assert!(text.contains("onerror") && text.chars().all(|c| c == '\n' || !c.is_control()));
         assert!(!text.contains("\n::error::"), "{text}");
     }

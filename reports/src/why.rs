@@ -1,22 +1,24 @@
 //! Why a run or a check has no result, and what to do next.
 
 use checker::run_health::failed_start;
-use checker::{Reason, RunOutcome, Verdict};
+use checker::{CheckOutcome, CheckResult, Reason, RunOutcome, Verdict};
 use history::{FaultPhase, RunEvent};
 
-use super::SENTENCE_CHARACTERS;
 use crate::campaign::Build;
 use crate::crashes::Sweep;
-use crate::errors::{ErrorRow, Errors};
+use crate::errors::Errors;
 use crate::load::Run;
-use crate::text::clip;
+use crate::text::{SENTENCE_CHARACTERS, clip};
 
 /// The maximum number of reasons why a run is not `valid`.
 const MAX_REASONS: usize = 50;
 
+/// The next step if no better one is known.
+pub(crate) const FIX_THE_CAUSE: &str = "Fix the cause above, and repeat the run.";
+
 /// Why there is no result.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(crate) enum Cause {
     /// The outcome is `unknown`.
     Undecided,
     /// A node ended by itself.
@@ -26,29 +28,28 @@ pub(super) enum Cause {
 }
 
 impl Cause {
-    pub(super) fn title(self) -> &'static str {
+    pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Undecided => "Why the outcome is unknown",
-            Self::NotStarted => "Node did not start",
-            Self::Environment => "What failed",
+            Self::NotStarted | Self::Environment => "What failed",
         }
     }
 }
 
-pub(super) struct NoResult {
-    pub(super) cause: Cause,
-    pub(super) reasons: Vec<String>,
-    pub(super) next: String,
+pub(crate) struct NoResult {
+    pub(crate) cause: Cause,
+    pub(crate) reasons: Vec<String>,
+    pub(crate) next: String,
 }
 
-pub(super) fn of_history(verdict: &Verdict) -> Option<NoResult> {
+pub(crate) fn of_history(verdict: &Verdict) -> Option<NoResult> {
     let next =
         "If a check ran out of its budget, increase it with --check-time-limit or --check-memory-limit.";
     let why = NoResult { cause: Cause::Undecided, reasons: missing(verdict), next: next.to_owned() };
     (verdict.outcome == RunOutcome::Unknown).then_some(why)
 }
 
-pub(super) fn of_run(run: &Run, errors: &Errors) -> Option<NoResult> {
+pub(crate) fn of_run(run: &Run, errors: &Errors) -> Option<NoResult> {
     let ((cause, next), mut reasons) = match run.verdict.outcome {
         RunOutcome::Valid | RunOutcome::Violation => return None,
         RunOutcome::Unknown => ((Cause::Undecided, advice(run)), missing(&run.verdict)),
@@ -59,7 +60,7 @@ pub(super) fn of_run(run: &Run, errors: &Errors) -> Option<NoResult> {
     Some(NoResult { cause, reasons, next })
 }
 
-pub(super) fn of_sweep(run: &Run, sweep: &Sweep, errors: &Errors) -> Option<NoResult> {
+pub(crate) fn of_sweep(run: &Run, sweep: &Sweep, errors: &Errors) -> Option<NoResult> {
     if run.verdict.outcome != RunOutcome::Unknown {
         return of_run(run, errors);
     }
@@ -73,27 +74,34 @@ pub(super) fn of_sweep(run: &Run, sweep: &Sweep, errors: &Errors) -> Option<NoRe
 }
 
 fn client_errors(errors: &Errors) -> Option<String> {
-    let ErrorRow { share, text, .. } = errors.rows.first()?;
-    Some(format!("Clients: {}. The most frequent error ({share}): {text}", errors.total()))
+    errors.most_frequent().map(|words| format!("Clients: {words}"))
 }
 
-/// What the verdict advises after the missing requirement.
-fn advice(Run { verdict, missing_faults, .. }: &Run) -> String {
+/// The one step that can give the run a result.
+fn advice(Run { verdict, missing_faults, events, .. }: &Run) -> String {
+    if events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. })) {
+        return "Repeat the run, and let it end.".to_owned();
+    }
+    if let Some(Reason::LowCoverage { advice, .. }) = Reason::of(verdict)
+        && !advice.is_empty()
+    {
+        return clip(advice, SENTENCE_CHARACTERS);
+    }
     if let Some(missing) = missing_faults.iter().find(|missing| missing.required) {
         return format!("To test {}, {}.", missing.fault, missing.fix);
     }
 
-    match Reason::of(verdict) {
-        Some(Reason::Untested { .. }) => "Fix the cause above, and repeat the run.".to_owned(),
-        Some(Reason::LowCoverage { advice, .. }) if !advice.is_empty() => clip(advice, SENTENCE_CHARACTERS),
-        _ => "Increase the duration of the load or the budget of the checker until everything above is met, and repeat \
-              the run."
-            .to_owned(),
+    let has_given_up = |check: &CheckResult| check.outcome == CheckOutcome::Unknown && !check.is_untested();
+    match verdict.checks.iter().any(has_given_up) && verdict.coverage.missing.is_empty() {
+        true => "If a check has reached its limit, run `shakedown check` on this run with a larger --check-time-limit or \
+                 --check-memory-limit. Otherwise fix the cause above.",
+        false => FIX_THE_CAUSE,
     }
+    .to_owned()
 }
 
 fn missing(verdict: &Verdict) -> Vec<String> {
-    let unknown = verdict.checks.iter().filter(|check| check.outcome == checker::CheckOutcome::Unknown);
+    let unknown = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Unknown);
     // A check of the nodes that had nothing to examine, such as an empty log, does not decide the outcome.
     let unknown = unknown
         .filter(|check| !check.is_untested() || !checker::run_health::NAMES.contains(&check.name.as_str()));
@@ -132,8 +140,8 @@ fn failures(run: &Run) -> Vec<String> {
 /// Why a run ended without a test, and what to do next: a node did not start, or the test environment failed.
 fn without_test(run: &Run) -> (Cause, String) {
     if failed_start(&run.events).is_none() {
-        let next = "This is a failure of the test environment, not of the system under test. Fix the cause above and repeat the run. \
-                    The command shakedown doctor checks what a run needs on this machine.";
+        let next = "Nothing was proven about the system. Fix the cause above, and repeat the run; `shakedown doctor` checks this \
+                    machine.";
         return (Cause::Environment, next.to_owned());
     }
     let command = match &run.origin.target_file {

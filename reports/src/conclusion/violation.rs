@@ -1,0 +1,256 @@
+//! The conclusion of a violation: its first anomaly, the faults of that time, and how much is affected.
+
+use std::collections::HashSet;
+
+use checker::verdict::{LOST_WRITE, ViolatedKeys};
+use checker::{Anomaly, Reason, Verdict};
+use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
+
+use super::Conclusion;
+use crate::crashes::Sweep;
+use crate::crashes::entry::Entry;
+use crate::evidence::{Evidence, end};
+use crate::faults::{Fault, active};
+use crate::load::Run;
+use crate::op::describe_within;
+use crate::order::first_of_each_kind;
+use crate::text::{first_sentences, joined, plural, prefixed, shortened};
+
+/// How many faults are named. With two operations and all other lines, a terminal has no room for more.
+const MAX_FAULTS: usize = 2;
+/// How many further kinds of anomalies are named.
+const MAX_KINDS: usize = 3;
+/// The maximum lengths of a name, an operation, and the steps of a scenario, in characters.
+const NAME_CHARACTERS: usize = 48;
+const OPERATION_CHARACTERS: usize = 56;
+const SCRIPT_CHARACTERS: usize = 72;
+
+/// When and where an anomaly was seen.
+struct Sighting<'a> {
+    from: Nanos,
+    to: Nanos,
+    node: Option<&'a NodeId>,
+    steps: Vec<(Nanos, String)>,
+}
+
+pub(super) fn of_run(run: &Run, anomaly: &Anomaly, proof: &[Operation]) -> Conclusion {
+    let evidence = Evidence::of(anomaly, proof);
+    let mut conclusion = Conclusion {
+        headline: name(anomaly),
+        text: what_is_wrong(&evidence).to_owned(),
+        extent: extent(&run.verdict),
+        ..Conclusion::default()
+    };
+
+    if let Some(Reason::Anomaly { remarks, .. }) =
+        Reason::of(&run.verdict).filter(|_| !anomaly.explanation.is_empty())
+    {
+        conclusion.rows.extend((!remarks.is_empty()).then(|| ("note", remarks.to_owned())));
+    }
+    let Some(sighting) = of_operations(&evidence).or_else(|| of_events(run, &evidence)) else {
+        conclusion.headline +=
+            &prefixed(" in a run with ", &shortened(&super::by_kind(run), 2 * NAME_CHARACTERS));
+        return conclusion;
+    };
+
+    // Behind a gateway, the node that responded need not have the data.
+    let relation = if run.origin.roles.is_uniform() || evidence.failing.is_none() { "on" } else { "through" };
+    conclusion
+        .headline
+        .extend(sighting.node.map(|node| format!(" {relation} {}", shortened(&node.0, NAME_CHARACTERS))));
+
+    let (faults, words) = faults_of(run, &evidence, &sighting);
+    conclusion.headline += &words;
+    conclusion.steps = with_faults(sighting, &faults);
+    conclusion
+}
+
+pub(super) fn of_sweep(sweep: &Sweep, entry: &Entry<'_>) -> Conclusion {
+    let Entry { finding, anomaly, .. } = entry;
+    let proof = Vec::from_iter(entry.proof.operations(anomaly).cloned());
+    let evidence = Evidence::of(anomaly, &proof);
+
+    let headline = match (finding.second_crash, &finding.cut) {
+        (Some(second), _) => format!("{} after a second crash: {}", name(anomaly), second.description()),
+        (None, Some(cut)) => format!("{} after {}", name(anomaly), cut.crash.description()),
+        (None, None) => format!("{} without a crash", name(anomaly)),
+    };
+    let steps =
+        of_operations(&evidence).map(|sighting| with_faults(sighting, &Vec::from_iter(&entry.outages)));
+
+    let others = sweep.violations().count().saturating_sub(1);
+    let others = if others == 0 {
+        String::new()
+    } else {
+        format!(" The report has {}.", plural(others, "more finding"))
+    };
+    Conclusion {
+        headline,
+        text: joined(&[what_is_wrong(&evidence), &finding.circumstances], " "),
+        steps: steps.unwrap_or_default(),
+        extent: format!("Seen in {}. Tried: {}.{others}", entry.frequency(), sweep.tried()),
+        rows: Vec::new(),
+    }
+}
+
+pub(super) fn name(anomaly: &Anomaly) -> String {
+    shortened(anomaly.name(), NAME_CHARACTERS)
+}
+
+/// An explanation begins with what is wrong. Its next sentence is needed unless two operations show the same.
+fn what_is_wrong<'a>(evidence: &Evidence<'a>) -> &'a str {
+    let is_shown_by_steps = evidence.contradicted.is_some() && evidence.anomaly.cycle.is_none();
+    first_sentences(&evidence.anomaly.explanation, if is_shown_by_steps { 1 } else { 2 }).0
+}
+
+/// `10 keys are affected. 7 anomalies in all, also crash (A2).`
+pub(super) fn extent(verdict: &Verdict) -> String {
+    let anomalies = &verdict.anomalies;
+
+    let writes =
+        anomalies.first().and_then(|first| first.affected.as_ref()).map(|affected| affected.number as usize);
+    let shown_keys =
+        internal::lists::distinct(anomalies.iter().filter_map(|anomaly| anomaly.key.as_ref())).len();
+    let keys =
+        verdict.checks.iter().filter_map(ViolatedKeys::of).map(|keys| keys.0).fold(shown_keys, usize::max);
+    let affected = match (writes, keys) {
+        (Some(writes), _) => format!("Affected: {}.", plural(writes, "write")),
+        (None, 0 | 1) => String::new(),
+        (None, keys) => format!("Affected: {}.", plural(keys, "key")),
+    };
+
+    let mut names = HashSet::new();
+    let kinds = first_of_each_kind(anomalies).filter(|one| names.insert(one.name())).skip(1).take(MAX_KINDS);
+    let kinds = Vec::from_iter(kinds.map(|other| format!("{} ({})", name(other), shortened(&other.id, 8))));
+    let proven = match anomalies.len() {
+        0 | 1 => String::new(),
+        all => format!("{all} anomalies are proven{}.", prefixed(", among them ", &kinds.join(", "))),
+    };
+    joined(&[&affected, &proven], " ")
+}
+
+fn of_operations<'a>(evidence: &Evidence<'a>) -> Option<Sighting<'a>> {
+    let failing = evidence.failing?;
+
+    // What matters is that one had ended before the other began.
+    let step = |operation: &Operation, time: Nanos, remark: &str| {
+        let node =
+            operation.node.as_ref().map(|node| shortened(&node.0, NAME_CHARACTERS)).unwrap_or_default();
+        let what = describe_within(evidence, operation, OPERATION_CHARACTERS);
+        (
+            time,
+            format!(
+                "{what}{remark}{}",
+                prefixed(" (via ", &(node.clone() + if node.is_empty() { "" } else { ")" }))
+            ),
+        )
+    };
+    let is_acknowledged = |earlier: &Operation| {
+        earlier.outcome == Outcome::Ok && earlier.output.is_null() && !earlier.input.is_null()
+    };
+    let earlier = evidence.contradicted.map(|earlier| {
+        step(earlier, end(earlier), if is_acknowledged(earlier) { ", acknowledged" } else { "" })
+    });
+
+    let recorded = || evidence.operations.iter().filter(|operation| !operation.is_assumed());
+    let first = recorded().map(|operation| operation.call).min()?;
+    Some(Sighting {
+        from: evidence
+            .contradicted
+            .filter(|_| evidence.anomaly.cycle.is_none())
+            .map_or(first, |earlier| earlier.call.min(failing.call)),
+        to: end(failing),
+        node: failing.node.as_ref(),
+        steps: earlier.into_iter().chain([step(failing, failing.call, "")]).collect(),
+    })
+}
+
+/// For an anomaly without operations: a failed assertion, an event of a node, or a trace.
+fn of_events<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Option<Sighting<'a>> {
+    let at = |time, node, what| Sighting { from: time, to: time, node, steps: vec![(time, what)] };
+
+    if let Some(failure) = run.assertions.failure(evidence.anomaly) {
+        return Some(at(failure.time, None, format!("the assertion failed in {}", failure.reporter)));
+    }
+    if let Some(incident) = evidence.incident(&run.events) {
+        let mut events = run.events.iter().filter(|event| event.time() == incident.time);
+        let what = events.find_map(crate::events::incident).unwrap_or_else(|| name(evidence.anomaly));
+        return Some(at(incident.time, incident.node, shortened(&what, SCRIPT_CHARACTERS)));
+    }
+
+    let traced = run.traced.moments(evidence.anomaly, &run.events, run.wall_origin_ms);
+    let last = traced.iter().map(|moment| moment.time).max()?;
+    Some(at(last, None, name(evidence.anomaly)))
+}
+
+/// The faults that were active at that time, or else the last one before it; and the end of the headline, which names them.
+fn faults_of<'a>(run: &'a Run, evidence: &Evidence<'_>, sighting: &Sighting<'_>) -> (Vec<&'a Fault>, String) {
+    let mut during = active(&run.faults, sighting.from, sighting.to);
+    if during.is_empty() {
+        let last = active(&run.faults, Nanos(0), sighting.from).into_iter().max_by_key(|(_, (_, to))| *to);
+        return match last {
+            Some((fault, _)) => {
+                (vec![fault], format!("; no fault was active, the last was {}", listed(&[fault])))
+            }
+            None if run.verdict.nemesis.is_empty() => (Vec::new(), ", in a run without faults".to_owned()),
+            None => (Vec::new(), ", before the first fault".to_owned()),
+        };
+    }
+
+    // Only a process that ends can forget a write, so such faults are not left out.
+    let is_loss = evidence.anomaly.title == LOST_WRITE;
+    during.sort_by_key(|(fault, window)| (is_loss && !ends_process(fault, *window, &run.events), window.0));
+    let faults = Vec::from_iter(during.iter().map(|(fault, _)| *fault));
+
+    let pair = evidence.contradicted.zip(evidence.failing);
+    let words = match pair.filter(|(earlier, failing)| (end(earlier)..=failing.call).contains(&during[0].1.0))
+    {
+        Some((earlier, failing)) => {
+            let operations =
+                match [&earlier.f, &failing.f].map(|function| shortened(function, NAME_CHARACTERS)) {
+                    [first, second] if first == second => "the two operations".to_owned(),
+                    [first, second] => format!("the {first} and the {second}"),
+                };
+            let others = faults.len() - 1;
+            let others = if others == 0 {
+                String::new()
+            } else {
+                format!(" ({} at that time)", plural(others, "more fault"))
+            };
+            format!("; {} lies between {operations}{others}", listed(&faults[..1]))
+        }
+        None => format!(", during {}", listed(&faults)),
+    };
+    (faults, words)
+}
+
+fn ends_process(fault: &Fault, (from, to): (Nanos, Nanos), events: &[RunEvent]) -> bool {
+    events.iter().any(|event| {
+        matches!(event, RunEvent::Exited { time, node, .. } if (from..=to).contains(time) && fault.nodes.contains(node))
+    })
+}
+
+/// `the kill of n1, the pause of n2 and 3 more faults`.
+fn listed(faults: &[&Fault]) -> String {
+    let named = faults
+        .iter()
+        .take(MAX_FAULTS)
+        .map(|fault| format!("the {}", shortened(&fault.in_words(), NAME_CHARACTERS)));
+    let more = faults.len().saturating_sub(MAX_FAULTS);
+
+    let mut parts = Vec::from_iter(named.chain((more > 0).then(|| plural(more, "more fault"))));
+    let last = parts.pop().unwrap_or_default();
+    joined(&[&parts.join(", "), &last], " and ")
+}
+
+fn with_faults(Sighting { to, mut steps, .. }: Sighting<'_>, faults: &[&Fault]) -> Vec<(Nanos, String)> {
+    for fault in faults.iter().take(MAX_FAULTS) {
+        let Some((from, _)) = fault.window else { continue };
+        let until = fault.healed.map_or_else(|| "not healed".to_owned(), |healed| format!("until {healed}"));
+        let script = prefixed(": ", &shortened(&fault.changes_until(to).join("; "), SCRIPT_CHARACTERS));
+        steps.push((from, format!("{}, {until}{script}", shortened(&fault.in_words(), NAME_CHARACTERS))));
+    }
+
+    steps.sort_by_key(|(time, _)| *time);
+    steps
+}

@@ -1,0 +1,58 @@
+//! What a valid run has and has not tested. It takes the place of a proof on the first screen.
+
+use history::MissingFault;
+
+use crate::conclusion;
+use crate::faults::{fault_name, tallies};
+use crate::load::Run;
+use crate::metrics::Metrics;
+use crate::situations;
+use crate::text::{by_outcome, prefixed, shortened};
+
+/// The maximum length of an item, in characters. The section on coverage has the rest.
+const ITEM_CHARACTERS: usize = 300;
+
+pub(super) struct Tested {
+    tested: Vec<String>,
+    untested: Vec<String>,
+}
+
+impl Tested {
+    pub(super) fn of(run: &Run, metrics: &Metrics) -> Self {
+        let reached = metrics.situations.iter().filter(|one| one.not_reached.is_none());
+        let reached = Vec::from_iter(reached.map(|one| one.name.as_str())).join(", ");
+        let tested = [
+            format!("Workload {}: {}", run.info.workload, by_outcome(metrics.operations)),
+            prefixed("Faults: ", &conclusion::by_kind(run)),
+            prefixed("Generated scenarios: ", &reached),
+            prefixed("Reached: ", &run.assertions.reached().unwrap_or_default()),
+        ];
+
+        let tallies = tallies(run);
+        let absent = tallies.iter().filter(|tally| tally.injected == 0);
+        let absent = Vec::from_iter(absent.map(|tally| fault_name(&tally.kind))).join(", ");
+        let untested = [
+            situations::unreached(&metrics.situations).unwrap_or_default(),
+            prefixed("Faults that were never injected: ", &absent),
+            prefixed("Missing here: ", &MissingFault::grouped(&run.missing_faults).join("; ")),
+            prefixed("No fault hit ", &spared(run).join(", ")),
+            "Other workloads, faults and timings".to_owned(),
+        ];
+        Self { tested: items(&tested), untested: items(&untested) }
+    }
+
+    pub(super) fn columns(&self) -> [(&'static str, &[String]); 2] {
+        [("Tested", &self.tested), ("Not tested", &self.untested)]
+    }
+}
+
+fn items(texts: &[String]) -> Vec<String> {
+    texts.iter().filter(|text| !text.is_empty()).map(|text| shortened(text, ITEM_CHARACTERS)).collect()
+}
+
+/// The roles and links without a fault.
+fn spared(run: &Run) -> Vec<&str> {
+    let tables = run.origin.hits.iter().flat_map(|hits| hits.tables(!run.origin.roles.is_uniform()));
+    let rows = tables.flat_map(|(.., rows)| rows.iter());
+    rows.filter(|row| row.faults.is_empty()).map(|row| row.name.as_str()).collect()
+}
