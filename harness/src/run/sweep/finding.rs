@@ -5,20 +5,20 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use history::{Event, HistoryWriter, Nanos, RunPaths};
+use history::{Event, HistoryWriter, Nanos, NodeId, RunPaths};
 use internal::crash::{FileOperation, Survival};
 use nemesis::disk::{UNSEEN_SYNCS, tree};
-use reports::crashes::{CrashFinding, Cut, Standing};
+use reports::crashes::{CrashFinding, Cut, Program, Standing};
 
 use super::failure::Failure;
 use super::job::Job;
 use super::recording::Recorded;
 use super::tally::Symptom;
 use super::trial::{Case, Evidence};
-use crate::files;
 use crate::run::cluster::reach::OWN_ENTRIES;
 use crate::run::execute::recording::header;
 use crate::run::stop::Reason;
+use crate::{digest, files};
 
 /// The kept end of each log.
 const LOG_BYTES: u64 = 1 << 20;
@@ -109,12 +109,12 @@ impl Job<'_> {
         let shared = self.shared;
         let draft = self.draft();
 
-        let first_nodes = if evidence.is_at_second_start { &[][..] } else { &evidence.majority };
-        self.write_start_script(first_nodes)?;
+        let first_nodes = if evidence.is_at_second_start { Vec::new() } else { evidence.majority.clone() };
         self.write_history(&draft.history_plain(), &evidence.history)?;
         evidence.logs.iter().try_for_each(|(path, text)| files::write(&draft.dir.join(path), text))?;
 
         let finding = self.finding(symptom, case, evidence, was_repeated)?;
+        self.write_start_script(&first_nodes, finding.program.as_ref())?;
         let name = finding.anomaly.name().to_owned();
         {
             // The lock also keeps other jobs away from the directory.
@@ -135,6 +135,19 @@ impl Job<'_> {
             shared.stop.request(Reason::Violated);
         }
         shared.store()
+    }
+
+    /// The server of a node, unless that is the tested one or in an image.
+    fn other_program(&self, node: &NodeId) -> Option<Program> {
+        let role = &self.cluster.roles.of(node)?.name;
+        let (_, part) = self.plan.target.parts().into_iter().skip(1).find(|(name, _)| name == role)?;
+        let path = part
+            .configuration()
+            .server_path()
+            .or_else(|| self.shared.binaries.of_nodes.get(node).cloned())?;
+
+        let sha256 = digest::of_file(&path).ok()?;
+        Some(Program { role: role.clone(), path: path.display().to_string(), sha256 })
     }
 
     fn finding(
@@ -180,6 +193,7 @@ impl Job<'_> {
                 second.unwrap_or_default(),
                 limit.unwrap_or_default()
             ),
+            program: cut.as_ref().and_then(|cut| self.other_program(&cut.node)),
             cut,
             second_crash,
             states: 0,

@@ -196,7 +196,7 @@ impl Shared<'_> {
     fn note_interrupt(&self) {
         let mut tally = self.tally.lock();
         match self.began.get() {
-            Some(_) => tally.remark("The sweep was interrupted before the end of its budget.".to_owned()),
+            Some(_) => tally.remark(crate::judge::sweep::INTERRUPTED.to_owned()),
             None => tally.untested("The sweep was interrupted before it tried a state.".to_owned()),
         }
     }

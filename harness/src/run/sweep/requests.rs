@@ -172,8 +172,8 @@ impl<'a> Requests<'a> {
             let session = self.session(node.clone()).await;
             let Err(error) = perform_in(session, templates, is_final).await else { return Ok(()) };
 
-            let retried =
-                nodes.retry(&mut wait, "The data could not be read", &format!("{node}: {error}")).await;
+            let what = format!("The data could not be read{}", self.last_request().await.unwrap_or_default());
+            let retried = nodes.retry(&mut wait, &what, &format!("{node}: {error}")).await;
             match Exchange::parse(&error) {
                 Some(Exchange::Unreadable(response)) if retried.as_ref().is_err_and(Setback::is_silence) => {
                     return Halt::Unreadable { node, limit: nodes.limit, response }.raise();
@@ -181,6 +181,15 @@ impl<'a> Requests<'a> {
                 _ => retried?,
             }
         }
+    }
+
+    /// The function and the key of the last operation, in parentheses after a blank.
+    async fn last_request(&mut self) -> Option<String> {
+        self.collect().await;
+        let invocation = self.history.iter().rfind(|event| event.kind == EventKind::Invoke)?;
+
+        let key = invocation.key.as_ref().map(|key| format!(" of key {key}")).unwrap_or_default();
+        Some(format!(" (`{}`{key})", invocation.f))
     }
 
     /// Goes on with the workload until some writes are acknowledged.

@@ -2,7 +2,7 @@
 # Starts the server on a temporary copy of the data in this folder. It needs no shakedown, and Ctrl-C ends it.
 #
 #   sh start.sh [NODE...]              the nodes to start
-#   SERVER=/other/build sh start.sh    another build of the server
+#   SERVER=/other/build sh start.sh    another build of the server whose data was cut
 #   SYSTEM=/other/folder sh start.sh   another version of the scripts beside the description
 #   IMAGE=/other/root sh start.sh      the unpacked files of an image, for nodes that have one
 set -eu
@@ -52,9 +52,21 @@ trap 'kill $pids 2>/dev/null || true; wait; chmod -R u+w "$work"; rm -rf "$work"
   while [ "$work" != "$created" ] && work=$(dirname "$work"); do rmdir "$work" || break; done' EXIT
 trap 'exit 130' HUP INT TERM
 cp -a "$finding/nodes" "$work"
+# In the artifact of a campaign: links, and files with names that CI systems refuse.
+if [ -f "$finding/files.tar" ]; then tar -xf "$finding/files.tar" -C "$work"; fi
 cd "$work"
 
 #FILES
+
+# Waits until a port is open, for at most 20 s: a role may have none, or may not be among the started nodes.
+wait_for() {
+  tries=0
+  until grep -qs ":$(printf %04X "$2") [0-9A-F:]* 0A" /proc/net/tcp /proc/net/tcp6; do
+    tries=$((tries + 1))
+    [ "$tries" -lt 200 ] || { echo "going on without port $2 of $1" >&2; return; }
+    sleep 0.1
+  done
+}
 
 start() {
   case $1 in

@@ -3,6 +3,7 @@
 
 mod container;
 
+use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -11,6 +12,7 @@ use std::path::Path;
 use aho_corasick::{AhoCorasick, MatchKind};
 use history::NodeId;
 use nemesis::disk::tree;
+use reports::crashes::Program;
 use targets::Start;
 
 use super::job::Job;
@@ -61,17 +63,22 @@ impl Words {
 }
 
 impl Job<'_> {
-    /// By default the script starts the `first_nodes`, or all if there are none.
-    pub(super) fn write_start_script(&self, first_nodes: &[NodeId]) -> anyhow::Result<()> {
+    /// By default the script starts the `first_nodes`, or all if there are none. `SERVER` replaces the `program`, or else the
+    /// tested one.
+    pub(super) fn write_start_script(
+        &self,
+        first_nodes: &[NodeId],
+        program: Option<&Program>,
+    ) -> anyhow::Result<()> {
         let starts = self.cluster.starts();
         let text = |path: &Path| path.display().to_string();
-        let server = &self.shared.binaries.tested;
+        let server = program.map_or(&*self.shared.binaries.tested, |program| Path::new(&program.path));
 
         let mut variables = vec![format!("server=${{SERVER:-{}}}", quoted_path(server))];
         let mut parts = vec![(text(server), r#""$server""#.to_owned())];
 
         // The name of an image is no path.
-        if self.plan.main_node().container().is_some() {
+        if program.is_none() && self.plan.main_node().container().is_some() {
             variables.clear();
             parts.clear();
         }
@@ -114,7 +121,8 @@ impl Job<'_> {
         ));
 
         let words = Words::new(parts)?;
-        let cases: Vec<String> = starts.iter().map(|(node, start)| self.case(node, start, &words)).collect();
+        let cases: Vec<String> =
+            starts.iter().map(|(node, start)| self.case(node, &starts, start, &words)).collect();
         let sections = [variables.join("\n"), self.preparations(&words)?.join("\n"), cases.join("\n")];
         let script = AhoCorasick::new(["#VARIABLES", "#FILES", "#NODES"])?.replace_all(TEMPLATE, &sections);
 
@@ -147,15 +155,39 @@ impl Job<'_> {
                 rewritten.push(format!("\nprintf %s {} > {name}", words.of(&text)));
             }
         }
+
+        let copies = tree::entries(&self.draft().dir).unwrap_or_default();
+        for (path, _) in
+            copies.iter().filter(|(_, metadata)| metadata.is_file() && metadata.mode() & 0o100 != 0)
+        {
+            let folder = if path.starts_with("nodes") { "$work" } else { "$finding" };
+            let file = format!("\"{folder}\"/{}", quoted_path(path));
+            directories.push(format!("[ -x {file} ] || chmod +x {file}"));
+        }
         Ok([directories, rewritten].concat())
     }
 
     /// The branch of `case` that runs a node.
-    fn case(&self, node: &NodeId, start: &NodeStart, words: &Words) -> String {
+    fn case(
+        &self,
+        node: &NodeId,
+        starts: &BTreeMap<&NodeId, NodeStart>,
+        start: &NodeStart,
+        words: &Words,
+    ) -> String {
         let address = words.of(&start.address.to_string());
-        let mut lines = vec![format!(
+        let roles = &self.cluster.roles;
+        let own = roles.of(node);
+        let earlier = roles.all().iter().filter(|role| own.is_some_and(|own| own.after.contains(&role.name)));
+        let waits = earlier.filter_map(|role| {
+            let port = starts.get(role.nodes.first()?)?.address.port();
+            Some(format!("wait_for {} {port}", quoted(&role.name)))
+        });
+
+        let mut lines = Vec::from_iter(waits);
+        lines.push(format!(
             "echo {node} listens on {address}, with its data in \"$work\"/nodes/{node}/data >&2"
-        )];
+        ));
         lines.extend(match &start.container {
             Some(image) => container::lines(node, start, image, words),
             None => self.lines_of_program(node, start, words),
