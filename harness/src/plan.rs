@@ -270,12 +270,7 @@ impl Plan {
 
     /// The end of all processes after the load, if the run has such faults.
     pub(crate) fn last_restart(&self, load: Duration) -> Option<ScheduledFault> {
-        let has = |kind: &Kind| {
-            // An aimed fault does not say that the other nodes survive it.
-            let mut unaimed = self.nemesis.iter().filter(|nemesis| nemesis.aim().is_none());
-            unaimed.any(|nemesis| nemesis.kind() == *kind && nemesis.argument().is_none())
-        };
-        let kind = [Kind::Power, Kind::Kill].into_iter().find(has)?;
+        let kind = self.cause_of_last_restart()?.kind();
         (self.fault_timing().quorum != Quorum::Never).then(|| ScheduledFault {
             at: load.max(self.load_time()).into(),
             duration: RESTART_PAUSE.into(),
@@ -283,6 +278,13 @@ impl Plan {
             selector: "all".to_owned(),
             seed: self.seed,
         })
+    }
+
+    fn cause_of_last_restart(&self) -> Option<&Nemesis> {
+        // An aimed fault does not say that the other nodes survive it.
+        let is_plain = |nemesis: &&Nemesis| nemesis.aim().is_none() && nemesis.argument().is_none();
+        let of_kind = |kind| self.nemesis.iter().filter(is_plain).find(|nemesis| nemesis.kind() == kind);
+        of_kind(Kind::Power).or_else(|| of_kind(Kind::Kill))
     }
 
     pub(crate) fn fault_timing(&self) -> Timing {
@@ -294,8 +296,9 @@ impl Plan {
         }
     }
 
-    /// Leaves out kinds of faults of which the schedule has none, and what only they use.
-    pub(crate) fn forget_unused_nemeses(&mut self) {
+    /// Leaves out kinds of faults of which the schedule has none, and what only they use. With `keeps_restart` the kind stays
+    /// that gives the run its [`Self::last_restart`].
+    pub(crate) fn forget_unused_nemeses(&mut self, keeps_restart: bool) {
         // Generated scenarios may use any of them.
         if self.has_cases() {
             return;
@@ -303,8 +306,9 @@ impl Plan {
         self.options.situations = None;
         self.options.min_cases = None;
 
-        let schedule = &self.schedule;
-        self.nemesis.retain(|nemesis| schedule.iter().any(|fault| fault.kind == nemesis.to_string()));
+        let mut used = Vec::from_iter(self.schedule.iter().map(|fault| fault.kind.clone()));
+        used.extend(self.cause_of_last_restart().filter(|_| keeps_restart).map(ToString::to_string));
+        self.nemesis.retain(|nemesis| used.contains(&nemesis.to_string()));
         self.forget_unused_options();
     }
 

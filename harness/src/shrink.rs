@@ -45,7 +45,8 @@ pub(crate) fn size(plan: &Plan) -> String {
         keys => count(keys, "key"),
     };
     let (faults, clients) = (count(plan.schedule.len(), "fault"), count(plan.concurrency as usize, "client"));
-    format!("{faults}, {} s, {clients}, {keys}", plan.time_limit_ms as f64 / 1000.0)
+    let restart = if plan.last_restart(Duration::ZERO).is_some() { " and the final restart" } else { "" };
+    format!("{faults}{restart}, {} s, {clients}, {keys}", plan.time_limit_ms as f64 / 1000.0)
 }
 
 /// The smallest plan with the violation, starting from one and what it showed.
@@ -55,6 +56,7 @@ pub(crate) fn shrink(plan: Plan, seen: Seen, probe: impl FnMut(&Plan) -> Probe) 
         let before = search.plan.clone();
         search.time();
         search.faults();
+        search.restart();
         search.keys();
         search.clients();
         if search.over || search.plan == before {
@@ -108,6 +110,13 @@ impl<T: FnMut(&Plan) -> Probe> Search<T> {
         });
     }
 
+    /// The restart of all nodes after the load is a fault, too, and can be the only one that is needed.
+    fn restart(&mut self) {
+        let mut candidate = self.plan.clone();
+        candidate.forget_unused_nemeses(false);
+        self.accepts(candidate);
+    }
+
     /// Uses only the key of the anomaly.
     fn keys(&mut self) {
         if let Some(key) = self.seen.key.clone() {
@@ -133,7 +142,7 @@ impl<T: FnMut(&Plan) -> Probe> Search<T> {
 fn without_faults(plan: &Plan, range: Range<usize>) -> Plan {
     let mut smaller = plan.clone();
     smaller.schedule.drain(range);
-    smaller.forget_unused_nemeses();
+    smaller.forget_unused_nemeses(true);
     smaller
 }
 
@@ -141,7 +150,7 @@ fn without_faults(plan: &Plan, range: Range<usize>) -> Plan {
 fn ended_at(plan: &Plan, time_limit_ms: u64) -> Plan {
     let mut shorter = Plan { time_limit_ms, ..plan.clone() };
     shorter.schedule.retain(|fault| fault.at < Nanos::from_millis(time_limit_ms));
-    shorter.forget_unused_nemeses();
+    shorter.forget_unused_nemeses(true);
     shorter
 }
 
@@ -182,7 +191,10 @@ pub(crate) mod tests {
 
     #[test]
     fn load_time_is_shown_in_whole_milliseconds() {
-        assert_eq!(size(&ended_at(&plan(), 1801)), "1 fault, 1.801 s, 15 clients, all keys");
+        assert_eq!(
+            size(&ended_at(&plan(), 1801)),
+            "1 fault and the final restart, 1.801 s, 15 clients, all keys"
+        );
     }
 
     #[test]
@@ -221,6 +233,15 @@ pub(crate) mod tests {
         let smallest = shrink(plan(), Seen::default(), always);
         assert_eq!((smallest.schedule.len(), smallest.nemesis.len(), smallest.concurrency), (0, 0, 1));
         assert!((SHORTEST_MS..700).contains(&smallest.time_limit_ms), "{}", smallest.time_limit_ms);
+    }
+
+    #[test]
+    fn final_restart_can_be_the_only_fault_that_is_kept() {
+        let smallest = shrink(plan(), Seen::default(), |plan| match plan.last_restart(Duration::ZERO) {
+            Some(_) => Probe::Violates(Seen::default()),
+            None => Probe::Holds,
+        });
+        assert!(size(&smallest).starts_with("0 faults and the final restart,"), "{}", size(&smallest));
     }
 
     #[test]

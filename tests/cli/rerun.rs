@@ -130,3 +130,25 @@ fn simulated_disk_has_the_files_of_the_description() {
     dir.run(5, "run kv.toml --nodes 1 --net links --nemesis power");
     assert_has(&dir.read("store/latest/nodes/n1/stderr.log"), &["old started"]);
 }
+
+#[test]
+fn run_from_an_artifact_is_repeated_without_its_modes_and_asks_for_a_missing_server() {
+    let dir = Folder::new();
+    let table = ["[client.redis]", "read = 'GET {key}'", "write = 'SET {key} {value}'"];
+    dir.save(
+        "kv.toml",
+        &[&["name = 'kv'", "nodes = 1", "port = 7000", "command = ['./server']"][..], &table].concat(),
+    );
+    dir.save("server", EXITS);
+    dir.run(5, "run kv.toml --nemesis none --net links");
+    dir.bash(
+        0,
+        "cp -rL store/latest artifact && chmod a-x artifact/target/server && mv server built && rm kv.toml",
+    );
+
+    assert_has(&dir.run(5, "rerun artifact"), &["1 of 1 reproduced"]);
+
+    dir.bash(0, "rm artifact/target/server");
+    assert_has(&dir.run(2, "rerun artifact"), &["--binary PATH"]);
+    assert_has(&dir.run(5, "rerun artifact --binary ./built"), &["1 of 1 reproduced"]);
+}

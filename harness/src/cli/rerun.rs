@@ -14,10 +14,10 @@ use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_en
 
 use crate::durations::duration;
 use crate::exit::{most_severe, usage};
-use crate::plan::{NodeCounts, Plan, addresses, containers, of_the_load};
+use crate::plan::{Named, Net, NodeCounts, Plan, addresses, containers, of_the_load};
 use crate::progress::Progress;
-use crate::run;
 use crate::store::{Record, read_json};
+use crate::{print, run};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -47,25 +47,48 @@ pub(super) struct Args {
     /// Another build for the fault `upgrade` [default: that of the run]
     #[arg(long, value_name = "PATH")]
     upgrade_to: Option<PathBuf>,
+    /// What connects the nodes, if this machine lacks the network of the run: `links` or `switch` [default: that of the run]
+    #[arg(long)]
+    net: Option<Named<Net>>,
     /// Load an existing cluster on other machines, as for `run`
     #[arg(long)]
     yes: bool,
     /// The directory for run directories [default: that of the run]
     #[arg(long, value_name = "STORE")]
     out: Option<PathBuf>,
+    /// Print more before the verdict: further proofs, and the tables of checks and faults
+    #[arg(short, long)]
+    verbose: bool,
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let dir = args.run_dir.canonicalize().map_err(|e| usage(format!("{}: {e}", args.run_dir.display())))?;
     let paths = RunPaths::new(&dir);
-    let mut record = Record::read(&paths).map_err(usage)?;
+    let record = Record::read(&paths).map_err(usage)?;
+
+    let files = record.files();
+    files.iter().for_each(|files| files.restore_modes(&dir));
+    let absent = files.map(|files| files.absent(&dir)).unwrap_or_default();
+
+    repeat(args, &paths, record).map_err(|error| match absent.first().filter(|_| args.binary.is_none()) {
+        Some(path) => usage(format!(
+            "{}. An artifact has no folders and no large files of the system: pass your build of the server with --binary PATH, \
+             or put it at {}",
+            print::with_causes(&error),
+            path.display()
+        )),
+        None => error,
+    })
+}
+
+fn repeat(args: &Args, paths: &RunPaths, mut record: Record) -> anyhow::Result<u8> {
     if let Some(image) = &args.image {
         // Tonight's image may have the name of the recorded one.
         record.images.remove(image);
         record.options.image = Some(image.clone());
     }
     let mut before: Verdict = read_json(&paths.verdict()).map_err(usage)?;
-    let mut plan = Plan::of_run(&record, &paths).map_err(usage)?;
+    let mut plan = Plan::of_run(&record, paths).map_err(usage)?;
     let info = record.info;
 
     // Verdicts list an expected kind last, but it is the one that the run was made for.
@@ -82,6 +105,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         }
     }
 
+    plan.options.net = args.net.clone().or(plan.options.net);
     addresses::check(&plan, args.yes)?;
     let why = "a sweep has no schedule, and its findings have the weakest crash already";
     ensure!(
@@ -101,9 +125,10 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     ensure!(has_upgrade || args.upgrade_to.is_none(), usage("--upgrade-to: the run has no fault `upgrade`"));
     plan.upgrade_to = args.upgrade_to.clone().or(plan.upgrade_to);
     if args.resolved {
-        plan = Plan { schedule: resolved(&paths, &info)?, ..plan.without_extension() };
+        plan = Plan { schedule: resolved(paths, &info)?, ..plan.without_extension() };
     }
-    let out = args.out.clone().or_else(|| dir.parent().map(PathBuf::from)).unwrap_or_else(|| "store".into());
+    let out =
+        args.out.clone().or_else(|| paths.dir.parent().map(PathBuf::from)).unwrap_or_else(|| "store".into());
     if args.shrink {
         // A smaller run covers less on purpose, so it is not extended.
         return search::main(args, plan.without_extension(), &before, &out);
@@ -111,7 +136,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let times = args.times.unwrap_or(1);
     let (mut codes, mut reproduced, mut failed) = (Vec::new(), 0, None);
     for _ in 0..times {
-        let outcome = match run::perform(plan.clone(), &out, Progress::new()) {
+        let outcome = match run::perform(plan.clone(), &out, Progress::new().verbose(args.verbose)) {
             Ok(outcome) => outcome,
             Err(error) => {
                 failed = Some(error);

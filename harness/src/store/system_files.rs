@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::io::Read;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
@@ -86,6 +87,34 @@ impl SystemFiles {
             return self.target_file.clone();
         }
         folder.join(self.target_file.file_name().unwrap_or_default())
+    }
+
+    /// Where the files belong that a run needs from its copies, and lacks.
+    pub(crate) fn absent(&self, run: &Path) -> Vec<PathBuf> {
+        let description = self.again(run);
+        let folder = description.parent().unwrap_or(run);
+        self.target_files.keys().map(|name| folder.join(name)).filter(|path| !path.exists()).collect()
+    }
+
+    /// Makes the copies of programs executable again. Artifacts of CI systems lose the modes of files.
+    pub(crate) fn restore_modes(&self, run: &Path) {
+        let copies = self.copies(run);
+        let Ok(inside) = run.join(FOLDER).canonicalize() else { return };
+
+        for path in self.target_files.keys().map(|name| copies.join(name)) {
+            // A link leads to an original.
+            let is_copy = path.canonicalize().is_ok_and(|path| path.starts_with(&inside) && path.is_file());
+            let mut beginning = [0; 4];
+            let is_read =
+                is_copy && fs::File::open(&path).and_then(|mut file| file.read_exact(&mut beginning)).is_ok();
+
+            if is_read && (beginning.starts_with(b"#!") || beginning == *b"\x7fELF") {
+                // The start of the program then says what is wrong.
+                let _read_only = fs::metadata(&path).and_then(|old| {
+                    fs::set_permissions(&path, fs::Permissions::from_mode(old.permissions().mode() | 0o100))
+                });
+            }
+        }
     }
 
     /// The description for repeating a run on a cluster that runs already: the original, because the cluster is not that of then either.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use checker::{RunOutcome, Verdict};
+use history::{RunEntry, RunPaths, RunPhase, read_run_entries};
 use internal::text::count;
 
 use super::{Args, same};
@@ -52,7 +53,7 @@ pub(super) fn main(args: &Args, plan: Plan, before: &Verdict, out: &Path) -> any
         Probe::Holds => say("the unchanged run did not show the violation often enough; use more --times"),
         Probe::Over => {}
     }
-    Ok(search.report(&plan))
+    Ok(search.report(&plan, args.verbose))
 }
 
 fn say(text: &str) {
@@ -125,7 +126,7 @@ impl Search<'_> {
     }
 
     /// Prints the result, and returns the exit code.
-    fn report(&self, original: &Plan) -> u8 {
+    fn report(&self, original: &Plan, is_verbose: bool) -> u8 {
         let tried = match self.tried {
             0 | 1 => "no smaller run was tried".to_owned(),
             plans => format!("tried {}", count(plans - 1, "smaller run")),
@@ -136,8 +137,7 @@ impl Search<'_> {
         };
 
         println!();
-        let width = print::width(std::io::stdout());
-        print!("{}", reports::summary_within(&outcome.verdict, Some(&outcome.paths), width));
+        print!("{}", reports::summary(&outcome.verdict, Some(&outcome.paths), &print::layout(is_verbose)));
 
         let kept = if smallest == original && self.tried > 1 { " and kept none" } else { "" };
         let rest = if self.is_cut_short { "; the search did not finish" } else { "" };
@@ -147,17 +147,23 @@ impl Search<'_> {
         }
 
         println!("{:>12} {}", "smallest:", shrink::size(smallest));
-        for fault in &smallest.schedule {
-            let at = fault.at.as_secs_f64();
-            let duration = fault.duration.as_secs_f64();
-            let scope = history::FaultScope::of_selector(&fault.selector);
-            let shape = reports::link_shape(&fault.kind, scope.as_ref());
-            let what = shape.as_ref().unwrap_or(&fault.selector);
-            println!("{:>12} at {at:.3} s for {duration:.3} s: {} {what}", "", fault.kind);
-        }
+        list_faults(&outcome.paths);
         let run = quoted_path(&outcome.paths.dir);
         println!("{:>12} shakedown rerun {run} --times {}", "repeat:", self.times);
         outcome.code
+    }
+}
+
+/// Prints all faults that a run has injected, with the nodes and links that they hit.
+fn list_faults(run: &RunPaths) {
+    let (entries, _) = read_run_entries(&run.nemesis()).unwrap_or_default();
+    let healed = RunPhase::Heal.began(&RunEntry::events(&entries));
+
+    for (from, to, what) in reports::injected_faults(&entries) {
+        let remark = if healed.is_some_and(|healed| from >= healed) { " (the final restart)" } else { "" };
+        let duration = (to - from).as_secs_f64();
+        let what = reports::printable(&what);
+        println!("{:>12} at {:.3} s for {duration:.3} s: {what}{remark}", "", from.as_secs_f64());
     }
 }
 
