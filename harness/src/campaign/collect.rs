@@ -101,6 +101,8 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
     let sweep = Sweep::read(paths).ok().flatten();
     let swept_s = sweep.as_ref().map(|sweep| (info.time_limit_ms + sweep.elapsed_ms) as f64 / 1e3);
     let recorded = swept_s.or(metrics["run_s"].as_f64()).unwrap_or_default();
+    let processors = ["processors", "processor"].iter().filter_map(|name| info.environment.get(*name));
+    let machine = Vec::from_iter(processors.map(String::as_str)).join(" × ");
     Some(RunResult {
         run: 1,
         outcome: verdict.outcome,
@@ -117,6 +119,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         target_version: info.target_version,
         target_digest: info.target_digest,
         build_digest: origin.build_digest,
+        machine,
         figures: figures(&verdict, &metrics, sweep.as_ref()),
         assertions: Goal::of_run(paths),
         coverage: None,
@@ -196,6 +199,7 @@ pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, h
         target_version: String::new(),
         target_digest: String::new(),
         build_digest: None,
+        machine: String::new(),
         repro: String::new(),
         figures: Figures::default(),
         assertions: Vec::new(),

@@ -5,6 +5,8 @@
 //! the same campaign, which have other seeds. It is the half-width of a 95 % confidence interval (Student's t, pooled variance of
 //! logarithms).
 
+mod unlike;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -82,6 +84,9 @@ fn print(comparison: &Comparison) {
         println!("{:>12} unknown, because no run of the later one was decided", "failures:");
     } else if comparison.new_failures.is_empty() && comparison.gone_failures.is_empty() {
         println!("{:>12} the same in both", "failures:");
+    }
+    for difference in &comparison.unlike {
+        println!("{:>12} {}", "differs:", reports::printable(difference));
     }
     if comparison.differences.is_empty() {
         return;
@@ -228,6 +233,9 @@ struct Comparison {
     gone_failures: Vec<String>,
     /// Why the latter are gone, as far as it is known.
     gone: Vec<GoneFailure>,
+    /// Options and machines that differ. With any, a measurement says nothing about the build.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unlike: Vec<String>,
     differences: Vec<Difference>,
     exit_code: u8,
     /// Whether a run of the later side passed or failed.
@@ -248,17 +256,23 @@ impl Comparison {
             new_failures: new.difference(&old).map(named).collect(),
             gone_failures: old.difference(&new).filter(|(cell, _)| is_tested(cell)).map(named).collect(),
             gone,
+            unlike: unlike::between(before, after),
             differences: MEASURES.iter().filter_map(|measure| difference(measure, before, after)).collect(),
             exit_code: exit::VALID,
             is_decided: after.iter().any(|row| is_decided(&row)),
         };
+        if !comparison.unlike.is_empty() {
+            let called =
+                comparison.differences.iter_mut().filter(|one| ["worse", "better"].contains(&&*one.remark));
+            called.for_each(|difference| "not comparable".clone_into(&mut difference.remark));
+        }
         for limit in limits {
             comparison.exit_code = exit::most_severe(&[comparison.judge(limit), comparison.exit_code]);
         }
         comparison
     }
 
-    /// Whether a limit is kept. A difference below the noise decides nothing.
+    /// Whether a limit is kept. A difference below the noise decides nothing, and nor does one between unlike tests.
     fn judge(&mut self, limit: &Limit) -> u8 {
         if limit.name == NEW_FAILURES {
             let is_kept = self.new_failures.len() as f64 <= limit.most;
@@ -266,7 +280,7 @@ impl Comparison {
             return if self.is_decided { code } else { exit::UNKNOWN };
         }
         let found = self.differences.iter_mut().find(|difference| difference.measurement == limit.name);
-        let Some(difference) = found else { return exit::UNKNOWN };
+        let Some(difference) = found.filter(|_| self.unlike.is_empty()) else { return exit::UNKNOWN };
         if difference.worse <= limit.most {
             return exit::VALID;
         }
@@ -418,6 +432,34 @@ pub(super) mod tests {
         assert_eq!(found.exit_code, 1);
         assert_eq!(Comparison::of(&before, &after, &limits("throughput=30%")).exit_code, 0);
         assert_eq!(Comparison::of(&after, &before, &limits("throughput=10%")).exit_code, 0);
+    }
+
+    #[test]
+    fn other_options_or_machines_are_named_and_decide_nothing() {
+        let with = |rates: &[f64], option: &str, machine: &str| {
+            let mut side = rows(rates);
+            for (seed, row) in side.runs.iter_mut().enumerate() {
+                row.planned.arguments =
+                    vec!["etcd".to_owned(), option.to_owned(), format!("--seed={seed}{machine}")];
+                row.result.as_mut().unwrap().machine = machine.to_owned();
+            }
+            side
+        };
+        let before = with(&[100.0, 101.0, 99.0], "--rate=100", "2 × Xeon");
+        let compared = |option, machine| {
+            let found = Comparison::of(
+                &before,
+                &with(&[50.0, 51.0, 49.0], option, machine),
+                &limits("throughput=10%"),
+            );
+            format!("{} {:?} {}", found.exit_code, found.unlike, found.differences[0].remark)
+        };
+
+        expect![[r#"3 ["options: --rate=100 before, --rate=50 after"] not comparable"#]]
+            .assert_eq(&compared("--rate=50", "2 × Xeon"));
+        expect![[r#"3 ["machine: 2 × Xeon before, 1 × Xeon after"] not comparable"#]]
+            .assert_eq(&compared("--rate=100", "1 × Xeon"));
+        expect!["1 [] worse; past the limit of 10 %"].assert_eq(&compared("--rate=100", ""));
     }
 
     #[test]
