@@ -78,4 +78,6 @@ jobs:
         with:
           name: shakedown-report-${{ github.run_attempt }}
           path: shakedown-out/report
+          # The data of a crash finding can have files that begin with a dot.
+          include-hidden-files: true
           retention-days: 30

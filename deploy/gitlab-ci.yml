@@ -5,6 +5,8 @@
 .shakedown:
   # Any image with glibc and curl in which your system builds.
   image: buildpack-deps:bookworm
+  # It builds for itself, so it neither waits for other jobs nor fetches their artifacts.
+  needs: []
   before_script:
     - sh ci/shakedown.sh install
     - sh ci/shakedown.sh allow

@@ -94,6 +94,9 @@ fn merged_shards_give_the_page_of_one_directory_and_a_missing_one_is_not_run() {
     let report = failed.result.as_ref().unwrap().directory.clone().unwrap() + "/report.html";
     assert!(dir.join("merged").join(&report).is_file(), "{report}");
     assert!(dir.read("merged/index.html").contains(&report));
+    assert_eq!(dir.read("merged/plan.jsonl"), dir.read("plan.jsonl"));
+    dir.run(1, "campaign merge merged");
+    assert_eq!(summary(&dir, "merged"), all, "a report has a plan, but is no campaign without results");
     // One shard is lost.
     dir.output("campaign merge shard-1 --out half");
     assert_eq!(summary(&dir, "half").count(Status::NotRun), 3);

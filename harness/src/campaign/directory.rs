@@ -21,7 +21,7 @@ use crate::exit::usage;
 pub(super) const PLAN: &str = "plan.jsonl";
 /// The beginning of the name of a shard's directory.
 pub(crate) const SHARD: &str = "shard-";
-const RESULTS: &str = "results.jsonl";
+pub(super) const RESULTS: &str = "results.jsonl";
 /// The longest readable part of the name of a run's store.
 const NAME_CHARACTERS: usize = 60;
 

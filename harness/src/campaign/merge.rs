@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use reports::campaign::{Summary, annotations, extent, headline, limits};
 
-use super::collect;
-use super::directory::{self, PLAN, SHARD};
+use super::directory::{self, PLAN, RESULTS, SHARD};
 use super::plan::CampaignPlan;
+use super::{artifact, collect};
 use crate::exit::usage;
 use crate::files;
 use crate::plan::about;
@@ -32,6 +32,10 @@ pub(crate) fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
 pub(crate) fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
     let first = directories.first().ok_or_else(|| usage("name the directories of a campaign"))?;
     let plan = CampaignPlan::read(&first.join(PLAN))?;
+    if directories.len() == 1 && is_only_report(first) {
+        return read_summary(first);
+    }
+
     let mut results = Vec::new();
     for path in directories {
         if CampaignPlan::read(&path.join(PLAN))?.header.digest != plan.header.digest {
@@ -44,6 +48,12 @@ pub(crate) fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
         results.extend(stored.into_iter().map(|result| collect::with_anomalies(path, result)));
     }
     Ok(Summary::of(&plan.header, &plan.runs, results))
+}
+
+/// Whether a merge has written this directory, and no campaign has run in it.
+fn is_only_report(path: &Path) -> bool {
+    let has_shards = files::folders(path).any(|folder| files::name(&folder).starts_with(SHARD));
+    path.join("summary.json").exists() && !path.join(RESULTS).exists() && !has_shards
 }
 
 /// Reads `summary.json`, or that of a directory.
@@ -66,17 +76,23 @@ pub(crate) fn newest_summary(own: &Path) -> Option<PathBuf> {
     dated.max().map(|(_, path)| path)
 }
 
-/// Writes the report to a directory, with the reports of all runs that did not pass.
+/// Writes the report to a directory, with the plan and the reports of all runs that did not pass.
 pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
-    if CampaignPlan::read(&out.join(PLAN)).is_ok_and(|plan| plan.header.digest != summary.plan.digest) {
+    let plan = out.join(PLAN);
+    let has_other_plan =
+        CampaignPlan::read(&plan).is_ok_and(|plan| plan.header.digest != summary.plan.digest);
+    if has_other_plan && !is_only_report(out) {
         return Err(directory::has_another(out));
     }
     files::create_folder(out)?;
+    if let Some(first) = directories.first().filter(|_| has_other_plan || !plan.exists()) {
+        fs::copy(first.join(PLAN), &plan).with_context(|| format!("cannot write {}", plan.display()))?;
+    }
     let shown = summary.runs.iter().filter(|row| row.is_notable());
     for name in shown.filter_map(|row| row.result.as_ref()?.directory.as_ref()) {
         let (mut places, to) = (directories.iter().map(|path| path.join(name)), out.join(name));
         if let Some(from) = places.find(|from| from.is_dir() && !to.exists()) {
-            link(&from, &to)
+            artifact::copy_run(&from, &to)
                 .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;
         }
     }
@@ -86,25 +102,6 @@ pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> a
     files::write(&out.join("junit.xml"), &rendered.junit)?;
     files::write(&out.join("summary.md"), &rendered.markdown)?;
     files::write(&out.join("index.html"), &rendered.html)
-}
-
-/// Links the files of a run, or copies them from another disk. Its report does not need the data of nodes,
-/// but a finding of a crash sweep cannot be reproduced without an exact copy.
-fn link(from: &Path, to: &Path) -> std::io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
-        let kind = entry.file_type()?;
-        if kind.is_dir() && entry.file_name() == "findings" {
-            nemesis::disk::tree::copy(&source, &target)?;
-        } else if kind.is_dir() && !files::DATA_FOLDERS.contains(&files::name(&source)) {
-            link(&source, &target)?;
-        } else if kind.is_file() {
-            fs::hard_link(&source, &target).or_else(|_| fs::copy(&source, &target).map(|_| ()))?;
-        }
-    }
-    Ok(())
 }
 
 /// Prints the result, and tells GitHub Actions about it.

@@ -10,6 +10,7 @@
 //!
 //! `reports::campaign` has the formats of the files, and makes the summary. Start reading at [`plan`], then [`runner`].
 
+mod artifact;
 pub(crate) mod blocks;
 pub(crate) mod cells;
 pub(crate) mod collect;

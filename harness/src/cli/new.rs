@@ -2,6 +2,7 @@
 //! and a CI [`job`].
 
 mod compose;
+mod gitlab;
 mod job;
 
 use std::path::{Path, PathBuf};

@@ -100,8 +100,10 @@ impl JobArgs {
 
         match std::fs::read_to_string(GITLAB_PATH) {
             Ok(others) if !others.contains(SCRIPT_PATH) => {
+                let (text, notes) = super::gitlab::fitted(&text, &others);
                 draft.add(GITLAB_INCLUDED_PATH, text);
                 draft.steps.push(format!("{GITLAB_PATH}: add `include: {GITLAB_INCLUDED_PATH}`"));
+                draft.steps.extend(notes);
             }
             _ => draft.add(GITLAB_PATH, text),
         }
