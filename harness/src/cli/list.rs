@@ -28,6 +28,7 @@ pub(super) struct Args {
 enum Category {
     Targets,
     Workloads,
+    #[value(alias = "faults")]
     Nemeses,
     Models,
     Claims,
