@@ -128,6 +128,21 @@ fn bug_is_one_entry_with_its_smallest_run() {
 }
 
 #[test]
+fn one_title_joins_kinds_but_not_different_assertions() {
+    let bugs = |title: &str, runs: &[&str]| {
+        let mut summary = night(None, "a", runs);
+        for result in summary.runs.iter_mut().filter_map(|row| row.result.as_mut()) {
+            result.kind = result.kinds.first().cloned();
+            result.title = Some(title.to_owned());
+        }
+        Bug::all(&summary.plan, &summary.runs).len()
+    };
+
+    assert_eq!(bugs("lost write", &["kill - lost", "pause - nonlinearizable"]), 1);
+    assert_eq!(bugs("failed assertion", &["kill - assertion-failed:a", "pause - assertion-failed:b"]), 2);
+}
+
+#[test]
 fn known_bug_does_not_absorb_a_new_one_beside_it() {
     let mut before = night(None, "a", &["pause - valid"]);
     let until = jiff::civil::date(2027, 2, 1);

@@ -151,9 +151,8 @@ impl<'a> Finding<'a> {
         let mut finding =
             Self::of_runs(summary, (rows[0].status, kinds[0]), rows.clone(), of_target, failure);
 
-        let title = |kind: &&'a str| {
-            rows.iter().find_map(|row| row.result.as_ref()?.anomaly(kind)).map_or(*kind, |first| &first.title)
-        };
+        let title =
+            |kind: &&'a str| rows.iter().find_map(|row| row.result.as_ref()?.title_of(kind)).unwrap_or(*kind);
         let mut others = internal::lists::distinct(kinds[1..].iter().map(title));
         others.retain(|other| *other != finding.words.title);
         let rest = others.split_off(others.len().min(MAX_OTHER_KINDS));

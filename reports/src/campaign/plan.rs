@@ -355,7 +355,11 @@ impl RunResult {
         self.anomalies.iter().find(|anomaly| anomaly.kind == kind)
     }
 
+    /// `lost write`. A kind with a name of its own, as each assertion has, says more than the title that it shares.
     pub fn title_of(&self, kind: &str) -> Option<&str> {
+        if kind.contains(':') {
+            return None;
+        }
         let own = self.title.as_deref().filter(|_| self.begins_with(kind));
         own.or_else(|| Some(&self.anomaly(kind)?.title)).filter(|title| !title.is_empty())
     }
