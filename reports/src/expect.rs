@@ -1,5 +1,6 @@
 //! Compares the outcome of a run with the one that the user expected: `outcome` or `violation:<kind>`.
 
+use checker::assertions::covers;
 use checker::{Expect, Verdict};
 
 use crate::text::clip;
@@ -27,7 +28,7 @@ pub(crate) fn compare(expected: &str, verdict: &Verdict) -> Option<Expectation> 
 
     // The sentence below this heading describes the first anomaly, which is an unexpected one if there is any.
     let first = verdict.anomalies.first().map(|first| first.kind.as_str());
-    let other = first.filter(|first| expected.split_once(':').is_some_and(|(_, kind)| kind != *first));
+    let other = first.filter(|first| expected.split_once(':').is_some_and(|(_, kind)| !covers(kind, first)));
     let message = match other {
         _ if !is_met => format!("{found}; the run was meant to end in: {words}"),
         Some(other) => format!("As expected: {words}, but also {}", clip(other, 100)),
@@ -65,5 +66,15 @@ mod tests {
             let found = compare(expected, &verdict);
             assert_eq!(found.as_ref().map(|found| (found.is_met, found.message.as_str())), result);
         }
+    }
+
+    #[test]
+    fn each_failed_assertion_is_one_that_was_expected() {
+        let anomalies = vec![Anomaly { kind: "assertion-failed:a".into(), ..Anomaly::default() }];
+        let verdict =
+            Verdict { outcome: Violation, anomalies, ..decide_counted(None, Counts::default(), vec![]) };
+
+        let found = compare("violation:assertion-failed", &verdict).unwrap();
+        assert_eq!(found.message, "As expected: violation (assertion-failed)");
     }
 }

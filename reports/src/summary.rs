@@ -51,7 +51,8 @@ impl Layout {
         outcome: RunOutcome,
         commands: &[(&str, String)],
     ) -> String {
-        conclusion.rows.extend_from_slice(&self.rows);
+        // Later rows are the first to go when room is short, and those of the caller explain the exit code.
+        conclusion.rows.splice(0..0, self.rows.iter().cloned());
 
         let evidence = evidence.trim_matches('\n');
         let separator = if evidence.is_empty() { "" } else { "\n\n" };

@@ -152,6 +152,9 @@ fn of_operations<'a>(evidence: &Evidence<'a>) -> Option<Sighting<'a>> {
         step(earlier, end(earlier), if is_acknowledged(earlier) { ", acknowledged" } else { "" })
     });
 
+    // Alone, an operation is wrong when its result comes.
+    let seen = if earlier.is_some() { failing.call } else { end(failing) };
+
     let recorded = || evidence.operations.iter().filter(|operation| !operation.is_assumed());
     let first = recorded().map(|operation| operation.call).min()?;
     Some(Sighting {
@@ -161,7 +164,7 @@ fn of_operations<'a>(evidence: &Evidence<'a>) -> Option<Sighting<'a>> {
             .map_or(first, |earlier| earlier.call.min(failing.call)),
         to: end(failing),
         node: failing.node.as_ref(),
-        steps: earlier.into_iter().chain([step(failing, failing.call, "")]).collect(),
+        steps: earlier.into_iter().chain([step(failing, seen, "")]).collect(),
     })
 }
 
@@ -211,11 +214,10 @@ fn faults_of<'a>(run: &'a Run, evidence: &Evidence<'_>, sighting: &Sighting<'_>)
                     [first, second] if first == second => "the two operations".to_owned(),
                     [first, second] => format!("the {first} and the {second}"),
                 };
-            let others = faults.len() - 1;
-            let others = if others == 0 {
-                String::new()
-            } else {
-                format!(" ({} at that time)", plural(others, "more fault"))
+            let others = match &faults[1..] {
+                [] => String::new(),
+                other @ [_] => format!(" (also at that time: {})", listed(other)),
+                others => format!(" ({} at that time)", plural(others.len(), "more fault")),
             };
             format!("; {} lies between {operations}{others}", listed(&faults[..1]))
         }
@@ -232,11 +234,11 @@ fn ends_process(fault: &Fault, (from, to): (Nanos, Nanos), events: &[RunEvent]) 
 
 /// `the kill of n1, the pause of n2 and 3 more faults`.
 fn listed(faults: &[&Fault]) -> String {
-    let named = faults
-        .iter()
-        .take(MAX_FAULTS)
-        .map(|fault| format!("the {}", shortened(&fault.in_words(), NAME_CHARACTERS)));
-    let more = faults.len().saturating_sub(MAX_FAULTS);
+    // A single further fault is named rather than counted.
+    let count = if faults.len() == MAX_FAULTS + 1 { faults.len() } else { MAX_FAULTS };
+    let name = |fault: &&Fault| format!("the {}", shortened(&fault.in_words(), NAME_CHARACTERS));
+    let named = faults.iter().take(count).map(name);
+    let more = faults.len().saturating_sub(count);
 
     let mut parts = Vec::from_iter(named.chain((more > 0).then(|| plural(more, "more fault"))));
     let last = parts.pop().unwrap_or_default();

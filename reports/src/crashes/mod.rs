@@ -39,12 +39,12 @@ impl Sweep {
         }
     }
 
-    /// `1,204 crash states, 91 of 93 kinds`.
+    /// `1,204 crash states, covering 91 of 93 kinds of crashes`.
     pub(crate) fn tried(&self) -> String {
         let SweepFigures { states, classes, classes_tried, .. } = self.figures();
         let states = plural(states as usize, "crash state");
 
-        format!("{states}, {} of {} kinds", grouped(classes_tried), grouped(classes))
+        format!("{states}, covering {} of {} kinds of crashes", grouped(classes_tried), grouped(classes))
     }
 
     /// The findings that a kind of crash has caused, by the names of their folders: `F1, F3`. A state that fails is tried
