@@ -156,9 +156,9 @@ fn bug_is_new_then_fixed_then_back_and_a_build_that_cannot_start_says_why() {
     let (text, page) = night("2026-12-20", &broken);
     assert!(text.contains("2 runs: 2 failed") && !page.contains(">new<"), "{text}");
     let (text, page) = night("2026-12-21", SERVER);
-    assert!(text.contains("fixed. 4 passed") && page.contains("id=\"fixed\""), "{text}");
+    assert!(text.contains("1 fixed since 2026-12-20") && page.contains("id=\"fixed\""), "{text}");
     let (text, page) = night("2026-12-22", &broken);
-    assert!(text.contains("1 cell fails, new since 2026-12-21"), "{text}");
+    assert!(text.contains("1 new, 0 ongoing, 0 fixed since 2026-12-21"), "{text}");
     assert!(page.contains("counted as fixed since 2026-12-21"), "{page}");
     let crashing = SERVER.replace("def main() -> None:", "def main() -> None:\n    raise KeyError('owner')");
     let (text, page) = night("2026-12-23", &crashing);

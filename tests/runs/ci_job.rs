@@ -72,14 +72,14 @@ fn nights_report_a_new_failure_and_its_fix_across_a_broken_build() {
     // The program is in the cache.
     fs::remove_file(dir.join(ARCHIVE)).unwrap();
     dir.write("source.py", &fixed_store().replace("\"a+b\"", "\"w+b\""));
-    assert_has(&night(2, 1), &["new since 2027-01-01"]);
+    assert_has(&night(2, 1), &["1 new, 0 ongoing, 0 fixed since 2027-01-01"]);
     assert_has(&dir.read("shakedown-out/report/junit.xml"), &["[[ATTACHMENT|shakedown-out/report/runs/"]);
 
     fs::remove_file(dir.join("source.py")).unwrap();
     assert_has(&night(3, 1), &["did not start"]);
 
     dir.write("source.py", &fixed_store());
-    assert_has(&night(4, 0).to_lowercase(), &["fixed"]);
+    assert_has(&night(4, 0), &["0 new, 0 ongoing, 1 fixed"]);
 }
 
 #[test]

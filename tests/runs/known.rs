@@ -55,7 +55,7 @@ fn new_kinds_come_first_everywhere_and_copied_entries_tolerate_them() {
     };
     let as_list = |more: &str| format!("known = [\n{more}{{ {} }}]", OLD_BUG.join(", "));
 
-    assert_has(&campaign(1, "first", as_list("")), &[": new-bug, odd", ", old-bug (known)"]);
+    assert_has(&campaign(1, "first", as_list("")), &[": new bug, odd", ", old bug (known)"]);
     let summary: Summary = serde_json::from_str(&dir.read("first/summary.json")).unwrap();
     let result = summary.runs[0].result.as_ref().unwrap();
     assert_eq!((&*result.anomalies[0].id, result.kind.as_deref()), ("A1", Some("new-bug")));

@@ -34,7 +34,7 @@ fn green_night_names_what_it_lacked_and_the_next_one_goes_on_to_a_new_bug() {
 
     let second =
         format!("{EXPLORE} --fail-fast --out second --previous first {OF_RUNS} --node-arg --bug=amnesia");
-    assert_has(&machine.run(&[1], &second), &["--fail-fast", "new since"]);
+    assert_has(&machine.run(&[1], &second), &["--fail-fast", "1 new, 0 ongoing, 0 fixed since"]);
     let second = summary(&machine, "second");
     assert_eq!(second.plan.exploration.as_ref().unwrap().first_turn, first.runs.len() as u64);
 
