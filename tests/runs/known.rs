@@ -38,9 +38,13 @@ fn copied(page: &str, start: &str) -> String {
     html.replace("&#34;", "\"").replace("&#60;", "<").replace("&#62;", ">")
 }
 
-fn assert_new_before_old(dir: &Folder, file: &str) {
+/// The sentences of a run, and those of a campaign, where the new kinds of one run are one entry.
+const OF_RUN: &[&str] = &["New case.", "Odd case.", "Old case."];
+const OF_CAMPAIGN: &[&str] = &["New case.", "Old case."];
+
+fn assert_in_order(dir: &Folder, file: &str, sentences: &[&str]) {
     let text = dir.read(file);
-    let positions = ["New case.", "Odd case.", "Old case."].map(|sentence| text.find(sentence));
+    let positions = Vec::from_iter(sentences.iter().map(|sentence| text.find(sentence)));
     assert!(positions[0].is_some() && positions.is_sorted(), "{file}: {positions:?}");
 }
 
@@ -59,11 +63,13 @@ fn new_kinds_come_first_everywhere_and_copied_entries_tolerate_them() {
     let summary: Summary = serde_json::from_str(&dir.read("first/summary.json")).unwrap();
     let result = summary.runs[0].result.as_ref().unwrap();
     assert_eq!((&*result.anomalies[0].id, result.kind.as_deref()), ("A1", Some("new-bug")));
-    assert_has(&reports::campaign::annotations(&summary), &["::New case.", "::Odd case."]);
+    assert_has(&reports::campaign::annotations(&summary), &["::New case.", "also as odd"]);
 
     let run = result.directory.as_ref().unwrap();
-    for file in ["../output.log", "report.html", "junit.xml", "verdict.json"] {
-        assert_new_before_old(&dir, &format!("first/{run}/{file}"));
+    let printed = ["A1 new bug", "Odd case.", "Old case.", "VIOLATION: new bug"];
+    assert_in_order(&dir, &format!("first/{run}/../output.log"), &printed);
+    for file in ["report.html", "junit.xml", "verdict.json"] {
+        assert_in_order(&dir, &format!("first/{run}/{file}"), OF_RUN);
     }
 
     // Earlier versions stored the sentence of the known kind alone.
@@ -74,8 +80,8 @@ fn new_kinds_come_first_everywhere_and_copied_entries_tolerate_them() {
     dir.write("first/results.jsonl", &format!("{stored}\n"));
     dir.run(1, "campaign merge first --out merged");
     for file in ["index.html", "junit.xml", "summary.md", "summary.json"] {
-        assert_new_before_old(&dir, &format!("first/{file}"));
-        assert_new_before_old(&dir, &format!("merged/{file}"));
+        assert_in_order(&dir, &format!("first/{file}"), OF_CAMPAIGN);
+        assert_in_order(&dir, &format!("merged/{file}"), OF_CAMPAIGN);
     }
     fs::remove_dir_all(dir.join("first/runs")).unwrap();
     dir.run(1, "campaign merge first --out pruned");

@@ -80,7 +80,7 @@ fn cases_overlap_with_nothing_are_reported_and_are_repeated() {
     let said =
         dir.run(0, &format!("{RUN} --nemesis kill,partition --situations 70 --time-limit 14s --extend 90s"));
     assert_has(&said, &["of 15 kinds of generated scenarios", "4 need other faults"]);
-    assert_has(&dir.read("store/latest/report.html"), &["<strong>not requested</strong>"]);
+    assert_has(&dir.read("store/latest/report.html"), &["<strong>needs other faults</strong>"]);
 
     let mut active = Vec::new();
     let mut completed = 0;
