@@ -14,6 +14,8 @@ use crate::{Link, Links};
 /// The time after which a probe counts as stopped. On loopback a healthy link takes less than a millisecond. An
 /// overloaded machine can take longer: then a stopped probe is weaker evidence, but a held link is still held.
 pub(crate) const PROBE_WAIT: Duration = Duration::from_millis(100);
+/// The longest wait for a probe that must pass.
+const LONGEST_WAIT: Duration = Duration::from_secs(2);
 
 /// Sends a probe of at least `bytes` bytes over each link at the same time; `None` for those that did not arrive in
 /// time.
@@ -49,8 +51,12 @@ pub(crate) async fn all_pass(links: &Links, among: &[Link]) -> Result<usize, Fau
     let begin = Instant::now();
     let mut passed = 0;
     let mut left = open_ones(links, among);
+    let mut wait = PROBE_WAIT;
     while !left.is_empty() {
-        let results = send(links, &left, 0, PROBE_WAIT).await?;
+        let results = send(links, &left, 0, wait).await?;
+        // On an overloaded machine every probe may be late, and the same wait again would not help.
+        wait = (wait * 2).min(LONGEST_WAIT);
+
         passed += results.iter().flatten().count();
         left =
             open_ones(links, zip(&left, results).filter_map(|(link, took)| took.is_none().then_some(link)));
@@ -189,5 +195,20 @@ mod tests {
         assert_eq!(reset.unwrap_err().to_string(), "a probe over n1→n2 survived");
         let late = take_at_least(&links, &over, Timed::Probe, Duration::MAX).await;
         assert!(!late.unwrap_err().is_lost_precondition());
+    }
+
+    #[tokio::test]
+    async fn open_link_passes_although_every_probe_is_late() {
+        let (links, over) = (Links::new(crate::Registry::default()).unwrap(), ["n1→n2".parse().unwrap()]);
+
+        // This takes the only thread between any two steps of a probe, as an overloaded machine does.
+        let overload = tokio::spawn(async {
+            loop {
+                std::thread::sleep(PROBE_WAIT * 3 / 2);
+                tokio::task::yield_now().await;
+            }
+        });
+        assert_eq!(all_pass(&links, &over).await.unwrap(), 1);
+        overload.abort();
     }
 }
