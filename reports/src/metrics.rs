@@ -224,7 +224,8 @@ impl Samples {
 impl Metrics {
     pub(crate) fn of(run: &Run) -> Self {
         let pauses = run.own_pauses();
-        let (counts, mut samples) = (Counts::of(&run.history), Samples::of(run, &pauses));
+        let counts = Counts::of(&run.history);
+        let mut samples = Samples::of(run, &pauses);
         let groups = mem::take(&mut samples.by_function).into_iter();
         let latency = groups.map(|((function, outcome), group)| group.row(function, outcome)).collect();
         let intervals = samples.writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();

@@ -330,14 +330,12 @@ fn silence_with_a_majority_is_a_fact() {
 fn most_frequent_errors_are_in_every_report_and_in_the_summary_if_they_matter() {
     let run = TestRun::new(RunOutcome::Unknown);
     silenced(&run, 4..36);
-    let (summary, html) = (
-        reports::summary(
-            &run.verdict(),
-            Some(&run.dir),
-            &reports::Layout { width: Some(100), ..Default::default() },
-        ),
-        run.html(),
+    let summary = reports::summary(
+        &run.verdict(),
+        Some(&run.dir),
+        &reports::Layout { width: Some(100), ..Default::default() },
     );
+    let html = run.html();
     expect![[r#"
         96 %  <i>no leader</i> after … ns
         1,231 operations: read 641, write 350, cas 240; via n4 248, n5 248, n1 246, n2 246, others

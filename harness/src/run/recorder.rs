@@ -78,10 +78,8 @@ impl Recorder {
         let run_events = RunEventWriter::new(create(paths.nemesis())?);
         let (queue, receiver) = mpsc::channel(QUEUE_RECORDS);
         let counts = Arc::new(LiveCounts::default());
-        let (mut files, dir) = (
-            Files { history, run_events, counts: counts.clone(), faults: BTreeSet::new() },
-            paths.dir.clone(),
-        );
+        let mut files = Files { history, run_events, counts: counts.clone(), faults: BTreeSet::new() };
+        let dir = paths.dir.clone();
         let kept = "everything before that is kept. Free some space or choose another store with --out";
         let explain = move |error| anyhow!("cannot record to {}: {error}; {kept}", dir.display());
         let thread = std::thread::Builder::new()

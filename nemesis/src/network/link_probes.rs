@@ -199,7 +199,8 @@ mod tests {
 
     #[tokio::test]
     async fn open_link_passes_although_every_probe_is_late() {
-        let (links, over) = (Links::new(crate::Registry::default()).unwrap(), ["n1→n2".parse().unwrap()]);
+        let links = Links::new(crate::Registry::default()).unwrap();
+        let over = ["n1→n2".parse().unwrap()];
 
         // This takes the only thread between any two steps of a probe, as an overloaded machine does.
         let overload = tokio::spawn(async {

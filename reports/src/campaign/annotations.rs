@@ -17,7 +17,8 @@ const LEVELS: [(&str, [Status; 2]); 2] =
 
 /// The commands, one per line.
 pub fn annotations(summary: &Summary) -> String {
-    let (findings, mut lines) = (entries(summary), String::new());
+    let findings = entries(summary);
+    let mut lines = String::new();
     for (level, statuses) in LEVELS {
         let found = findings.iter().filter(|finding| statuses.map(Topic::Runs).contains(&finding.topic));
         for finding in found.take(MAX_PER_LEVEL) {
