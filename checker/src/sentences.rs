@@ -1,4 +1,4 @@
-//! Writes the sentences of verdicts, with real values, into one snapshot: `tests/sentences.txt`. Read its changes as a stranger would.
+//! Writes the sentences of verdicts, with real values, into one snapshot: `tests/sentences.txt`. Read its changes as a new user would.
 //!
 //! `UPDATE_EXPECT=1 cargo test -p checker --lib sentences` rewrites it. Sentences that differ only in numbers stand once.
 
