@@ -119,7 +119,7 @@ fn client_program_for_all_clients_has_no_bug() {
 #[test]
 fn client_program_of_the_manual_is_correct_under_faults() {
     let Some(dir) = go_store().filter(|_| has_server("node", "nodejs")) else { return };
-    let manual = include_str!("../../docs/client-programs.md");
+    let manual = include_str!("../../docs/clients.md");
     let (_, example) = manual.split_once("```javascript\n").expect("an example");
     let (program, _) = example.split_once("```").expect("its end");
     dir.write("client.js", program);
