@@ -101,7 +101,7 @@ impl Target for Raft {
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {
-        let text = "Requests are linearizable, except for reads with `consistency=local`, which may be stale (docs/raft-server.md).";
+        let text = "Requests are linearizable, except for reads with `consistency=local`, which may be stale (node/README.md).";
         Some(Promise { text: text.to_owned(), source: None })
     }
 }

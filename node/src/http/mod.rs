@@ -1,4 +1,4 @@
-//! The HTTP API for clients. `docs/raft-server.md` describes requests, responses and limits.
+//! The HTTP API for clients. `node/README.md` describes requests, responses and limits.
 //!
 //! Every limit has its own error response, which also reaches clients that send their whole request before
 //! they read. Requests are neither forwarded to the leader nor retried: a client must know which node executed
