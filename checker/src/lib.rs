@@ -76,6 +76,9 @@ mod cycles;
 pub mod delta_debugging;
 #[doc(hidden)]
 pub mod events;
+// For reports and the manual; not part of the public API.
+#[doc(hidden)]
+pub mod glossary;
 mod grouping;
 mod meter;
 mod monotonicity;

@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use crate::checks::{assertions, availability, commands, durability, etcd, raft_trace, wrong_bytes};
 use crate::rows::Rows;
-use crate::{Finding, Requirements, Verdict, decide_with_caveats};
+use crate::{Anomaly, Finding, Requirements, Verdict, decide_with_caveats, glossary};
 
 /// Anomalies that `shakedown crashes` names itself.
-const OF_THE_HARNESS: [&str; 2] = ["torn-write-refusal", "unreadable"];
+const OF_THE_HARNESS: [&str; 2] = ["torn write refusal", "unreadable"];
 
 /// Sentences by their heading, and by their letters.
 #[derive(Default)]
@@ -25,13 +25,19 @@ impl Sentences {
         self.0.entry(heading.to_owned()).or_default().entry(letters).or_insert_with(|| sentence.to_owned());
     }
 
+    fn add_anomaly(&mut self, anomaly: &Anomaly) {
+        let name = anomaly.name();
+        assert!(glossary::explains(name, &anomaly.kind), "the glossary lacks `{name}` ({})", anomaly.kind);
+        self.add(name, &anomaly.explanation);
+    }
+
     fn add_finding(&mut self, Finding { result, anomalies, .. }: &Finding) {
-        anomalies.iter().for_each(|anomaly| self.add(anomaly.name(), &anomaly.explanation));
+        anomalies.iter().for_each(|anomaly| self.add_anomaly(anomaly));
         result.note.iter().for_each(|note| self.add("(notes of checks)", note));
     }
 
     fn add_verdict(&mut self, verdict: &Verdict) {
-        verdict.anomalies.iter().for_each(|anomaly| self.add(anomaly.name(), &anomaly.explanation));
+        verdict.anomalies.iter().for_each(|anomaly| self.add_anomaly(anomaly));
         if verdict.anomalies.is_empty() {
             self.add(&format!("(outcome {})", verdict.outcome), &verdict.reason);
         }
@@ -268,10 +274,8 @@ fn sentences_are_as_stored_and_every_anomaly_has_one() {
     expect_test::expect_file!["../tests/sentences.txt"]
         .assert_eq(&Vec::from_iter(sentences.0.iter().map(section)).join("\n"));
 
-    let manual = fs::read_to_string("../docs/verdicts.md").unwrap();
-    let written = BTreeSet::from_iter(sentences.0.keys().map(|title| crate::verdict::anchor(title)));
-    let documented = manual.split(r#"<a id=""#).skip(1).filter_map(|rest| rest.split('"').next());
-    let missing =
-        Vec::from_iter(documented.filter(|name| !written.contains(*name) && !OF_THE_HARNESS.contains(name)));
+    let has_example = |name: &&str| sentences.0.contains_key(*name) || OF_THE_HARNESS.contains(name);
+    let explained = glossary::anomalies().map(|entry| entry.name);
+    let missing = Vec::from_iter(explained.filter(|name| !has_example(name)));
     assert!(missing.is_empty(), "no example has a sentence for {missing:?}");
 }

@@ -64,6 +64,24 @@ impl Spec {
         matches!(self, Self::ListAppend | Self::RwRegister)
     }
 
+    /// What the object is, in one line.
+    pub fn summary(self) -> &'static str {
+        match self {
+            Self::Register => "one value, which each write replaces; also called `cas-register`",
+            Self::VersionedRegister => "a register whose versions clients can see and compare",
+            Self::Kv => "a string that clients replace or append to",
+            Self::Set => "a set whose elements clients add and remove",
+            Self::Counter => "a sum of additions",
+            Self::Queue => "a queue: first in, first out",
+            Self::UnorderedQueue => "a queue that may return any of its elements",
+            Self::Stack => "a stack: last in, first out",
+            Self::Mutex => "a lock that never expires, with or without fencing tokens",
+            Self::AppendList => "one append-only list",
+            Self::ListAppend => "transactions over append-only lists; append each element only once per key",
+            Self::RwRegister => "transactions over registers; write each value only once per key",
+        }
+    }
+
     /// The functions with their inputs and outputs.
     pub fn functions(self) -> &'static str {
         match self {

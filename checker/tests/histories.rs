@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use checker::{
     Anomaly, Budget, CheckError, CheckOutcome, Claim, Delivery, Finding, Observation, OwnedLock, bank,
-    broadcast, causal_reverse, delivery_order, echo, growing_ids, insert_order, lease, lock, log, long_fork,
-    membership, message_queue, pn_counter, protected_set, session_guarantees, set_full, stale_reads,
-    total_queue, unique_ids, watch, write_skew,
+    broadcast, causal_reverse, delivery_order, echo, glossary, growing_ids, insert_order, lease, lock, log,
+    long_fork, membership, message_queue, pn_counter, protected_set, session_guarantees, set_full,
+    stale_reads, total_queue, unique_ids, watch, write_skew,
 };
 use drawing::Drawing;
 use history::History;
@@ -20,16 +20,12 @@ mod drawing;
 #[test]
 fn drawn_histories_get_the_expected_verdict_and_explanation() {
     let mut outcomes = Vec::new();
-    let names = std::fs::read_to_string("../docs/verdicts.md").unwrap();
     for path in drawings() {
         let text = std::fs::read_to_string(&path).unwrap();
         let drawing = drawing::parse(&text);
         let findings = judge(&drawing, &Budget::default()).unwrap();
         outcomes.extend(findings.iter().map(|finding| finding.result.outcome));
-        for anomaly in findings.iter().flat_map(|finding| &finding.anomalies) {
-            let anchor = format!(r#"<a id="{}"></a>"#, checker::verdict::anchor(anomaly.name()));
-            assert!(names.contains(&anchor), "docs/verdicts.md does not explain `{}`", anomaly.name());
-        }
+        findings.iter().for_each(assert_explained);
         let found = findings.iter().map(show).collect::<Vec<_>>().join("\n");
         expect_test::expect_file![path].assert_eq(&format!("{}\n---\n{found}", drawing.picture));
     }
@@ -49,6 +45,17 @@ fn no_history_is_valid_without_time_or_memory() {
             let outcome = check(&drawing.history, budget).unwrap().result.outcome;
             assert_ne!(outcome, CheckOutcome::Valid, "{} with {budget:?}", path.display());
         }
+    }
+}
+
+fn assert_explained(finding: &Finding) {
+    let check = &finding.result.name;
+    let is_level = check.parse::<Claim>().is_ok();
+    assert!(is_level || glossary::check(check).is_some(), "the glossary lacks the check `{check}`");
+
+    for anomaly in &finding.anomalies {
+        let name = anomaly.name();
+        assert!(glossary::explains(name, &anomaly.kind), "the glossary lacks `{name}` ({})", anomaly.kind);
     }
 }
 

@@ -17,6 +17,8 @@ pub(crate) fn agreement() -> Parts {
         properties: Properties {
             name: "agreement",
             description: "write registers, a set and transactions; at the end all replicas hold the same data at the same log index",
+            details: "Each kind of operation is checked as in its own workload. The run is valid only if \
+                      the data of all nodes could be compared, so it needs at least 2 nodes.",
             needs: &[Feature::Registers, Feature::CompareAndSet, Feature::Set, Feature::Transactions],
             default_rate: 500.0,
             functions: &[("write", 50), ("cas", 50), ("add", 50), ("w", 50)],

@@ -16,6 +16,8 @@ impl Workload for Availability {
         Properties {
             name: "availability",
             description: "read and write registers; service is interrupted no longer than promised, during and after faults that leave a majority up",
+            details: "The history is also checked as in `register`. The limits are those of the target, \
+                      unless `--availability` sets others. Without faults the result is `unknown`.",
             ..Register.properties()
         }
     }

@@ -27,6 +27,7 @@ impl Workload for Bank {
         Properties {
             name: "bank",
             description: "transfer money with guarded transactions, read all balances; the total is constant, no balance is negative",
+            details: "A store that loses an update, or shows half of a transfer, changes the total.",
             needs: &Update::FEATURES,
             default_rate: 300.0,
             checks: &[bank],

@@ -68,6 +68,7 @@ pub(crate) fn echo() -> Calls {
             checks: &[repeats],
             functions: &[("echo", 10)],
             readers: &["echo"],
+            details: "It tests only the protocol, so it suits a first run of a program.",
             ..properties("echo", "send strings to a node, which has to send them back")
         },
         change: |_, number| {
@@ -86,6 +87,8 @@ pub(crate) fn broadcast() -> Calls {
             functions: &[("broadcast", 10), ("read", 10)],
             readers: &["read"],
             writers: &["broadcast"],
+            details: "The final read of every node counts, whereas in Maelstrom the last read decides for \
+                      all nodes.",
             ..properties("broadcast", "send messages to single nodes; in the end every node has all of them")
         },
         change: |_, number| Call::writing("broadcast", "message", json!(number)),
@@ -100,6 +103,7 @@ pub(crate) fn g_set() -> Calls {
             writers: &["add"],
             name: "g-set",
             description: "add elements through single nodes; in the end every node has all of them",
+            details: "The set only grows. Reads before the final ones may lack any element.",
             ..broadcast().properties
         },
         change: |_, number| Call::writing("add", "element", json!(number)),
@@ -113,6 +117,8 @@ pub(crate) fn pn_counter() -> Calls {
             checks: &[has_sum],
             name: "pn-counter",
             description: "add positive and negative numbers through single nodes; in the end every node has the sum",
+            details: "The final reads must include all acknowledged additions, and may include those of \
+                      unknown outcome.",
             ..g_set().properties
         },
         change: |rng, _| Call::writing("add", "delta", json!(rng.below(10) as i64 - 5)),
@@ -125,6 +131,7 @@ pub(crate) fn g_counter() -> Calls {
         properties: Properties {
             name: "g-counter",
             description: "add numbers through single nodes; in the end every node has the sum",
+            details: "The counter only grows. Reads before the final ones may return any sum.",
             ..pn_counter().properties
         },
         change: |rng, _| Call::writing("add", "delta", json!(rng.below(5))),
@@ -139,6 +146,7 @@ pub(crate) fn unordered_ids() -> Calls {
             checks: &[unique_ids],
             functions: &[("generate", 10)],
             readers: &["generate"],
+            details: "Maelstrom calls this workload `unique-ids`.",
             ..properties(
                 "unordered-ids",
                 "generate identifiers, which may have any order; none is given twice",

@@ -21,6 +21,7 @@ pub(crate) const COUNTER: Simple = Simple {
     properties: || Properties {
         name: "counter",
         description: "add to counters with guarded transactions and read them; linearizability per counter",
+        details: "A store that loses an update, or applies one twice, returns wrong sums from then on.",
         needs: &Update::FEATURES,
         default_rate: 300.0,
         claim: Some(Claim::Linearizable),

@@ -28,6 +28,18 @@ pub struct Evidence {
     required_from: Option<usize>,
 }
 
+impl Evidence {
+    /// What a verdict says if it is missing, and how that affects the outcome.
+    pub fn description(&self) -> String {
+        let outcome = match self.required_from {
+            None => "The verdict notes it".to_owned(),
+            Some(1) => "The run is `unknown`".to_owned(),
+            Some(least) => format!("From {least} such operations on, the run is `unknown`"),
+        };
+        format!("{outcome} if no `{}` {}.", self.function, self.missing)
+    }
+}
+
 pub(crate) const VALUE_READ: Evidence = Evidence {
     function: "read",
     is_in: |all| any(all, |read| has_content(&read.output)),

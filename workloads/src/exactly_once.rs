@@ -24,6 +24,8 @@ pub(crate) const EXACTLY_ONCE: Simple = Simple {
     properties: || Properties {
         name: "exactly-once",
         description: "append to lists with writes that are resent, duplicated and delayed; each takes effect once",
+        details: "Clients repeat a numbered write after a timeout, send it to two nodes at once, or send an \
+                  old copy late.",
         needs: &[Feature::Transactions, Feature::Lists, Feature::NumberedWrites],
         default_rate: 400.0,
         claim: Some(Claim::Isolation(Isolation::StrictSerializable)),

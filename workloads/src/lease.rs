@@ -23,6 +23,13 @@ pub(crate) const LEASE: Simple = Simple {
     properties: || Properties {
         name: "lease",
         description: "grant leases, renew them and read their keys; none ends before its time, and none comes back",
+        details: "A lease is a key that exists for as long as clients renew it. Clients grant leases of 1 \
+                  s, 2 s and a day, and renew old ones less and less often until they expire. A lease must \
+                  not end more than 50 ms early. It may live longer, because systems extend leases when the \
+                  leader changes. The time counts from the moment at which a client sent its last \
+                  acknowledged renewal, so delays cause no violation. A fault that moves a clock forwards \
+                  does cause one if the system measures leases with that clock, as Redis does with the time \
+                  of day.",
         needs: &[Feature::Registers, Feature::Leases],
         default_rate: 200.0,
         checks: &[lease],

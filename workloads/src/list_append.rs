@@ -28,6 +28,8 @@ pub(crate) const LIST_APPEND: Simple = Simple {
     properties: || Properties {
         name: "list-append",
         description: "transactions of up to 4 reads of lists and appends to them; strict serializability",
+        details: "With a weaker `--isolation`, the history is checked for what that level promises. \
+                  Maelstrom calls this workload `txn-list-append`.",
         needs: &[Feature::Transactions, Feature::Lists],
         default_rate: 400.0,
         claim: Some(Claim::Isolation(Isolation::StrictSerializable)),

@@ -206,6 +206,9 @@ pub(crate) const LOG: Simple = Simple {
     properties: || Properties {
         name: "log",
         description: "send messages to partitions and poll them, with transactions on lists; the guarantees of Kafka without consumer groups",
+        details: "Each message must be delivered once and in order, and transactions as a whole. On a \
+                  key-value store each partition is a list. If the system offers partitioned logs itself, \
+                  clients send no transactions. Maelstrom calls this workload `kafka`.",
         needs: &[Feature::Transactions, Feature::Lists],
         native: Some(Feature::Logs),
         default_rate: 300.0,

@@ -22,6 +22,7 @@ pub(crate) const LONG_FORK: Simple = Simple {
     properties: || Properties {
         name: "long-fork",
         description: "insert single elements, read groups of them in transactions; all reads agree on one order, that of real time",
+        details: "Stores that replicate in several streams, or that order writes by clocks, can fail it.",
         needs: &Update::FEATURES,
         default_rate: 500.0,
         checks: &[long_fork, causal_reverse],

@@ -20,6 +20,8 @@ impl Workload for Membership {
         Properties {
             name: "membership",
             description: "ask every node for the leader and the members; one leader per term, one order of membership changes",
+            details: "Clients do not write, so combine it with faults that change members and leaders, as \
+                      in `--faults membership,kill`.",
             needs: &[Feature::Members],
             default_rate: 200.0,
             checks: &[membership],

@@ -32,6 +32,13 @@ pub(crate) const MESSAGE_QUEUE: Simple = Simple {
     properties: || Properties {
         name: "message-queue",
         description: "publish messages, and receive and acknowledge them; each is delivered at least once",
+        details: "It suits systems such as RabbitMQ. Some clients take a message and return it, as a \
+                  failing consumer does. A message may be received again; the result gives the number. \
+                  After all faults are healed, clients empty every queue through every node. If a message \
+                  is missing, they repeat that for up to 15 s, or half of `start_timeout` if that is \
+                  longer. A message that a failed client held must be back in its queue within 10 s, so set \
+                  your system's redelivery timeout below that. A queue that answers no client for 10 s is a \
+                  violation (`unavailable`).",
         needs: &Update::FEATURES,
         native: Some(Feature::MessageQueues),
         default_rate: 250.0,
@@ -53,6 +60,8 @@ pub(crate) const ORDERED_MESSAGE_QUEUE: Simple = Simple {
     properties: || Properties {
         name: "ordered-message-queue",
         description: "as message-queue; each consumer also receives the messages of a publisher in order",
+        details: "A message must not overtake an earlier one of the same publisher on its first delivery to \
+                  the same consumer. The limits of `message-queue` apply.",
         checks: &[message_queue, delivery_order],
         ..MESSAGE_QUEUE.properties()
     },

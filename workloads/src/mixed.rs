@@ -17,6 +17,9 @@ pub(crate) fn mixed() -> Parts {
         properties: Properties {
             name: "mixed",
             description: "registers, a set, transactions and repeated writes in one run; each checked as in its own workload",
+            details: "This is the default. Clients run the operations of `register`, `set`, `list-append` \
+                      or `rw-register`, and `exactly-once` in turn, as far as the target offers them. \
+                      Transactions with an isolation level, as in PostgreSQL, are left out.",
             needs: &[Feature::Registers, Feature::Set],
             optional: &[
                 ("cas", Feature::CompareAndSet),

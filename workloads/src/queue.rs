@@ -22,6 +22,8 @@ pub(crate) const QUEUE: Simple = Simple {
     properties: || Properties {
         name: "queue",
         description: "enqueue and dequeue unique values, with guarded transactions; linearizability per queue",
+        details: "Each element must be returned once, first in, first out. For a system that delivers a \
+                  message until it is acknowledged, use `message-queue`.",
         needs: &Update::FEATURES,
         native: Some(Feature::Queues),
         default_rate: 250.0,

@@ -35,6 +35,9 @@ impl Workload for Register {
         Properties {
             name: "register",
             description: "read, write and compare-and-set on many independent registers; linearizability per key",
+            details: "Clients also delete keys, if the target can. On a system without compare-and-set they \
+                      write instead. Maelstrom calls this workload `lin-kv`, and its programs accept both \
+                      names.",
             needs: &[Feature::Registers],
             optional: &[
                 ("cas", Feature::CompareAndSet),

@@ -46,6 +46,9 @@ impl Workload for RwRegister {
         Properties {
             name: "rw-register",
             description: "transactions that read and write up to 3 registers; strict serializability",
+            details: "Prefer `list-append` if the target supports it, because a read of a list shows the \
+                      order of all writes. With a weaker `--isolation`, the history is checked for what \
+                      that level promises. Maelstrom calls this workload `txn-rw-register`.",
             needs: &[Feature::Transactions],
             default_rate: 400.0,
             claim: Some(Claim::Isolation(Isolation::StrictSerializable)),

@@ -26,6 +26,11 @@ impl Workload for Sessions {
         Properties {
             name: "sessions",
             description: "read and write registers; monotonic reads, read your writes, monotonic writes, writes follow reads",
+            details: "It suits reads that may be stale, as with `--read-consistency local`. A third of the \
+                      clients only read, and keep their session through errors and restarts of their node. \
+                      If the `claim` of a description is weaker than `linearizable`, that level is checked \
+                      instead. The run is `unknown` if no session was served both before and after one of \
+                      the faults.",
             needs: &[Feature::Registers],
             // A read right after a write of the same key finds replicas that lag behind.
             default_rate: 2000.0,

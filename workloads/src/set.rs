@@ -19,6 +19,7 @@ pub(crate) const SET: Simple = Simple {
     properties: || Properties {
         name: "set",
         description: "add unique elements to one set, read it whole, finally from every node; nothing lost, stale or invented",
+        details: "It finds losses that a register hides with its next write.",
         needs: &[Feature::Set],
         default_rate: 250.0,
         claim: Some(Claim::Linearizable),

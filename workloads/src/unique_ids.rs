@@ -15,6 +15,8 @@ pub(crate) const UNIQUE_IDS: Simple = Simple {
     properties: || Properties {
         name: "unique-ids",
         description: "generate identifiers with guarded transactions; unique, and growing in real time",
+        details: "All clients contend for one counter. For a Maelstrom program this name means \
+                  `unordered-ids`.",
         needs: &Update::FEATURES,
         default_rate: 150.0,
         checks: &[growing_ids],

@@ -40,6 +40,9 @@ pub(crate) const WATCH: Simple = Simple {
     properties: || Properties {
         name: "watch",
         description: "write registers and watch them; every watcher gets every change once, in one order",
+        details: "Clients also delete keys, if the target can. After a compaction a watcher resumes from \
+                  the oldest revision. A third of the clients keep two watches open, also during faults: \
+                  one for every change, and one that begins in the future and must stay silent.",
         needs: &[Feature::Watches],
         optional: &[("delete", Feature::Deletes)],
         default_rate: 400.0,

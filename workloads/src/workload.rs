@@ -53,6 +53,8 @@ pub struct Properties {
     pub name: &'static str,
     /// One line for `list workloads`.
     pub description: &'static str,
+    /// Its limits and known false alarms, in whole sentences for the manual.
+    pub details: &'static str,
     /// The features that a target must offer.
     pub needs: &'static [Feature],
     /// A feature that replaces all that it needs: the target then executes the operations by itself, see

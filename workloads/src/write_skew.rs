@@ -17,6 +17,8 @@ pub(crate) const WRITE_SKEW: Simple = Simple {
     properties: || Properties {
         name: "write-skew",
         description: "insert a row unless another one exists, with guarded transactions; at most one row per key",
+        details: "Two clients read the same rows and write different ones, so a store that detects only \
+                  write-write conflicts lets both succeed.",
         needs: &Update::FEATURES,
         default_rate: 500.0,
         checks: &[write_skew],

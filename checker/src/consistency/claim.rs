@@ -75,6 +75,28 @@ impl Claim {
         }
     }
 
+    /// Notes and limits, in whole sentences. May be empty.
+    pub fn details(self) -> &'static str {
+        match self {
+            Self::Linearizable => "For transactions it means `strict-serializable`.",
+            Self::Sequential => "Real time does not matter.",
+            Self::Sessions => {
+                "Write each value only once per key. A sequentially consistent history passes, even if the \
+                 store ordered its writes against real time; only the workload `sessions` reports that \
+                 order as a violation."
+            }
+            Self::Isolation(Isolation::RepeatableRead) => {
+                "Predicates are not checked, so it differs from `serializable` only in the levels that it \
+                 implies."
+            }
+            Self::Isolation(Isolation::SnapshotIsolation) => {
+                "For registers, this level and stronger ones need an NP-complete search, which may end as \
+                 `unknown`."
+            }
+            Self::Session(_) | Self::Isolation(_) => "",
+        }
+    }
+
     /// Whether histories of a model can be checked against the claim. Session guarantees are defined for
     /// objects whose writes replace the value; of `kv` they support `get`, `put` and `cas`.
     pub fn supports(self, spec: Spec) -> bool {

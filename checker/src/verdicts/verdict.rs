@@ -241,7 +241,7 @@ impl Anomaly {
     }
 }
 
-/// The place in `docs/verdicts.md` that explains the name of an anomaly, such as `stale-read`.
+/// The place in `docs/reference/anomalies.md` that explains the name of an anomaly, such as `stale-read`.
 pub fn anchor(name: &str) -> String {
     name.to_lowercase().replace(' ', "-")
 }
@@ -303,7 +303,7 @@ impl Affected {
     }
 }
 
-/// Names of kinds that are not the kind itself. `docs/verdicts.md` explains every name.
+/// Names of kinds that are not the kind itself. The glossary explains every name.
 const NAMES: [(&str, &str); 21] = [
     ("G0", "dirty write"),
     ("G1a", "aborted read"),
@@ -330,7 +330,7 @@ const NAMES: [(&str, &str); 21] = [
 
 /// The name of a kind in words. Transactions whose cycle needs the order of processes or of real time have the names
 /// that clients see.
-fn title(kind: &str) -> String {
+pub(crate) fn title(kind: &str) -> String {
     let ends_with = |order: Order| kind.ends_with(order.suffix());
     if kind == "G-single-realtime" {
         return "stale read".to_owned();

@@ -32,6 +32,11 @@ use crate::selection::Victims;
 pub(crate) const CLOCK: Description = Description {
     needs: &[Need::Clock(Area::Wall)],
     selectors: &["leader", "leader", "one", "minority", "majority", "all"],
+    details: "A clock jumps by milliseconds to days, or runs up to twice as fast or half as fast, \
+              differently on each node. All processes of a node share its clock. Readings and absolute \
+              deadlines follow that clock; the CPU's counter and io_uring do not. The fault counts as \
+              missing if no server reads the clock during the load, or if a program of a node cannot be \
+              given the clock. Verified by a probe that reads the same clock.",
     ..Description::new(
         "clock",
         "makes the wall clocks of nodes jump, drift, or alternate between two times",
@@ -44,6 +49,8 @@ pub(crate) const CLOCK_MONOTONIC: Description = Description {
     summary: "makes the monotonic clocks of nodes jump forwards or run fast; most systems rely on these clocks, so a \
               violation may be caused by the fault alone",
     needs: &[Need::Clock(Area::Monotonic), Need::PROMISE],
+    details: "The clock never runs backwards, and keeps what it has gained. The limits of `clock` apply. \
+              Verified by a probe that reads the same clock.",
     ..CLOCK
 };
 

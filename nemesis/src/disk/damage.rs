@@ -46,6 +46,8 @@ pub(crate) const DAMAGE: Description = Description {
     min_nodes: |_| 3,
     removes: Removes::One,
     damages_data: true,
+    details: "One node is damaged at a time, and may exit during the fault. Verified by checksums of its \
+              files.",
     ..Description::new(
         "damage",
         "loses a write that was saved, truncates a file, or restores an old copy of all data, while a node is down; \

@@ -32,6 +32,8 @@ pub(crate) const DISK_ERROR: Description = Description {
     argument: Argument::Pattern,
     needs: &[Need::Disks],
     selectors: &["leader", "leader", "one", "minority"],
+    details: "REGEX is matched against the path in the node's data directory. A node may exit during the \
+              fault. Verified by a probe on the same disk that gets the error.",
     ..Description::new(
         "disk-error",
         "makes fsyncs or writes of nodes fail with an I/O error, or writes be short; of files whose path matches",
@@ -42,12 +44,15 @@ pub(crate) const DISK_ERROR: Description = Description {
 pub(crate) const DISK_FULL: Description = Description {
     needs: &[Need::Disks],
     selectors: &["leader", "leader", "one", "minority"],
+    details: "A node may exit during the fault. Verified by a probe on the same disk that finds no space.",
     ..Description::new("disk-full", "leaves no space on the disks of nodes", resolve::<DiskFault>)
 };
 
 pub(crate) const SLOW_DISK: Description = Description {
     needs: &[Need::Disks],
     selectors: &["leader", "leader", "one", "minority", "majority", "all"],
+    details: "An fsync takes up to 3 election timeouts. A node that exits counts as crashed. Verified by a \
+              probe on the same disk that has to wait.",
     ..Description::new("slow-disk", "makes the fsyncs of nodes slow", resolve::<DiskFault>)
 };
 

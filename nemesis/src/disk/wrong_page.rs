@@ -37,6 +37,11 @@ pub(crate) const BIT_FLIP: Description = Description {
     argument: Argument::Pattern,
     needs: &[Need::Disks],
     selectors: &["stored leader", "stored one", "read leader", "read one"],
+    details: "The bit changes in old data or in a snapshot while the node is down. The server may exit or \
+              refuse to start (`raft` may not), but must not return wrong data. etcd 3.4 keeps checksums in \
+              its log and not in its database, so use `bit-flip:wal$`. Even there a wrong record length \
+              looks like an unfinished write: etcd then truncates its log and loses acknowledged writes, so \
+              some runs end in a violation. Verified by the checksum of the page.",
     ..DAMAGE
 };
 

@@ -36,6 +36,10 @@ pub(crate) const COMMAND: Description = Description {
     argument: Argument::Required("FILE"),
     needs: &[Need::Other("an executable file")],
     selectors: &["one", "leader", "all"],
+    details: "`FILE start` must apply the fault, check that it is active, and exit with 0. Each call may \
+              take 60 s. The fault counts if a chosen node ends, is stopped, closes its connections or is \
+              silent for 1 s, if another node leads, or if `start` prints a line that begins with \
+              `effect:`. Otherwise the run is `unknown`.",
     ..Description::new(
         "command",
         "executes `FILE start` and `FILE end`, with the chosen nodes in SHAKEDOWN_NODES",

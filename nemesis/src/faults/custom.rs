@@ -44,6 +44,7 @@ pub(crate) const CUSTOM: Description = Description {
     needs: &[Need::Other("a description with that table")],
     is_fast: false,
     resolve: resolve::<Custom>,
+    details: "`NAME` alone is short for `custom:NAME`.",
     ..KILL
 };
 

@@ -10,6 +10,8 @@ pub(crate) struct Description {
     pub(crate) name: &'static str,
     /// What it does, in one sentence.
     pub(crate) summary: &'static str,
+    /// Its limits, known false alarms and evidence, in whole sentences for the manual.
+    pub(crate) details: &'static str,
     pub(crate) argument: Argument,
     /// What it needs of the machine, the target and the run.
     pub(crate) needs: &'static [Need],
@@ -45,6 +47,7 @@ impl Description {
         Self {
             name,
             summary,
+            details: "",
             argument: Argument::None,
             needs: &[],
             selectors: &[],

@@ -99,6 +99,21 @@ impl Kind {
         self.description().summary
     }
 
+    /// Its limits, known false alarms and evidence, in whole sentences.
+    pub fn details(self) -> &'static str {
+        self.description().details
+    }
+
+    /// The choices of nodes or links, and the variants, of which a schedule draws one.
+    pub fn selectors(self) -> Vec<&'static str> {
+        internal::lists::distinct(self.description().selectors.iter().copied())
+    }
+
+    /// The smallest cluster that one of its selectors fits.
+    pub fn fewest_nodes(self) -> usize {
+        self.selectors().into_iter().map(self.description().min_nodes).min().unwrap_or(1)
+    }
+
     /// The syntax on the command line.
     pub fn usage(self) -> String {
         match self.description().argument {

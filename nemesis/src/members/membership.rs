@@ -34,6 +34,11 @@ pub(crate) const MEMBERSHIP: Description = Description {
     ],
     min_nodes: |selector| if selector.starts_with("shrink") { 5 } else { 3 },
     removes: Removes::By(|selector, nodes| if selector.starts_with("shrink") { minority(nodes) } else { 1 }),
+    details: "`raft` and `etcd` offer it; a description needs `[members]` and `applied`. At most a minority \
+              is removed at a time, and the next node leaves only when the last one has caught up. If the \
+              system refuses to add a member again, the run continues without that member, and the report \
+              quotes the reason. No response for 30 s, with every fault healed and all other members up, is \
+              a violation (`unavailable`). Verified by another node that no longer lists the member.",
     ..Description::new(
         "membership",
         "removes members from the cluster, and adds them again with empty data directories",

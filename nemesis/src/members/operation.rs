@@ -22,6 +22,8 @@ pub(crate) const TRANSFER: Description = Description {
     needs: &[Need::OFFERED],
     selectors: &["leader"],
     min_nodes: |_| 2,
+    details: "`raft` and `etcd` offer it; a description offers it in `[operations]`. Verified by another \
+              node becoming the leader.",
     ..Description::new(
         "transfer",
         "asks the leader to transfer leadership to another node",
@@ -33,6 +35,9 @@ pub(crate) const OPERATION: Description = Description {
     argument: Argument::Required("NAME"),
     needs: &[Need::OFFERED],
     selectors: &["one", "leader"],
+    details: "`etcd` offers `compact`, `defragment` and `snapshot`. `postgres` offers `checkpoint`, \
+              `reindex` and `vacuum`. A description defines its maintenance in `[operations]`. Verified by \
+              the system's response.",
     ..Description::new(
         "operation",
         "runs an operation that the target offers its operators, such as compact or vacuum",

@@ -42,6 +42,10 @@ pub(crate) const WIPE: Description = Description {
     selectors: &["leader", "one"],
     min_nodes: |_| 3,
     removes: Removes::One,
+    details: "If the target can change its members, the node is replaced as a member. Otherwise it returns \
+              under its old identity, although it forgot what it acknowledged; shakedown first waits until \
+              no majority needs that node. A description needs `applied`. Verified by the exit status and \
+              the empty directory.",
     ..Description::new(
         "wipe",
         "kills a node and empties its data directory; where the target offers no membership it comes back in place, \

@@ -23,6 +23,8 @@ pub(crate) const HALF_OPEN: Description = Description {
     selectors: &["from-leader", "from-leader", "to-leader", "some"],
     min_nodes: |_| 2,
     removes: Removes::One,
+    details: "The receiving end of a connection is reset, and the sending end is not told. Verified by \
+              probes that are connected at one end only.",
     ..Description::new(
         "half-open",
         "closes one end of the connections between nodes; the other end learns of it at the heal",

@@ -34,6 +34,8 @@ pub(crate) const BANDWIDTH: Description = Description {
     needs: &[Need::Links, Need::PEER_ADDRESSES],
     selectors: &["all", "some", "leader"],
     min_nodes: |_| 2,
+    details: "A link passes 2 to 64 KiB/s, so heartbeats get through while entries and snapshots are slow. \
+              Verified by the time that large probes take.",
     ..Description::new("bandwidth", "limits the bandwidth between nodes", resolve::<LinkFault>)
 };
 
@@ -41,15 +43,24 @@ pub(crate) const LATENCY: Description = Description {
     name: "latency",
     summary: "adds latency and jitter to links between nodes",
     needs: &[Need::NETWORK],
+    details: "The delay is 0.1 to 0.8 election timeouts, plus a jitter of at most the same length. Bytes \
+              stay in order. Verified by probes that arrive late.",
     ..BANDWIDTH
 };
 
-pub(crate) const RESET: Description =
-    Description { name: "reset", summary: "resets the connections between nodes repeatedly", ..BANDWIDTH };
+pub(crate) const RESET: Description = Description {
+    name: "reset",
+    summary: "resets the connections between nodes repeatedly",
+    details: "Both ends of each connection see `ECONNRESET`. Verified by probes whose connections are \
+              reset.",
+    ..BANDWIDTH
+};
 
 pub(crate) const SLOW_CLOSE: Description = Description {
     name: "slow-close",
     summary: "closes connections between nodes, and delays the end of every stream",
+    details: "The other end learns of a close 0.3 to 3 election timeouts late. So a node that reconnects \
+              holds two connections for a while. Verified by probes that see the end late.",
     ..BANDWIDTH
 };
 

@@ -24,6 +24,12 @@ use crate::{Aim, Cluster, Endpoint, Link, Links};
 
 pub(crate) const LOST_REPLY: Description = Description {
     selectors: &["all", "all", "one"],
+    details: "It finds retries that repeat an effect, such as a payment that is sent again when the reply \
+              to `COMMIT` is missing. It needs no knowledge of the protocol, and works with TLS. Each \
+              connection loses one of its next 64 replies. The fault stops after about 32 lost replies, \
+              because each can leave an operation with an unknown outcome. In `lost-reply api -> db` the \
+              arrow is the direction of the requests. Replies over UDP or in another connection are not \
+              affected. Verified by a probe that arrives, and gets a reset instead of its reply.",
     ..Description::new(
         "lost-reply",
         "lets requests of clients or nodes arrive, loses their replies, and resets the connections",

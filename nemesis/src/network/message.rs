@@ -35,6 +35,8 @@ pub(crate) const MESSAGE: Description = Description {
     needs: &[Need::Links, Need::Framing],
     selectors: &["all", "some", "leader"],
     min_nodes: |_| 2,
+    details: "The framing is known for `raft` and for Maelstrom programs. Connections stay open. Verified \
+              by numbered messages.",
     ..Description::new(
         "message",
         "drops, delays, duplicates and reorders single messages between nodes",
@@ -63,6 +65,8 @@ pub(crate) const PACKET: Description = Description {
         "mixture leader",
     ],
     min_nodes: |_| 2,
+    details: "A corrupted packet fails its checksum, so the receiver's kernel drops it. Verified by \
+              numbered datagrams.",
     ..Description::new(
         "packet",
         "drops, duplicates, reorders, corrupts or delays packets between nodes, in each direction separately",

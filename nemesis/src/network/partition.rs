@@ -59,6 +59,8 @@ pub(crate) const PARTITION: Description = Description {
         _ => 1,
     }),
     is_fast: true,
+    details: "Half of all partitions also reset the connections. With `--net switch`, packets between nodes \
+              are dropped, and TCP sends them again. Verified by probes that do not arrive.",
     ..Description::new(
         "partition",
         "cuts the network between nodes, or between clients and a node; what was sent is delivered after the heal",
@@ -69,12 +71,17 @@ pub(crate) const PARTITION: Description = Description {
 pub(crate) const BLACK_HOLE: Description = Description {
     name: "black-hole",
     summary: "drops bytes and connections without notice between nodes, or between clients and a node",
+    details: "It cuts the same links as `partition`, but the held bytes are lost with their connections. \
+              Between nodes on `--net switch`, the two faults are the same. Verified by probes that do not \
+              arrive.",
     ..PARTITION
 };
 
 pub(crate) const IDLE: Description = Description {
     selectors: &[ALL_CLIENTS],
     removes: Removes::By(|_, nodes| nodes),
+    details: "The nodes get no work, so no operation can succeed meanwhile. Verified by probes that do not \
+              arrive.",
     ..Description::new(
         "idle",
         "holds all requests of clients; with kill and partition, a new leader writes less than the old one has left uncommitted",

@@ -37,6 +37,8 @@ use crate::{Cluster, Kind};
 
 pub(crate) const MEMORY_LIMIT: Description = Description {
     selectors: &["leader", "leader", "one", "minority"],
+    details: "A node may exit during the fault, and up to 5 s afterwards. A runtime can still use memory \
+              that it has reserved, so a Go server often continues. Verified by `/proc/PID/limits`.",
     ..Description::new(
         "memory-limit",
         "gives nodes no more memory than they have (RLIMIT_DATA)",
@@ -48,6 +50,8 @@ pub(crate) const DESCRIPTOR_LIMIT: Description = Description {
     name: "descriptor-limit",
     summary: "lets nodes open no more files and connections than they have (RLIMIT_NOFILE)",
     needs: &[Need::Links],
+    details: "A node may exit during the fault, and up to 5 s afterwards. Verified by `/proc/PID/limits`, \
+              and by connections that the node does not accept.",
     ..MEMORY_LIMIT
 };
 

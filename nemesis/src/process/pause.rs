@@ -21,6 +21,8 @@ pub(crate) const PAUSE: Description = Description {
     selectors: &["leader", "leader", "one", "minority"],
     removes: Removes::Chosen,
     is_fast: true,
+    details: "The kernel still acknowledges TCP packets for a paused node. Verified by the state of every \
+              task.",
     ..Description::new("pause", "pauses all tasks of nodes (SIGSTOP), and resumes them", resolve::<Pause>)
 };
 

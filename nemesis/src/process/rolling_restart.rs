@@ -23,6 +23,8 @@ pub(crate) const ROLLING_RESTART: Description = Description {
     selectors: &["all"],
     min_nodes: |_| 2,
     removes: Removes::One,
+    details: "The fault stops when its time is over, so it may skip nodes. A node that does not answer \
+              after its restart is a violation. Verified by the new process.",
     ..Description::new(
         "rolling-restart",
         "restarts one node after the other (SIGTERM), each when the previous one answers",
@@ -34,6 +36,8 @@ pub(crate) const UPGRADE: Description = Description {
     name: "upgrade",
     summary: "restarts one node after the other with another executable, and back",
     needs: &[Need::Other("--upgrade-to with another executable of the target")],
+    details: "`--upgrade-to` names the other executable or image. An executable must be started directly, \
+              without a script or an interpreter. Verified by the file behind `/proc/PID/exe`.",
     ..ROLLING_RESTART
 };
 

@@ -21,6 +21,8 @@ pub(crate) const STARVE: Description = Description {
     needs: &[Need::Pausing],
     selectors: &["leader", "leader", "one", "minority", "majority"],
     removes: Removes::Chosen,
+    details: "A node is stopped and continued many times a second, as if the CPU were busy. Memory and \
+              caches are not affected. Verified by the state of every task.",
     ..Description::new(
         "starve",
         "gives nodes only a small share of the time (SIGSTOP and SIGCONT alternate)",

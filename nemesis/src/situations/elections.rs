@@ -12,48 +12,56 @@ use crate::Kind;
 pub(super) const RIVALS: Situation = Situation {
     name: "rivals",
     summary: "candidates with equal logs cannot hear each other, and compete for the same voter",
+    needs: "`partition`, and `kill` or `power`; 3 to 10 nodes with a known leader",
     scripts: rivals,
 };
 
 pub(super) const LATE_VOTES: Situation = Situation {
     name: "late-votes",
     summary: "the replies to a candidate arrive after its election, when the voter has moved on",
+    needs: "`partition`; 3 to 10 nodes with a known leader",
     scripts: late_votes,
 };
 
 pub(super) const MOVED_MAJORITY: Situation = Situation {
     name: "moved-majority",
     summary: "the majority moves to a new leader and back, and the node that is in both restarts",
+    needs: "`partition`; 3 to 10 nodes with a known leader",
     scripts: moved_majority,
 };
 
 pub(super) const DEPOSED_LEADER: Situation = Situation {
     name: "deposed-leader",
     summary: "a leader that does not know of its successor is asked about newer writes",
+    needs: "`partition`; 3 to 10 nodes with a known leader",
     scripts: deposed_leader,
 };
 
 pub(super) const SLOW_TAKEOVER: Situation = Situation {
     name: "slow-takeover",
     summary: "a new leader has clients before it knows what is committed",
+    needs: "`partition`; 3 to 10 nodes with a known leader",
     scripts: slow_takeover,
 };
 
 pub(super) const UNCOMMITTED_TAIL: Situation = Situation {
     name: "uncommitted-tail",
     summary: "a leader collects writes that it cannot commit, has to drop them, and leads again",
+    needs: "`partition`; 3 to 10 nodes with a known leader",
     scripts: uncommitted_tail,
 };
 
 pub(super) const STALE_CANDIDATE: Situation = Situation {
     name: "stale-candidate",
     summary: "a former leader with the longest log, but an outdated one, returns to an election",
+    needs: "`partition`, and `kill` or `power`; 3 to 10 nodes with a known leader",
     scripts: stale_candidate,
 };
 
 pub(super) const UNKNOWN_OUTCOME: Situation = Situation {
     name: "unknown-outcome",
     summary: "a leader is cut off during a write, and has to agree with its successor on the outcome",
+    needs: "`partition`; 3 to 10 nodes with a known leader",
     scripts: unknown_outcome,
 };
 

@@ -13,42 +13,49 @@ const LONG_ABSENCE: &str = "write 11000 times within 5s";
 pub(super) const BEHIND: Situation = Situation {
     name: "behind",
     summary: "a node misses few or many writes, catches up by log or snapshot, and has to serve",
+    needs: "`partition`, `kill`, `power` or `pause`; 3 to 10 nodes",
     scripts: behind,
 };
 
 pub(super) const LATE_RESTART: Situation = Situation {
     name: "late-restart",
     summary: "all nodes restart, some late, and these form a majority with one that was early",
+    needs: "`kill` or `power`; 3 to 10 nodes",
     scripts: late_restart,
 };
 
 pub(super) const FAILED_WRITES: Situation = Situation {
     name: "failed-writes",
     summary: "the disks of a majority fail during writes, and these nodes restart and have to serve",
+    needs: "`disk-error`, and `kill` or `power`; 3 to 10 nodes",
     scripts: failed_writes,
 };
 
 pub(super) const MAINTENANCE: Situation = Situation {
     name: "maintenance",
     summary: "a node runs a maintenance operation, restarts from its result, and has to serve",
+    needs: "`operation`, and `kill`, `power` or `term`",
     scripts: maintenance,
 };
 
 pub(super) const HANDOVER: Situation = Situation {
     name: "handover",
     summary: "a leader hands over to a node that lags, and takes over again",
+    needs: "`transfer` and `partition`; 3 to 10 nodes with a known leader",
     scripts: handover,
 };
 
 pub(super) const MEMBER_REPLACED: Situation = Situation {
     name: "member-replaced",
     summary: "a member is removed, joins again without data, and has to serve",
+    needs: "`membership`; 3 to 10 nodes",
     scripts: member_replaced,
 };
 
 pub(super) const MEMBER_CHANGE_CUT: Situation = Situation {
     name: "member-change-cut",
     summary: "a leader is cut off from the old majority while members are added or removed",
+    needs: "`membership` and `partition`; 3 to 10 nodes with a known leader",
     scripts: member_change_cut,
 };
 

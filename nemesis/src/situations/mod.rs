@@ -31,6 +31,8 @@ const FEWEST_NODES: usize = 3;
 pub struct Situation {
     pub name: &'static str,
     pub summary: &'static str,
+    /// The faults and the cluster without which it has no case, for the manual.
+    pub needs: &'static str,
     scripts: fn(&Means) -> Cases,
 }
 

@@ -14,6 +14,8 @@ pub(crate) const HOLD: Description = Description {
     needs: &[Need::EVENT],
     selectors: &["all"],
     is_fast: true,
+    details: "It shows whether a system survives the delay alone. One in 20 faults at events is replaced by \
+              it, but never the first of its kind.",
     ..Description::new(
         "hold",
         "holds an event as other faults do, and does nothing else: a control",

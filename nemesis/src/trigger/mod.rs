@@ -76,6 +76,19 @@ impl Event {
         }
     }
 
+    /// What waits until the fault is active.
+    pub fn held(self) -> &'static str {
+        match self {
+            Self::Acked | Self::Back => "the response to the client",
+            Self::Sync => "the fsync",
+            Self::Names => "the end of the file call",
+            Self::Hub => "a message of the new leader",
+            Self::Answer => "the response, such as a vote",
+            Self::Bulk => "a message to the node",
+            Self::Asked => "nothing",
+        }
+    }
+
     /// Whether it is seen on simulated disks.
     pub fn needs_disks(self) -> bool {
         matches!(self, Self::Sync | Self::Names)
@@ -87,7 +100,7 @@ impl Event {
     }
 
     /// Whether it comes only after other faults, or from time to time.
-    pub(crate) fn is_rare(self) -> bool {
+    pub fn is_rare(self) -> bool {
         !matches!(self, Self::Acked | Self::Sync)
     }
 }

@@ -43,6 +43,31 @@ pub enum Phenomenon {
 }
 
 impl Phenomenon {
+    /// All of them but [`Self::NoOrder`], which depends on the model. For the manual; not part of the public API.
+    #[doc(hidden)]
+    pub fn all() -> impl Iterator<Item = Self> {
+        let without_order = [
+            Self::DuplicateElements,
+            Self::AbortedRead,
+            Self::IntermediateRead,
+            Self::DirtyUpdate,
+            Self::IncompatibleOrder,
+            Self::GarbageRead,
+            Self::FutureRead,
+            Self::Internal,
+            Self::FracturedRead,
+            Self::CausalityViolation,
+            Self::LostUpdate,
+        ];
+        let with_order = |order| {
+            let cycles = [Cycle::G0, Cycle::G1c, Cycle::GSingle, Cycle::GNonadjacent, Cycle::G2Item];
+            cycles.map(|cycle| Self::Cycle(cycle, order)).into_iter().chain([Self::CyclicVersions(order)])
+        };
+
+        let orders = [Order::Data, Order::Process, Order::Realtime];
+        without_order.into_iter().chain(orders.into_iter().flat_map(with_order))
+    }
+
     /// The kind of the anomaly in verdicts.
     pub fn name(self) -> String {
         let name = match self {

@@ -28,7 +28,7 @@ use crate::network::link_probes;
 use crate::quorum::{minority, reaches_majority};
 use crate::{Cluster, Endpoint, Kind, Link, Nemesis};
 use execution::{Execution, State};
-use script::{Line, Step};
+use script::{Line, LinkChange, Step};
 
 pub(crate) use places::may_have_one_writer;
 pub(crate) use script::Script;
@@ -36,6 +36,8 @@ pub(crate) use script::Script;
 pub(crate) const SCENARIO: Description = Description {
     argument: Argument::Required("NAME"),
     needs: &[Need::NETWORK],
+    details: "The scenario is repeated, with other choices, as long as the load lasts. Each step is \
+              verified like a fault. If no attempt reaches the last step, the run is `unknown`.",
     ..Description::new(
         "scenario",
         "plays a script of faults that wait for the state of the cluster: one of those below, or a file",
@@ -58,6 +60,24 @@ impl Shipped {
     /// A summary: the first comment of its file.
     pub fn summary(&self) -> &'static str {
         self.text.lines().next().map_or("", |line| line.trim_start_matches(['#', ' ']))
+    }
+
+    /// What it needs of a run, as the steps of its script show.
+    ///
+    /// # Panics
+    /// If the script is invalid, which tests rule out.
+    pub fn needs(&self) -> Vec<String> {
+        let script = Script::parse(self.name, self.text).expect("invariant: shipped scripts are valid");
+        let resets = |step: &Step| matches!(step, Step::Links(LinkChange::Reset, _));
+        let changes_members = |step: &Step| matches!(step, Step::Members(_));
+
+        let others = [
+            (script.has(Step::needs_disks), "simulated disks"),
+            (script.has(resets), "`--net links`"),
+            (script.has(changes_members), "a target that can change its members"),
+        ];
+        let others = others.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, need)| need.to_owned());
+        [internal::text::count(script.nodes_needed, "node")].into_iter().chain(others).collect()
     }
 }
 
