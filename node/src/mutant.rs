@@ -6,7 +6,7 @@
 //! them.
 //!
 //! The catalogue lists the tests of this crate that detect each mutant. Those tests select their mutants from
-//! it, and the table in `docs/mutants.md` is compared with it.
+//! it, and the table in `bench/mutants.md` is compared with it.
 
 /// Whether the configuration selects a mutant: `mutant!(self.config, A9)`.
 #[cfg(feature = "mutants")]
@@ -156,7 +156,7 @@ mod tests {
         }
     }
 
-    /// The table of mutants in `docs/mutants.md`.
+    /// The table of mutants in `bench/mutants.md`.
     fn table() -> String {
         let mut table = "| mutant | what is wrong | model checker | simulation | scripted test |\n\
                          |---|---|:-:|:-:|:-:|\n"
@@ -176,8 +176,8 @@ mod tests {
     fn documented_table_matches_the_catalogue() {
         const BEGIN: &str = "<!-- mutants: begin -->\n";
         const END: &str = "<!-- mutants: end -->\n";
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/mutants.md");
-        let page = std::fs::read_to_string(path).expect("docs/mutants.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/mutants.md");
+        let page = std::fs::read_to_string(path).expect("bench/mutants.md");
         let (before, rest) = page.split_once(BEGIN).expect("the beginning of the table is marked");
         let (_, after) = rest.split_once(END).expect("the end of the table is marked");
         expect_test::expect_file![path].assert_eq(&[before, BEGIN, &table(), END, after].concat());

@@ -95,7 +95,7 @@ fn test_safe_servers(root: &Path, work: &Path) -> anyhow::Result<()> {
     command.args(["selftest", "--effort", "default", "--only", "A8,B21", "--seeds", SAFE_SEEDS]);
     command.arg("--score").arg(root.join("bench/detection.json"));
     command.arg("--out").arg(work);
-    command.arg("--page").arg(root.join("docs/detection.md"));
+    command.arg("--page").arg(root.join("bench/detection.md"));
     ensure!(command.status()?.success(), "a server without a bug was reported; see bench/detection.json");
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! Recognizes elections, leaders and transfers by who talks to whom, and how much. Only links between nodes count.
 //!
-//! Two nodes are *partners* while they take turns steadily, as a leader and a follower do. docs/benchmarks.md compares what is
-//! recognized with the logs of two servers.
+//! Two nodes are *partners* while they take turns steadily, as a leader and a follower do.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};

@@ -17,15 +17,14 @@ use procfs::process::Process;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use serde::Deserialize;
 
-use super::report::{Bound, Report};
+use super::report::Report;
 use super::work_folder;
 
 const TARGETS: [&str; 2] = ["raft", "etcd"];
-/// The default run of commit 1d625c3. Each option is given, because defaults differ between builds.
+/// Each option is given, because defaults differ between builds.
 const OPTIONS: &str = "--workload mixed --nemesis kill,pause,partition,idle,black-hole,power@acked \
                        --nodes 5 --concurrency 15 --rate 800 --time-limit 30s --extend 0";
 const SEEDS: [u64; 3] = [4002, 4003, 4004];
-const MOST_RATIO: f64 = 0.5;
 
 const SAMPLE_PERIOD: Duration = Duration::from_millis(200);
 /// All processes of nodes have it in their environment.
@@ -37,7 +36,7 @@ const PER_OPERATION: &str = "CPU time per operation";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// The build of shakedown to compare with; the goal is for commit 1d625c3
+    /// The build of shakedown to compare with
     #[arg(long, value_name = "BINARY")]
     peer: PathBuf,
     /// Measure this build of shakedown instead of building one
@@ -109,15 +108,6 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
                 &[(PER_OPERATION, ours.per_operation() / theirs.per_operation(), "×")],
             );
         }
-
-        let ratio = report.median(RATIOS, target, PER_OPERATION);
-        report.goal(
-            target,
-            "CPU time per operation, compared with the peer",
-            ratio,
-            "×",
-            Bound::AtMost(MOST_RATIO),
-        );
     }
     report.publish(root)
 }

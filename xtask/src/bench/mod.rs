@@ -8,6 +8,7 @@ pub(crate) mod commands;
 pub(crate) mod cpu;
 pub(crate) mod crashes;
 pub(crate) mod images;
+mod index;
 pub(crate) mod logs;
 pub(crate) mod nemesis;
 pub(crate) mod node;

@@ -36,7 +36,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
         "The start is the time from the first process to the first acknowledged write of {NODES} nodes of the Raft server. An election \
          takes 150 to 300 ms of it, at random."
     );
-    let mut report = Report::new("nemesis", "What the nemesis costs", &method);
+    let mut report = Report::new("nemesis", "What fault injection costs", &method);
     let programs = crate::cargo::programs("nemesis", "build --package nemesis --example cost")?;
     for (mechanism, table) in MECHANISMS {
         report.add_lines(table, &output(Command::new(&programs[0]).arg(mechanism), |_| {})?)?;

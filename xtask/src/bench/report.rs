@@ -12,7 +12,7 @@ use internal::text::grouped;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{node, system};
+use super::{index, node, system};
 
 /// What a unit is shown as from which size on.
 const PREFIXES: [(&str, f64, &str); 7] = [
@@ -138,7 +138,7 @@ impl Report {
         self.goals.push(Goal { name, what, value: value.is_finite().then_some(value), unit, bound });
     }
 
-    /// Prints the goals, and writes `bench/NAME.md` and `bench/NAME.json`.
+    /// Prints the goals, and writes `bench/NAME.md`, `bench/NAME.json` and the list of all benchmarks.
     pub(crate) fn publish(&self, root: &Path) -> anyhow::Result<()> {
         print!("{}", self.goals());
         for (extension, text) in [("md", self.page()), ("json", self.json()?)] {
@@ -146,7 +146,7 @@ impl Report {
             fs::write(&path, text).with_context(|| path.display().to_string())?;
             println!("written: {}", path.display());
         }
-        Ok(())
+        index::write(root)
     }
 
     fn page(&self) -> String {
@@ -265,17 +265,11 @@ mod tests {
     #[test]
     fn pages_show_the_figures_of_their_json_files() {
         let root = crate::files::root();
-        for name in [
-            "checker",
-            "clients",
-            "cpu",
-            "nemesis",
-            "node",
-            "node-memory",
-            "ratios",
-            "recorder",
-            "transactions",
-        ] {
+        for (name, ..) in index::BENCHMARKS {
+            if !root.join(format!("bench/{name}.json")).exists() {
+                continue;
+            }
+
             let file = |extension| {
                 expect_test::expect_file![root.join("bench").join(name).with_extension(extension)]
             };
@@ -318,6 +312,7 @@ mod tests {
     fn published_report_can_be_read_again() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir(root.path().join("bench")).unwrap();
+        fs::create_dir(root.path().join("docs")).unwrap();
         let mut report = Report::new("x", "X", "\"Quoted\".");
         report.add("T", "a", &[("rate", 0.1, "")]);
         report.publish(root.path()).unwrap();

@@ -96,7 +96,7 @@ pub(crate) fn session(root: &Path, arguments: &Arguments) -> anyhow::Result<()> 
     let method = format!(
         "{} over HTTP/1.1, {etcd_version} over gRPC: {NODES} nodes each on the same disk, every write durable (`fdatasync`), {KEYS} keys \
          with values of {VALUE_BYTES} bytes, all requests to the leader. Medians of {rounds} rounds, {measure_ms} ms for each load in each round. \
-         [What etcd does in addition](../docs/raft-server.md#compared-with-etcd).",
+         [What etcd does in addition](../node/README.md#compared-with-etcd).",
         ours.version()?
     );
     let report = Report::new("node", "Our Raft server beside etcd", &method);
