@@ -1,5 +1,8 @@
 //! The documented bugs that `shakedown reproduce` shows. Each must be seen in its release, and not in the one with the fix.
 
+#[cfg(test)]
+mod page;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +15,7 @@ use serde::Deserialize;
 
 use crate::bounded;
 
-const BUGS: &str = "harness/src/cli/reproduce/bugs.toml";
+const BUGS: &str = "cli/src/reproduce/bugs.toml";
 /// Most runs show the bug, so several in a row do not miss it by chance.
 const ATTEMPTS: u64 = 5;
 /// More than the longest load and the slowest start need.

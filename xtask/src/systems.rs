@@ -1,6 +1,8 @@
 //! The systems that come with shakedown. Each is run as its description says, which must be valid, and with its known-bad settings,
 //! which must show their violation. All runs are one campaign. The results are `bench/systems.json`, and `docs/systems.md` is made of them.
 
+mod page;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -107,7 +109,7 @@ pub(crate) fn sample(root: &Path, shakedown: &Path, work: &Path) -> anyhow::Resu
 /// Checks that the page is that of the results and descriptions.
 pub(crate) fn check_page(root: &Path) -> anyhow::Result<()> {
     let is_current = fs::read_to_string(root.join(PAGE))? == page(root)?;
-    ensure!(is_current, "{} is out of date: `cargo xtask systems NAME` writes it", PAGE);
+    ensure!(is_current, "{} is out of date: `cargo xtask systems --seeds 0` writes it", PAGE);
 
     let results = results(root)?;
     for System { name, never_run, .. } in systems(root)? {
@@ -239,110 +241,8 @@ fn results(root: &Path) -> anyhow::Result<All> {
     if file.exists() { crate::files::read_json(&file) } else { Ok(All::new()) }
 }
 
-const HEAD: &str = "\
-# Systems that come with shakedown
-
-```
-shakedown run kafka                          # must be valid
-shakedown run kafka --setting acks-1         # must show lost messages
-shakedown list settings kafka
-shakedown run redpanda --binary ./redpanda   # your own build
-shakedown new --from kafka                   # a copy to change
-```
-
-Each system is a [description](your-system.md) and a client, which usually uses the official driver. If the server
-or the driver is missing, a run prints the commands that install it. [etcd and PostgreSQL](targets.md) are built in.
-
-## Systems
-
-A system marked **never run** has not been tested with its real server, which is in no package registry that this
-project uses. Its *twin* is another server with the same protocol. A twin tests the client and the description, and
-says nothing about the system itself. `list targets`, the start of a run and its report show the mark, too.
-
-| system | default configuration | tested version | valid runs |
-|---|---|---|---|
-";
-
-const SETTINGS: &str = "
-## Settings
-
-Most settings that expect a violation give up a guarantee on purpose. They show that the test detects the loss, and
-what an application would see.
-
-| system | `--setting` | effect | expected | runs as expected |
-|---|---|---|---|---|
-";
-
-const FOOT: &str = "
-`cargo xtask systems NAME` runs a system again and writes this page. [bench/systems.json](../bench/systems.json) has
-the dates, seeds and verdicts.
-
-## Without namespaces
-
-Where a machine forbids namespaces, and with `--net links`, partitions need [proxies](your-system.md#without-a-switch).
-Each node then advertises the address of its proxy, and listens on another. A connection between nodes that bypasses
-the proxies ends the run as `infrastructure`; connections are listed every 2 s.
-
-| system | partitions without namespaces |
-|---|---|
-| cassandra, dqlite, hazelcast, kafka, mongodb, nats, patroni, redis-cluster, redis-sentinel | yes; tried in at least one short run. The tables above count runs with namespaces |
-| cockroachdb, redpanda, scylladb, tidb | configured, but never run |
-| galera | no: a node takes the address of a peer from the source of its connection, and passes it on to the others |
-| rabbitmq | no: all nodes would share one `epmd`, and a node refuses to start if its port for peers is in use at any address |
-| zookeeper | no: a node listens on its own `server.N` address, and in elections tells the others to connect there |
-| neo4j, redis | not needed: there is one node |
-
-The three reasons come from the systems' source code. Runs of these systems report partitions as
-[missing](verdicts.md#missing-faults), and are at best `unknown`.
-";
-
 fn page(root: &Path) -> anyhow::Result<String> {
-    Ok(render(&systems(root)?, &results(root)?))
-}
-
-fn render(systems: &[System], all: &All) -> String {
-    let mut system_rows = String::new();
-    let mut setting_rows = String::new();
-
-    for system in systems {
-        let name = &system.name;
-        let results = |setting: &str| all.get(name).and_then(|settings| settings.get(setting));
-        let runs = |setting: &str| runs_as_expected(system.expected(setting), results(setting));
-
-        let link = format!("[{name}](../{FOLDER}/{}/README.md)", system.folder);
-        let version = results(DEFAULT).map_or("**never run**", |results| version_number(&results.version));
-        system_rows += &table_row(&[&link, &system.description, version, &runs(DEFAULT)]);
-
-        for (setting, Setting { about, .. }) in &system.settings {
-            let option = format!("`{setting}`");
-            setting_rows += &table_row(&[name, &option, about, system.expected(setting), &runs(setting)]);
-        }
-    }
-
-    format!("{HEAD}{system_rows}{SETTINGS}{setting_rows}{FOOT}")
-}
-
-fn table_row(cells: &[&str]) -> String {
-    let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
-    format!("| {} |\n", cells.join(" | "))
-}
-
-/// The first number of three parts, or else all that the server printed. In `kafka_2.13-4.4.0.jar`, the
-/// number of two parts is Scala's version.
-fn version_number(printed: &str) -> &str {
-    printed
-        .split(|c: char| !c.is_ascii_digit() && c != '.')
-        .map(|number| number.trim_matches('.'))
-        .find(|number| number.split('.').count() >= 3)
-        .unwrap_or(printed)
-}
-
-/// For example `2 of 3`.
-fn runs_as_expected(expected: &str, results: Option<&Results>) -> String {
-    let Some(results) = results else { return "-".to_owned() };
-
-    let count = results.outcomes.values().filter(|outcome| *outcome == expected).count();
-    format!("{count} of {}", results.outcomes.len())
+    Ok(page::render(&systems(root)?, &results(root)?))
 }
 
 #[cfg(test)]
@@ -351,24 +251,13 @@ mod tests {
     use crate::campaigns::Ended;
     use crate::campaigns::tests::row;
 
+    /// With `UPDATE_EXPECT=1` it writes the page again.
     #[test]
-    fn page_admits_unexpected_outcomes_and_systems_that_never_ran() {
-        let file = "description = 'a | b'\n[settings.fast]\nabout = 'no fsync'\nexpect = 'violation:lost'";
-        let system = |is_twin| toml::from_str::<System>(file).unwrap().in_folder("kv", is_twin);
-        let outcomes = json!({"1": "valid", "2": "violation", "3": "violation"});
-        let results = json!({"version": "kv_2.13-4.4.0.jar", "date": "", "reason": "", "outcomes": outcomes});
-        let all = json!({"kv (twin)": {"default": results, "fast": results}});
+    fn pages_show_the_descriptions_and_their_results() {
+        let root = crate::files::root();
 
-        let page = render(&[system(false), system(true)], &serde_json::from_value(all).unwrap());
-
-        let rows: Vec<&str> = page.lines().filter(|line| line.contains("kv")).collect();
-        let expected = [
-            r"| [kv](../targets/systems/kv/README.md) | a \| b | **never run** | - |",
-            r"| [kv (twin)](../targets/systems/kv/README.md) | a \| b | 4.4.0 | 1 of 3 |",
-            "| kv | `fast` | no fsync | violation | - |",
-            "| kv (twin) | `fast` | no fsync | violation | 2 of 3 |",
-        ];
-        assert_eq!(rows, expected);
+        expect_test::expect_file![root.join(PAGE)].assert_eq(&page(root).unwrap());
+        check_page(root).unwrap();
     }
 
     #[test]
