@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use internal::lists::Order;
+
 /// With fewer operations per thread, another thread costs more than it saves.
 pub(crate) const OPERATIONS_PER_THREAD: usize = 20_000;
 
@@ -28,7 +30,7 @@ pub(crate) fn in_parallel<W, T: Send>(
         // This thread begins after the others were started, or it would take the whole list.
         let mut done = worker();
         done.extend(others.into_iter().flat_map(|other| other.join().expect("invariant: no check panics")));
-        done.sort_by_key(|(at, _)| *at);
+        done.order_by_key(|(at, _)| *at);
         done
     })
 }

@@ -16,6 +16,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
+use internal::lists::Order;
+
 use crate::archive::{self, Archive};
 use crate::digest::Digest;
 use crate::error::Result;
@@ -75,7 +77,7 @@ impl Cache {
         let ids = names.filter_map(|name| Digest::from_hex(name.to_str()?));
 
         let mut entries: Vec<Entry> = ids.map(|id| entry::describe(&self.folder_of(&id), &id)).collect();
-        entries.sort_by_key(|entry| entry.last_use);
+        entries.order_by_key(|entry| entry.last_use);
         entries
     }
 

@@ -5,6 +5,7 @@
 //! the blobs of platforms that were not pulled.
 
 use internal::lists;
+use internal::lists::Order;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -206,7 +207,7 @@ impl Search<'_> {
 
         // The lowest variant runs on every processor. A second image of it proves that the choice is ambiguous.
         self.found.push(image);
-        self.found.sort_by(|one, other| one.platform.variant().cmp(other.platform.variant()));
+        self.found.order_by(|one, other| one.platform.variant().cmp(other.platform.variant()));
         self.found.truncate(2);
         Ok(())
     }

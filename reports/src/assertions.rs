@@ -4,6 +4,7 @@ use checker::Anomaly;
 use checker::assertions::{anomaly_kind, tally};
 use history::RunPaths;
 use history::assertions::{self, Entry, Report, State};
+use internal::lists::Order;
 
 use crate::text::{grouped, plural};
 
@@ -25,9 +26,7 @@ impl Assertions {
         });
 
         let mut rows = Vec::from_iter(tally(&entries).iter().map(|assertion| assertion.report.clone()));
-        rows.sort_by_cached_key(|row| {
-            (row.state != State::Failed, !is_missed(row), row.kind, row.message.clone())
-        });
+        rows.order_by_key(|row| (row.state != State::Failed, !is_missed(row), row.kind, row.message.clone()));
         Self { entries, rows }
     }
 

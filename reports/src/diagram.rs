@@ -13,6 +13,7 @@ mod scene;
 
 use checker::Anomaly;
 use history::{Nanos, Operation, Outcome, RunEvent};
+use internal::lists::Order;
 
 use self::leaders::{LEADER_ROW, draw_leaders, leaders};
 use self::scene::{Axis, Bar, Names, Scene, names_width, process_name};
@@ -88,7 +89,7 @@ pub(crate) fn draw(
     operations: &[Operation],
 ) -> Option<Diagram> {
     let mut drawn: Vec<&Operation> = operations.iter().take(MAX_OPERATIONS).collect();
-    drawn.sort_by_key(|operation| (operation.call, operation.index));
+    drawn.order_by_key(|operation| (operation.call, operation.index));
     drawn.dedup_by_key(|operation| operation.index);
     let recorded = drawn.iter().filter(|operation| !operation.is_assumed());
     let ends = recorded.flat_map(|operation| [Some(operation.call), operation.effective_end()]);

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use checker::events::is_client_replacement;
 use checker::{RunOutcome, Verdict};
 use history::{History, Operation, Outcome, RunPaths, read_history};
+use internal::lists::Order;
 
 use crate::commands::Execution;
 use crate::text::{grouped, more, plural, prefixed, shortened, wrapped};
@@ -98,7 +99,7 @@ impl Errors {
         let unsuccessful: u64 = groups.values().map(|group| group.count).sum();
         let mut rows: Vec<ErrorRow> =
             groups.iter().map(|(shape, group)| group.row(shape, unsuccessful)).collect();
-        rows.sort_by(|a, b| b.count.cmp(&a.count).then_with(|| a.text.cmp(&b.text)));
+        rows.order_by(|a, b| b.count.cmp(&a.count).then_with(|| a.text.cmp(&b.text)));
         Self { operations: operations.len() as u64, unsuccessful, rows }
     }
 
@@ -172,7 +173,7 @@ fn shown_part(values: &BTreeMap<String, u64>) -> String {
         return "…".to_owned();
     }
 
-    values.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+    values.order_by_key(|(_, count)| std::cmp::Reverse(**count));
     let listed = values.iter().map(|(value, count)| format!("{value} ({}×)", grouped(**count)));
     format!("‹{}›", Vec::from_iter(listed).join(", "))
 }
@@ -180,7 +181,7 @@ fn shown_part(values: &BTreeMap<String, u64>) -> String {
 /// `read 1,020, write 17`, the most frequent names first.
 fn tally(names: &BTreeMap<String, u64>) -> String {
     let mut names: Vec<(&str, u64)> = names.iter().map(|(name, count)| (name.as_str(), *count)).collect();
-    names.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    names.order_by_key(|(_, count)| std::cmp::Reverse(*count));
     let others: u64 = names.iter().skip(MAX_NAMES).map(|(_, count)| count).sum();
     names.truncate(MAX_NAMES);
     names.extend((others > 0).then_some(("others", others)));

@@ -16,7 +16,7 @@ use std::io;
 use std::path::Path;
 
 use history::{Nanos, RunPaths};
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 use internal::text::end_of;
 use jiff::Timestamp;
 use serde_json::Value;
@@ -201,7 +201,7 @@ pub(crate) fn near(
 
     // Lines within the period come first, and of these the ones next to its start or end.
     let from_ends = |time| distance(time, from, from).min(distance(time, to, to));
-    lines.sort_by_key(|(_, line)| (distance(line.time, from, to), from_ends(line.time)));
+    lines.order_by_key(|(_, line)| (distance(line.time, from, to), from_ends(line.time)));
 
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let mut ranked = Vec::new();
@@ -210,11 +210,11 @@ pub(crate) fn near(
         *count += 1;
         ranked.push((*count, line));
     }
-    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.order_by_key(|(rank, _)| *rank);
 
     let omitted = ranked.len().saturating_sub(limit);
     let mut lines: Vec<NearLine<'_>> = ranked.into_iter().take(limit).map(|(_, line)| line).collect();
-    lines.sort_by_key(|(node, line)| (line.time, *node, line.number));
+    lines.order_by_key(|(node, line)| (line.time, *node, line.number));
     (lines, omitted)
 }
 

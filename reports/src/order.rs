@@ -7,6 +7,7 @@
 use std::collections::{HashMap, HashSet};
 
 use checker::{Anomaly, Expect, Reason, Verdict};
+use internal::lists::Order;
 
 use crate::campaign::CampaignLink;
 use crate::text::{clip, grouped, plural};
@@ -58,7 +59,7 @@ impl KnownKinds {
             let repeats_title = !titles.insert((anomaly.kind.clone(), anomaly.title.clone()));
             ranked.push(((repeats_kind, self.contains(&anomaly.kind), repeats_title), anomaly));
         }
-        ranked.sort_by_key(|(rank, _)| *rank);
+        ranked.order_by_key(|(rank, _)| *rank);
         verdict.anomalies.extend(ranked.into_iter().map(|(_, anomaly)| anomaly));
 
         let explanation = &verdict.anomalies[0].explanation;

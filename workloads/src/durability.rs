@@ -5,6 +5,7 @@
 
 use checker::durability::{NAME, durability};
 use history::{Operations, Outcome};
+use internal::lists::Order;
 
 use crate::generator::unique;
 use crate::outcome::is_silence;
@@ -19,6 +20,14 @@ pub(crate) const DURABILITY: Simple = Simple {
     properties: || Properties {
         name: NAME,
         description: "write each key once, finally read it from every node; nothing lost, reads may be stale",
+        details: "It suits stores that read locally by design, where stale reads would hide every other \
+                  anomaly. After the faults, each key is read through every node that serves clients, until \
+                  it appears or the time of `--settle` is over. A write that no node returns is a violation \
+                  (`lost`). So is a write that one node returns and another does not (`nodes-disagree`). If \
+                  keys still appeared on a node in the second half of that time, a missing key makes the \
+                  run `unknown`: use a longer `--settle`. If a node does not answer, a write that all \
+                  others lack is not called lost, and the run is at best `unknown`. A table of requests \
+                  needs `absent` for `read`.",
         needs: &[Feature::Registers],
         // Every write costs a final read on each node.
         default_rate: 250.0,
@@ -68,6 +77,6 @@ pub fn written(operations: &Operations) -> Vec<Written> {
         Some(Written { read: read_of(&operation.f, operation.key)?, outcome: operation.outcome })
     }));
 
-    keys.sort_by_key(|key| key.outcome != Outcome::Ok);
+    keys.order_by_key(|key| key.outcome != Outcome::Ok);
     keys
 }

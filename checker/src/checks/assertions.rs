@@ -9,6 +9,7 @@ pub(crate) mod tests;
 
 use history::assertions::{Entry, Gap, GapKind, Kind, Report, State};
 use history::{Caveat, FaultPhase, Nanos, RunEvent};
+use internal::lists::Order;
 use internal::text::shortened;
 use rustc_hash::FxHashMap;
 
@@ -64,7 +65,7 @@ pub fn check(entries: &[Entry], events: &[RunEvent], is_required: bool) -> (Opti
     let hit = assertions.iter().filter(|assertion| assertion.report.state > State::Declared).count();
 
     let mut failed = Vec::from_iter(assertions.iter().filter(|one| one.report.state == State::Failed));
-    failed.sort_by_key(|assertion| assertion.report.time);
+    failed.order_by_key(|assertion| assertion.report.time);
     let anomalies = failed.into_iter().map(|assertion| anomaly(assertion, events)).collect();
 
     let mut doubts = Vec::new();

@@ -9,7 +9,7 @@
 //! The check is satisfied only if a command succeeded, and a fault with an effect overlapped an execution.
 
 use history::{FaultPhase, History, Nanos, Operation, Outcome, RunEvent};
-use internal::lists::{distinct, merge_ranges};
+use internal::lists::{Order, distinct, merge_ranges};
 use rustc_hash::FxHashMap;
 
 use crate::coverage::{Window, windows};
@@ -134,7 +134,7 @@ struct Faults<'a> {
 impl<'a> Faults<'a> {
     fn of(history: &History, events: &'a [RunEvent]) -> Self {
         let mut windows = windows(&history.operations, events);
-        windows.sort_by_key(|window| window.from);
+        windows.order_by_key(|window| window.from);
 
         let injected = fault_events(events).filter(|event| event.phase == FaultPhase::Injected);
         let names = injected.map(|event| (event.fault, (event.kind, joined(event.nodes, ", ")))).collect();

@@ -5,6 +5,7 @@
 //! queue that has such consumers, `wrong-order` needs more late messages than there are of them.
 
 use history::{History, NameId, Outcome, Process, ValueId};
+use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, inspect};
@@ -60,7 +61,7 @@ fn judge(inspection: &mut Inspection) -> Doubt {
             *newest = (published, delivered);
         }
     }
-    late.sort_by_key(|(key, _)| *key);
+    late.order_by_key(|(key, _)| *key);
     let queues = late.chunk_by(|one, other| one.0 == other.0);
     let allowed = |key| unanswered.get(&key).copied().unwrap_or(0);
     for (key, late) in queues.filter(|late| late.len() > allowed(late[0].0)).flatten() {

@@ -18,6 +18,7 @@
 //! checked more strictly as a [mutex](crate::Spec::Mutex).
 
 use history::{History, NameId, Nanos, Outcome, Process, ValueId};
+use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Inspection, Proof, Row, doubt_if, inspect};
@@ -129,7 +130,7 @@ fn token(row: &Row, token: ValueId) -> Result<Option<Numbered>, CheckError> {
 
 /// Checks that no hold begins before all earlier ones have ended.
 fn two_holders(key: NameId, mut holds: Vec<Hold>, inspection: &mut Inspection) {
-    holds.sort_by_key(|hold| (hold.from, hold.acquire));
+    holds.order_by_key(|hold| (hold.from, hold.acquire));
     let mut longest: Option<Hold> = None;
     for hold in holds {
         if let Some(other) = longest.filter(|other| hold.from < other.to) {

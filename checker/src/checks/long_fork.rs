@@ -12,7 +12,7 @@
 //! them by size and compare neighbours. The definition follows Jepsen's `long-fork`.
 
 use history::{History, ValueId};
-use internal::lists::only_in;
+use internal::lists::{Order, only_in};
 use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
@@ -41,11 +41,11 @@ fn judge(visibility: &Visibility<'_>, inspection: &mut Inspection) -> Doubt {
         groups.entry(asked).or_default().entry(sorted(read.seen)).or_insert(read.at);
     }
     let mut groups = Vec::from_iter(groups.iter().filter(|(_, answers)| answers.len() > 1));
-    groups.sort_by_key(|(asked, _)| *asked);
+    groups.order_by_key(|(asked, _)| *asked);
     for &((place, _), answers) in &groups {
         inspection.meter.check_time()?;
         let mut answers = Vec::from_iter(answers);
-        answers.sort_by_key(|(seen, at)| (seen.len(), **at));
+        answers.order_by_key(|(seen, at)| (seen.len(), **at));
         for &[(fewer, &one), (more, &other)] in answers.array_windows() {
             let Some(first) = only_in(fewer, more) else { continue };
             let second = only_in(more, fewer).expect("invariant: it is not smaller, and lacks an element");

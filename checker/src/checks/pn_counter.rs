@@ -11,7 +11,7 @@
 //! [`linearizable`](crate::linearizable()).
 
 use history::{History, NameId, Outcome};
-use internal::lists::merge_ranges;
+use internal::lists::{Order, merge_ranges};
 
 use crate::checks::final_reads::{FinalReads, NONE_COMPLETED};
 use crate::checks::inspection::{Inspection, Proof, Row, each_key, inspect};
@@ -78,7 +78,7 @@ type Sums = Vec<(i128, i128)>;
 fn possible_sums(start: i128, optional: &mut [i64], inspection: &mut Inspection) -> Result<Sums, Limit> {
     let mut sums = vec![(start, start)];
     // Small additions first: they merge ranges, which keeps the list short.
-    optional.sort_by_key(|added| added.unsigned_abs());
+    optional.order_by_key(|added| added.unsigned_abs());
     for added in optional.iter().map(|added| i128::from(*added)) {
         let before = sums.len();
         sums.extend_from_within(..);
@@ -112,7 +112,7 @@ fn with_other_reads(mut proof: Proof, text: Text, wrong: usize, last: &FinalRead
 
     let node = |at: usize| operations.names().get(operations.node(at)).unwrap_or("an unknown node");
     let mut reads = by_node.values;
-    reads.sort_by_key(|at| (operations.output(*at) == operations.output(wrong), node(*at)));
+    reads.order_by_key(|at| (operations.output(*at) == operations.output(wrong), node(*at)));
     reads.truncate(MAX_OTHER_NODES);
 
     if !reads.is_empty() {

@@ -8,6 +8,7 @@ mod exits;
 mod moments;
 
 use history::{FaultPhase, Nanos, NodeId, RunEvent, RunPhase};
+use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
 pub(crate) use self::all::{has_ended, of_run};
@@ -192,10 +193,10 @@ pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
 fn last_digests<'a>(replicas: &[Replica<'a>]) -> Vec<Replica<'a>> {
     let mut last = replicas.to_vec();
     last.reverse();
-    last.sort_by_key(|replica| (replica.applied, replica.node));
+    last.order_by_key(|replica| (replica.applied, replica.node));
     last.dedup_by_key(|replica| (replica.applied, replica.node));
     last.retain(|replica| !replica.digest.is_empty());
-    last.sort_by_key(|replica| (replica.applied, replica.digest));
+    last.order_by_key(|replica| (replica.applied, replica.digest));
     last
 }
 
@@ -215,7 +216,7 @@ fn diverged(replicas: &[Replica]) -> Option<Anomaly> {
 fn stuck<'a>(replicas: &[Replica<'a>], events: &[RunEvent]) -> Vec<(Anomaly, Moment<'a>)> {
     let Replica { node: leader, applied: reached, .. } = replicas[0];
     let mut behind = Vec::from_iter(replicas.iter().filter(|replica| replica.applied < reached));
-    behind.sort_by_key(|replica| (replica.node, replica.applied));
+    behind.order_by_key(|replica| (replica.node, replica.applied));
     let stays = behind.chunk_by(|one, other| (one.node, one.applied) == (other.node, other.applied));
     let long = stays.filter_map(|stay| {
         let (Replica { node, applied, time: from, .. }, to) = (*stay[0], stay.last()?.time);

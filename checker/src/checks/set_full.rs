@@ -25,6 +25,7 @@ mod ledger;
 mod order;
 
 use history::{History, NameId, Operations};
+use internal::lists::Order;
 
 use self::ledger::{Ledger, reads};
 use self::order::anomaly_of_order;
@@ -96,7 +97,7 @@ fn split(operations: &Operations) -> Result<Vec<Set>, CheckError> {
     }
 
     let mut sets = Vec::from_iter(sets.into_entries());
-    sets.sort_by_key(|(key, _)| operations.names().get(*key));
+    sets.order_by_key(|(key, _)| operations.names().get(*key));
     Ok(sets)
 }
 

@@ -32,6 +32,7 @@
 mod tests;
 
 use history::{History, NameId, Nanos, Operations, Outcome, ValueId};
+use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, Row, inspect};
@@ -286,7 +287,7 @@ impl Trace {
         let (mut unavailable, undecided): (Vec<_>, _) = silent.partition(|(first, last)| {
             inspection.text.end(*last) - inspection.text.begin(*first) >= REDELIVERY
         });
-        unavailable.sort_by_key(|(first, _)| *first);
+        unavailable.order_by_key(|(first, _)| *first);
         for (first, last) in unavailable {
             inspection.report("unavailable", last, |text| {
                 let (from, to, key) = (text.began(first), text.ended(last), text.operations.key(last));

@@ -7,6 +7,7 @@
 //! From the state in which it begins, an excerpt is illegal, and legal without the failing operation. It is
 //! not a relaxation: the whole core remains the proof, and the explanation says so.
 
+use internal::lists::Order;
 use rustc_hash::FxHashSet;
 
 use super::numbers::{Numbered, NumberedCall, State};
@@ -153,7 +154,7 @@ fn legal_order(
         is_legal(object, &[&calls, pending].concat(), object.initial(), meter) == Some(true)
     });
     calls.extend(needed);
-    calls.sort_by_key(NumberedCall::end_or_never);
+    calls.order_by_key(NumberedCall::end_or_never);
 
     // Each configuration on the path, with the call that was last tried in it.
     let initial = Configuration { next: 0, early: Vec::new(), state: object.initial() };

@@ -1,7 +1,7 @@
 //! Turns the results of all partitions into the anomalies and notes of a finding.
 
 use history::Operations;
-use internal::lists::best_places;
+use internal::lists::{Order, best_places};
 
 use super::excerpt::excerpt;
 use super::explain::explain;
@@ -59,7 +59,7 @@ pub(super) fn explain_all(
         ((seconds, anomaly.operations.len(), changes.is_none()), anomaly)
     });
     let mut explained = Vec::from_iter(explained);
-    explained.sort_by_key(|(rank, _)| *rank);
+    explained.order_by_key(|(rank, _)| *rank);
 
     let repeated = repetitions(explained.iter().map(|(_, anomaly)| anomaly.name()));
     let kept = best_places(explained.len(), MAX_ANOMALIES, |at| repeated[at] > 0);

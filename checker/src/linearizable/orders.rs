@@ -6,6 +6,7 @@
 
 use std::iter::successors;
 
+use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
 use super::numbers::{Numbered, NumberedCall, State, Transitions};
@@ -82,7 +83,7 @@ pub(super) fn surroundings(
     let last = successors(places.last().and_then(|at| step_to(*at)), |(before, ..)| step_to(*before))
         .find(|(before, call, at)| call.is_certain() || walk.nodes[*before].state != walk.nodes[*at].state)
         .map(|(_, call, _)| call.position);
-    places.sort_by_key(|at| walk.nodes[*at].state.0);
+    places.order_by_key(|at| walk.nodes[*at].state.0);
     places.dedup_by_key(|at| walk.nodes[*at].state);
     Surroundings {
         states: places.into_iter().map(|at| walk.nodes[at].state).collect(),

@@ -16,7 +16,7 @@ mod tests;
 use history::{
     Caveat, FaultPhase, History, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo, RunPhase,
 };
-use internal::lists::merge_ranges;
+use internal::lists::{Order, merge_ranges};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
@@ -145,7 +145,7 @@ pub(super) fn measure_with_caveats(
 
     // The function that fails most often comes first, because it explains the others.
     let mut functions = function_counts(operations, events, &windows, required);
-    functions.sort_by(|one, other| one.share_of_successes().total_cmp(&other.share_of_successes()));
+    functions.order_by(|one, other| one.share_of_successes().total_cmp(&other.share_of_successes()));
 
     let mut measured = Vec::new();
     for Calls { name, least, load, .. } in &functions {

@@ -1,6 +1,7 @@
 //! The order of the anomalies of a verdict. Some readers see only the first, and every output has a limit.
 
 use history::{History, Nanos, Operations, RunEvent};
+use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
 use crate::Anomaly;
@@ -80,13 +81,13 @@ pub(super) fn sort(anomalies: &mut Vec<Anomaly>, history: &History, events: &[Ru
     }));
     // One kind can have both titles, and a stale read is the weaker statement about the same bug.
     let is_named_loss = |one: &Ranked| one.anomaly.title == LOST_WRITE;
-    ranked.sort_by_key(|one| {
+    ranked.order_by_key(|one| {
         (!is_named_loss(one), one.span.map_or(usize::MAX, TimeSpan::seconds), one.difficulty)
     });
 
     let rounds = repetitions(ranked.iter().map(|one| &*one.anomaly.kind));
     let mut ranked = Vec::from_iter(rounds.into_iter().zip(ranked));
-    ranked.sort_by_key(|(round, one)| {
+    ranked.order_by_key(|(round, one)| {
         (*round, one.anomaly.kind == "unavailable", one.span.is_none(), !one.is_loss(), one.difficulty)
     });
 

@@ -10,6 +10,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use internal::lists::Order;
 use rustix::fs::{CWD, Mode};
 use rustix::io::Errno;
 use rustix::mount::{
@@ -214,7 +215,7 @@ impl Container {
             mounts.push((mount.context(&format!("cannot mount {}", target.display()))?, target.to_owned()));
         }
 
-        mounts.sort_by_key(|(_, target): &(_, PathBuf)| target.components().count());
+        mounts.order_by_key(|(_, target): &(_, PathBuf)| target.components().count());
         Ok(mounts)
     }
 }

@@ -14,6 +14,7 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use internal::lists::Order;
 use internal::text::count;
 
 use crate::disk::Loss;
@@ -37,6 +38,8 @@ pub(crate) const KILL: Description = Description {
     selectors: &["leader", "leader", "leader", "one", "one", "minority", "majority", "all"],
     removes: Removes::Chosen,
     is_fast: true,
+    details: "Data that the process has written is kept. With REGEX the signal follows a few milliseconds \
+              after the line; if no line ever matches, the run is `unknown`. Verified by the exit status.",
     ..Description::new(
         "kill",
         "kills the processes of nodes (SIGKILL), at any time or when a line of their output matches, and restarts them",
@@ -49,6 +52,8 @@ pub(crate) const TERM: Description = Description {
     summary: "terminates the processes of nodes (SIGTERM), and restarts them",
     argument: Argument::None,
     is_fast: false,
+    details: "A node that does not shut down cleanly counts as crashed. A process that takes too long is \
+              killed, as by a service manager. Verified by the exit status.",
     ..KILL
 };
 
@@ -57,6 +62,8 @@ pub(crate) const POWER: Description = Description {
     summary: "cuts the power of nodes: processes are killed, and writes without fsync are lost",
     argument: Argument::None,
     needs: &[Need::Disks],
+    details: "Unsynced writes and unsynced changes of file names are lost, whole or in part; `--disk` \
+              selects the rules. Verified by the exit status and the list of lost pages.",
     ..KILL
 };
 
@@ -64,6 +71,8 @@ pub(crate) const CRASH_LOOP: Description = Description {
     name: "crash-loop",
     summary: "kills the processes of nodes repeatedly while they start",
     selectors: &["leader", "leader", "one", "minority", "all"],
+    details: "It interrupts the steps of a restart, such as reading the log and joining the peers. Verified \
+              by the exit status.",
     ..TERM
 };
 
@@ -215,7 +224,7 @@ async fn start_least_saved(cluster: &dyn Cluster, mut damaged: Vec<NodeId>) -> R
         return Ok(());
     }
 
-    damaged.sort_by_cached_key(|node| cluster.processes().disk(node)?.failures.saved_until());
+    damaged.order_by_key(|node| cluster.processes().disk(node)?.failures.saved_until());
     damaged.truncate(needed);
     match bring_up_all(cluster, &damaged).await {
         // The role may need more than a majority.

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use history::{NodeId, Roles};
+use internal::lists::Order;
 
 use super::Processes;
 use crate::fault::{Deadline, READY_LIMIT, unless_ended};
@@ -16,7 +17,7 @@ use crate::{Cluster, ProcessError};
 pub(crate) fn for_start(cluster: &dyn Cluster, nodes: &[NodeId]) -> Vec<NodeId> {
     let roles = cluster.roles();
     let mut nodes = nodes.to_vec();
-    nodes.sort_by_key(|node| roles.position_of(node));
+    nodes.order_by_key(|node| roles.position_of(node));
     nodes
 }
 
@@ -24,7 +25,7 @@ pub(crate) fn for_start(cluster: &dyn Cluster, nodes: &[NodeId]) -> Vec<NodeId> 
 pub(crate) fn for_stop(cluster: &dyn Cluster, nodes: &[NodeId]) -> Vec<NodeId> {
     let roles = cluster.roles();
     let mut nodes = nodes.to_vec();
-    nodes.sort_by_key(|node| Reverse(roles.position_of(node)));
+    nodes.order_by_key(|node| Reverse(roles.position_of(node)));
     nodes
 }
 

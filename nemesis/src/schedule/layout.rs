@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use history::{Nanos, ScheduledFault};
+use internal::lists::Order;
 
 use super::{Quiet, Setting, in_order};
 use crate::situations::Walk;
@@ -100,7 +101,7 @@ pub(super) fn lay_out(
     let share_start = walk.map_or(load.end, |walk| walk.start_after(shared_from));
 
     let mut cases = cases_from(share_start);
-    steps.sort_by_key(|step| step.priority.turn());
+    steps.order_by_key(|step| step.priority.turn());
     if setting.timing.is_free() {
         fit(&mut steps, (end_before(&cases) - start).max(0.0), (load.end - start).max(0.0));
     }
@@ -154,7 +155,7 @@ fn fit(steps: &mut [DraftedStep], room: f64, whole: f64) {
         }
     }
 
-    steps.sort_by_key(|step| step.priority.turn());
+    steps.order_by_key(|step| step.priority.turn());
     let chosen = steps.partition_point(|step| step.priority != Priority::Rest);
     shorten(&mut steps[..chosen], room);
 }

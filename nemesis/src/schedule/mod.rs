@@ -31,6 +31,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::{Roles, ScheduledFault};
+use internal::lists::Order;
 
 use crate::faults::description::Removes;
 use crate::faults::scenario::{Script, Scripts};
@@ -180,6 +181,6 @@ fn removed(kind: Kind, selector: &str, nodes: usize) -> usize {
 }
 
 fn in_order(mut faults: Vec<ScheduledFault>) -> Vec<ScheduledFault> {
-    faults.sort_by_key(|fault| fault.at);
+    faults.order_by_key(|fault| fault.at);
     faults
 }

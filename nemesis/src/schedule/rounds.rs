@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use internal::lists::Order;
+
 use super::layout::{DraftedStep, Priority, random_time};
 use super::steps::{Draft, ELECTION_UNITS, Step};
 use super::{Demands, Quorum, Setting, Visit};
@@ -150,7 +152,7 @@ impl Rounds<'_> {
         let main = self.setting.roles.main().filter(|main| self.setting.elects(main));
         let main = main.map(|main| Visit::Role(main.name.clone()));
         let mut order = Vec::from_iter(steps.iter_mut());
-        order.sort_by_key(|(_, (_, visit))| main.is_some() && *visit != main);
+        order.order_by_key(|(_, (_, visit))| main.is_some() && *visit != main);
 
         for (priority, placed) in &mut order {
             if placed.0.own_fault().is_some_and(|fault| self.kinds.insert(fault)) {
@@ -165,7 +167,7 @@ impl Rounds<'_> {
                 *priority = Priority::Place;
             }
         }
-        steps.sort_by_key(|(priority, _)| priority.turn());
+        steps.order_by_key(|(priority, _)| priority.turn());
     }
 
     fn placed_steps(&mut self) -> Vec<Placed> {

@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use history::{Roles, ScheduledFault};
+use internal::lists::Order;
 use internal::situations::PREFIX;
 
 use super::{ALL, may_lack_leader};
@@ -122,6 +123,6 @@ pub(super) fn cycle(faults: &[Nemesis], setting: &Setting) -> Vec<(&'static str,
             |(index, case): (usize, String)| ((index as f64 + offset) / count, (situation.name, case));
         placed.extend(cases.into_iter().enumerate().map(place));
     }
-    placed.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+    placed.order_by(|(one, _), (other, _)| one.total_cmp(other));
     placed.into_iter().map(|(_, case)| case).collect()
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use checker::RunOutcome;
+use internal::lists::Order;
 
 use super::finding::kinds;
 use super::{Cell, PlanHeader, Row, Status};
@@ -23,7 +24,7 @@ impl<'a> Bug<'a> {
     /// The bugs that some runs show, those with the smallest runs first.
     pub fn all(plan: &PlanHeader, runs: &'a [Row]) -> Vec<Self> {
         let mut failed = Vec::from_iter(runs.iter().filter(|row| shows_bug(row)));
-        failed.sort_by_key(|row| size(row));
+        failed.order_by_key(|row| size(row));
 
         let mut bugs: Vec<Self> = Vec::new();
         for row in failed {

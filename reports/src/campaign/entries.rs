@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 
 use super::bugs::size;
 use super::finding::{Finding, Topic, findings, share};
@@ -60,7 +60,7 @@ pub(crate) fn entries(summary: &Summary) -> Vec<Finding<'_>> {
         }
     }
 
-    entries.sort_by_key(|entry| (entry.topic, entry.is_ongoing()));
+    entries.order_by_key(|entry| (entry.topic, entry.is_ongoing()));
     entries
 }
 
@@ -101,7 +101,7 @@ fn merged<'a>(summary: &Summary, mut group: Vec<Finding<'a>>) -> Finding<'a> {
     }
 
     let mut rows: Vec<&Row> = group.iter().flat_map(|finding| finding.rows.iter().copied()).collect();
-    rows.sort_by_key(|row| size(row));
+    rows.order_by_key(|row| size(row));
     rows.dedup_by_key(|row| row.planned.run);
 
     let smallest =

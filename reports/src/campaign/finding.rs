@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
+use internal::lists::Order;
 use jiff::civil::Date;
 
 use super::bugs::{Bug, shows_bug};
@@ -66,17 +67,17 @@ pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
     let mut found = Vec::from_iter(cells.values().flat_map(|rows| of_cell(summary, rows)));
     let bugs = Bug::all(plan, &summary.runs);
     found.extend(bugs.iter().map(|bug| Finding::of_bug(summary, bug)));
-    found.sort_by_key(|finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
+    found.order_by_key(|finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
 
     // Reports show only the first findings, and one bug can fail a hundred cells.
     let mut seen = BTreeSet::new();
     let (mut found, repeats): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|finding| seen.insert((finding.topic, finding.words.kind)));
     found.extend(repeats);
-    found.sort_by_key(|finding| finding.topic);
+    found.order_by_key(|finding| finding.topic);
 
     let mut gone = plan.past.gone(plan.commit(), &summary.runs);
-    gone.sort_by_key(|(_, gone, _)| *gone);
+    gone.order_by_key(|(_, gone, _)| *gone);
     let mut reported = BTreeSet::new();
     for (failure, gone, sentence) in gone {
         let all = &cells[failure.cell.as_str()];

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::RunPaths;
+use internal::lists::Order;
 use serde::{Deserialize, Serialize};
 
 use crate::assertions::{Assertions, is_missed};
@@ -39,7 +40,7 @@ impl Goal {
         }
 
         let mut sums = Vec::from_iter(sums.into_values());
-        sums.sort_by_key(|goal| goal.reached);
+        sums.order_by_key(|goal| goal.reached);
         sums
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use checker::RunOutcome;
 use checker::assertions::covers;
 use history::MissingFault;
+use internal::lists::Order;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -340,7 +341,7 @@ impl RunResult {
     /// The kinds of anomalies in the order of the run's report, as far as that is known.
     pub fn ordered_kinds(&self) -> Vec<&str> {
         let mut kinds: Vec<&str> = self.kinds.iter().map(String::as_str).collect();
-        kinds.sort_by_cached_key(|kind| {
+        kinds.order_by_key(|kind| {
             (!self.begins_with(kind), self.anomalies.iter().position(|anomaly| anomaly.kind == *kind))
         });
         kinds
@@ -380,7 +381,7 @@ impl RunResult {
 
     /// Makes the result describe a kind that is not known, if it has one. Earlier versions did not.
     pub(super) fn put_unknown_first(&mut self, is_known: &dyn Fn(&str) -> bool) {
-        self.anomalies.sort_by_key(|anomaly| is_known(&anomaly.kind));
+        self.anomalies.order_by_key(|anomaly| is_known(&anomaly.kind));
 
         let unknown = self.ordered_kinds().into_iter().find(|kind| !is_known(kind)).map(str::to_owned);
         if let Some(kind) = unknown

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use checker::verdict::{LOST_WRITE, ViolatedKeys};
 use checker::{Anomaly, Reason, Verdict};
 use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
+use internal::lists::Order;
 
 use super::Conclusion;
 use crate::crashes::Sweep;
@@ -202,7 +203,7 @@ fn faults_of<'a>(run: &'a Run, evidence: &Evidence<'_>, sighting: &Sighting<'_>)
 
     // Only a process that ends can forget a write, so such faults are not left out.
     let is_loss = evidence.anomaly.title == LOST_WRITE;
-    during.sort_by_key(|(fault, window)| (is_loss && !ends_process(fault, *window, &run.events), window.0));
+    during.order_by_key(|(fault, window)| (is_loss && !ends_process(fault, *window, &run.events), window.0));
     let faults = Vec::from_iter(during.iter().map(|(fault, _)| *fault));
 
     let pair = evidence.contradicted.zip(evidence.failing);
@@ -253,6 +254,6 @@ fn with_faults(Sighting { to, mut steps, .. }: Sighting<'_>, faults: &[&Fault]) 
         steps.push((from, format!("{}, {until}{script}", shortened(&fault.in_words(), NAME_CHARACTERS))));
     }
 
-    steps.sort_by_key(|(time, _)| *time);
+    steps.order_by_key(|(time, _)| *time);
     steps
 }

@@ -7,7 +7,7 @@ use std::slice;
 use checker::{Anomaly, Verdict};
 use history::{History, Nanos, NodeId, RunPaths, read_history};
 use internal::crash::Crash;
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 
 use super::{CrashFinding, Cut, Standing, Sweep};
 use crate::faults::Fault;
@@ -50,7 +50,7 @@ pub(crate) fn read_all<'a>(
         });
         ranked.push((rank, finding));
     }
-    ranked.sort_by_key(|(rank, finding)| (finding.standing, *rank));
+    ranked.order_by_key(|(rank, finding)| (finding.standing, *rank));
 
     ranked.into_iter().map(|(_, finding)| Entry::read(dir, finding, sources, problems)).collect()
 }
@@ -91,7 +91,7 @@ impl<'a> Entry<'a> {
 
         entry.logs = logs::read_files(&folder, &log_files(dir, &folder, sources), sources, problems);
         entry.logs.retain(|log| !log.tail.is_empty());
-        entry.logs.sort_by_key(|log| finding.cut.as_ref().is_some_and(|cut| cut.node.0 != log.node));
+        entry.logs.order_by_key(|log| finding.cut.as_ref().is_some_and(|cut| cut.node.0 != log.node));
 
         Self { folder: Some(folder), ..entry }
     }

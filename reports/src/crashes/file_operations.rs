@@ -5,7 +5,7 @@
 use std::ops::Range;
 
 use internal::crash::{Call, FileOperation, Survival};
-use internal::lists::best_places;
+use internal::lists::{Order, best_places};
 use internal::text::count;
 
 use super::Cut;
@@ -102,7 +102,7 @@ pub(crate) fn term(operation: &FileOperation) -> (&'static str, &'static str) {
 /// The terms that the operations of a cut need.
 pub(crate) fn legend(cut: &Cut) -> Vec<(&'static str, &'static str)> {
     let mut examples = Vec::from_iter(&cut.operations);
-    examples.sort_by_key(|operation| operation.survival as u8);
+    examples.order_by_key(|operation| operation.survival as u8);
     examples.dedup_by_key(|operation| operation.survival);
 
     examples.into_iter().map(term).collect()

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use checker::Anomaly;
 use history::{Nanos, Operation, Outcome, Process};
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 
 use super::Background;
 use crate::faults::{self, Fault};
@@ -292,7 +292,7 @@ impl Axis {
             changes.push((*call, *process, None));
             changes.extend(end.map(|end| (end, *process, Some(*width))));
         }
-        changes.sort_by_key(|(time, ..)| *time);
+        changes.order_by_key(|(time, ..)| *time);
         let mut free_from: HashMap<Process, f64> = HashMap::new();
         let (mut times, mut x) = (Vec::new(), Vec::new());
         for now in changes.chunk_by(|one, other| one.0 == other.0) {

@@ -1,7 +1,7 @@
 //! Sentences that relate the operations of an anomaly to faults, leader changes and restarts.
 
 use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 
 use super::{Evidence, Incident, RADIUS, end, name};
 use crate::diagram::Background;
@@ -100,7 +100,7 @@ pub(crate) fn earlier_faults<'a>(
 ) -> Vec<(&'a Fault, (Nanos, Nanos))> {
     let mut earlier = active(faults, Nanos(0), incident.time);
     earlier.retain(|(fault, _)| incident.node.is_none_or(|node| fault.nodes.contains(node)));
-    earlier.sort_by_key(|(_, window)| std::cmp::Reverse(*window));
+    earlier.order_by_key(|(_, window)| std::cmp::Reverse(*window));
     earlier
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use history::Nanos;
+use internal::lists::Order;
 
 use super::reader::{Context, Line, Reader};
 use super::{Log, distance};
@@ -102,6 +103,6 @@ fn best(lines: impl Iterator<Item = Line>, interests: &[Interest]) -> (Vec<Line>
     // Of the references to a line, only the last one yields it.
     let mut lines =
         Vec::from_iter(kept.into_iter().flat_map(BTreeMap::into_values).filter_map(Rc::into_inner));
-    lines.sort_by_key(|line| line.number);
+    lines.order_by_key(|line| line.number);
     (lines, has_dropped)
 }

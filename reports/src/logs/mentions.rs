@@ -1,5 +1,7 @@
 //! The log lines that contain the key or the value of an anomaly. They need no timestamp.
 
+use internal::lists::Order;
+
 use super::excerpt::Interest;
 use super::reader::Line;
 use super::{LINE_CHARACTERS, Log};
@@ -35,7 +37,7 @@ pub(crate) fn find<'a>(logs: &'a [Log], evidence: &Evidence<'_>, limit: usize) -
     for log in logs {
         found.extend(log.lines().iter().filter_map(|line| Some((interest.rank(line)?, log, line))));
     }
-    found.sort_by_key(|(rank, ..)| *rank);
+    found.order_by_key(|(rank, ..)| *rank);
 
     let omitted = found.len().saturating_sub(limit);
     let lines = found.into_iter().take(limit).map(|(_, log, line)| {

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use checker::Anomaly;
 use history::{Nanos, Outcome, RunEvent};
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 use serde_json::json;
 
 use super::node_log::{self, NodeLog};
@@ -104,7 +104,7 @@ fn processes(run: &Recording, tracks: &mut Tracks<'_>) -> io::Result<()> {
 
 fn faults_and_events(run: &Recording, tracks: &mut Tracks<'_>) -> io::Result<()> {
     let mut faults = Vec::from_iter(&run.faults);
-    faults.sort_by_key(|fault| (fault.kind.clone(), fault.window));
+    faults.order_by_key(|fault| (fault.kind.clone(), fault.window));
 
     let mut fault_tracks = BTreeMap::new();
     for fault in faults {

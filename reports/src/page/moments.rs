@@ -3,6 +3,7 @@
 //! The contradicted write comes first. Operations that are close in time share a moment.
 
 use history::{Nanos, Operation, Outcome};
+use internal::lists::Order;
 
 use super::near::{self, Focus};
 use crate::evidence::{Evidence, RADIUS, end, facts, name};
@@ -60,7 +61,7 @@ fn groups<'a>(evidence: &Evidence<'a>) -> Vec<Vec<&'a Operation>> {
     let is_main = |other: &Operation| evidence.main_operations().any(|main| main.index == other.index);
     let mut others: Vec<&Operation> =
         evidence.operations.iter().filter(|other| !other.is_assumed() && !is_main(other)).collect();
-    others.sort_by_key(|other| std::cmp::Reverse(other.call));
+    others.order_by_key(|other| std::cmp::Reverse(other.call));
 
     let mut groups: Vec<Vec<&Operation>> = Vec::new();
     for operation in evidence.main_operations().chain(others) {

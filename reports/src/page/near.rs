@@ -4,6 +4,7 @@
 //! database. They are not called causes, because a run does not show which of them was one.
 
 use history::{Nanos, Operation, RunEvent};
+use internal::lists::Order;
 
 use crate::commands::Execution;
 use crate::evidence::{RADIUS, end};
@@ -98,9 +99,9 @@ pub(super) fn events(run: &Run, focus: &Focus) -> Vec<Event> {
     }
 
     near.retain(|event| event.time <= focus.deadline && focus.gap(event) <= RADIUS);
-    near.sort_by_key(|event| focus.gap(event));
+    near.order_by_key(|event| focus.gap(event));
     near.truncate(MAX_EVENTS);
-    near.sort_by_key(|event| event.time);
+    near.order_by_key(|event| event.time);
     near
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use checker::{CheckOutcome, Counts, FaultTally, Verdict};
 use history::{FaultPhase, Nanos, RunEntry};
+use internal::lists::Order;
 
 use crate::events::{describe, describe_entry, incident};
 use crate::faults::{Fault, IDLE, Role, fault_name};
@@ -73,7 +74,7 @@ pub(super) fn has_limits(verdict: &Verdict) -> bool {
 /// The ids of the faults of the load with the longest time to recover.
 fn worst(metrics: &Metrics) -> Vec<u32> {
     let mut rows = Vec::from_iter(metrics.faults.iter().filter(|row| row.is_in_load));
-    rows.sort_by_key(|row| Reverse(row.time_to_recover_ms.map_or(u64::MAX, |ms| (ms * 1e3) as u64)));
+    rows.order_by_key(|row| Reverse(row.time_to_recover_ms.map_or(u64::MAX, |ms| (ms * 1e3) as u64)));
     rows.iter().take(WORST).map(|row| row.fault).collect()
 }
 

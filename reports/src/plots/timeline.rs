@@ -5,7 +5,7 @@
 
 use checker::{Affected, Anomaly};
 use history::{Nanos, NodeId, RunEvent, RunPhase};
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 use internal::situations::is_case;
 
 use crate::events::{incident, leaders};
@@ -277,7 +277,7 @@ fn phases(svg: &mut Svg, frame: &Frame, run: &Run, height: f64) {
         _ => None,
     };
     let mut phases: Vec<_> = run.events.iter().filter_map(phase).take(MAX_MARKS).collect();
-    phases.sort_by_key(|(rank, ..)| *rank);
+    phases.order_by_key(|(rank, ..)| *rank);
 
     let mut taken: Vec<(f64, f64)> = Vec::new();
     for (_, x, name) in phases {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::NodeId;
+use internal::lists::Order;
 use parking_lot::Mutex;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
@@ -67,7 +68,7 @@ async fn addresses(authority: &str) -> io::Result<Vec<SocketAddr>> {
 /// At least one address, those of IPv4 first. `localhost` needs no consent, so it must stay on this machine.
 fn permitted(name: &str, mut found: Vec<SocketAddr>) -> io::Result<Vec<SocketAddr>> {
     found.retain(|address| !is_local(name) || address.ip().to_canonical().is_loopback());
-    found.sort_by_key(SocketAddr::is_ipv6);
+    found.order_by_key(SocketAddr::is_ipv6);
 
     if found.is_empty() {
         return Err(io::Error::other("it has no loopback address; name the other machine, and add --yes"));

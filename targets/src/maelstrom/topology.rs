@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use history::NodeId;
+use internal::lists::Order;
 
 /// How the nodes are arranged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -45,7 +46,7 @@ impl Topology {
                 (0..nodes.len()).filter(|other| follows(at, *other) || follows(*other, at)).collect();
             if self == Self::Grid {
                 // Maelstrom's order: below, above, right, left.
-                others.sort_by_key(|other| (other.abs_diff(at) == 1, *other < at));
+                others.order_by_key(|other| (other.abs_diff(at) == 1, *other < at));
             }
             others.into_iter().map(|other| &nodes[other])
         };

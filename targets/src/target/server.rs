@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use history::NodeId;
+use internal::lists::Order;
 use serde::Deserialize;
 
 use super::{Container, Executable};
@@ -153,7 +154,7 @@ impl Launch {
     /// The peers that are members, by their number: `n10` comes after `n2`.
     pub(crate) fn members(&self) -> impl Iterator<Item = (&NodeId, &SocketAddr)> {
         let mut peers: Vec<_> = self.peers.iter().collect();
-        peers.sort_by_key(|(node, _)| node.0.len());
+        peers.order_by_key(|(node, _)| node.0.len());
         peers.into_iter().filter(|(node, _)| self.joins.as_ref().is_none_or(|members| members.contains(node)))
     }
 }

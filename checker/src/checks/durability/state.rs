@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::{History, NameId, Nanos, Operations, Outcome, ValueId};
+use internal::lists::Order;
 
 use crate::CheckError;
 use crate::checks::inspection::Row;
@@ -217,7 +218,7 @@ impl<'a> FinalState<'a> {
 
     pub(super) fn summary(&self) -> Summary {
         let mut nodes = Vec::from_iter(self.nodes.keys().map(|node| self.summary_of(*node)));
-        nodes.sort_by_key(|node| (node.name.len(), node.name.clone()));
+        nodes.order_by_key(|node| (node.name.len(), node.name.clone()));
 
         let returned = || self.keys.values().filter(|key| key.present().next().is_some());
         Summary {

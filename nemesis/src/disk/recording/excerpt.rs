@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use internal::crash::{FileOperation, Survival};
+use internal::lists::Order;
 
 use super::replay::Replay;
 use super::{Change, CrashState, Entry, Recording};
@@ -70,9 +71,9 @@ fn most_telling(mut operations: Vec<FileOperation>) -> Vec<FileOperation> {
     operations.retain(|one| {
         one.survival != Survival::Synced && seen.insert((one.path.clone(), one.call, one.survival as u8))
     });
-    operations.sort_by_key(|one| (one.survival != Survival::Torn, one.survival != Survival::Lost));
+    operations.order_by_key(|one| (one.survival != Survival::Torn, one.survival != Survival::Lost));
     operations.truncate(EARLIER);
-    operations.sort_by_key(|one| one.number);
+    operations.order_by_key(|one| one.number);
 
     [operations, last].concat()
 }

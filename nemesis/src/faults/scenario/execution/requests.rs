@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use history::NodeId;
+use internal::lists::Order;
 use internal::text::count;
 use tokio::time::Instant;
 
@@ -83,7 +84,7 @@ impl Execution<'_> {
             Some(leader) => leader == node,
             None => self.state.leaders.values().any(|leader| leader == node),
         };
-        nodes.sort_by_key(|node| !is_leader(node));
+        nodes.order_by_key(|node| !is_leader(node));
         nodes
     }
 
