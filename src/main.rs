@@ -1,20 +1,20 @@
 //! shakedown: tests distributed systems for consistency violations under faults, on one machine, without root.
 //!
-//! This file joins the crate `harness`, which is everything that users see, and `node`, its Raft server. With the feature
+//! This file joins the crate `cli`, which is everything that users see, and `node`, its Raft server. With the feature
 //! `mutants` only the server and this file are compiled again.
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 fn main() -> ExitCode {
-    ExitCode::from(harness::main(harness::Server {
+    ExitCode::from(cli::main(cli::Server {
         run: serve,
         mutants: node::mutant_ids(),
         controls: node::control_ids(),
     }))
 }
 
-fn serve(arguments: harness::Node) -> anyhow::Result<()> {
+fn serve(arguments: cli::Node) -> anyhow::Result<()> {
     node::run(node::Options {
         id: arguments.id,
         data: arguments.data,

@@ -11,7 +11,7 @@ use crate::durations::duration;
 /// The longest time without service and, behind a slash, the longest time until service after a fault was
 /// healed; or the share of operations that have to succeed, where `total` means all.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Limits(pub(crate) Promised);
+pub struct Limits(pub(crate) Promised);
 
 /// Every operation has to succeed.
 pub(crate) const TOTAL: Limits = Limits(Promised::Share(1.0));

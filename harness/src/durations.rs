@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// A duration with its unit; a bare number means seconds.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, String> {
     if let Ok(seconds) = text.parse::<u64>() {
         return Ok(Duration::from_secs(seconds));
     }
@@ -13,7 +13,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Milliseconds as [`duration`] reads them, in the largest unit that fits: `10m`, `20s`, `500ms`.
-pub(crate) fn typed_time(milliseconds: u64) -> String {
+pub fn typed_time(milliseconds: u64) -> String {
     match milliseconds {
         0 => "0".to_owned(),
         ms if ms.is_multiple_of(60_000) => format!("{}m", ms / 60_000),

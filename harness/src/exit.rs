@@ -6,37 +6,37 @@ use checker::{Expect, RunOutcome, Verdict};
 use reports::campaign::Status;
 
 /// No violation, with sufficient coverage; or the expected violation was found.
-pub(crate) const VALID: u8 = 0;
+pub const VALID: u8 = 0;
 /// A violation; or an expected one that did not appear.
-pub(crate) const VIOLATION: u8 = 1;
+pub const VIOLATION: u8 = 1;
 /// Wrong usage or unreadable input (clap uses the same code).
-pub(crate) const USAGE: u8 = 2;
+pub const USAGE: u8 = 2;
 /// A checker reached its budget, or the coverage was insufficient.
-pub(crate) const UNKNOWN: u8 = 3;
-pub(crate) const NOTHING_SELECTED: u8 = 4;
+pub const UNKNOWN: u8 = 3;
+pub const NOTHING_SELECTED: u8 = 4;
 /// The test could not be carried out.
-pub(crate) const INFRASTRUCTURE: u8 = 5;
-pub(crate) const INTERRUPTED: u8 = 130;
+pub const INFRASTRUCTURE: u8 = 5;
+pub const INTERRUPTED: u8 = 130;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(crate) struct Failure {
-    pub(crate) code: u8,
+pub struct Failure {
+    pub code: u8,
     message: String,
 }
 
 /// An error that ends the command with this code.
-pub(crate) fn with(code: u8, message: impl Display) -> anyhow::Error {
+pub fn with(code: u8, message: impl Display) -> anyhow::Error {
     Failure { code, message: format!("{message:#}") }.into()
 }
 
 /// Wrong usage or unreadable input.
-pub(crate) fn usage(message: impl Display) -> anyhow::Error {
+pub fn usage(message: impl Display) -> anyhow::Error {
     with(USAGE, message)
 }
 
 /// For `--help` and the README.
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 Exit codes:
   0  valid (or the expected violation was found)
   1  violation (or the expected one was not found)
@@ -47,7 +47,7 @@ Exit codes:
 130  interrupted twice";
 
 /// The code of an outcome if no violation is expected.
-pub(crate) fn of(outcome: RunOutcome) -> u8 {
+pub fn of(outcome: RunOutcome) -> u8 {
     match outcome {
         RunOutcome::Valid => VALID,
         RunOutcome::Violation => VIOLATION,
@@ -57,13 +57,13 @@ pub(crate) fn of(outcome: RunOutcome) -> u8 {
 }
 
 /// The code of several runs or files: that of the most severe outcome.
-pub(crate) fn most_severe(codes: &[u8]) -> u8 {
+pub fn most_severe(codes: &[u8]) -> u8 {
     let order = [VIOLATION, USAGE, INFRASTRUCTURE, UNKNOWN, VALID];
     order.into_iter().find(|code| codes.contains(code)).unwrap_or(NOTHING_SELECTED)
 }
 
 /// The code of the most severe status of a campaign. A run without a result counts like one that failed because of the test machine.
-pub(crate) fn of_campaign(most_severe: Status) -> u8 {
+pub fn of_campaign(most_severe: Status) -> u8 {
     match most_severe {
         Status::Failed => VIOLATION,
         Status::Infrastructure | Status::NotRun => INFRASTRUCTURE,

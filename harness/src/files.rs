@@ -13,43 +13,43 @@ use crate::exit::usage;
 pub(crate) const DATA_FOLDERS: [&str; 2] = ["data", "disk"];
 
 /// The limit for plans, summaries and records. A campaign of 100,000 runs stays below it.
-pub(crate) const RECORD_LIMIT_MIB: u64 = 256;
+pub const RECORD_LIMIT_MIB: u64 = 256;
 
-pub(crate) fn this_executable() -> anyhow::Result<PathBuf> {
+pub fn this_executable() -> anyhow::Result<PathBuf> {
     std::env::current_exe().context("cannot find this executable")
 }
 
 /// Everything in a folder; nothing if it cannot be read.
-pub(crate) fn entries(folder: &Path) -> Vec<PathBuf> {
+pub fn entries(folder: &Path) -> Vec<PathBuf> {
     fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
 }
 
 /// The folders among them, without links such as `latest`.
-pub(crate) fn folders(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+pub fn folders(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     entries(folder).into_iter().filter(|path| path.symlink_metadata().is_ok_and(|entry| entry.is_dir()))
 }
 
 /// The last part of a path; empty if it is not text.
-pub(crate) fn name(path: &Path) -> &str {
+pub fn name(path: &Path) -> &str {
     path.file_name().and_then(OsStr::to_str).unwrap_or_default()
 }
 
-pub(crate) fn modified(path: &Path) -> Option<SystemTime> {
+pub fn modified(path: &Path) -> Option<SystemTime> {
     path.metadata().ok()?.modified().ok()
 }
 
-pub(crate) fn create_folder(path: &Path) -> anyhow::Result<()> {
+pub fn create_folder(path: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display()))
 }
 
 /// Reads a file that the user has named.
-pub(crate) fn read_input(path: &Path, limit_mib: u64) -> anyhow::Result<String> {
+pub fn read_input(path: &Path, limit_mib: u64) -> anyhow::Result<String> {
     internal::files::read_text(path, limit_mib)
         .map_err(|error| usage(format!("cannot read {}: {error}", path.display())))
 }
 
 /// Writes a file, and creates its folder. If that fails, an existing file is unchanged.
-pub(crate) fn write(path: &Path, text: &str) -> anyhow::Result<()> {
+pub fn write(path: &Path, text: &str) -> anyhow::Result<()> {
     let new = path.with_file_name(format!("{}.new", name(path)));
     let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
     let written = folder.and_then(|()| fs::write(&new, text)).and_then(|()| fs::rename(&new, path));

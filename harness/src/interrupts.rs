@@ -15,7 +15,7 @@ const SAME_INTERRUPT: Duration = Duration::from_millis(500);
 
 /// Becomes true with the first interrupt, and calls `notify`. Keep the receiver until the end of the command: without it
 /// interrupts are ignored.
-pub(crate) fn listen(notify: impl Fn() + Send + 'static) -> anyhow::Result<watch::Receiver<bool>> {
+pub fn listen(notify: impl Fn() + Send + 'static) -> anyhow::Result<watch::Receiver<bool>> {
     const CANNOT: &str = "cannot listen for interrupts";
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().context(CANNOT)?;
     let (mut interrupt, mut terminate, mut hangup) = {

@@ -5,14 +5,14 @@
 mod alternatives;
 mod assertions;
 mod assumed_state;
-pub(crate) mod check_progress;
+pub mod check_progress;
 mod clock_error;
 mod commands;
 mod crashes;
 mod criterion;
 mod damage;
 mod failover;
-pub(crate) mod follow;
+pub mod follow;
 mod hints;
 mod input;
 mod journal;
@@ -37,7 +37,7 @@ use history::{
     Caveat, History, MissingFault, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, legacy, read_history,
     read_run_entries,
 };
-pub(crate) use reports::raft_traces as traces;
+pub use reports::raft_traces as traces;
 use reports::{HistoryInfo, Layout, Proof, StoredVerdict};
 use serde::Serialize;
 use workloads::Workload;
@@ -49,23 +49,23 @@ use self::input::truncation_remark;
 use crate::store::{Record, write_json};
 use crate::user_program;
 
-pub(crate) use alternatives::AlternativeVerdict;
-pub(crate) use criterion::{Model, model_to_follow, models_of};
-pub(crate) use input::skipped_remark;
-pub(crate) use observed::{FinalState, Judge, Observed};
-pub(crate) use reading::Reading;
+pub use alternatives::AlternativeVerdict;
+pub use criterion::{Model, model_to_follow, models_of};
+pub use input::skipped_remark;
+pub use observed::{FinalState, Judge, Observed};
+pub use reading::Reading;
 
-pub(crate) struct CheckReport<V = Verdict> {
+pub struct CheckReport<V = Verdict> {
     /// The run directory, unless only a history was checked.
     pub(crate) run: Option<RunPaths>,
-    pub(crate) verdict: V,
+    pub verdict: V,
     /// Whether another interpretation of the history would change the verdict.
-    pub(crate) depends: Option<AlternativeVerdict>,
+    pub depends: Option<AlternativeVerdict>,
     /// The initial values that were guessed.
-    pub(crate) assumed_initial: Vec<AssumedValue>,
-    pub(crate) remarks: Vec<String>,
+    pub assumed_initial: Vec<AssumedValue>,
+    pub remarks: Vec<String>,
     /// How it was checked, for a single history without a run.
-    pub(crate) how_checked: Option<HowChecked>,
+    pub how_checked: Option<HowChecked>,
 }
 
 /// A report whose reason can still get parts.
@@ -80,19 +80,19 @@ impl Draft {
 
 /// How a history without a run was checked: how the file was read, which consistency model was checked, and the operations that
 /// prove the anomalies. The terminal, the report and the JSON output show it.
-pub(crate) struct HowChecked {
+pub struct HowChecked {
     path: PathBuf,
     options: ReadOptions,
     choices: Choices,
     /// What the report says about the file and the claim, without the remarks.
-    pub(crate) info: HistoryInfo,
+    pub info: HistoryInfo,
     /// The operations, without their lines.
     proof: Proof,
 }
 
 impl HowChecked {
     /// The operations with their lines, for which the file is read again. A pipe has none.
-    pub(crate) fn proof(&self) -> Proof {
+    pub fn proof(&self) -> Proof {
         let mut proof = self.proof.clone();
         let is_readable_again = self.path.is_file() || self.path.is_dir();
         if is_readable_again
@@ -107,7 +107,7 @@ impl HowChecked {
 
 impl CheckReport {
     /// The verdict for a terminal.
-    pub(crate) fn summary(&self, layout: &Layout) -> String {
+    pub fn summary(&self, layout: &Layout) -> String {
         match &self.how_checked {
             Some(how_checked) => {
                 reports::summary_with(&self.verdict, self.run.as_ref(), &how_checked.proof(), layout)
@@ -117,7 +117,7 @@ impl CheckReport {
     }
 
     /// The verdict as JSON: that of a run, and for a history without a run also the operations of the proof.
-    pub(crate) fn to_json(&self) -> serde_json::Result<String> {
+    pub fn to_json(&self) -> serde_json::Result<String> {
         let how_checked = self.how_checked.as_ref().filter(|_| !self.verdict.anomalies.is_empty());
         serde_json::to_string_pretty(&JsonReport {
             verdict: &self.verdict,
@@ -148,7 +148,7 @@ fn missing_faults(run: &RunPaths) -> anyhow::Result<Vec<MissingFault>> {
 }
 
 /// Writes the `verdict.json` of a run.
-pub(crate) fn write_verdict(run: &RunPaths, verdict: &Verdict) -> anyhow::Result<()> {
+pub fn write_verdict(run: &RunPaths, verdict: &Verdict) -> anyhow::Result<()> {
     let stored = StoredVerdict { verdict: verdict.clone(), missing_faults: missing_faults(run)? };
     write_json(&run.verdict(), &stored)
 }
@@ -173,7 +173,7 @@ pub(crate) type Recorded = (History, Option<Truncation>);
 
 /// What is known of a run but missing from its files, for example because the disk is full.
 #[derive(Debug, Default)]
-pub(crate) struct Unrecorded {
+pub struct Unrecorded {
     pub(crate) events: Vec<RunEvent>,
     pub(crate) caveats: Vec<Caveat>,
     /// `--ignore-traces`.
@@ -182,7 +182,7 @@ pub(crate) struct Unrecorded {
 
 /// Checks the files of a run directory, for another claim than its own if one is given. Also returns the
 /// history, because large ones take long to read.
-pub(crate) fn run_as(
+pub fn run_as(
     paths: &RunPaths,
     claim: Option<Claim>,
     budget: &Budget,
@@ -256,7 +256,7 @@ fn load(
 }
 
 /// `None` if the nodes have no traces.
-pub(crate) fn check_traces(
+pub fn check_traces(
     paths: &RunPaths,
     info: &RunInfo,
     events: &[RunEvent],
@@ -282,7 +282,7 @@ fn recorded_claim(info: &RunInfo, workload: &dyn Workload) -> anyhow::Result<Opt
 }
 
 /// Checks several histories as one, or a single one together with the other files of its run directory if there is one.
-pub(crate) fn files(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
+pub fn files(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
     if let [path] = paths
         && let Some(run) = run_of(path).filter(|_| reading.says_nothing())
     {
@@ -293,13 +293,13 @@ pub(crate) fn files(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> an
 }
 
 /// The history of a run directory, or the file itself.
-pub(crate) fn history_of(path: &Path) -> PathBuf {
+pub fn history_of(path: &Path) -> PathBuf {
     let run = RunPaths::containing(path).filter(|_| path.is_dir());
     run.map_or_else(|| path.to_owned(), |run| run.history())
 }
 
 /// The run whose directory or history this is.
-pub(crate) fn run_of(path: &Path) -> Option<RunPaths> {
+pub fn run_of(path: &Path) -> Option<RunPaths> {
     let (run, file) = (RunPaths::containing(path)?, path.canonicalize().ok()?);
     (path.is_dir() || run.history().canonicalize().is_ok_and(|history| history == file)).then_some(run)
 }

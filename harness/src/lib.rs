@@ -3,32 +3,28 @@
 //!
 //! `plan` and `judge` know neither each other nor `run`: they share only the files of `store`.
 //!
-//! The program itself is in `src/main.rs` of the workspace. It adds the Raft server, which nothing here depends on: to the
-//! harness every server is a black box with sockets. Programs with different servers share this crate.
+//! The commands are in the crate `cli`, and what is public here is public only for it. Nothing here depends on the Raft
+//! server: to the harness every server is a black box with sockets.
 
 #[macro_use]
-mod print;
+pub mod print;
 
 mod any_of;
 mod availability;
-mod campaign;
-mod cli;
+pub mod campaign;
 mod digest;
-mod durations;
-mod exit;
-mod files;
-mod interrupts;
-mod judge;
+pub mod durations;
+pub mod exit;
+pub mod files;
+pub mod interrupts;
+pub mod judge;
 mod logs;
-mod plan;
-mod progress;
-mod run;
-mod server;
-mod shell;
-mod shrink;
-mod spelling;
-mod store;
+pub mod plan;
+pub mod progress;
+pub mod run;
+pub mod server;
+pub mod shell;
+pub mod shrink;
+pub mod spelling;
+pub mod store;
 mod user_program;
-
-pub use cli::main;
-pub use server::{Node, Server};

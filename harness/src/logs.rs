@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use history::{NodeId, RunPaths};
+use internal::lists::Order;
 use internal::output;
 use internal::text::shortened;
 use memchr::memchr_iter;
@@ -41,7 +42,7 @@ pub(crate) fn output(paths: &RunPaths, node: &NodeId) -> [PathBuf; 2] {
 
 /// Sorts logs: empty ones first, and the one that was written last at the end.
 pub(crate) fn by_time(mut logs: Vec<PathBuf>) -> Vec<PathBuf> {
-    logs.sort_by_cached_key(|log| {
+    logs.order_by_key(|log| {
         let metadata = fs::metadata(log).ok()?;
         Some((metadata.len() > 0, metadata.modified().ok()))
     });

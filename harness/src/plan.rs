@@ -2,30 +2,30 @@
 //!
 //! The JSON of a plan determines its id. [`recorded`] converts a plan to `run.json` and back.
 
-pub(crate) mod about;
-pub(crate) mod access;
-pub(crate) mod addresses;
+pub mod about;
+pub mod access;
+pub mod addresses;
 pub(crate) mod aims;
-pub(crate) mod applicable;
-pub(crate) mod arguments;
-pub(crate) mod binary;
+pub mod applicable;
+pub mod arguments;
+pub mod binary;
 pub(crate) mod build_digest;
 mod bytes;
-pub(crate) mod commands;
-pub(crate) mod containers;
+pub mod commands;
+pub mod containers;
 mod demands;
 mod extension;
 mod faults;
 mod machine;
-pub(crate) mod missing;
+pub mod missing;
 mod named;
-pub(crate) mod node_env;
+pub mod node_env;
 mod nodes;
 mod options;
-pub(crate) mod own_workload;
+pub mod own_workload;
 mod recorded;
 mod situations;
-pub(crate) mod sweep;
+pub mod sweep;
 pub(crate) mod variations;
 
 use std::path::PathBuf;
@@ -49,13 +49,13 @@ use crate::durations::typed_time;
 use crate::shell::{quoted, quoted_path};
 use crate::store::SweepOptions;
 use crate::{digest, spelling};
-pub(crate) use applicable::SHARED_SET;
-pub(crate) use extension::Missing;
-pub(crate) use faults::{events, parse_nemeses, separated};
-pub(crate) use machine::guardian;
-pub(crate) use named::{Named, is_target_file, target_of_file};
-pub(crate) use nodes::NodeCounts;
-pub(crate) use options::Options;
+pub use applicable::SHARED_SET;
+pub use extension::Missing;
+pub use faults::{events, parse_nemeses, separated};
+pub use machine::guardian;
+pub use named::{Named, is_target_file, target_of_file};
+pub use nodes::NodeCounts;
+pub use options::Options;
 
 /// The most workers of a run.
 pub(crate) const CONCURRENCY_LIMIT: u32 = 1000;
@@ -64,7 +64,7 @@ pub(crate) const CONCURRENCY_LIMIT: u32 = 1000;
 pub(crate) const HERE: &str = "{here}";
 
 /// The length of the digest in the id of a plan.
-pub(crate) const ID_DIGITS: usize = 12;
+pub const ID_DIGITS: usize = 12;
 /// The time limit for the first acknowledged write after healing.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 /// How long all nodes are down after the load.
@@ -72,7 +72,7 @@ const RESTART_PAUSE: Duration = Duration::from_millis(100);
 
 /// What connects the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Net {
+pub enum Net {
     /// Proxies on loopback.
     Links,
     /// A switch between network namespaces.
@@ -95,57 +95,57 @@ impl FromStr for Net {
 
 /// A run, as data.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct Plan {
-    pub(crate) target: Named<dyn Target>,
-    pub(crate) workload: Named<dyn Workload>,
+pub struct Plan {
+    pub target: Named<dyn Target>,
+    pub workload: Named<dyn Workload>,
     /// Set if the workload is commands.
     #[serde(skip)]
-    pub(crate) commands: Option<Commands>,
+    pub commands: Option<Commands>,
     #[serde(serialize_with = "faults::serialize")]
-    pub(crate) nemesis: Vec<Nemesis>,
+    pub nemesis: Vec<Nemesis>,
     /// The faults that would be in `nemesis` if the machine could apply them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) left_out: Vec<MissingFault>,
+    pub left_out: Vec<MissingFault>,
     /// The names of the faults that the user has not named.
     #[serde(skip)]
-    pub(crate) chosen_faults: Vec<String>,
+    pub chosen_faults: Vec<String>,
     /// Each with its own launch. The identity of a plan needs only their number, or with roles their names.
     #[serde(serialize_with = "serialize_count")]
-    pub(crate) nodes: Vec<Node>,
-    pub(crate) concurrency: u32,
-    pub(crate) rate: f64,
-    pub(crate) time_limit_ms: u64,
+    pub nodes: Vec<Node>,
+    pub concurrency: u32,
+    pub rate: f64,
+    pub time_limit_ms: u64,
     /// How much longer the load may last if the run has not covered enough by then.
-    pub(crate) extend_ms: u64,
+    pub extend_ms: u64,
     /// How much longer it lasts in any case, because that of the repeated run did.
     #[serde(skip)]
-    pub(crate) extended_ms: u64,
+    pub extended_ms: u64,
     /// The seeds of the generated scenarios that the repeated run has begun.
     #[serde(skip)]
-    pub(crate) repeated_cases: Vec<u64>,
-    pub(crate) seed: u64,
+    pub repeated_cases: Vec<u64>,
+    pub seed: u64,
     #[serde(flatten)]
-    pub(crate) options: Options,
+    pub options: Options,
     /// Set for `shakedown crashes`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) sweep: Option<SweepOptions>,
-    pub(crate) schedule: Vec<ScheduledFault>,
-    pub(crate) expect: Named<Expect>,
+    pub sweep: Option<SweepOptions>,
+    pub schedule: Vec<ScheduledFault>,
+    pub expect: Named<Expect>,
     /// Another build of the target.
     #[serde(skip)]
-    pub(crate) binary: Option<PathBuf>,
+    pub binary: Option<PathBuf>,
     /// The build that nodes are upgraded to.
     #[serde(skip)]
-    pub(crate) upgrade_to: Option<PathBuf>,
+    pub upgrade_to: Option<PathBuf>,
     /// End the load at the first violation.
     #[serde(skip)]
-    pub(crate) fail_fast: bool,
+    pub fail_fast: bool,
     /// End the whole run at the first anomaly of this kind, and leave out phases that cannot show one.
     #[serde(skip)]
-    pub(crate) sought_kind: Option<String>,
+    pub sought_kind: Option<String>,
     /// What its report says beside the results.
     #[serde(skip)]
-    pub(crate) labels: Labels,
+    pub labels: Labels,
 }
 
 impl Plan {
@@ -186,7 +186,7 @@ impl Plan {
         self.nodes.iter().map(|node| node.id.clone()).collect()
     }
 
-    pub(crate) fn roles(&self) -> history::Roles {
+    pub fn roles(&self) -> history::Roles {
         self.target.roles(&self.nodes)
     }
 
@@ -214,7 +214,7 @@ impl Plan {
     }
 
     /// Whether the schedule has generated scenarios.
-    pub(crate) fn has_cases(&self) -> bool {
+    pub fn has_cases(&self) -> bool {
         self.schedule.iter().any(|fault| internal::situations::is_case(&fault.kind))
     }
 
@@ -228,7 +228,7 @@ impl Plan {
     }
 
     /// The planned time of the load; what the run has to cover is measured by it.
-    pub(crate) fn time_limit(&self) -> Duration {
+    pub fn time_limit(&self) -> Duration {
         Duration::from_millis(self.time_limit_ms)
     }
 
@@ -248,12 +248,12 @@ impl Plan {
     }
 
     /// By how much the load can be extended.
-    pub(crate) fn extension(&self) -> Duration {
+    pub fn extension(&self) -> Duration {
         Duration::from_millis(self.extend_ms.saturating_sub(self.extended_ms))
     }
 
     /// Lets the load last exactly as long as that of the repeated run.
-    pub(crate) fn without_extension(mut self) -> Self {
+    pub fn without_extension(mut self) -> Self {
         self.time_limit_ms += self.extended_ms;
         (self.extend_ms, self.extended_ms) = (0, 0);
         self.options.min_cases = None;
@@ -342,7 +342,7 @@ impl Plan {
     }
 
     /// The command that repeats the run.
-    pub(crate) fn repro(&self) -> String {
+    pub fn repro(&self) -> String {
         let configuration = self.target.configuration();
         let (target, binary) = self.target.arguments(self.binary.as_deref());
 
@@ -392,7 +392,7 @@ fn serialize_count<S: Serializer>(nodes: &[Node], to: S) -> Result<S::Ok, S::Err
 }
 
 /// The faults of a run without the restart after the load, which every run adds.
-pub(crate) fn of_the_load(info: &RunInfo) -> Vec<ScheduledFault> {
+pub fn of_the_load(info: &RunInfo) -> Vec<ScheduledFault> {
     let load = Nanos::from_millis(info.load_ms.unwrap_or_default().max(info.time_limit_ms));
     info.schedule.iter().filter(|fault| fault.at < load).cloned().collect()
 }
@@ -403,7 +403,7 @@ fn prefers_switch(nodes: &[Node]) -> bool {
 }
 
 /// A target as a shell takes it.
-pub(crate) fn typed(target: &dyn Target) -> String {
+pub fn typed(target: &dyn Target) -> String {
     quoted(&target.arguments(None).0)
 }
 

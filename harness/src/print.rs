@@ -1,7 +1,7 @@
 //! Output of the commands. The macros of the standard library panic when a pipe is closed (`| head`, or a `tee` that got the same
 //! interrupt) and when the disk is full; a run must continue then, and end with its own exit code.
 //!
-//! In this crate `println!`, `print!`, `eprintln!` and `eprint!` mean the macros below.
+//! In this crate and in `cli`, `println!`, `print!`, `eprintln!` and `eprint!` mean the macros below.
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, Write};
@@ -16,7 +16,7 @@ const LEAST_WIDTH: usize = 40;
 /// The first error of standard output.
 static REFUSED: OnceLock<io::Error> = OnceLock::new();
 
-pub(crate) fn out(text: Arguments<'_>) {
+pub fn out(text: Arguments<'_>) {
     // A closed pipe is not an error.
     if let Err(error) = io::stdout().write_fmt(text)
         && error.kind() != ErrorKind::BrokenPipe
@@ -26,23 +26,23 @@ pub(crate) fn out(text: Arguments<'_>) {
 }
 
 /// Writes to standard error, and ignores errors.
-pub(crate) fn err(text: Arguments<'_>) {
+pub fn err(text: Arguments<'_>) {
     let _closed = io::stderr().write_fmt(text);
 }
 
 /// The error because of which standard output is incomplete.
-pub(crate) fn refused() -> Option<&'static io::Error> {
+pub fn refused() -> Option<&'static io::Error> {
     REFUSED.get()
 }
 
 /// The width of a terminal in characters; `None` for files and pipes, whose lines are not wrapped.
-pub(crate) fn width(of: impl AsFd) -> Option<usize> {
+pub fn width(of: impl AsFd) -> Option<usize> {
     let size = rustix::termios::tcgetwinsize(of).ok()?;
     Some(usize::from(size.ws_col)).filter(|width| *width >= LEAST_WIDTH)
 }
 
 /// How a summary is printed to the standard output.
-pub(crate) fn layout(is_verbose: bool) -> reports::Layout {
+pub fn layout(is_verbose: bool) -> reports::Layout {
     reports::Layout { width: width(io::stdout()), is_verbose, rows: Vec::new() }
 }
 
@@ -58,17 +58,17 @@ pub(crate) fn status(word: &str, text: &str, width: Option<usize>) -> String {
 }
 
 /// Prints a status word and its text, wrapped to the terminal.
-pub(crate) fn line(word: &str, text: &str) {
+pub fn line(word: &str, text: &str) {
     out(format_args!("{}\n", status(word, text, width(io::stdout()))));
 }
 
 /// The same to standard error.
-pub(crate) fn notice(word: &str, text: &str) {
+pub fn notice(word: &str, text: &str) {
     err(format_args!("{}\n", status(word, text, width(io::stderr()))));
 }
 
 /// An error with its causes. A cause that is already part of the message is not repeated.
-pub(crate) fn with_causes(error: &anyhow::Error) -> String {
+pub fn with_causes(error: &anyhow::Error) -> String {
     let mut text = String::new();
     for cause in error.chain().map(ToString::to_string).filter(|cause| !cause.is_empty()) {
         if text.is_empty() {
@@ -80,16 +80,20 @@ pub(crate) fn with_causes(error: &anyhow::Error) -> String {
     text
 }
 
+#[macro_export]
 macro_rules! print {
     ($($text:tt)*) => { $crate::print::out(format_args!($($text)*)) };
 }
+#[macro_export]
 macro_rules! println {
     () => { $crate::print::out(format_args!("\n")) };
     ($($text:tt)*) => { $crate::print::out(format_args!("{}\n", format_args!($($text)*))) };
 }
+#[macro_export]
 macro_rules! eprint {
     ($($text:tt)*) => { $crate::print::err(format_args!($($text)*)) };
 }
+#[macro_export]
 macro_rules! eprintln {
     ($($text:tt)*) => { $crate::print::err(format_args!("{}\n", format_args!($($text)*))) };
 }

@@ -15,7 +15,7 @@ const LIVE_PERIOD: Duration = Duration::from_millis(200);
 const PLAIN_PERIOD: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
-pub(crate) struct Progress {
+pub struct Progress {
     live: Option<ProgressBar>,
     pub(crate) is_silent: bool,
     /// Whether the summary has all tables and proofs.
@@ -26,7 +26,7 @@ pub(crate) struct Progress {
 
 impl Progress {
     /// Uses a live line if stderr is a terminal that supports it.
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         let bar = ProgressBar::new_spinner();
         let style = ProgressStyle::with_template("{prefix:>12.cyan.bold} {wide_msg}")
             .expect("invariant: the template is constant");
@@ -34,11 +34,11 @@ impl Progress {
         Self { live, is_silent: false, is_verbose: false, faults: Arc::default() }
     }
 
-    pub(crate) fn verbose(self, is_verbose: bool) -> Self {
+    pub fn verbose(self, is_verbose: bool) -> Self {
         Self { is_verbose, ..self }
     }
 
-    pub(crate) fn silent() -> Self {
+    pub fn silent() -> Self {
         Self { live: None, is_silent: true, is_verbose: false, faults: Arc::default() }
     }
 
@@ -57,7 +57,7 @@ impl Progress {
     }
 
     /// Shows the present activity, on a terminal only.
-    pub(crate) fn now(&self, word: &str, text: &str) {
+    pub fn now(&self, word: &str, text: &str) {
         if let Some(bar) = &self.live {
             bar.set_prefix(word.to_owned());
             bar.set_message(text.to_owned());
@@ -94,7 +94,7 @@ impl Progress {
     }
 
     /// Removes the live line.
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         if let Some(bar) = &self.live {
             bar.finish_and_clear();
         }

@@ -17,7 +17,7 @@ pub struct Server {
     pub controls: &'static [&'static str],
 }
 
-/// Set once, by [`crate::main`].
+/// Set once, by [`contain`].
 static SERVER: OnceLock<Server> = OnceLock::new();
 
 /// The options of a node.
@@ -66,7 +66,7 @@ pub struct Node {
 }
 
 /// Parses `ID=ADDR`.
-pub(crate) fn member(text: &str) -> Result<(String, SocketAddr), String> {
+pub fn member(text: &str) -> Result<(String, SocketAddr), String> {
     let (id, address) =
         text.split_once('=').ok_or_else(|| format!("`{text}` is not of the form n1=127.0.0.1:7001"))?;
     let address =
@@ -75,12 +75,12 @@ pub(crate) fn member(text: &str) -> Result<(String, SocketAddr), String> {
 }
 
 /// Sets the server of `shakedown node`.
-pub(crate) fn contain(server: Server) {
+pub fn contain(server: Server) {
     SERVER.set(server).expect("`main` is called once");
 }
 
 /// The server that the program contains. Unit tests have none.
-pub(crate) fn contained() -> Server {
+pub fn contained() -> Server {
     let none = Server { run: |_| bail!("this program contains no server"), mutants: &[], controls: &[] };
     SERVER.get().copied().unwrap_or(none)
 }

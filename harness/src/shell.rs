@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// As a shell takes it for one word.
-pub(crate) fn quoted(word: &str) -> String {
+pub fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=./:,@%+".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();
@@ -12,6 +12,6 @@ pub(crate) fn quoted(word: &str) -> String {
 }
 
 /// The same for a path.
-pub(crate) fn quoted_path(path: &Path) -> String {
+pub fn quoted_path(path: &Path) -> String {
     quoted(&path.to_string_lossy())
 }

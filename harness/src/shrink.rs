@@ -23,15 +23,15 @@ const SHORTER: (u64, u64) = (3, 4);
 
 /// What a probe shows of the violation.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(crate) struct Seen {
+pub struct Seen {
     /// The time from the start of the load to the end of the operations that prove it.
-    pub(crate) after: Option<Duration>,
+    pub after: Option<Duration>,
     /// The key of these operations.
-    pub(crate) key: Option<String>,
+    pub key: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Probe {
+pub enum Probe {
     Violates(Seen),
     /// It did not appear, or not often enough.
     Holds,
@@ -39,7 +39,7 @@ pub(crate) enum Probe {
     Over,
 }
 
-pub(crate) fn size(plan: &Plan) -> String {
+pub fn size(plan: &Plan) -> String {
     let keys = match plan.options.keys.len() {
         0 => "all keys".to_owned(),
         keys => count(keys, "key"),
@@ -50,7 +50,7 @@ pub(crate) fn size(plan: &Plan) -> String {
 }
 
 /// The smallest plan with the violation, starting from one and what it showed.
-pub(crate) fn shrink(plan: Plan, seen: Seen, probe: impl FnMut(&Plan) -> Probe) -> Plan {
+pub fn shrink(plan: Plan, seen: Seen, probe: impl FnMut(&Plan) -> Probe) -> Plan {
     let mut search = Search { plan, seen, probe, over: false };
     loop {
         let before = search.plan.clone();

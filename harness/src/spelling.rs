@@ -2,16 +2,17 @@
 
 use checker::Claim;
 use history::Format;
-pub(crate) use internal::spelling::{instead, unknown};
+pub use internal::spelling::{instead, unknown};
 use workloads::Workload;
 
-pub(crate) fn workload(name: &str) -> Result<Box<dyn Workload>, String> {
+pub fn workload(name: &str) -> Result<Box<dyn Workload>, String> {
     let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
     workloads::find(name).ok_or_else(|| unknown("workload", name, &known, Some("workloads")))
 }
 
 pub(crate) fn claim(name: &str) -> Result<Claim, String> {
-    name.parse().map_err(|_| unknown("claim", name, &Claim::ALL.map(Claim::name), Some("claims")))
+    name.parse()
+        .map_err(|_| unknown("consistency level", name, &Claim::ALL.map(Claim::name), Some("consistency")))
 }
 
 pub(crate) fn format(name: &str) -> Result<Format, String> {

@@ -3,7 +3,7 @@
 pub(crate) mod fault_name;
 pub(crate) mod private_keys;
 mod record;
-pub(crate) mod redact;
+pub mod redact;
 pub(crate) mod system_files;
 pub(crate) mod terms;
 
@@ -22,7 +22,7 @@ use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(crate) use self::record::{Evidence, Record, RecordedAccess, RecordedOptions, SweepOptions};
+pub use self::record::{Evidence, Record, RecordedAccess, RecordedOptions, SweepOptions};
 use crate::files;
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.
@@ -31,7 +31,7 @@ pub(crate) const DATA_LIMIT_BYTES: u64 = 256 << 20;
 const ATTEMPT_LIMIT: u32 = 100_000;
 
 /// The present path of the history of a run: at the end of the run the history is compressed and its directory is renamed.
-pub(crate) fn history_by_now(path: &Path) -> PathBuf {
+pub fn history_by_now(path: &Path) -> PathBuf {
     if path.exists() {
         return path.to_owned();
     }
@@ -42,12 +42,12 @@ pub(crate) fn history_by_now(path: &Path) -> PathBuf {
 }
 
 /// The suffix of the directory of an unfinished run.
-pub(crate) const PARTIAL: &str = ".partial";
+pub const PARTIAL: &str = ".partial";
 /// The file in such a directory that the process of the run keeps locked.
 pub(crate) const LOCK: &str = "lock";
 
 /// Whether a process still writes to the directory of an unfinished run.
-pub(crate) fn is_being_written(partial: &Path) -> bool {
+pub fn is_being_written(partial: &Path) -> bool {
     match fs::File::options().write(true).open(partial.join(LOCK)) {
         Ok(lock) => lock.try_lock().is_err(),
         Err(error) => error.kind() != io::ErrorKind::NotFound,
@@ -55,23 +55,23 @@ pub(crate) fn is_being_written(partial: &Path) -> bool {
 }
 
 /// Whether that is certain. It is not if the lock cannot be tried.
-pub(crate) fn is_locked(run: &Path) -> bool {
+pub fn is_locked(run: &Path) -> bool {
     let lock = fs::File::options().write(true).open(run.join(LOCK));
     lock.is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
 }
 
 /// A run directory that is being written.
 #[derive(Debug)]
-pub(crate) struct OpenRun {
+pub struct OpenRun {
     store: PathBuf,
     pub(crate) run_id: String,
-    pub(crate) paths: RunPaths,
+    pub paths: RunPaths,
     _lock: fs::File,
 }
 
 impl OpenRun {
     /// Creates the directory of the next run with a plan.
-    pub(crate) fn create(store: &Path, plan_id: &str) -> anyhow::Result<Self> {
+    pub fn create(store: &Path, plan_id: &str) -> anyhow::Result<Self> {
         fs::create_dir_all(store).with_context(|| {
             format!("cannot create the store {}; choose another with --out", store.display())
         })?;
@@ -210,11 +210,11 @@ fn give_back_reserved(path: &Path) -> io::Result<()> {
 }
 
 /// Writes a value as formatted JSON. If that fails, an existing file is unchanged.
-pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
+pub fn write_json(path: &Path, value: &impl Serialize) -> anyhow::Result<()> {
     files::write(path, &(serde_json::to_string_pretty(value).context("cannot serialize")? + "\n"))
 }
 
-pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+pub fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let text = internal::files::read(path, files::RECORD_LIMIT_MIB);
     let text = text.with_context(|| format!("cannot read {}", path.display()))?;
     serde_json::from_slice(&text).with_context(|| format!("{} is invalid", path.display()))

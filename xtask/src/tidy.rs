@@ -11,7 +11,7 @@ use anyhow::ensure;
 const LONG_FILE_LINES: usize = 600;
 
 /// Which crates of the workspace a crate may depend on. The arrows of ARCHITECTURE.md.
-const LAYERS: [(&str, &[&str]); 12] = [
+const LAYERS: [(&str, &[&str]); 13] = [
     ("internal", &[]),
     ("history", &["internal"]),
     ("images", &["internal"]),
@@ -22,9 +22,21 @@ const LAYERS: [(&str, &[&str]); 12] = [
     ("reports", &["internal", "history", "checker"]),
     ("node", &[]),
     ("liar", &[]),
+    ("harness", &["internal", "history", "images", "checker", "workloads", "targets", "nemesis", "reports"]),
     (
-        "harness",
-        &["internal", "history", "images", "checker", "workloads", "targets", "nemesis", "reports", "liar"],
+        "cli",
+        &[
+            "internal",
+            "history",
+            "images",
+            "checker",
+            "workloads",
+            "targets",
+            "nemesis",
+            "reports",
+            "harness",
+            "liar",
+        ],
     ),
     ("xtask", &["internal", "history", "checker"]),
 ];
@@ -134,13 +146,8 @@ fn source(shown: &Path, text: &str) -> Vec<String> {
     if shown.iter().nth(1).is_some_and(|folder| folder == "src") && text.contains(&leaves_crate) {
         complain("includes a file that `cargo package` leaves out; link to it inside the crate".into());
     }
-    let is_outside = |place| shown.starts_with("harness") && !shown.starts_with(place);
-    if is_outside("harness/src/cli/liar.rs") && text.contains("liar::Injection") {
-        complain("only harness/src/cli/liar.rs may name the crate liar".into());
-    }
-    // `lib.rs` starts it.
-    if is_outside("harness/src/cli") && text.contains("crate::cli") {
-        complain("only the command line may use harness/src/cli".into());
+    if shown.starts_with("cli") && shown != Path::new("cli/src/liar.rs") && text.contains("liar::Injection") {
+        complain("only cli/src/liar.rs may name the crate liar".into());
     }
     complaints
 }
@@ -167,15 +174,13 @@ mod tests {
     }
 
     #[test]
-    fn only_the_command_line_may_name_itself_and_the_liar() {
-        let complaints =
-            |file: &str, name: &str| source(Path::new(file), &format!("//! Doc.\nuse {name};\n"));
-        let outside = "harness/src/plan.rs: only the command line may use harness/src/cli";
-        assert_eq!(complaints("harness/src/plan.rs", "crate::cli::run"), [outside]);
-        assert!(complaints("harness/src/cli/rerun.rs", "crate::cli::run").is_empty());
-        let other = "harness/src/cli/run.rs: only harness/src/cli/liar.rs may name the crate liar";
-        assert_eq!(complaints("harness/src/cli/run.rs", "liar::Injection"), [other]);
-        assert!(complaints("harness/src/cli/liar.rs", "liar::Injection").is_empty());
+    fn only_one_command_may_name_the_liar() {
+        let complaints = |file: &str| source(Path::new(file), "//! Doc.\nuse liar::Injection;\n");
+        assert_eq!(
+            complaints("cli/src/run.rs"),
+            ["cli/src/run.rs: only cli/src/liar.rs may name the crate liar"]
+        );
+        assert!(complaints("cli/src/liar.rs").is_empty());
     }
 
     #[test]

@@ -18,53 +18,74 @@ use toml::value::Datetime;
 use crate::exit::usage;
 use crate::files;
 
+/// `shakedown campaign --config campaign.toml` reads from this file what to run. [Continuous integration](../ci.md)
+/// shows how to use it. The file can have up to 1 MiB, and a campaign up to 100,000 runs.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub(crate) struct Campaign {
+pub struct Campaign {
     /// The file that it was read from.
     #[serde(skip)]
-    pub(crate) file: Option<std::path::PathBuf>,
-    pub(crate) name: Option<String>,
-    /// For blocks without their own number.
-    pub(crate) seeds: Option<u32>,
-    /// For blocks without their own, except for crash sweeps.
-    pub(crate) time_limit: Option<String>,
+    pub file: Option<std::path::PathBuf>,
+    /// The name of the campaign. Campaigns of the same name are compared. `--name` overrides it. Default: the names
+    /// of the targets.
+    pub name: Option<String>,
+    /// The number of runs of each combination, for blocks without their own `seeds`. `--seeds` overrides it. Default:
+    /// `1`.
+    pub seeds: Option<u32>,
+    /// The duration of the load, such as `"30s"`, for blocks without their own `time-limit`. It does not apply to
+    /// crash tests. `--time-limit` overrides it. Default: as for `shakedown run`.
+    pub time_limit: Option<String>,
+    /// Known failures, which do not change the exit code.
     #[serde(default, deserialize_with = "known")]
-    pub(crate) known: Vec<Known>,
+    pub known: Vec<Known>,
+    /// The blocks of combinations to run. A campaign needs at least one block.
     #[serde(default)]
-    pub(crate) cells: Vec<Block>,
+    pub cells: Vec<Block>,
 }
 
-/// A product of names. An empty list means the default of `run`.
+/// A block runs every combination of its targets, workloads, faults and numbers of nodes. A combination has a name
+/// such as `etcd/register/kill/3`. Combinations that cannot run are left out and listed.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
-pub(crate) struct Block {
+pub struct Block {
+    /// The systems to test: names from `shakedown list targets`, or paths of descriptions. Default: `raft`.
     #[serde(deserialize_with = "names")]
-    pub(crate) target: Vec<String>,
+    pub target: Vec<String>,
+    /// The workloads. `all` is every workload that the target supports. Default: as for `shakedown run`.
     #[serde(deserialize_with = "names")]
-    pub(crate) workload: Vec<String>,
-    /// Each entry is a run's set of faults: `kill`, `kill+pause`, `none`; or `all` and `scenario:all`, which are one entry per fault
-    /// and scenario.
+    pub workload: Vec<String>,
+    /// The faults. Each entry gets runs of its own: `kill`, `kill+pause` for two faults in one run, or `none`. `all`
+    /// is one entry for each fault that the target survives, and `scenario:all` one for each scenario. Default: the
+    /// faults of `shakedown run`, together.
     #[serde(deserialize_with = "names")]
-    pub(crate) nemesis: Vec<String>,
+    pub nemesis: Vec<String>,
+    /// The numbers of nodes; with roles, of the main role. Default: as for `shakedown run`.
     #[serde(deserialize_with = "names")]
-    pub(crate) nodes: Vec<usize>,
-    pub(crate) seeds: Option<u32>,
-    /// How many times as many runs a cell gets.
-    pub(crate) weight: Option<u32>,
-    pub(crate) time_limit: Option<String>,
-    /// Whether its runs are those of `shakedown crashes`.
-    pub(crate) crashes: bool,
-    /// The `--budget` of each of these sweeps.
-    pub(crate) budget: Option<String>,
-    /// Replaces the name of the target in those of the cells.
-    pub(crate) label: Option<String>,
-    pub(crate) expect: Option<String>,
-    /// Further options of `run`.
-    pub(crate) options: BTreeMap<String, Value>,
+    pub nodes: Vec<usize>,
+    /// The number of runs of each combination, at least 1. It has no effect with `--explore`. Default: the `seeds` of
+    /// the campaign.
+    pub seeds: Option<u32>,
+    /// A factor for the number of runs, at least 1. With `--explore`, it gives the block a larger share. Default:
+    /// `1`.
+    pub weight: Option<u32>,
+    /// The duration of the load of each run, such as `"1m"`. Default: the `time-limit` of the campaign.
+    pub time_limit: Option<String>,
+    /// Whether the runs are crash tests. `workload`, `nemesis`, `nodes` and `time-limit` then have the defaults of
+    /// `shakedown crashes`.
+    pub crashes: bool,
+    /// With `crashes = true`: the time that each crash test gets for its states, such as `"2m"`. Default: `60s`.
+    pub budget: Option<String>,
+    /// Replaces the target's name in the names of the combinations, for example to tell two builds apart.
+    pub label: Option<String>,
+    /// The expected outcome of each run, as `--expect` takes it, such as `violation`.
+    pub expect: Option<String>,
+    /// Further options of `shakedown run` or `shakedown crashes`, without their dashes:
+    /// `{ binary = "./etcd", yes = true }`. A value is a string, a number, `true` for a flag, or a list for a
+    /// repeated option.
+    pub options: BTreeMap<String, Value>,
     /// Those from the command line, which replace them.
     #[serde(skip)]
-    pub(crate) typed: Vec<String>,
+    pub typed: Vec<String>,
 }
 
 /// Reads one name, or a list of them.
@@ -83,14 +104,22 @@ fn names<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<
 
 /// Reads known failures, whose date is a string or a TOML date.
 fn known<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Known>, D::Error> {
+    /// An entry tolerates one kind of anomaly in some combinations, until a date. Such failures are shown apart, and
+    /// do not change the exit code. On the page of a campaign, **Mark as known** shows the entry for a failure.
     #[derive(Deserialize)]
     #[serde(remote = "Known", deny_unknown_fields)]
     struct Fields {
+        /// Where the failure is described, usually a URL.
         issue: String,
+        /// The name of a combination, or its beginning: `etcd/register` covers all faults and numbers of nodes.
         cell: String,
+        /// The kind of the anomaly, such as `nonlinearizable`.
         kind: String,
+        /// The last day on which the failure is tolerated, such as `2027-03-01`.
         #[serde(deserialize_with = "date")]
         until: Date,
+        /// In how many campaigns in a row the failure did not appear. shakedown counts this itself, so leave the key
+        /// out.
         #[serde(default)]
         absent: u32,
     }
@@ -110,7 +139,7 @@ fn date<'de, D: Deserializer<'de>>(from: D) -> Result<Date, D::Error> {
 }
 
 impl Campaign {
-    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+    pub fn read(path: &Path) -> anyhow::Result<Self> {
         let wrong = |why: &dyn Display| usage(format!("{}: {why}", path.display()));
         let campaign: Self = toml::from_str(&files::read_input(path, internal::files::TEXT_LIMIT_MIB)?)
             .map_err(|error| wrong(&error))?;
@@ -164,7 +193,7 @@ impl Block {
     }
 
     /// Adds faults to its option `accept-missing`.
-    pub(crate) fn accept_missing(&mut self, faults: &[String]) {
+    pub fn accept_missing(&mut self, faults: &[String]) {
         let option = self.options.entry("accept-missing".to_owned()).or_insert(Value::Array(Vec::new()));
         let mut all = option.as_array().cloned().unwrap_or_else(|| vec![option.clone()]);
         all.extend(faults.iter().cloned().map(Value::String));

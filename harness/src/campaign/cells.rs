@@ -31,8 +31,8 @@ pub(super) const MOST_RUNS: u128 = 100_000;
 
 /// A cell that can run.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct PlannedCell {
-    pub(crate) cell: Cell,
+pub struct PlannedCell {
+    pub cell: Cell,
     /// The arguments of `run`, without the seed.
     pub(crate) arguments: Vec<String>,
     pub(crate) time_limit_ms: u64,
@@ -48,7 +48,7 @@ pub(crate) struct PlannedCell {
 
 impl PlannedCell {
     /// The cell of `shakedown run` with these arguments, with one run. The label stands for its target.
-    pub(crate) fn of(label: Option<&str>, arguments: Vec<String>) -> anyhow::Result<(Self, Plan)> {
+    pub fn of(label: Option<&str>, arguments: Vec<String>) -> anyhow::Result<(Self, Plan)> {
         let plan = planned(&[&arguments[..], &[SEED.to_owned()]].concat())?;
         let nemesis = faults_in_name(&plan, &arguments);
         let cell =
@@ -94,16 +94,16 @@ fn start_timeout(plan: &Plan) -> Duration {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Cells {
-    pub(crate) all: Vec<PlannedCell>,
+pub struct Cells {
+    pub all: Vec<PlannedCell>,
     /// Combinations that cannot run, with the reason.
-    pub(crate) left_out: Vec<String>,
+    pub left_out: Vec<String>,
     /// The faults of `all` that this machine cannot apply.
-    pub(crate) missing_faults: Vec<MissingFault>,
+    pub missing_faults: Vec<MissingFault>,
     /// Why one of the cells can run only on another machine.
-    pub(crate) refusal: Option<String>,
+    pub refusal: Option<String>,
     /// The digests of the builds on this machine, by target.
-    pub(crate) builds: BTreeMap<String, String>,
+    pub builds: BTreeMap<String, String>,
 }
 
 /// The names of a combination: target, workload, faults, number of nodes.
@@ -111,19 +111,21 @@ type Names = [String; 4];
 
 impl Cells {
     /// Tries every combination. A name that is part of no possible one is an error.
-    pub(crate) fn of(campaign: &Campaign) -> anyhow::Result<Self> {
+    pub fn of(campaign: &Campaign) -> anyhow::Result<Self> {
         let mut cells = Self::default();
         for block in &campaign.cells {
             cells.add(campaign, block)?;
         }
         if let ([], [reason, ..]) = (&cells.all[..], &cells.left_out[..]) {
-            return Err(exit::with(exit::INFRASTRUCTURE, format!("no cell can run here: {reason}")));
+            return Err(exit::with(exit::INFRASTRUCTURE, format!("no combination can run here: {reason}")));
         }
 
         let mut names = BTreeSet::new();
         if let Some(twice) = cells.all.iter().find(|cell| !names.insert(&cell.cell.name)) {
             let name = &twice.cell.name;
-            return Err(usage(format!("the cell {name} is there twice; give one of its blocks a `label`")));
+            return Err(usage(format!(
+                "the combination {name} is there twice; give one of its blocks a `label`"
+            )));
         }
 
         let runs: u128 = cells.all.iter().map(|cell| u128::from(cell.seeds) * u128::from(cell.weight)).sum();
@@ -181,7 +183,7 @@ impl Cells {
                 return Ok(());
             }
             if block.crashes {
-                reason += ". To leave crash sweeps out, add `--accept-missing power`";
+                reason += ". To leave crash tests out, add `--accept-missing power`";
             }
             self.refusal.get_or_insert(reason);
         }
@@ -403,7 +405,7 @@ mod tests {
     #[test]
     fn cells_of_one_name_need_a_label() {
         let block = "[[cells]]\nnemesis = 'kill'\n";
-        expect!["the cell raft/mixed/kill/5 is there twice; give one of its blocks a `label`"]
+        expect!["the combination raft/mixed/kill/5 is there twice; give one of its blocks a `label`"]
             .assert_eq(&cells(&block.repeat(2)).unwrap_err().to_string());
         let found = cells(&format!("{block}{block}label = 'raft-fast'\noptions.rate = 10")).unwrap();
         assert_eq!(names(&found), ["raft/mixed/kill/5", "raft-fast/mixed/kill/5"]);

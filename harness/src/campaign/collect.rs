@@ -58,7 +58,7 @@ fn coverage(paths: &RunPaths) -> Option<RunCoverage> {
 }
 
 /// The run in a directory, or all runs of a store.
-pub(crate) fn runs(path: &Path) -> Vec<Row> {
+pub fn runs(path: &Path) -> Vec<Row> {
     alone(path).map_or_else(|| files::folders(path).filter_map(|run| alone(&run)).collect(), |run| vec![run])
 }
 
@@ -177,7 +177,7 @@ fn shown_failure(paths: &RunPaths, verdict: &Verdict) -> Option<(String, String)
 }
 
 /// The result of a run that left no directory.
-pub(crate) fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, how: &str) -> RunResult {
+pub fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, how: &str) -> RunResult {
     let log = format!("{}/output.log", directory::store(planned));
     let output = fs::read(campaign.join(&log)).unwrap_or_default();
     let output = String::from_utf8_lossy(&output[output.len().saturating_sub(OUTPUT_BYTES)..]).into_owned();
@@ -224,7 +224,7 @@ pub(crate) fn lacked_space(store: &Path) -> bool {
 }
 
 /// Removes what an interrupted run has left.
-pub(crate) fn clear(store: &Path) {
+pub fn clear(store: &Path) {
     for entry in files::entries(store) {
         // What cannot be removed does no harm: the next run has a directory of its own.
         let _kept = nemesis::disk::tree::remove(&entry).or_else(|_| fs::remove_file(&entry));

@@ -20,23 +20,23 @@ use crate::exit::usage;
 
 pub(super) const PLAN: &str = "plan.jsonl";
 /// The beginning of the name of a shard's directory.
-pub(crate) const SHARD: &str = "shard-";
+pub const SHARD: &str = "shard-";
 pub(super) const RESULTS: &str = "results.jsonl";
 /// The longest readable part of the name of a run's store.
 const NAME_CHARACTERS: usize = 60;
 
 /// The directory of a campaign that is running.
 #[derive(Debug)]
-pub(crate) struct Directory {
+pub struct Directory {
     pub(crate) path: PathBuf,
-    pub(crate) plan: CampaignPlan,
+    pub plan: CampaignPlan,
     results: Mutex<File>,
 }
 
 impl Directory {
     /// Creates the directory, or opens it again after an interruption. If another process runs this campaign, that is an error,
     /// unless this one `waits` for its end.
-    pub(crate) fn open(path: &Path, plan: CampaignPlan, waits: bool) -> anyhow::Result<Self> {
+    pub fn open(path: &Path, plan: CampaignPlan, waits: bool) -> anyhow::Result<Self> {
         let file = path.join(PLAN);
         ensure!(!file.exists() || CampaignPlan::read(&file)? == plan, has_another(path));
         plan.write(&file)?;
@@ -58,7 +58,7 @@ impl Directory {
     }
 
     /// The numbers of the runs that have a result.
-    pub(crate) fn ended(&self) -> anyhow::Result<BTreeSet<u32>> {
+    pub fn ended(&self) -> anyhow::Result<BTreeSet<u32>> {
         Ok(results(&self.path)?.into_iter().map(|result| result.run).collect())
     }
 
@@ -91,7 +91,7 @@ pub(crate) fn store(run: &PlannedRun) -> String {
 }
 
 /// The results of a directory, in the order in which the runs ended.
-pub(crate) fn results(path: &Path) -> anyhow::Result<Vec<RunResult>> {
+pub fn results(path: &Path) -> anyhow::Result<Vec<RunResult>> {
     let file = path.join(RESULTS);
     let text = match fs::read_to_string(&file) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),

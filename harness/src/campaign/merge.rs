@@ -15,7 +15,7 @@ use crate::plan::about;
 use crate::store::read_json;
 
 /// The directories, and the shards that a job scheduler has left in them. A task that ended before it had a plan left no results.
-pub(crate) fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
+pub fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
     let is_shard = |path: &PathBuf| files::name(path).starts_with(SHARD) && path.join(PLAN).is_file();
     let with_shards = |folder: &PathBuf| {
         let mut all: Vec<PathBuf> = files::entries(folder).into_iter().filter(is_shard).collect();
@@ -29,7 +29,7 @@ pub(crate) fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
 }
 
 /// The summary of the campaign whose directories these are.
-pub(crate) fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
+pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
     let first = directories.first().ok_or_else(|| usage("name the directories of a campaign"))?;
     let plan = CampaignPlan::read(&first.join(PLAN))?;
     if directories.len() == 1 && is_only_report(first) {
@@ -57,13 +57,13 @@ fn is_only_report(path: &Path) -> bool {
 }
 
 /// Reads `summary.json`, or that of a directory.
-pub(crate) fn read_summary(path: &Path) -> anyhow::Result<Summary> {
+pub fn read_summary(path: &Path) -> anyhow::Result<Summary> {
     let file = if path.is_dir() { path.join("summary.json") } else { path.to_owned() };
     read_json(&file).map_err(|error| usage(format!("{error:#}; is it the summary of a campaign?")))
 }
 
 /// The newest summary of another campaign of the same name beside `own`, whose name ends with a date and an id.
-pub(crate) fn newest_summary(own: &Path) -> Option<PathBuf> {
+pub fn newest_summary(own: &Path) -> Option<PathBuf> {
     const SUFFIX: usize = "-2026-12-31-01234567".len();
     let name = |path: &Path| {
         let name = path.file_name()?.to_str()?;
@@ -77,7 +77,7 @@ pub(crate) fn newest_summary(own: &Path) -> Option<PathBuf> {
 }
 
 /// Writes the report to a directory, with the plan and the reports of all runs that did not pass.
-pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
+pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
     let plan = out.join(PLAN);
     let has_other_plan =
         CampaignPlan::read(&plan).is_ok_and(|plan| plan.header.digest != summary.plan.digest);
@@ -105,7 +105,7 @@ pub(crate) fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> a
 }
 
 /// Prints the result, and tells GitHub Actions about it.
-pub(crate) fn print(summary: &Summary, out: &Path) -> anyhow::Result<()> {
+pub fn print(summary: &Summary, out: &Path) -> anyhow::Result<()> {
     println!("{:>12} {}", "campaign:", headline(summary));
     if summary.plan.explores() {
         println!("{:>12} {}", "tested:", extent(&summary.tried));

@@ -11,14 +11,14 @@
 //! `reports::campaign` has the formats of the files, and makes the summary. Start reading at [`plan`], then [`runner`].
 
 mod artifact;
-pub(crate) mod blocks;
-pub(crate) mod cells;
-pub(crate) mod collect;
-pub(crate) mod directory;
-pub(crate) mod explore;
-pub(crate) mod merge;
-pub(crate) mod plan;
-pub(crate) mod runner;
-pub(crate) mod shard;
-pub(crate) mod submit;
-pub(crate) mod timing;
+pub mod blocks;
+pub mod cells;
+pub mod collect;
+pub mod directory;
+pub mod explore;
+pub mod merge;
+pub mod plan;
+pub mod runner;
+pub mod shard;
+pub mod submit;
+pub mod timing;

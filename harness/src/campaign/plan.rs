@@ -29,31 +29,31 @@ const ID_DIGITS: usize = 8;
 
 /// Everything that a plan depends on.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Inputs {
+pub struct Inputs {
     /// The header, without what [`CampaignPlan::new`] computes: versions, digests and sizes.
-    pub(crate) header: PlanHeader,
-    pub(crate) cells: Vec<PlannedCell>,
+    pub header: PlanHeader,
+    pub cells: Vec<PlannedCell>,
     /// Failures of earlier campaigns, by the name of the cell and the seed. They come first, in this order.
-    pub(crate) earlier: Vec<(String, u64, Earlier)>,
+    pub earlier: Vec<(String, u64, Earlier)>,
 }
 
 /// The content of `plan.jsonl`.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct CampaignPlan {
-    pub(crate) header: PlanHeader,
-    pub(crate) runs: Vec<PlannedRun>,
+pub struct CampaignPlan {
+    pub header: PlanHeader,
+    pub runs: Vec<PlannedRun>,
 }
 
 /// A run without its number.
 type Draft<'a> = (&'a PlannedCell, u64, Option<Earlier>);
 
 impl CampaignPlan {
-    pub(crate) fn new(inputs: &Inputs) -> Self {
+    pub fn new(inputs: &Inputs) -> Self {
         Self::of_drafts(inputs, drafts(inputs))
     }
 
     /// A plan of exactly these runs, each a cell and a seed, in this order.
-    pub(crate) fn of_runs(campaign: &str, runs: &[(PlannedCell, u64)]) -> Self {
+    pub fn of_runs(campaign: &str, runs: &[(PlannedCell, u64)]) -> Self {
         let header = PlanHeader { campaign: campaign.to_owned(), date: today(), ..PlanHeader::default() };
         let inputs = Inputs { header, ..Inputs::default() };
         Self::of_drafts(&inputs, runs.iter().map(|(cell, seed)| (cell, *seed, None)).collect())
@@ -94,7 +94,7 @@ impl CampaignPlan {
     }
 
     /// Writes the file, unless it is there with the same content.
-    pub(crate) fn write(&self, path: &Path) -> anyhow::Result<()> {
+    pub fn write(&self, path: &Path) -> anyhow::Result<()> {
         let text = self.text();
         if !path.exists() {
             return files::write(path, &text);
@@ -105,7 +105,7 @@ impl CampaignPlan {
         Ok(())
     }
 
-    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+    pub fn read(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let text = files::read_input(path, files::RECORD_LIMIT_MIB)?;
         let mut lines = text.lines().map(str::as_bytes);
@@ -187,12 +187,12 @@ pub(super) fn number(parts: &[&str]) -> u64 {
 }
 
 /// The day in UTC.
-pub(crate) fn today() -> Date {
+pub fn today() -> Date {
     Offset::UTC.to_datetime(Timestamp::now()).date()
 }
 
 /// Adds what a campaign has found to the inputs of the next one.
-pub(crate) fn add_previous(Inputs { header, cells, earlier }: &mut Inputs, previous: &Summary) {
+pub fn add_previous(Inputs { header, cells, earlier }: &mut Inputs, previous: &Summary) {
     for name in cells.iter().filter(|cell| cell.walks).map(|cell| &cell.cell.name) {
         header.positions.extend(next_position(name, previous).map(|position| (name.clone(), position)));
     }

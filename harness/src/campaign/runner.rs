@@ -42,15 +42,15 @@ const QUIET: Duration = Duration::from_secs(60);
 const REPEATS_ONE_IN: u32 = 7;
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// How many runs at once.
-    pub(crate) jobs: usize,
-    pub(crate) budget: Option<Duration>,
-    pub(crate) shard: Option<Shard>,
+    pub jobs: usize,
+    pub budget: Option<Duration>,
+    pub shard: Option<Shard>,
 }
 
 /// Runs everything that has no result. Returns whether the user interrupted it.
-pub(crate) fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
+pub fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
     let ended = directory.ended()?;
     let is_mine = |run: &&PlannedRun| settings.shard.is_none_or(|shard| shard.has(run));
     let mine: Vec<&PlannedRun> = directory.plan.runs.iter().filter(is_mine).collect();

@@ -7,14 +7,14 @@ use reports::campaign::PlannedRun;
 /// The part of a plan that one machine runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 #[display("{number}/{of}")]
-pub(crate) struct Shard {
+pub struct Shard {
     /// From 1.
-    pub(crate) number: u32,
+    pub number: u32,
     pub(crate) of: u32,
 }
 
 impl Shard {
-    pub(crate) fn has(self, run: &PlannedRun) -> bool {
+    pub fn has(self, run: &PlannedRun) -> bool {
         (run.run - 1) % self.of == self.number - 1
     }
 

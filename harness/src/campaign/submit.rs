@@ -27,11 +27,11 @@ const MOUNT: &str = "/campaign";
 
 /// What every shard runs.
 #[derive(Debug)]
-pub(crate) struct Job {
-    pub(crate) plan: CampaignPlan,
-    pub(crate) shards: u32,
+pub struct Job {
+    pub plan: CampaignPlan,
+    pub shards: u32,
     /// Runs at once in a shard, and processors for it.
-    pub(crate) jobs: usize,
+    pub jobs: usize,
 }
 
 impl Job {
@@ -39,7 +39,7 @@ impl Job {
     ///
     /// Only the results say how the campaign ended: `sbatch --wait` exits with 0 if the task was cancelled before it began, and
     /// with 1 if it was killed.
-    pub(crate) fn submit_to_slurm(&self, folder: &Path, wait: bool) -> anyhow::Result<()> {
+    pub fn submit_to_slurm(&self, folder: &Path, wait: bool) -> anyhow::Result<()> {
         self.plan.write(&folder.join(PLAN))?;
         let folder = folder.canonicalize().with_context(|| format!("cannot open {}", folder.display()))?;
         let own = files::this_executable()?;
@@ -78,7 +78,7 @@ impl Job {
     }
 
     /// The manifest of an indexed job. `claim` is a volume that has `plan.jsonl`.
-    pub(crate) fn manifest(&self, image: &str, claim: &str) -> Value {
+    pub fn manifest(&self, image: &str, claim: &str) -> Value {
         let shard = format!("{MOUNT}/shard-$(JOB_COMPLETION_INDEX)");
         let command = [
             "shakedown",

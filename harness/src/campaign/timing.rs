@@ -34,7 +34,7 @@ pub(super) fn runs_alone(run: &PlannedRun) -> bool {
 }
 
 /// The time of all runs, with so many at once.
-pub(crate) fn estimate(runs: &[PlannedRun], jobs: usize) -> Duration {
+pub fn estimate(runs: &[PlannedRun], jobs: usize) -> Duration {
     let share = |run: &PlannedRun| {
         let at_once = if runs_alone(run) { 1 } else { jobs };
         (usual(run) + OVERHEAD) / u32::try_from(at_once).unwrap_or(u32::MAX)

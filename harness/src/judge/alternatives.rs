@@ -44,7 +44,7 @@ pub(crate) enum NilReadMeaning {
 
 /// Another interpretation with another verdict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct AlternativeVerdict {
+pub struct AlternativeVerdict {
     /// The option that selects it.
     pub(crate) option: &'static str,
     pub(crate) outcome: RunOutcome,

@@ -17,7 +17,7 @@ const SHOWN_CHARACTERS: usize = 60;
 
 /// One entry of `assumed_initial` in the JSON output.
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct AssumedValue {
+pub struct AssumedValue {
     /// `null` if the history has only one object.
     key: Value,
     value: Value,

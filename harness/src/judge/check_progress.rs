@@ -13,7 +13,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const PERIOD: Duration = Duration::from_millis(200);
 
 /// Runs a check with `budget`, and shows its progress on `display`.
-pub(crate) fn with_progress<T>(display: &Display, budget: Budget, judge: impl FnOnce(&Budget) -> T) -> T {
+pub fn with_progress<T>(display: &Display, budget: Budget, judge: impl FnOnce(&Budget) -> T) -> T {
     if !display.is_live() {
         return judge(&budget);
     }

@@ -108,7 +108,7 @@ impl Criterion {
 }
 
 /// The names of the models that a claim is defined for.
-pub(crate) fn models_of(claim: Claim) -> Vec<&'static str> {
+pub fn models_of(claim: Claim) -> Vec<&'static str> {
     Spec::ALL.into_iter().filter(|spec| claim.supports(*spec)).map(Spec::name).collect()
 }
 
@@ -173,7 +173,7 @@ pub(super) fn detect(path: &Path, input: &Input, claim: Option<Claim>) -> anyhow
 }
 
 /// The model for the incremental check of a history with this header; `None` if only the whole file can be checked.
-pub(crate) fn model_to_follow(
+pub fn model_to_follow(
     path: &Path,
     reading: &Reading,
     header: Option<&Header>,
@@ -213,7 +213,7 @@ pub(super) fn named_workload(header: Option<&Header>) -> Option<&str> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Model {
+pub enum Model {
     /// An object with a sequential specification, or transactions.
     Object(Spec),
     /// A check with a guarantee of its own.
@@ -222,7 +222,7 @@ pub(crate) enum Model {
 
 /// A check that defines what it guarantees, so that no consistency level applies.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Own {
+pub enum Own {
     /// One that the crate `checker` lists.
     Listed(Check),
     /// See [`checker::causal_reverse`](mod@checker::causal_reverse).
@@ -292,7 +292,7 @@ impl Model {
     }
 
     /// All models with their functions.
-    pub(crate) fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
+    pub fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
         let objects = Spec::ALL.into_iter().map(|spec| (spec.name(), spec.functions()));
         objects.chain(Own::all().map(|own| (own.name(), own.functions())))
     }

@@ -28,18 +28,18 @@ const FULL_CHECK_PERIOD: Duration = Duration::from_secs(1);
 /// The pause between two checks of the whole file, as a multiple of the time of the last one.
 const FULL_CHECK_SHARE: u32 = 3;
 
-pub(crate) struct Follow<'a> {
-    pub(crate) path: &'a Path,
+pub struct Follow<'a> {
+    pub path: &'a Path,
     /// The model for the incremental check of a history with this header, if there is one.
-    pub(crate) model: &'a dyn Fn(Option<&Header>) -> anyhow::Result<Option<Spec>>,
-    pub(crate) budget: &'a Budget,
+    pub model: &'a dyn Fn(Option<&Header>) -> anyhow::Result<Option<Spec>>,
+    pub budget: &'a Budget,
     /// Checks the present lines of the file.
-    pub(crate) full_check: &'a dyn Fn() -> anyhow::Result<CheckReport>,
+    pub full_check: &'a dyn Fn() -> anyhow::Result<CheckReport>,
 }
 
 /// The result at the end of the file, or at a violation.
 #[derive(Default)]
-pub(crate) struct Followed {
+pub struct Followed {
     header: Option<Header>,
     stream: Option<Stream>,
     /// What a check of the whole file has found.
@@ -61,7 +61,7 @@ impl Followed {
 impl Follow<'_> {
     /// Checks until there is a violation, or until `is_over` confirms the end of the file. Calls `show` now and then with the
     /// number of completed operations, and the state of the incremental check if the model has one.
-    pub(crate) fn run(
+    pub fn run(
         &self,
         is_over: impl FnMut() -> bool + Send + 'static,
         show: &mut dyn FnMut(u64, Option<Standing>),
@@ -122,7 +122,7 @@ impl Follow<'_> {
 
     /// The verdict of the incremental check, or of a final check of the whole file if the former left something out or the latter
     /// has a better explanation.
-    pub(crate) fn conclude(&self, followed: Followed) -> anyhow::Result<CheckReport> {
+    pub fn conclude(&self, followed: Followed) -> anyhow::Result<CheckReport> {
         if let Some(checked) = followed.violation {
             return Ok(checked);
         }

@@ -249,7 +249,7 @@ pub(super) fn truncation_remark(path: &Path, truncation: Option<&Truncation>) ->
 }
 
 /// The remark about records that are not operations of clients.
-pub(crate) fn skipped_remark(skipped: u64) -> Option<String> {
+pub fn skipped_remark(skipped: u64) -> Option<String> {
     let what = match skipped {
         0 => return None,
         1 => "1 record is not an operation on data (the nemesis, another line of a log, maintenance) and is"

@@ -17,7 +17,7 @@ use crate::durations::duration;
 
 /// What is not specified is detected.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// The workload of the histories [default: read from the files]
     #[arg(long, conflicts_with = "model")]
     pub(crate) workload: Option<String>,
@@ -27,14 +27,14 @@ pub(crate) struct Reading {
     pub(crate) model: Option<Model>,
     /// The format: jsonl, edn, jepsen-log, porcupine-kv, elle-json, etcd-operations, csv, plume, dbcop [default: detected]
     #[arg(long, value_parser = crate::spelling::format)]
-    pub(crate) format: Option<Format>,
+    pub format: Option<Format>,
     /// Whether the values of a Jepsen history are `[key value]` [default: detected]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) independent: Option<bool>,
     /// Check all files as one history that several programs recorded at the same time. Equal process numbers in different files
     /// mean different processes
     #[arg(long, conflicts_with = "follow")]
-    pub(crate) merge: bool,
+    pub merge: bool,
     /// With --merge: the files share one clock, although their times start near zero
     #[arg(long, requires = "merge")]
     pub(crate) common_clock: bool,
@@ -62,9 +62,9 @@ pub(crate) struct Reading {
     #[arg(long, value_name = "JSON", value_parser = json_value, allow_negative_numbers = true, conflicts_with = "follow")]
     pub(crate) initial: Option<Value>,
     /// The consistency model to check: linearizable, sequential, sessions, a single session guarantee, or for transactions a
-    /// model such as serializable (see `shakedown list claims`) [default: that of the history, else linearizable]
+    /// model such as serializable (see `shakedown list consistency`) [default: that of the history, else linearizable]
     #[arg(long, value_name = "CLAIM", value_parser = crate::spelling::claim)]
-    pub(crate) consistency: Option<Claim>,
+    pub consistency: Option<Claim>,
     /// Whether the last value of a file without a line break is incomplete.
     #[arg(skip)]
     pub(super) is_cut: bool,

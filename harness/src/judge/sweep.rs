@@ -12,7 +12,9 @@ use crate::store::read_json;
 /// The states from after the first acknowledged write that a valid sweep has tried at least.
 pub(crate) const LEAST_STATES: u64 = 10;
 /// The remark of a sweep that the user has ended.
-pub(crate) const INTERRUPTED: &str = "The sweep was interrupted before the end of its budget.";
+pub(crate) const INTERRUPTED: &str = "The crash test was interrupted before the end of its budget.";
+/// The same remark as `a36a935` stores it in `crashes.json`.
+const STORED_INTERRUPTED: &str = "The sweep was interrupted before the end of its budget.";
 
 /// The states are gone, so this repeats no check. Also returns the history of the first recording.
 pub(super) fn report(
@@ -22,7 +24,7 @@ pub(super) fn report(
 ) -> anyhow::Result<(CheckReport, Recorded)> {
     ensure!(
         claim.is_none(),
-        "--consistency: a sweep keeps only the histories of its findings; check one of those"
+        "--consistency: a crash test keeps only the histories of its findings; check one of those"
     );
 
     let report = CheckReport {
@@ -46,7 +48,7 @@ fn verdict(paths: &RunPaths, info: RunInfo) -> anyhow::Result<Verdict> {
     let missing = missing(&sweep);
     let states = sweep.total(|row| row.states);
     let tried = format!(
-        "{} from {} of {} classes",
+        "{} from {} of {} kinds",
         count(states as usize, "crash state"),
         grouped(sweep.total(|row| row.classes_tried)),
         grouped(sweep.total(|row| row.classes))
@@ -126,15 +128,17 @@ fn listed_apart(sweep: &Sweep) -> String {
 fn missing(sweep: &Sweep) -> Vec<String> {
     let mut missing = sweep.untested.clone();
     if !sweep.is_finished {
-        missing.push("The sweep did not finish.".to_owned());
+        missing.push("The crash test did not finish.".to_owned());
     }
     for finding in sweep.findings.iter().filter(|finding| finding.standing == Standing::Unconfirmed) {
         let CrashFinding { anomaly, directory, .. } = finding;
         missing.push(format!("{} That did not happen again; see {directory}.", anomaly.explanation));
     }
 
-    let was_interrupted = sweep.remarks.iter().any(|remark| remark == INTERRUPTED);
-    let advice = if was_interrupted { "Repeat the sweep, and let it end." } else { "Use a longer --budget." };
+    let was_interrupted =
+        sweep.remarks.iter().any(|remark| remark == INTERRUPTED || remark == STORED_INTERRUPTED);
+    let advice =
+        if was_interrupted { "Repeat the crash test, and let it end." } else { "Use a longer --budget." };
 
     // Without classes the reason is known already.
     let later = sweep.total(|row| row.states).saturating_sub(sweep.first_start_states);

@@ -10,7 +10,7 @@ use reports::campaign::CampaignLink;
 
 /// What a run is told about its build and its campaign.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args)]
-pub(crate) struct Labels {
+pub struct Labels {
     /// What the report says about the build and the CI job. Can be repeated [default: commit, branch and job, from the variables of
     /// GitHub, GitLab, Jenkins and Buildkite]
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
@@ -24,7 +24,7 @@ pub(crate) struct Labels {
 pub(crate) type About = BTreeMap<String, String>;
 
 /// Parses `KEY=VALUE`.
-pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
+pub fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.trim().to_owned())),
         _ => Err(format!("`{text}` has no key and value; write commit=4f1c22a")),
@@ -36,7 +36,7 @@ fn campaign(json: &str) -> Result<CampaignLink, String> {
 }
 
 /// What the environment says, with what the user adds. An empty value removes a key.
-pub(crate) fn with(given: &[(String, String)]) -> About {
+pub fn with(given: &[(String, String)]) -> About {
     let variable = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     let mut about = of_environment(variable);
     about.extend(given.iter().cloned());

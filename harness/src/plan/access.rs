@@ -13,12 +13,12 @@ pub(crate) const UNVERIFIED: &str = "certificates are not verified";
 /// They are serialized as they are recorded: without passwords, and with the names of variables.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args, Serialize)]
 #[serde(into = "RecordedAccess")]
-pub(crate) struct AccessArguments {
+pub struct AccessArguments {
     /// Test an existing cluster with nodes at these URLs or HOST:PORT, such as
     /// `postgres://user:{env.PASSWORD}@host/database` or `{env.URL}`. Passwords and the values of variables
     /// are not stored
     #[arg(long, value_name = "URL", num_args = 1..)]
-    pub(crate) at: Vec<AddressList>,
+    pub at: Vec<AddressList>,
     /// Use TLS, and trust the certificate authorities in this PEM file [default: those of this machine]
     #[arg(long, value_name = "FILE", value_parser = absolute)]
     tls_ca: Option<String>,
@@ -42,7 +42,7 @@ fn absolute(path: &str) -> io::Result<String> {
 }
 
 impl AccessArguments {
-    pub(crate) fn options(&self) -> AccessOptions {
+    pub fn options(&self) -> AccessOptions {
         let tls = TlsOptions {
             ca: self.tls_ca.clone(),
             cert: self.tls_cert.clone(),
@@ -56,7 +56,7 @@ impl AccessArguments {
 }
 
 /// The arguments of a command with these options. `address` writes one of `--at`.
-pub(crate) fn words(options: &AccessOptions, address: fn(&AddressList) -> String) -> Vec<String> {
+pub fn words(options: &AccessOptions, address: fn(&AddressList) -> String) -> Vec<String> {
     let TlsOptions { ca, cert, key, server_name, insecure, .. } = &options.tls;
     let mut words: Vec<String> = options.at.iter().map(|list| format!("--at={}", address(list))).collect();
 

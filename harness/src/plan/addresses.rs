@@ -9,7 +9,7 @@ use crate::exit::usage;
 use crate::store::redact;
 
 /// Rejects a plan that loads other machines. The caller has asked the user for `--yes`, and has no connection yet.
-pub(crate) fn check(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
+pub fn check(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
     let listed = plan.nodes.iter().filter_map(Node::fixed_address);
     let remote: Vec<&str> = listed.filter(|address| !is_local(address)).collect();
     if let Some(addresses) = joined(plan).filter(|_| plan.commands.is_some() && !has_consent) {
@@ -50,7 +50,7 @@ fn shown(plan: &Plan, addresses: &[&str]) -> String {
 }
 
 /// The addresses that a run loads, and how much; `None` for a cluster that the run starts.
-pub(crate) fn load(plan: &Plan) -> Option<String> {
+pub fn load(plan: &Plan) -> Option<String> {
     let addresses = joined(plan)?;
     let rate = match plan.rate {
         0.0 => "as many operations as possible".to_owned(),

@@ -140,7 +140,7 @@ mod tests {
         expect![[r#"
             /kv.toml:8: `kill n1|n4`: `n4` is not a node; expected one of n1, n2, n3
             /kv.toml:5: `partition n1 -> db`: `db` is not a node; expected one of n1, n2, n3
-            /kv.toml:5: `kill n1 -> n2`: `kill` cannot be aimed at `n1 -> n2`: it affects nodes; name a node or a role (see `shakedown list nemeses`)
+            /kv.toml:5: `kill n1 -> n2`: `kill` cannot be aimed at `n1 -> n2`: it affects nodes; name a node or a role (see `shakedown list faults`)
             /kv.toml:5: `pause leader`: `leader` is never known: these nodes report no leader (see [status])
             --nemesis kill n4: `n4` is not a node; expected one of n1, n2, n3
         "#]].assert_eq(&cases.map(mistake).concat());

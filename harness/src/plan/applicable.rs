@@ -15,7 +15,7 @@ use crate::exit::usage;
 use crate::{server, spelling};
 
 /// Why a client offers no set although it has the functions.
-pub(crate) const SHARED_SET: &str =
+pub const SHARED_SET: &str =
     "`add` has no key, so all runs would use the same set; write {run} into its name";
 
 /// Checks a plan whose schedule is not made yet.
@@ -123,7 +123,7 @@ pub(super) fn features(target: &dyn Target, workload: &dyn Workload) -> anyhow::
     Err(usage(format!("--workload {}: {why}{shared}{possible}", workload.name())))
 }
 
-pub(crate) fn has_client(target: &dyn Target) -> anyhow::Result<()> {
+pub fn has_client(target: &dyn Target) -> anyhow::Result<()> {
     let instead = "add it, or test the system with your own commands: --test, or `run` in a workload";
     let message = format!("{}: the key `client` is missing; {instead}", target.origin());
     ensure!(!target.configuration().lacks_client(), usage(message));
@@ -218,7 +218,7 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
     let options = &plan.options;
     if let Some(name) = options.accept_missing.iter().find(|name| Kind::find(name).is_none()) {
         let known = Kind::ALL.map(Kind::name);
-        bail!("--accept-missing: {}", spelling::unknown("nemesis", name, &known, Some("nemeses")));
+        bail!("--accept-missing: {}", spelling::unknown("fault", name, &known, Some("faults")));
     }
     if plan.nemesis.is_empty() {
         let why = "it has no effect, because --nemesis is none";

@@ -46,7 +46,7 @@ const LEAST_RATE: f64 = 0.001;
 /// The options of `run`. Those whose value the plan takes as it is are [`Options`]; the defaults of the others depend on each
 /// other.
 #[derive(Debug, Parser)]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// The system under test: a name of `shakedown list targets`, or the path of a file that describes your own
     #[arg(default_value = "raft")]
     target: Named<dyn Target>,
@@ -57,8 +57,10 @@ pub(crate) struct Arguments {
     // No documentation, which would take the default for a link.
     #[arg(
         long,
+        visible_alias = "faults",
+        value_name = "FAULTS",
         value_delimiter = ',',
-        help = "The faults, separated by commas (see `shakedown list nemeses`), `none`, or `all` that the target survives. A node, a role or a link may follow: 'kill n3,partition api -> db' [default: kill,pause,partition,idle,black-hole,power@acked, and maintenance operations; fewer for small clusters and short runs; what the file of your own system says]"
+        help = "The faults, separated by commas (see `shakedown list faults`), `none`, or `all` that the target survives. A node, a role or a link may follow: 'kill n3,partition api -> db' [default: kill,pause,partition,idle,black-hole,power@acked, and maintenance operations; fewer for small clusters and short runs; what the file of your own system says]"
     )]
     nemesis: Vec<String>,
     /// Whether `nemesis` comes from the `options` of a description.
@@ -78,10 +80,10 @@ pub(crate) struct Arguments {
     /// --time-limit; with --min-cases up to 3m for slow systems]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     extend: Option<Duration>,
-    /// Operations per second of all workers together; 0 = as fast as possible [default: depends on the workload]
+    /// Operations per second of all clients together; 0 = as fast as possible [default: depends on the workload]
     #[arg(long)]
     rate: Option<f64>,
-    /// The number of workers; `2n` means twice the number of nodes [default: 3n; 15n for systems without replication]
+    /// The number of clients; `2n` means twice the number of nodes [default: 3n; 15n for systems without replication]
     #[arg(long)]
     concurrency: Option<String>,
     /// The seed of operations and faults [default: random; it is printed]
@@ -89,13 +91,13 @@ pub(crate) struct Arguments {
     seed: Option<u64>,
     /// The directory for run directories
     #[arg(long, default_value = "store", value_name = "STORE")]
-    pub(crate) out: PathBuf,
+    pub out: PathBuf,
     /// The expected outcome: `valid`, `violation` or `violation:KIND`. The exit code is 0 if it occurs
     #[arg(long, default_value = "valid", value_name = "OUTCOME")]
     expect: Named<Expect>,
     /// The executable of the target, or the folder of its programs [default: the one in PATH]
     #[arg(long, value_name = "PATH", conflicts_with = "image")]
-    pub(crate) binary: Option<PathBuf>,
+    pub binary: Option<PathBuf>,
     /// Another build or image of the target for the fault `upgrade`, which restarts nodes into it one by one, and back
     #[arg(long, value_name = "PATH")]
     upgrade_to: Option<PathBuf>,
@@ -109,10 +111,10 @@ pub(crate) struct Arguments {
     yes: bool,
     /// Print what would be run, and which events faults can wait for. Nothing is started
     #[arg(long)]
-    pub(crate) dry_run: bool,
+    pub dry_run: bool,
     /// Print more before the verdict: further proofs, and the tables of checks and faults
     #[arg(short, long)]
-    pub(crate) verbose: bool,
+    pub verbose: bool,
     #[command(flatten)]
     labels: Labels,
     #[command(flatten)]
@@ -120,12 +122,12 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
-    pub(crate) fn with_chosen_target(self) -> anyhow::Result<Self> {
+    pub fn with_chosen_target(self) -> anyhow::Result<Self> {
         Ok(Self { target: self.chosen_target()?, ..self })
     }
 
     /// The target with the setting and the server that the options choose.
-    pub(crate) fn chosen_target(&self) -> anyhow::Result<Named<dyn Target>> {
+    pub fn chosen_target(&self) -> anyhow::Result<Named<dyn Target>> {
         let target = self.target.with_choice(self.options.setting.as_deref(), self.binary.as_deref());
         let target = target.and_then(|target| target.reached_by(&self.options.access));
         let target = target.and_then(|target| target.swept(self.sweep.crashes));
@@ -153,7 +155,7 @@ impl Arguments {
 }
 
 /// The arguments together with the options that the description of a system has.
-pub(crate) fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments> {
+pub fn completed(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments> {
     let is_time_limit = |word: &String| word.split('=').next() == Some("--time-limit");
     Ok(Arguments { is_time_limit_default: !typed.iter().any(is_time_limit), ..with_described(args, typed)? })
 }
@@ -197,20 +199,20 @@ fn with_described(args: Arguments, typed: &[String]) -> anyhow::Result<Arguments
     Ok(all)
 }
 
-pub(crate) fn parsed(arguments: &[String]) -> anyhow::Result<Arguments> {
+pub fn parsed(arguments: &[String]) -> anyhow::Result<Arguments> {
     let words = std::iter::once("run").chain(arguments.iter().map(String::as_str));
     Arguments::try_parse_from(words).map_err(|error| explained(&error))
 }
 
 /// The error of a command line that was not typed as it is.
-pub(crate) fn explained(error: &clap::Error) -> anyhow::Error {
+pub fn explained(error: &clap::Error) -> anyhow::Error {
     let text = error.to_string();
     let first = text.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
     usage(wrong_value(error).unwrap_or(first))
 }
 
 /// The message about an invalid value, in the form of all messages about options: `--option: reason`.
-pub(crate) fn wrong_value(error: &clap::Error) -> Option<String> {
+pub fn wrong_value(error: &clap::Error) -> Option<String> {
     if error.kind() != ErrorKind::ValueValidation {
         return None;
     }
@@ -228,7 +230,7 @@ pub(crate) fn wrong_value(error: &clap::Error) -> Option<String> {
     })
 }
 
-pub(crate) fn planned(arguments: &[String]) -> anyhow::Result<Plan> {
+pub fn planned(arguments: &[String]) -> anyhow::Result<Plan> {
     plan(completed(parsed(arguments)?, arguments)?)
 }
 
@@ -256,7 +258,7 @@ pub(crate) fn single_faults(
     Ok(SingleFaults { possible: plan.nemesis, left_out: plan.left_out })
 }
 
-pub(crate) fn plan(args: Arguments) -> anyhow::Result<Plan> {
+pub fn plan(args: Arguments) -> anyhow::Result<Plan> {
     let (has_all, may_load) = (wants_all(&args.nemesis), args.yes || args.dry_run);
     let has_default = args.nemesis.is_empty();
     let origin = match args.is_nemesis_described {
@@ -389,7 +391,7 @@ fn draft(mut args: Arguments) -> anyhow::Result<Plan> {
 
 /// What connects nodes that cannot be told the ports of proxies: a switch, where the machine allows it. `None`
 /// for other nodes.
-pub(crate) fn network(nodes: &[Node]) -> anyhow::Result<Option<Named<Net>>> {
+pub fn network(nodes: &[Node]) -> anyhow::Result<Option<Named<Net>>> {
     if !prefers_switch(nodes) {
         return Ok(None);
     }
@@ -413,12 +415,12 @@ fn concurrency(text: &str, nodes: usize) -> anyhow::Result<u32> {
     };
     workers.filter(|workers| *workers <= CONCURRENCY_LIMIT).ok_or_else(|| {
         usage(format!(
-            "--concurrency {text}: a number of workers such as 10, or a multiple of the nodes such as 2n; at most {CONCURRENCY_LIMIT}"
+            "--concurrency {text}: a number of clients such as 10, or a multiple of the nodes such as 2n; at most {CONCURRENCY_LIMIT}"
         ))
     })
 }
 
-pub(crate) fn draw_seed() -> u64 {
+pub fn draw_seed() -> u64 {
     // Short enough to be typed again.
     RandomState::new().hash_one(std::process::id()) >> 32
 }

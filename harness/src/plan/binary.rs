@@ -21,13 +21,13 @@ use crate::exit::{self, usage};
 const LINE_LIMIT_BYTES: u64 = 256;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Binaries {
+pub struct Binaries {
     /// The program that `--binary` and `upgrade` replace.
     pub(crate) target: PathBuf,
     /// The file or folder that is tested: that program, unless a script or an interpreter starts the server.
-    pub(crate) tested: PathBuf,
+    pub tested: PathBuf,
     /// The program of each node that the run starts.
-    pub(crate) of_nodes: BTreeMap<NodeId, PathBuf>,
+    pub of_nodes: BTreeMap<NodeId, PathBuf>,
     pub(crate) upgrade: Option<PathBuf>,
     /// The container of the main role, if it has one. The paths above are then the names of images.
     container: Option<Arc<Container>>,
@@ -37,7 +37,7 @@ pub(crate) struct Binaries {
 
 impl Binaries {
     /// Finds all executables of a plan, or reports which one is missing.
-    pub(crate) fn find(plan: &Plan) -> anyhow::Result<Self> {
+    pub fn find(plan: &Plan) -> anyhow::Result<Self> {
         let container = plan.main_node().container().cloned();
         let mut upgraded = BTreeMap::new();
         let upgrade = match &plan.upgrade_to {
@@ -138,7 +138,7 @@ pub(crate) fn installed(target: &dyn Target) -> anyhow::Result<()> {
     target.missing().map_or(Ok(()), |missing| Err(not_installed(target, &missing)))
 }
 
-pub(crate) fn not_installed(target: &dyn Target, missing: &Missing) -> anyhow::Error {
+pub fn not_installed(target: &dyn Target, missing: &Missing) -> anyhow::Error {
     exit::with(exit::INFRASTRUCTURE, format!("{}: {missing}", target.name()))
 }
 

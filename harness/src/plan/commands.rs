@@ -35,7 +35,7 @@ pub(super) const OPTIONS_OF_OPERATIONS: &[&str] = &[
 
 /// The name of a field is its key in `run.json`.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args, Serialize)]
-pub(crate) struct CommandOptions {
+pub struct CommandOptions {
     /// Run your own test as the workload, again and again: a line for `sh -c`, such as 'pytest -q'. It finds the nodes in
     /// SHAKEDOWN_ADDRESSES, and in PGHOST, DATABASE_URL or ETCDCTL_ENDPOINTS
     #[arg(long, value_name = "COMMAND")]
@@ -74,7 +74,7 @@ impl CommandOptions {
     }
 
     /// The same as arguments, each with its value.
-    pub(crate) fn words(&self) -> Vec<String> {
+    pub fn words(&self) -> Vec<String> {
         let Self { test, expects_faults, inconclusive, test_timeout, requires_assertions } = self;
         let words = [
             test.as_ref().map(|line| format!("--test={line}")),
@@ -87,7 +87,7 @@ impl CommandOptions {
     }
 
     /// The workload of `--test` in a folder, or else in the current one.
-    pub(crate) fn shell(&self, folder: Option<&Path>) -> anyhow::Result<Option<Commands>> {
+    pub fn shell(&self, folder: Option<&Path>) -> anyhow::Result<Option<Commands>> {
         let Some(line) = &self.test else { return Ok(None) };
         ensure!(!line.trim().is_empty(), usage("--test: name a command"));
 
@@ -99,7 +99,7 @@ impl CommandOptions {
     }
 
     /// The commands of a run, if its workload has any. `shell` is the result of [`Self::shell`].
-    pub(crate) fn planned(
+    pub fn planned(
         &self,
         shell: Option<Commands>,
         (target, workload): (&dyn Target, &str),

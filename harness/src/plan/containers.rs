@@ -23,12 +23,12 @@ pub(crate) fn of_target(target: &dyn Target) -> Vec<Arc<Container>> {
 }
 
 /// The id of each image, by its name.
-pub(crate) fn image_ids(target: &dyn Target) -> BTreeMap<String, String> {
+pub fn image_ids(target: &dyn Target) -> BTreeMap<String, String> {
     of_target(target).iter().map(|container| (container.name.clone(), container.image.id.clone())).collect()
 }
 
 /// Refuses images where they cannot run. Returns how they get their root directory, if the plan has any.
-pub(crate) fn check(plan: &Plan) -> anyhow::Result<Option<Root>> {
+pub fn check(plan: &Plan) -> anyhow::Result<Option<Root>> {
     let containers = of_target(&*plan.target);
     let Some(first) = containers.first() else { return Ok(None) };
 

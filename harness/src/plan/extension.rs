@@ -14,7 +14,7 @@ const PART_UNITS: u32 = 20;
 
 /// What the faults of an extension have to add.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Missing {
+pub struct Missing {
     /// The kinds of faults that have not been verified, or had no effect.
     pub(crate) kinds: Vec<String>,
     /// Whether too few operations succeeded while a fault was active that left a quorum.

@@ -35,11 +35,11 @@ const MAINTAINED_LOAD_UNITS: u32 = 25;
 const SEEDS_TRIED: u64 = 20;
 
 /// The names of a list that was separated by commas, perhaps with blanks beside them.
-pub(crate) fn separated(list: &[String]) -> Vec<String> {
+pub fn separated(list: &[String]) -> Vec<String> {
     list.iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
 }
 
-pub(crate) fn parse_nemeses(names: &[String]) -> anyhow::Result<Vec<Nemesis>> {
+pub fn parse_nemeses(names: &[String]) -> anyhow::Result<Vec<Nemesis>> {
     let parse = |name: &String| {
         Nemesis::parse_each(name).map_err(|error| match error {
             UnknownNemesis::Kind(name) if name == "none" => {
@@ -47,9 +47,9 @@ pub(crate) fn parse_nemeses(names: &[String]) -> anyhow::Result<Vec<Nemesis>> {
             }
             UnknownNemesis::Kind(name) => {
                 let kind = fault_name::kind(&name);
-                anyhow!(spelling::unknown("nemesis", kind, &Kind::ALL.map(Kind::name), Some("nemeses")))
+                anyhow!(spelling::unknown("fault", kind, &Kind::ALL.map(Kind::name), Some("faults")))
             }
-            error => anyhow!("{error} (see `shakedown list nemeses`)"),
+            error => anyhow!("{error} (see `shakedown list faults`)"),
         })
     };
     Ok(names.iter().map(parse).collect::<anyhow::Result<Vec<_>>>()?.concat())
@@ -202,7 +202,7 @@ fn has_room(plan: &Plan, units: u32) -> bool {
 }
 
 /// Every event, with the reason why it cannot be seen in runs of this plan.
-pub(crate) fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>> {
+pub fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>> {
     let no_disks = (!Mechanism::Disks.works()?).then(|| Mechanism::Disks.cause().to_owned());
     let obstacle = |event: Event| match event {
         _ if event.needs_disks() => no_disks.clone(),
@@ -322,7 +322,7 @@ fn too_few_nodes(nemesis: &Nemesis, setting: &Setting) -> &'static str {
 fn no_scenario(error: UnknownScenario) -> anyhow::Error {
     let UnknownScenario::Unreadable { name, error } = error else { return usage(error) };
     let shipped: Vec<&str> = SHIPPED.iter().map(|scenario| scenario.name).collect();
-    let instead = spelling::instead(&name, &shipped, Some("nemeses"));
+    let instead = spelling::instead(&name, &shipped, Some("faults"));
     usage(format!("--nemesis scenario:{name}: no such scenario and no such file ({error}); {instead}"))
 }
 

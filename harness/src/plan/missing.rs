@@ -65,7 +65,7 @@ pub(super) fn leave_out(plan: &mut Plan, origin: Origin) -> anyhow::Result<()> {
 }
 
 /// Checks that this machine can apply all faults of a plan, which may have been made on another one.
-pub(crate) fn check(plan: &Plan) -> anyhow::Result<()> {
+pub fn check(plan: &Plan) -> anyhow::Result<()> {
     super::containers::check(plan)?;
     if plan.sweep.is_some() {
         return super::sweep::check_machine();

@@ -31,12 +31,12 @@ const RUN_DIGITS: usize = 12;
 const SILENT_LOAD: Duration = Duration::from_secs(2);
 
 /// Whether a file can be named as a target: a description or a program.
-pub(crate) fn is_target_file(path: &Path) -> bool {
+pub fn is_target_file(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "toml") || Maelstrom::of_path(path).is_some()
 }
 
 /// The target that a file describes or that is a program, if the text names such a file.
-pub(crate) fn target_of_file(text: &str) -> Option<Result<Box<dyn Target>, String>> {
+pub fn target_of_file(text: &str) -> Option<Result<Box<dyn Target>, String>> {
     let described = |path: &Path| Ok(Box::new(System::read(path, Some(ProgramCommand::THIS.into()))?) as _);
     if let Some(shipped) = Shipped::find(text) {
         let path = shipped.unpacked().map_err(|error| format!("cannot write the files of {text}: {error}"));
@@ -68,18 +68,18 @@ impl FromStr for Named<dyn Target> {
 
 impl Named<dyn Target> {
     /// The target with another setting or server.
-    pub(crate) fn with_choice(&self, setting: Option<&str>, server: Option<&Path>) -> Result<Self, String> {
+    pub fn with_choice(&self, setting: Option<&str>, server: Option<&Path>) -> Result<Self, String> {
         Ok(self.replaced(self.choose(setting, server)?))
     }
 
     /// The target at the addresses and with the TLS settings of the command line.
-    pub(crate) fn reached_by(&self, access: &AccessArguments) -> Result<Self, String> {
+    pub fn reached_by(&self, access: &AccessArguments) -> Result<Self, String> {
         let is_given = *access != AccessArguments::default();
         Ok(self.replaced(is_given.then(|| self.with_access(&access.options())).transpose()?))
     }
 
     /// The target with its images, and with another one for its main role. `earlier` has the ids that a recorded run had.
-    pub(crate) fn loaded(
+    pub fn loaded(
         &self,
         replacement: Option<&str>,
         earlier: BTreeMap<String, String>,
@@ -132,12 +132,12 @@ impl Named<dyn Workload> {
         Ok(Self { name: all[at].name().to_owned(), value: all.swap_remove(at).into() })
     }
 
-    pub(crate) fn of_commands(commands: &Commands) -> Self {
+    pub fn of_commands(commands: &Commands) -> Self {
         Self { name: commands.name.clone(), value: commands.workload().into() }
     }
 
     /// A workload that every target has.
-    pub(crate) fn register() -> Self {
+    pub fn register() -> Self {
         Self { name: Register.name().to_owned(), value: Arc::new(Register) }
     }
 }
@@ -147,7 +147,7 @@ impl Named<dyn Workload> {
 #[serde(transparent)]
 #[debug("{name}")]
 #[display("{name}")]
-pub(crate) struct Named<T: ?Sized> {
+pub struct Named<T: ?Sized> {
     name: String,
     #[serde(skip)]
     #[deref(forward)]

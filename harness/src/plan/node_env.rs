@@ -12,7 +12,7 @@ use super::Plan;
 #[serde(transparent)]
 #[debug("{typed:?}")]
 #[display("{typed}")]
-pub(crate) struct NodeVariable {
+pub struct NodeVariable {
     typed: String,
     #[serde(skip)]
     value: String,
@@ -27,7 +27,7 @@ impl NodeVariable {
         &self.value
     }
 
-    pub(crate) fn secret(&self) -> Option<&str> {
+    pub fn secret(&self) -> Option<&str> {
         (!self.typed.contains('=')).then_some(&self.value)
     }
 }

@@ -9,7 +9,7 @@ use targets::{Node, Target};
 
 /// The value of `--nodes`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum NodeCounts {
+pub enum NodeCounts {
     /// Those that serve clients; without roles, all.
     Main(usize),
     ByRole(BTreeMap<String, usize>),
@@ -17,14 +17,14 @@ pub(crate) enum NodeCounts {
 
 impl NodeCounts {
     /// Those of a cluster with these roles and so many nodes in all.
-    pub(crate) fn of(roles: &Roles, total: usize) -> Self {
+    pub fn of(roles: &Roles, total: usize) -> Self {
         if roles.is_uniform() {
             return Self::Main(total);
         }
         Self::ByRole(roles.all().iter().map(|role| (role.name.clone(), role.nodes.len())).collect())
     }
 
-    pub(crate) fn nodes(&self, target: &dyn Target) -> Result<Vec<Node>, String> {
+    pub fn nodes(&self, target: &dyn Target) -> Result<Vec<Node>, String> {
         let counts = match self {
             Self::Main(count) => return target.nodes(Some(*count)),
             Self::ByRole(counts) => counts,

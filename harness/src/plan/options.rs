@@ -25,115 +25,115 @@ use crate::shell::quoted;
 
 /// Options with their values. The name of a field is its key in `run.json`.
 #[derive(Debug, Clone, PartialEq, clap::Args, Serialize)]
-pub(crate) struct Options {
+pub struct Options {
     /// A setting of a system that a file describes: its values and options, such as one that loses writes (see `shakedown list
     /// settings SYSTEM`)
     #[arg(long, value_name = "NAME")]
-    pub(crate) setting: Option<String>,
+    pub setting: Option<String>,
     /// A container image with the server: an archive, an OCI layout, or a name that Docker, Podman or skopeo knows [default:
     /// the `image` of the description]
     #[arg(long, value_name = "IMAGE")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) image: Option<String>,
+    pub image: Option<String>,
     #[command(flatten)]
     #[serde(flatten)]
-    pub(crate) access: AccessArguments,
+    pub access: AccessArguments,
     #[command(flatten)]
     #[serde(flatten)]
-    pub(crate) commands: CommandOptions,
+    pub commands: CommandOptions,
     /// Connect clients to these nodes only, separated by commas, such as `n1` [default: all]
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
-    pub(crate) clients: Vec<String>,
+    pub clients: Vec<String>,
     /// How clients read: `linearizable`, or `local` (from the memory of the node that is asked: a way to see a violation)
     #[arg(long, default_value = "linearizable", value_name = "CONSISTENCY")]
-    pub(crate) read_consistency: Named<Reads>,
+    pub read_consistency: Named<Reads>,
     /// What connects the nodes: `links` (a proxy for each connection) or `switch` (a virtual network that carries every protocol
     /// and needs no support by the target; see `shakedown doctor`) [default: links; for a system that a file describes `switch`,
     /// where the machine allows it]
     #[arg(long)]
     #[serde(skip_serializing_if = "is_links")]
-    pub(crate) net: Option<Named<Net>>,
+    pub net: Option<Named<Net>>,
     /// The isolation level of transactions, where the target has several (see `shakedown list targets`). The run is checked for
     /// what that level promises [default: the target's strongest]
     #[arg(long, value_name = "LEVEL")]
-    pub(crate) isolation: Option<String>,
+    pub isolation: Option<String>,
     /// Faults without which the run may be valid if this machine cannot apply them, or if they do not reach the server,
     /// separated by commas. The verdict still names them
     #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) accept_missing: Vec<String>,
+    pub accept_missing: Vec<String>,
     /// The time from the start of one fault to the start of the next: `fixed:5s`, `uniform:1s..4s` or `exp:3s` [default: a short
     /// pause after each fault]
     #[arg(long, value_name = "DISTRIBUTION")]
-    pub(crate) nemesis_interval: Option<Named<Interval>>,
+    pub nemesis_interval: Option<Named<Interval>>,
     /// Fault-free time per period, such as `2s/10s`
     #[arg(long, value_name = "TIME/PERIOD")]
-    pub(crate) quiet: Option<Named<Quiet>>,
+    pub quiet: Option<Named<Quiet>>,
     /// Whether faults may leave less than a majority of the nodes running and connected: `never`, `at-most` (sometimes) or
     /// `break` (whenever possible) [default: at-most]
-    #[arg(long, value_name = "WHETHER")]
-    pub(crate) quorum: Option<Named<Quorum>>,
-    /// The share of the load for generated scenarios, which lead the cluster through situations such as a contested election,
+    #[arg(long, value_name = "WHEN")]
+    pub quorum: Option<Named<Quorum>>,
+    /// The share of the load for generated scenarios, which lead the cluster through states such as a contested election,
     /// in percent [default: up to 50 with the default faults and `all`, otherwise 0]
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(..=90))]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) situations: Option<u32>,
+    pub situations: Option<u32>,
     /// The number of generated scenarios that have to be completed. The load is extended for them, at most by --extend
     /// [default: 3 where --situations applies, unless --time-limit is given]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=1000))]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) min_cases: Option<u32>,
+    pub min_cases: Option<u32>,
     /// What survives a power failure besides fsynced data: `ordered` (all earlier changes of names, as with ext4) or `strict`
     /// (nothing) [default: ordered]
     #[arg(long, value_name = "GUARANTEES")]
-    pub(crate) disk: Option<Named<Promises>>,
+    pub disk: Option<Named<Promises>>,
     /// The longest time without service while a majority is up, and the longest time until service after a fault has healed, such
     /// as `3s/2s`; or the share of operations that must succeed, such as 0.99 or `total` [default: what the target promises, and
     /// only the workload `availability` checks that]
     #[arg(long, value_name = "GAP/RECOVERY|SHARE")]
-    pub(crate) availability: Option<Named<Limits>>,
+    pub availability: Option<Named<Limits>>,
     /// Time for background work before the final reads, such as 10s. It excuses missing effects, never wrong or
     /// duplicate ones [default: what the description says, or 0; for `durability` at least 15s]
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) settle: Option<Named<Time>>,
+    pub settle: Option<Named<Time>>,
     /// Use only these keys, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
-    pub(crate) keys: Vec<String>,
+    pub keys: Vec<String>,
     /// How data and clients differ from small numbers, few keys and an even mix, separated by commas: `values`, `key-names`,
     /// `many-keys`, `hot-key`, `split-clients`, `bursts`
     #[arg(long, value_delimiter = ',', value_name = "WAYS")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) vary: Vec<Named<Variation>>,
+    pub vary: Vec<Named<Variation>>,
     /// The mean latency of messages between the nodes of a program that speaks Maelstrom's protocol, such as 100ms [default: 0]
     #[arg(long, value_name = "TIME")]
-    pub(crate) latency: Option<Named<Mean>>,
+    pub latency: Option<Named<Mean>>,
     /// How single latencies differ from the mean: `constant`, `uniform` (up to twice the mean) or `exponential` [default: constant]
     #[arg(long, value_name = "DISTRIBUTION", requires = "latency")]
-    pub(crate) latency_dist: Option<Named<Distribution>>,
+    pub latency_dist: Option<Named<Distribution>>,
     /// The neighbours that such a program is told in the workload `broadcast`: `line`, `grid`, `tree` (also `tree3`, `tree4`) or
     /// `total` [default: grid]
     #[arg(long, value_name = "NAME")]
-    pub(crate) topology: Option<Named<Topology>>,
+    pub topology: Option<Named<Topology>>,
     /// An additional argument for every node, such as `--node-arg=--snapshot-entries=100`. Can be repeated
     #[arg(long = "node-arg", value_name = "ARG", allow_hyphen_values = true)]
-    pub(crate) node_args: Vec<String>,
+    pub node_args: Vec<String>,
     /// An environment variable for every node, such as `RUST_LOG=debug`. A name alone passes a secret on from this
     /// environment: its value is not stored. Can be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) node_env: Vec<NodeVariable>,
+    pub node_env: Vec<NodeVariable>,
     /// Run a deliberately faulty variant of the Raft server (needs a build with `--features mutants`)
     #[arg(long, value_name = "ID")]
-    pub(crate) mutant: Option<String>,
+    pub mutant: Option<String>,
     /// Do not check the event traces of the Raft server, so that only what is visible from outside counts
     #[arg(long, hide = true)]
     #[serde(skip)]
-    pub(crate) ignore_traces: bool,
+    pub ignore_traces: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Mean(pub(crate) Duration);
+pub struct Mean(pub(crate) Duration);
 
 impl FromStr for Mean {
     type Err = String;
@@ -144,7 +144,7 @@ impl FromStr for Mean {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) struct Time(pub(crate) Duration);
+pub struct Time(pub(crate) Duration);
 
 const TIME_LIMIT_HOURS: u64 = 24;
 

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use internal::lists::Order;
 use targets::Target;
 use workloads::Workload;
 use workloads::commands::Commands;
@@ -15,14 +16,14 @@ pub(crate) fn of_target(target: &dyn Target, definition: &Definition) -> OwnWork
 }
 
 /// The workloads that can be named for a target: those of its description, and the built-in ones with other names.
-pub(crate) fn all_of(target: &dyn Target) -> Vec<Box<dyn Workload>> {
+pub fn all_of(target: &dyn Target) -> Vec<Box<dyn Workload>> {
     let configuration = target.configuration();
     let names = configuration.workload_names();
 
     let with_program = |definition| Box::new(of_target(target, definition)) as Box<dyn Workload>;
     let mut all = Vec::from_iter(configuration.own_workloads().iter().map(with_program));
     all.extend(configuration.command_workloads().iter().map(Commands::workload));
-    all.sort_by_key(|workload| names.iter().position(|name| *name == workload.name()));
+    all.order_by_key(|workload| names.iter().position(|name| *name == workload.name()));
 
     all.extend(workloads::all().into_iter().filter(|other| !names.contains(&other.name())));
     all

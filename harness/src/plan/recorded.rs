@@ -86,7 +86,7 @@ impl Plan {
     }
 
     /// What the user has to know before the run and in its verdict.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self) -> Vec<String> {
         self.never_run_warning().into_iter().chain(self.no_case_warning()).collect()
     }
 
@@ -102,7 +102,7 @@ impl Plan {
     }
 
     /// The plan of a recorded run, with the same schedule.
-    pub(crate) fn of_run(record: &Record, paths: &RunPaths) -> anyhow::Result<Self> {
+    pub fn of_run(record: &Record, paths: &RunPaths) -> anyhow::Result<Self> {
         let info = &record.info;
         let invalid = |error: String| anyhow!("{}: {error}", paths.run().display());
 

@@ -42,7 +42,7 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
         ensure!(value.unwrap_or(0) == 0 || plan.starts_nodes(), usage(message));
     }
     let is_demanded = typed.min_cases > Some(0);
-    let message = "--min-cases: a case that has to be completed cannot end for --quiet; use --situations";
+    let message = "--min-cases: a scenario that has to be completed cannot end for --quiet; use --situations";
     ensure!(!is_demanded || typed.quiet.is_none(), usage(message));
 
     let default_share = default_share(&plan).filter(|_| open.faults);
@@ -67,7 +67,7 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
 }
 
 impl Plan {
-    pub(crate) fn min_cases(&self) -> usize {
+    pub fn min_cases(&self) -> usize {
         self.options.min_cases.unwrap_or(0) as usize
     }
 
@@ -92,11 +92,11 @@ impl Plan {
         let obstacles: Option<Vec<Reason>> = family(self).into_iter().map(|one| one.obstacle).collect();
         let why = match obstacles {
             _ if self.nemesis.is_empty() => {
-                "cases use only the faults of the run, and it has none".to_owned()
+                "scenarios use only the faults of the run, and it has none".to_owned()
             }
             Some(reasons) => {
                 let details = distinct(reasons.into_iter().map(|reason| reason.detail));
-                format!("every situation has an obstacle ({})", details.join("; "))
+                format!("every kind of scenario has an obstacle ({})", details.join("; "))
             }
             None => {
                 let usual = situations::usual_duration(self.target.election_timeout(), &self.roles());
@@ -105,12 +105,12 @@ impl Plan {
                     false => ("what --nemesis-interval and --quiet leave of its share", "other times"),
                 };
                 format!(
-                    "a case takes about {:.1} s, which is more than {time}; use {fix}",
+                    "a scenario takes about {:.1} s, which is more than {time}; use {fix}",
                     usual.as_secs_f64()
                 )
             }
         };
-        Some(format!("`{option}` yields no generated scenario, so no situation is tested: {why}."))
+        Some(format!("`{option}` yields no generated scenario: {why}."))
     }
 }
 
@@ -274,9 +274,9 @@ mod tests {
             "--nemesis none --min-cases 1",
         ];
         expect![[r#"
-            `--situations 20` yields no generated scenario, so no situation is tested: a case takes about 10.3 s, which is more than its share of the load; use a longer --time-limit, or --min-cases.
-            `--situations 80` yields no generated scenario, so no situation is tested: a case takes about 10.3 s, which is more than what --nemesis-interval and --quiet leave of its share; use other times.
-            `--min-cases 1` yields no generated scenario, so no situation is tested: cases use only the faults of the run, and it has none.
+            `--situations 20` yields no generated scenario: a scenario takes about 10.3 s, which is more than its share of the load; use a longer --time-limit, or --min-cases.
+            `--situations 80` yields no generated scenario: a scenario takes about 10.3 s, which is more than what --nemesis-interval and --quiet leave of its share; use other times.
+            `--min-cases 1` yields no generated scenario: scenarios use only the faults of the run, and it has none.
         "#]].assert_eq(&options.map(warning).concat());
     }
 

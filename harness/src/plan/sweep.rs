@@ -19,7 +19,7 @@ use crate::exit::{self, usage};
 use crate::store::SweepOptions;
 
 /// Makes a sweep of a run. Campaigns and `shakedown crashes` add it.
-pub(crate) const FLAG: &str = "--crashes";
+pub const FLAG: &str = "--crashes";
 
 /// Every state replays and checks the recorded load, so that is small.
 pub(super) const DEFAULTS: [&str; 2] = ["--time-limit=4s", "--concurrency=6"];
@@ -67,7 +67,7 @@ pub(super) struct SweepArguments {
 }
 
 /// An option of `run` as `crashes --help` shows it.
-pub(crate) fn for_help(option: Arg) -> Arg {
+pub fn for_help(option: Arg) -> Arg {
     match option.get_long().unwrap_or_default() {
         "budget" | "jobs" | "states" | "first-start" => option.hide(false).display_order(0),
         "nemesis" => {
@@ -75,7 +75,7 @@ pub(crate) fn for_help(option: Arg) -> Arg {
         }
         "nodes" => option.help("The number of nodes, as for `run` [default: 1, if the system can run alone]"),
         "time-limit" => option.help("How much load is recorded").default_value("4s"),
-        "concurrency" => option.help("The number of workers during the recording [default: 6]"),
+        "concurrency" => option.help("The number of clients during the recording [default: 6]"),
         "seed" => option.help("The seed of the operations and of the order of states [default: random]"),
         "fail-fast" => option.help("Stop at the first violation"),
         "dry-run" => option.help("Print what would be recorded and tried. Nothing is started"),
@@ -197,7 +197,7 @@ pub(super) fn check_machine() -> anyhow::Result<()> {
 }
 
 impl Plan {
-    pub(crate) fn strongest_crash(&self) -> Crash {
+    pub fn strongest_crash(&self) -> Crash {
         match self.options.disk.as_deref() {
             _ if !self.has_faults(|kind| kind == Kind::Power) => Crash::Kill,
             Some(Promises::Strict) => Crash::StrictSomeNames,

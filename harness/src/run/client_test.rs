@@ -47,7 +47,7 @@ const ATTEMPTS: usize = 4;
 const SINK_EVENTS: usize = 1024;
 
 /// Starts the cluster of a plan, tests the client or the commands, and prints the results; returns the exit code.
-pub(crate) fn run(plan: Plan, interrupted: watch::Receiver<bool>) -> anyhow::Result<u8> {
+pub fn run(plan: Plan, interrupted: watch::Receiver<bool>) -> anyhow::Result<u8> {
     let plan = &Plan { target: plan.target.for_new_run(), ..plan };
     let target = &*plan.target;
     let binaries = Binaries::find(plan)?;

@@ -12,6 +12,7 @@
 use std::time::Duration;
 
 use history::{Nanos, NodeId};
+use internal::lists::Order;
 use workloads::Rng;
 
 /// The pause after the first refusal. It doubles with each further one.
@@ -61,7 +62,7 @@ impl Home {
     ) -> Self {
         let first = worker as usize % nodes.len();
         let mut order: Vec<usize> = (0..nodes.len()).collect();
-        order.sort_by_key(|node| {
+        order.order_by_key(|node| {
             (*node != first, Rng::of(seed ^ ORDER_STREAM, worker, *node as u64).below(u64::MAX))
         });
         let nodes = order.into_iter().map(|node| nodes[node].clone()).collect();

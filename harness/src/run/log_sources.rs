@@ -16,12 +16,12 @@ use crate::store::{PARTIAL, Record, redact};
 use crate::{files, judge, print};
 
 /// Writes the report of a run that has a verdict, with these logs. Returns its problems.
-pub(crate) fn render(paths: &RunPaths, history: Option<judge::Recorded>) -> anyhow::Result<Vec<String>> {
+pub fn render(paths: &RunPaths, history: Option<judge::Recorded>) -> anyhow::Result<Vec<String>> {
     let paths = RunPaths::new(paths.dir.canonicalize()?);
     Ok(reports::render_with(&paths, history, sources(&paths)?)?)
 }
 
-pub(crate) fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
+pub fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
     let is_redacted = paths.verdict().exists() || !paths.dir.to_string_lossy().ends_with(PARTIAL);
     let target = match described(paths) {
         Ok(target) => target,
@@ -54,7 +54,7 @@ pub(crate) fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
 }
 
 /// The nodes that have a directory.
-pub(crate) fn nodes(paths: &RunPaths) -> Vec<NodeId> {
+pub fn nodes(paths: &RunPaths) -> Vec<NodeId> {
     let folders = files::entries(&paths.nodes());
     distinct(folders.iter().filter_map(|folder| Some(NodeId(folder.file_name()?.to_str()?.to_owned()))))
 }
@@ -83,7 +83,7 @@ fn log_files(
 }
 
 /// The system of a run, if a file describes it or if the run may still have the secrets of `--at`.
-pub(crate) fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
+pub fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
     let Ok(record) = Record::read(paths) else { return Ok(None) };
     let file = record.files().map(|files| files.again(&paths.dir).to_string_lossy().into_owned());
 
@@ -98,7 +98,7 @@ pub(crate) fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, S
 }
 
 /// The variables of the run's `--node-env`.
-pub(crate) fn node_env(paths: &RunPaths) -> anyhow::Result<Vec<NodeVariable>> {
+pub fn node_env(paths: &RunPaths) -> anyhow::Result<Vec<NodeVariable>> {
     let typed = Record::read(paths).map(|record| record.options.node_env).unwrap_or_default();
     let unknown =
         |error| usage(format!("the run may contain secrets, but they cannot be determined: {error}"));

@@ -25,7 +25,7 @@ const DELAY: Nanos = Nanos::from_millis(2000);
 const MESSAGE_TIME: Nanos = Nanos::from_millis(100);
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct FreeSpace {
+pub struct FreeSpace {
     bytes: u64,
     inodes: u64,
 }
@@ -33,7 +33,7 @@ pub(crate) struct FreeSpace {
 impl FreeSpace {
     const UNLIMITED: Self = Self { bytes: u64::MAX, inodes: u64::MAX };
 
-    pub(crate) fn of(folder: &Path) -> Self {
+    pub fn of(folder: &Path) -> Self {
         let Ok(disk) = rustix::fs::statvfs(folder) else { return Self::UNLIMITED };
 
         // A file system without a limit reports a total of 0.
@@ -43,7 +43,7 @@ impl FreeSpace {
         }
     }
 
-    pub(crate) fn is_full(self) -> bool {
+    pub fn is_full(self) -> bool {
         self.is_below(FULL)
     }
 

@@ -3,7 +3,7 @@
 //! After an error everything that was recorded is kept, checked as far as possible, and reported.
 
 mod assertions;
-pub(crate) mod client_test;
+pub mod client_test;
 mod cluster;
 pub(crate) mod cluster_lock;
 mod commands;
@@ -15,15 +15,15 @@ mod limits;
 mod load;
 mod load_extension;
 mod load_progress;
-pub(crate) mod log_sources;
+pub mod log_sources;
 mod logs;
-pub(crate) mod machine;
+pub mod machine;
 mod many_keys;
-pub(crate) mod overhead;
+pub mod overhead;
 mod own_recovery;
 mod phase;
 mod read_back;
-pub(crate) mod record;
+pub mod record;
 mod recorder;
 mod scenario_client;
 mod settle;
@@ -54,13 +54,13 @@ use crate::shell::quoted_path;
 use crate::store::{self, OpenRun, redact};
 use crate::{exit, interrupts, print};
 
-pub(crate) struct Outcome {
-    pub(crate) verdict: Verdict,
-    pub(crate) code: u8,
-    pub(crate) paths: RunPaths,
+pub struct Outcome {
+    pub verdict: Verdict,
+    pub code: u8,
+    pub paths: RunPaths,
     /// The time of the first anomaly, in seconds since the start of the load.
-    pub(crate) first_anomaly_seconds: Option<f64>,
-    pub(crate) interrupted: bool,
+    pub first_anomaly_seconds: Option<f64>,
+    pub interrupted: bool,
 }
 
 /// A run whose nodes have stopped, and that has no verdict yet.
@@ -71,7 +71,7 @@ struct Executed {
 }
 
 /// Runs a plan, judges it, writes the report, and prints the summary unless the progress is silent.
-pub(crate) fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome> {
+pub fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<Outcome> {
     let plan = Plan { target: plan.target.for_new_run(), ..plan };
 
     let shown = progress.clone();
@@ -305,7 +305,7 @@ fn only_sought(plan: &Plan, verdict: &Verdict) -> Verdict {
 }
 
 /// The end of the operations that prove the first anomaly, in seconds since the start of the load.
-pub(crate) fn first_anomaly(history: &History, paths: &RunPaths, verdict: &Verdict) -> Option<f64> {
+pub fn first_anomaly(history: &History, paths: &RunPaths, verdict: &Verdict) -> Option<f64> {
     let (events, _) = history::read_run_events(&paths.nemesis()).ok()?;
     let load = RunPhase::Load.began(&events)?;
     let operations = &history.operations;

@@ -40,7 +40,7 @@ const GREETING_LIMIT: Duration = Duration::from_secs(30);
 const PROGRAM_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Args {
+pub struct Args {
     /// The number of clients
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     clients: u32,
@@ -59,7 +59,7 @@ pub(crate) struct Args {
 }
 
 /// The hidden command `overhead`, for `cargo xtask bench recorder` and `clients`: prints the number of operations, and their time.
-pub(crate) fn main(args: &Args) -> anyhow::Result<u8> {
+pub fn main(args: &Args) -> anyhow::Result<u8> {
     let time = Duration::from_secs(args.seconds);
     let (operations, time) = match &args.out {
         Some(dir) => recorded(args, time, dir)?,

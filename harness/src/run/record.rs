@@ -110,7 +110,7 @@ fn shown_version(printed: &str) -> &str {
 }
 
 /// A description of the machine: kernel, processors, memory and system, as far as they can be read.
-pub(crate) fn environment() -> BTreeMap<String, String> {
+pub fn environment() -> BTreeMap<String, String> {
     let field = |path: &str, name: &str| {
         let text = fs::read_to_string(path).ok()?;
         let value = text.lines().find_map(|line| line.strip_prefix(name))?;

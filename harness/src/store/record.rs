@@ -23,21 +23,21 @@ use super::{read_json, write_json};
 /// The contents of `run.json`.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Record {
+pub struct Record {
     /// What all crates read.
     #[serde(flatten)]
-    pub(crate) info: RunInfo,
+    pub info: RunInfo,
 
     /// What reports show besides.
     #[serde(flatten)]
-    pub(crate) origin: Origin,
+    pub origin: Origin,
 
     #[serde(flatten)]
-    pub(crate) options: RecordedOptions,
+    pub options: RecordedOptions,
 
     /// Set if the run is a sweep over crash states.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) crashes: Option<SweepOptions>,
+    pub crashes: Option<SweepOptions>,
 
     /// The digests of [`Self::files`].
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -49,7 +49,7 @@ pub(crate) struct Record {
 
     /// The id of each image, by the name that the user has for it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) images: BTreeMap<String, String>,
+    pub images: BTreeMap<String, String>,
 
     /// The values of the placeholders `{value.NAME}`, with those of the setting.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -123,12 +123,12 @@ pub(crate) struct Record {
 /// The options of `shakedown run` that [`RunInfo`] lacks, as they were typed.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct RecordedOptions {
+pub struct RecordedOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) setting: Option<String>,
 
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) image: Option<String>,
+    pub image: Option<String>,
 
     #[serde(flatten)]
     pub(crate) access: RecordedAccess,
@@ -181,7 +181,7 @@ pub(crate) struct RecordedOptions {
 
 /// The options that only `shakedown crashes` has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SweepOptions {
+pub struct SweepOptions {
     pub(crate) budget_ms: u64,
     pub(crate) jobs: Option<u32>,
     pub(crate) states: Option<u64>,
@@ -199,7 +199,7 @@ impl SweepOptions {
 /// `--at` and `--tls-…`. Passwords and the values of variables are never among them.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct RecordedAccess {
+pub struct RecordedAccess {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) at: Vec<String>,
 
@@ -221,14 +221,14 @@ pub(crate) struct RecordedAccess {
 
 /// What is known before a run about the gaps in its evidence.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Evidence {
+pub struct Evidence {
     /// Functions of the workload that the client of the description lacks.
     pub(crate) unsent: Vec<String>,
 }
 
 impl Record {
     /// Reads the record of a run of this or an earlier version.
-    pub(crate) fn read(paths: &RunPaths) -> anyhow::Result<Self> {
+    pub fn read(paths: &RunPaths) -> anyhow::Result<Self> {
         read_json(&paths.run())
     }
 
@@ -261,7 +261,7 @@ impl Record {
     }
 
     /// The files of a system that is described by one.
-    pub(crate) fn files(&self) -> Option<SystemFiles> {
+    pub fn files(&self) -> Option<SystemFiles> {
         let target_file = PathBuf::from(self.origin.target_file.as_ref()?);
         Some(SystemFiles { target_file, target_files: self.target_files.clone() })
     }

@@ -104,7 +104,7 @@ fn discard(path: &Path, error: &io::Error, directory: &Path) -> Result<String, S
 ///
 /// # Errors
 /// When that fails too, for all such files.
-pub(crate) fn directory(directory: &Path, secrets: &[&str]) -> io::Result<()> {
+pub fn directory(directory: &Path, secrets: &[&str]) -> io::Result<()> {
     let secrets = Secrets::of(secrets);
     let mut unredacted = Vec::new();
     if !secrets.all.all.is_empty() {
@@ -138,7 +138,7 @@ pub(crate) fn in_place(secrets: &[&str]) -> impl Fn(&mut String) + use<> {
 }
 
 /// A record whose free text has no secrets.
-pub(crate) fn value<T: Serialize + DeserializeOwned>(value: T, secrets: &[&str]) -> T {
+pub fn value<T: Serialize + DeserializeOwned>(value: T, secrets: &[&str]) -> T {
     let json = serde_json::to_vec(&value).unwrap_or_default();
     let cleaned = records::clean(&json, &Secrets::of(secrets));
     cleaned

@@ -11,6 +11,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context;
+use internal::lists::Order;
 
 use super::private_keys;
 use crate::{digest, files};
@@ -22,7 +23,7 @@ const COPIED_BYTES: u64 = 4 << 20;
 
 /// The files of a system, as `run.json` names them.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct SystemFiles {
+pub struct SystemFiles {
     /// The path of the description.
     pub(super) target_file: PathBuf,
     /// The SHA-256 digests of all files, by their path beside the description. Folders have none.
@@ -46,7 +47,7 @@ impl SystemFiles {
         let (here, copies) = (self.here(), self.copies(run));
         // A folder comes before its contents, which its link then includes.
         let mut names: Vec<&PathBuf> = self.target_files.keys().collect();
-        names.sort_by_cached_key(|name| here.join(name).canonicalize().ok());
+        names.order_by_key(|name| here.join(name).canonicalize().ok());
         for name in names {
             let (from, to) = (here.join(name), copies.join(name));
             keep(&from, &to, &mut Vec::new())
@@ -90,14 +91,14 @@ impl SystemFiles {
     }
 
     /// Where the files belong that a run needs from its copies, and lacks.
-    pub(crate) fn absent(&self, run: &Path) -> Vec<PathBuf> {
+    pub fn absent(&self, run: &Path) -> Vec<PathBuf> {
         let description = self.again(run);
         let folder = description.parent().unwrap_or(run);
         self.target_files.keys().map(|name| folder.join(name)).filter(|path| !path.exists()).collect()
     }
 
     /// Makes the copies of programs executable again. Artifacts of CI systems lose the modes of files.
-    pub(crate) fn restore_modes(&self, run: &Path) {
+    pub fn restore_modes(&self, run: &Path) {
         let copies = self.copies(run);
         let Ok(inside) = run.join(FOLDER).canonicalize() else { return };
 

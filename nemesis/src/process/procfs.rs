@@ -18,10 +18,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use history::NodeId;
-use procfs::net::{TcpNetEntries, TcpNetEntry};
-use procfs::process::{Limit, LimitValue, Limits, MMapPath, MemoryMaps, Stat, StatFlags, Status};
-use procfs::{FromRead, FromReadSI};
+use procfs_core::net::{TcpNetEntries, TcpNetEntry};
+use procfs_core::process::{Limit, LimitValue, Limits, MMapPath, MemoryMaps, Stat, StatFlags, Status};
+use procfs_core::{ExplicitSystemInfo, FromRead, FromReadSI};
 use rustix::fs::{Dir, DirEntry, readlinkat};
+use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Pid, PidfdFlags, Rlimit, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
@@ -117,7 +118,7 @@ pub(crate) fn stat(pid: i32) -> Option<Stat> {
 pub fn cpu_time(pid: i32) -> Option<Duration> {
     let stat = stat(pid)?;
     let ticks = stat.utime + stat.stime + (stat.cutime + stat.cstime).cast_unsigned();
-    Some(Duration::from_millis(1000 * ticks / procfs::ticks_per_second()))
+    Some(Duration::from_millis(1000 * ticks / clock_ticks_per_second()))
 }
 
 pub fn status(pid: i32) -> Option<Status> {
@@ -316,13 +317,21 @@ pub fn listening_addresses(processes: &BTreeSet<Identity>) -> BTreeSet<SocketAdd
 
 /// All listening TCP sockets in the network of a process.
 fn listeners(pid: i32) -> impl Iterator<Item = TcpNetEntry> {
+    let system = ExplicitSystemInfo {
+        // A table of sockets has no times.
+        boot_time_secs: 0,
+        ticks_per_second: clock_ticks_per_second(),
+        page_size: page_size() as u64,
+        is_little_endian: cfg!(target_endian = "little"),
+    };
+
     let table = move |name: &str| {
         let file = fs::File::open(format!("/proc/{pid}/net/{name}")).ok()?;
 
         // The heading and the listening sockets (state 0A) come first. Thousands of others may follow.
         let is_wanted = |line: &String| matches!(line.split_whitespace().nth(3), Some("st" | "0A"));
         let lines = Vec::from_iter(BufReader::new(file).lines().map_while(Result::ok).take_while(is_wanted));
-        TcpNetEntries::from_read(lines.join("\n").as_bytes(), procfs::current_system_info()).ok()
+        TcpNetEntries::from_read(lines.join("\n").as_bytes(), &system).ok()
     };
     ["tcp", "tcp6"].into_iter().filter_map(table).flat_map(|table| table.0)
 }

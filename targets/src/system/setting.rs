@@ -60,13 +60,24 @@ impl System {
     }
 }
 
+/// The words with `--nemesis` for its alias `--faults`, so that an option is recognized by one name.
+fn without_aliases(words: &[String]) -> Vec<String> {
+    let mut all: Vec<String> = Vec::new();
+    for word in words {
+        let is_value = all.last().is_some_and(|last| NODE_OPTIONS.contains(&last.as_str()));
+        let is_alias = !is_value && option_name(word) == Some("--faults");
+        all.push(if is_alias { word.replacen("--faults", "--nemesis", 1) } else { word.clone() });
+    }
+    all
+}
+
 /// The words with each of [`NODE_OPTIONS`] joined to its value, which may look like an option.
 pub(super) fn joined(words: &[String]) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
-    for word in words {
+    for word in without_aliases(words) {
         match all.last_mut().filter(|last| NODE_OPTIONS.contains(&last.as_str())) {
             Some(last) => *last = format!("{last}={word}"),
-            None => all.push(word.clone()),
+            None => all.push(word),
         }
     }
     all
@@ -76,7 +87,7 @@ pub(super) fn joined(words: &[String]) -> Vec<String> {
 pub fn over(base: &[String], more: &[String]) -> Vec<String> {
     let later = joined(more);
     let given: Vec<&str> = later.iter().filter_map(|word| option_name(word)).collect();
-    [&without(base, &given), more].concat()
+    [without(base, &given), without_aliases(more)].concat()
 }
 
 /// The words without these options and their values.
@@ -98,6 +109,16 @@ fn option_name(word: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn faults_is_the_same_option_as_nemesis() {
+        let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
+        assert_eq!(over(&words("--nemesis kill"), &words("--faults pause")), words("--nemesis pause"));
+        assert_eq!(over(&words("--faults=kill"), &words("--nemesis=pause")), words("--nemesis=pause"));
+
+        let for_nodes = words("--node-arg --faults");
+        assert_eq!(over(&[], &for_nodes), for_nodes);
+    }
 
     #[test]
     fn typed_options_replace_those_of_the_description() {

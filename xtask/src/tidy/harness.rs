@@ -17,7 +17,7 @@ const UPPER_MODULES: [(&str, &[&str]); 6] = [
     ("shrink", &["plan"]),
     ("campaign", &["interrupts", "plan", "judge", "run"]),
 ];
-/// The command line may use all of them.
+/// The crate of the command line, which may use all of them. The other rules treat it as one more module.
 const CLI: &str = "cli";
 
 /// The crates that start and control nodes, and the modules that may use them.
@@ -27,7 +27,7 @@ const NODE_MODULES: [&str; 6] = ["interrupts", "plan", "run", "shrink", "campaig
 /// The file that builds targets.
 const TARGET_BUILDER: &str = "plan/named.rs";
 
-/// Checks those of the workspace's source files that belong to `harness`.
+/// Checks those of the workspace's source files that belong to `harness` or `cli`.
 pub(super) fn check(root: &Path, files: &[PathBuf]) -> anyhow::Result<Vec<String>> {
     let mut target_types = Vec::new();
     for file in files.iter().filter(|file| file.starts_with(root.join("targets/src"))) {
@@ -36,11 +36,12 @@ pub(super) fn check(root: &Path, files: &[PathBuf]) -> anyhow::Result<Vec<String
 
     let mut all = Vec::new();
     for file in files.iter().filter(|file| !file.ends_with("tests.rs")) {
-        let Ok(name) = file.strip_prefix(root.join("harness/src")) else { continue };
+        let shown = file.strip_prefix(root)?.to_string_lossy();
+        let in_cli = shown.strip_prefix("cli/src/").map(|name| format!("{CLI}/{name}"));
+        let Some(name) = shown.strip_prefix("harness/src/").or(in_cli.as_deref()) else { continue };
 
-        let name = name.to_string_lossy();
-        for complaint in complaints(&name, &crate::files::read(file)?, &target_types)? {
-            all.push(format!("harness/src/{name}: {complaint} (see ARCHITECTURE.md)"));
+        for complaint in complaints(name, &crate::files::read(file)?, &target_types)? {
+            all.push(format!("{shown}: {complaint} (see ARCHITECTURE.md)"));
         }
     }
     Ok(all)
@@ -56,7 +57,7 @@ fn implementors(text: &str) -> impl Iterator<Item = String> {
 fn complaints(file: &str, text: &str, target_types: &[String]) -> anyhow::Result<BTreeSet<String>> {
     let modules: Vec<&str> = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
     let module = modules[0];
-    let tokens = text.parse().map_err(|error| anyhow!("harness/src/{file}: {error}"))?;
+    let tokens = text.parse().map_err(|error| anyhow!("{file}: {error}"))?;
 
     let mut complaints = BTreeSet::new();
     for path in paths(tokens, &[]) {

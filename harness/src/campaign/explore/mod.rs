@@ -32,18 +32,14 @@ const RESERVE: u32 = 3;
 
 /// How long a plan is.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Length {
+pub enum Length {
     /// Enough to keep so many jobs busy for this time.
     Budget(Duration, usize),
     Rounds(u32),
 }
 
 /// `previous` is the night before; the header of `inputs` already has what it found.
-pub(crate) fn plan(
-    mut inputs: Inputs,
-    previous: Option<&Summary>,
-    length: Length,
-) -> anyhow::Result<CampaignPlan> {
+pub fn plan(mut inputs: Inputs, previous: Option<&Summary>, length: Length) -> anyhow::Result<CampaignPlan> {
     let (controls, bases): (Vec<&PlannedCell>, Vec<&PlannedCell>) =
         inputs.cells.iter().partition(|cell| cell.is_control);
     let spaces = bases.into_iter().map(Space::of).collect::<anyhow::Result<Vec<_>>>()?;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{anyhow, bail};
 use history::{NodeId, Role};
 use internal::cluster::{Reply, RequestError};
+use internal::lists::Order;
 use targets::{Joins, Launch, Peer};
 use tokio::time::sleep;
 
@@ -125,7 +126,7 @@ impl RunCluster {
             leaders.extend(status.map(|status| (status.term, node.clone())));
         }
 
-        leaders.sort_by_key(|(term, _)| *term);
+        leaders.order_by_key(|(term, _)| *term);
         leaders.into_iter().map(|(_, node)| node).collect()
     }
 

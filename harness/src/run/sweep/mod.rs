@@ -197,7 +197,7 @@ impl Shared<'_> {
         let mut tally = self.tally.lock();
         match self.began.get() {
             Some(_) => tally.remark(crate::judge::sweep::INTERRUPTED.to_owned()),
-            None => tally.untested("The sweep was interrupted before it tried a state.".to_owned()),
+            None => tally.untested("The crash test was interrupted before it tried a state.".to_owned()),
         }
     }
 
@@ -247,7 +247,7 @@ impl Shared<'_> {
         let bar = "=".repeat((share * BAR_CHARS as f64) as usize);
 
         format!(
-            "[{bar:BAR_CHARS$}] {}, {} of {} classes, {}",
+            "[{bar:BAR_CHARS$}] {}, {} of {} kinds, {}",
             count(sweep.total(|row| row.states) as usize, "state"),
             sweep.total(|row| row.classes_tried),
             sweep.total(|row| row.classes),

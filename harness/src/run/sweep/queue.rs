@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 
+use internal::lists::Order;
 use nemesis::disk::recording::{Class, Classes, CrashState};
 use workloads::Rng;
 
@@ -27,7 +28,7 @@ impl Queue {
     pub(super) fn new(classes: Classes, seed: u64, draws: u32, counts_first_start: bool) -> Self {
         let mut rng = Rng::of(seed, 0, 0);
         let mut pool = Vec::from_iter(classes);
-        pool.sort_by_cached_key(|(_, states)| (states.len(), rng.below(u64::MAX)));
+        pool.order_by_key(|(_, states)| (states.len(), rng.below(u64::MAX)));
 
         take_turns(&mut pool, |class| (class.is_first_start, class.crash, class.call), |_| 1);
         take_turns(&mut pool, |class| (class.is_first_start, class.crash), |_| 1);
@@ -90,7 +91,7 @@ fn take_turns<G: Eq + std::hash::Hash>(
         with_turns.push((*turn, (class, states)));
     }
 
-    with_turns.sort_by_key(|(turn, _)| *turn);
+    with_turns.order_by_key(|(turn, _)| *turn);
     classes.extend(with_turns.into_iter().map(|(_, class)| class));
 }
 

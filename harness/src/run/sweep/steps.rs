@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::Context;
 use futures_util::future::join_all;
 use history::{Nanos, NodeId, Role};
+use internal::lists::Order;
 use nemesis::disk::recording::DiskRecorder;
 use nemesis::{Cluster, Operation};
 use reports::crashes::Step;
@@ -153,7 +154,7 @@ impl<'a> Steps<'a> {
         let mut nodes = role.nodes.clone();
         if nodes.len() > 1 {
             let leader = self.job.cluster.leadership(role).await.map(|(node, _)| node);
-            nodes.sort_by_key(|node| Some(node) != leader.as_ref());
+            nodes.order_by_key(|node| Some(node) != leader.as_ref());
         }
         nodes
     }

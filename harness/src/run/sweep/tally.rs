@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use internal::crash::Crash;
+use internal::lists::Order;
 use internal::text::count;
 use nemesis::disk::recording::Class;
 use reports::crashes::{CrashFinding, CrashTally, Standing, Sweep};
@@ -241,7 +242,7 @@ impl Tally {
         if !self.is_violated()
             && self.investigated.iter().any(|symptom| symptom.standing == Standing::Violation)
         {
-            self.untested("The sweep was stopped while it confirmed a failure.".to_owned());
+            self.untested("The crash test was stopped while it confirmed a failure.".to_owned());
         }
 
         let remarks = [
@@ -261,7 +262,7 @@ impl Tally {
             ..finding.clone()
         };
         let mut findings: Vec<CrashFinding> = self.findings.iter().map(counted).collect();
-        findings.sort_by_key(|finding| (finding.standing, strength_of(finding)));
+        findings.order_by_key(|finding| (finding.standing, strength_of(finding)));
 
         Sweep {
             schema: Sweep::SCHEMA,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use history::{Event, Nanos, NodeId, Role, RunEvent};
 use internal::crash::Crash;
+use internal::lists::Order;
 use nemesis::disk::recording::CrashState;
 
 use super::failure::{Failure, Setback, Sign};
@@ -271,7 +272,7 @@ impl<'a> Trial<'a> {
             let mut nodes = role.nodes.clone();
             // The lowest bit has chosen the second crash.
             nodes.rotate_left((state.seed >> 1) as usize % role.nodes.len());
-            nodes.sort_by_key(|node| node != self.recorded.disks.node(state));
+            nodes.order_by_key(|node| node != self.recorded.disks.node(state));
 
             // Fewer than half need not have all data, even where they are enough to serve.
             if role.keeps_data {

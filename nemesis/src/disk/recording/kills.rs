@@ -86,7 +86,7 @@ impl Recording {
 /// The kernel ends a request when it is full, or after a part of a page that is not cached
 /// (`fuse_fill_write_pages`).
 fn may_go_on(offset: u64, length: u64) -> bool {
-    let page = procfs::page_size();
+    let page = rustix::param::page_size() as u64;
     let is_full = length > (REQUEST_PAGES - 1) * page;
     is_full || length < page && (offset + length).is_multiple_of(page)
 }

@@ -276,7 +276,7 @@ fn no_kill_is_claimed_while_a_mapping_may_hold_data() {
 
 #[test]
 fn cut_between_the_requests_of_one_write_is_not_a_kill() {
-    let page = procfs::page_size() as usize;
+    let page = rustix::param::page_size();
     for (offset, length, is_split) in
         [(page - 1, 1, true), (0, 256 * page, true), (0, page, false), (0, 9, false)]
     {

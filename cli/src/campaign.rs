@@ -1,0 +1,409 @@
+//! `shakedown campaign`: plan many runs, run them, and merge their results into one report.
+
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use harness::campaign::blocks::{Block, Campaign};
+use harness::campaign::cells::Cells;
+use harness::campaign::directory::{Directory, SHARD, results};
+use harness::campaign::explore::{self, Length};
+use harness::campaign::plan::{CampaignPlan, Inputs, add_previous, today};
+use harness::campaign::runner::{self, Settings};
+use harness::campaign::shard::Shard;
+use harness::campaign::submit::Job;
+use harness::campaign::{merge, timing};
+use harness::durations::{duration, typed_time};
+use harness::exit;
+use harness::plan::access::{self, AccessArguments};
+use harness::plan::commands::CommandOptions;
+use harness::plan::{about, separated};
+use harness::print;
+use harness::run::machine::FreeSpace;
+use history::MissingFault;
+use internal::lists::distinct;
+use internal::text::count;
+use jiff::civil::Date;
+use reports::campaign::{Exploration, PlanHeader, Summary};
+
+const FOLDER: &str = "campaigns";
+/// The most parts of a plan. Slurm accepts arrays of up to 1001 tasks by default.
+const SHARD_LIMIT: i64 = 1000;
+
+#[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(super) struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    what: PlanOptions,
+    #[command(flatten)]
+    how: RunOptions,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Write the plan of a campaign, for several machines
+    Plan {
+        #[command(flatten)]
+        what: Box<PlanOptions>,
+        /// The file to write
+        #[arg(long, default_value = "plan.jsonl", value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Run a plan, or a part of it. The same command goes on after an interruption
+    Run {
+        /// The plan
+        plan: PathBuf,
+        /// Run only a part: `3/8` is the third of eight. `auto` takes the numbers of an array of Slurm or of GitLab's `parallel`,
+        /// `auto/8` also the number of an indexed job of Kubernetes
+        #[arg(long, value_name = "I/N")]
+        shard: Option<Shard>,
+        #[command(flatten)]
+        how: RunOptions,
+    },
+    /// Merge the results of all machines into one report
+    Merge {
+        /// The directories of the shards, or the one that has them all
+        #[arg(required = true, value_name = "DIR")]
+        directories: Vec<PathBuf>,
+        /// The directory of the report [default: the directory itself if there is one, else `merged`]
+        #[arg(long, value_name = "DIR")]
+        out: Option<PathBuf>,
+    },
+    /// Give a plan to a job scheduler, which runs it on several machines and merges the results
+    Submit(SubmitArgs),
+}
+
+/// What to run.
+#[derive(Debug, clap::Args)]
+struct PlanOptions {
+    /// A file that describes the campaign, in place of the options for targets, workloads, faults and nodes
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["target", "workload", "nemesis", "nodes"])]
+    config: Option<PathBuf>,
+    /// The systems under test, separated by commas [default: raft]
+    #[arg(long, value_delimiter = ',')]
+    target: Vec<String>,
+    /// Spend the --budget on all that the system promises: default runs, all workloads, varied data and
+    /// clients, few kinds of faults at a time, scenarios and crash states. The next campaign goes on where this one stopped
+    #[arg(long)]
+    explore: bool,
+    /// End each run, and the campaign, at the first violation
+    #[arg(long)]
+    fail_fast: bool,
+    #[command(flatten)]
+    access: AccessArguments,
+    /// Load an existing cluster on other machines, as for `run`
+    #[arg(long)]
+    yes: bool,
+    /// The workloads, separated by commas [default: that of `run`]
+    #[arg(long, value_delimiter = ',')]
+    workload: Vec<String>,
+    #[command(flatten)]
+    commands: CommandOptions,
+    /// The faults, separated by commas. Each has runs of its own; `kill+pause` are two in one run, and `all` is every fault that
+    /// the target survives [default: those of `run`, in one run]
+    #[arg(long, visible_alias = "faults", value_name = "FAULTS", value_delimiter = ',')]
+    nemesis: Vec<String>,
+    /// Faults without which runs may be valid, as for `run`
+    #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
+    accept_missing: Vec<String>,
+    /// The numbers of nodes, separated by commas [default: that of `run`]
+    #[arg(long, value_delimiter = ',')]
+    nodes: Vec<usize>,
+    /// How many runs every combination has, each with another seed; with --explore and no --budget, how many rounds of about
+    /// ten runs [default: 1]
+    #[arg(long)]
+    seeds: Option<u32>,
+    /// How long the load of every run lasts [default: 30s]
+    #[arg(long, value_name = "TIME")]
+    time_limit: Option<String>,
+    /// The name of the campaign. It is compared with earlier ones of the same name [default: the targets]
+    #[arg(long)]
+    name: Option<String>,
+    /// The seed from which those of the runs are derived [default: the date]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The date of the campaign [default: today, UTC]
+    #[arg(long)]
+    date: Option<Date>,
+    /// What the report says about the build and the CI job. Can be repeated [default: commit, branch and job, from the variables of
+    /// GitHub, GitLab, Jenkins and Buildkite]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = about::pair)]
+    about: Vec<(String, String)>,
+    /// An earlier campaign, or its `summary.json`: its failures come first [default: the last one in `campaigns`]
+    #[arg(long, value_name = "PATH")]
+    previous: Option<PathBuf>,
+    /// Options of `run` for all runs, such as `-- --binary ./server`
+    #[arg(last = true, value_name = "RUN OPTIONS")]
+    options: Vec<String>,
+}
+
+/// How to run it.
+#[derive(Debug, clap::Args)]
+struct RunOptions {
+    /// Start no run that would not end within this time, such as 1h
+    #[arg(long, value_parser = duration, value_name = "TIME")]
+    budget: Option<Duration>,
+    /// How many runs at once [default: the number of CPUs]
+    #[arg(long)]
+    jobs: Option<NonZeroUsize>,
+    /// The directory of the campaign [default: a new one in `campaigns`, or that of the interrupted campaign]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+#[derive(Debug, clap::Args)]
+struct SubmitArgs {
+    /// The plan
+    plan: PathBuf,
+    /// The job scheduler. For `kubernetes` the manifest is printed
+    #[arg(long)]
+    engine: Engine,
+    /// The number of parts, each of which runs on one machine
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=SHARD_LIMIT))]
+    shards: u32,
+    /// How many runs at once in each part, and the CPUs that it gets
+    #[arg(long, default_value = "2")]
+    jobs: NonZeroUsize,
+    /// Slurm: the directory of the campaign, which all machines can write to [default: a new one in `campaigns`]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Slurm: wait for the end, and exit with the code of the campaign
+    #[arg(long)]
+    wait: bool,
+    /// Kubernetes: the container image with shakedown and the systems under test
+    #[arg(long, default_value = "shakedown")]
+    image: String,
+    /// Kubernetes: the volume claim with `plan.jsonl`, which gets the results
+    #[arg(long, value_name = "CLAIM", default_value = "campaign")]
+    volume: String,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum Engine {
+    Slurm,
+    Kubernetes,
+}
+
+pub(super) fn main(args: Args) -> anyhow::Result<u8> {
+    match args.command {
+        None => all(&args.what, &args.how),
+        Some(Command::Plan { what, out }) => {
+            let plan = with_previous(inputs(&what, Machine::Any)?, &what, None)?;
+            plan.write(&out)?;
+            println!("{:>12} {}, {}", "plan:", out.display(), size(&plan, jobs(None)));
+            Ok(exit::VALID)
+        }
+        Some(Command::Run { plan: file, shard, how }) => {
+            let plan = CampaignPlan::read(&file)?;
+            let beside = file.parent().filter(|folder| folder.join("results.jsonl").exists());
+            let of_shard = shard.map(|shard| format!("{SHARD}{}", shard.number).into());
+            let folder =
+                how.out.clone().or(of_shard).or(beside.map(Into::into)).unwrap_or_else(|| place(&plan));
+            run_and_merge(plan, &folder, &how, shard)
+        }
+        Some(Command::Merge { directories, out }) => {
+            let usual = if let [only] = &directories[..] { only } else { Path::new("merged") };
+            report(&merge::with_shards(&directories), out.as_deref().unwrap_or(usual))
+        }
+        Some(Command::Submit(args)) => submit(args),
+    }
+}
+
+/// Plans, runs and merges.
+fn all(what: &PlanOptions, how: &RunOptions) -> anyhow::Result<u8> {
+    let inputs = inputs(what, Machine::This)?;
+    let new = CampaignPlan::new(&inputs);
+    let folder = how.out.clone().unwrap_or_else(|| place(&new));
+    let plan = match CampaignPlan::read(&folder.join("plan.jsonl")) {
+        Ok(old) if old.header.id == new.header.id => old,
+        _ => with_previous(inputs, what, how.budget.map(|budget| Length::Budget(budget, jobs(how.jobs))))?,
+    };
+    run_and_merge(plan, &folder, how, None)
+}
+
+fn report(directories: &[PathBuf], out: &Path) -> anyhow::Result<u8> {
+    let summary = merge::summary(directories)?;
+    merge::write(&summary, directories, out)?;
+    merge::print(&summary, out)?;
+    Ok(exit::of_campaign(summary.outcome))
+}
+
+fn submit(args: SubmitArgs) -> anyhow::Result<u8> {
+    let plan = CampaignPlan::read(&args.plan)?;
+    let folder = args.out.unwrap_or_else(|| place(&plan));
+    let job = Job { plan, shards: args.shards, jobs: args.jobs.get() };
+    match args.engine {
+        Engine::Slurm => {
+            job.submit_to_slurm(&folder, args.wait)?;
+            if args.wait {
+                return report(&merge::with_shards(std::slice::from_ref(&folder)), &folder);
+            }
+            println!("{:>12} {}", "report:", folder.join("index.html").display());
+        }
+        Engine::Kubernetes => println!("{:#}", job.manifest(&args.image, &args.volume)),
+    }
+    Ok(exit::VALID)
+}
+
+fn run_and_merge(
+    plan: CampaignPlan,
+    folder: &Path,
+    how: &RunOptions,
+    shard: Option<Shard>,
+) -> anyhow::Result<u8> {
+    // A job scheduler that has lost a machine starts the task elsewhere, while the old one may still run.
+    let directory = Directory::open(folder, plan, shard.is_some())?;
+    let jobs = jobs(how.jobs);
+    let is_open_ended = directory.plan.header.is_open_ended();
+    let size = match how.budget.filter(|_| is_open_ended) {
+        Some(budget) => {
+            format!("exploring for {} with {jobs} at once", typed_time(budget.as_millis() as u64))
+        }
+        None => size(&directory.plan, jobs),
+    };
+    eprintln!("{:>12} {}, {size}", "Campaign", folder.display());
+    if let ended @ 1.. = directory.ended()?.len() {
+        let advice = "to test a changed build, choose another directory with --out";
+        print::notice(
+            "note:",
+            &format!("{} ended earlier and will not be repeated; {advice}", count(ended, "run")),
+        );
+    }
+    let estimated = timing::estimate(&directory.plan.runs, jobs);
+    if shard.is_none() && !is_open_ended && how.budget.is_some_and(|budget| estimated > budget) {
+        eprintln!(
+            "{:>12} this is more than --budget allows; the runs that are left count as not run",
+            "note:"
+        );
+    }
+    runner::run(&directory, Settings { jobs, budget: how.budget, shard })?;
+    let Some(shard) = shard else {
+        // The runs that a full disk has prevented are not missing from an open-ended plan.
+        let is_cut_short = is_open_ended && FreeSpace::of(folder).is_full();
+        let least = if is_cut_short { exit::INFRASTRUCTURE } else { exit::VALID };
+        return Ok(exit::most_severe(&[report(&[folder.to_owned()], folder)?, least]));
+    };
+
+    // The others run elsewhere, and only all together have to cover enough.
+    let own: Vec<_> = directory.plan.runs.iter().filter(|run| shard.has(run)).cloned().collect();
+    let mut header = directory.plan.header.clone();
+    header.exploration.iter_mut().for_each(|exploration| exploration.aspects.clear());
+    let summary = Summary::of(&header, &own, results(folder)?);
+    println!("{:>12} {}", format!("shard {shard}:"), reports::campaign::headline(&summary));
+    Ok(exit::of_campaign(summary.outcome))
+}
+
+/// Where the runs of a plan take place.
+#[derive(Debug, Clone, Copy)]
+enum Machine {
+    This,
+    Any,
+}
+
+/// The inputs of the plan, without earlier campaigns.
+fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
+    let [target, workload, nemesis] =
+        [&what.target, &what.workload, &what.nemesis].map(|names| separated(names));
+    let block = Block { target, workload, nemesis, nodes: what.nodes.clone(), ..Block::default() };
+    let mut campaign = match &what.config {
+        Some(path) => Campaign::read(path)?,
+        None => Campaign { cells: vec![block], ..Campaign::default() },
+    };
+    campaign.seeds = what.seeds.or(campaign.seeds);
+    campaign.time_limit = what.time_limit.clone().or(campaign.time_limit);
+    for block in &mut campaign.cells {
+        block.accept_missing(&separated(&what.accept_missing));
+        block.typed = access::words(&what.access.options(), targets::access::AddressList::with_password);
+        block.typed.extend(what.commands.words());
+        block.typed.extend(what.yes.then(|| "--yes".to_owned()));
+        block.typed.extend(what.fail_fast.then(|| "--fail-fast".to_owned()));
+        block.typed.extend(with_equal_signs(&what.options));
+    }
+
+    let cells = Cells::of(&campaign)?;
+    match (&cells.refusal, machine) {
+        (Some(refusal), Machine::This) => return Err(exit::with(exit::INFRASTRUCTURE, refusal)),
+        (Some(refusal), Machine::Any) => {
+            print::notice("note:", &format!("the plan cannot run here: {refusal}"))
+        }
+        (None, _) => {}
+    }
+    for line in cells.left_out.iter().chain(&MissingFault::grouped(&cells.missing_faults)) {
+        eprintln!("{:>12} {line}", "Left out");
+    }
+    let date = what.date.unwrap_or_else(today);
+    let day = date.strftime("%Y%m%d").to_string().parse().expect("invariant: a date has digits");
+    let targets = distinct(cells.all.iter().map(|cell| cell.cell.target.as_str()));
+    let usual_name = targets.join("+") + if what.explore { "-explore" } else { "" };
+    let header = PlanHeader {
+        campaign: what.name.clone().or(campaign.name).unwrap_or(usual_name),
+        exploration: what.explore.then(Exploration::default),
+        fail_fast: what.fail_fast,
+        date,
+        seed: what.seed.unwrap_or(day),
+        builds: cells.builds,
+        left_out: cells.left_out,
+        missing_faults: cells.missing_faults,
+        known: campaign.known,
+        about: about::with(&what.about),
+        ..PlanHeader::default()
+    };
+    Ok(Inputs { header, cells: cells.all, earlier: Vec::new() })
+}
+
+/// Options as a plan has them: `--rate=5` for `--rate 5`.
+fn with_equal_signs(words: &[String]) -> Vec<String> {
+    let mut options: Vec<String> = Vec::new();
+    for word in words {
+        match options.last_mut().filter(|last| !last.contains('=') && !word.starts_with("--")) {
+            Some(last) => *last += &format!("={word}"),
+            None => options.push(word.clone()),
+        }
+    }
+    options
+}
+
+/// The plan with what the campaign before has found. `length` is that of an exploration with a budget.
+fn with_previous(
+    mut inputs: Inputs,
+    what: &PlanOptions,
+    length: Option<Length>,
+) -> anyhow::Result<CampaignPlan> {
+    let found = match &what.previous {
+        // The first campaign of a job has none yet.
+        Some(path) if !path.exists() => {
+            eprintln!("{:>12} there is no earlier campaign: {} does not exist", "note:", path.display());
+            None
+        }
+        Some(path) => Some(path.clone()),
+        None => merge::newest_summary(&place(&CampaignPlan::new(&inputs))),
+    };
+    let previous = found.as_deref().map(merge::read_summary).transpose()?;
+    if let Some(previous) = &previous {
+        add_previous(&mut inputs, previous);
+    }
+
+    if !what.explore {
+        return Ok(CampaignPlan::new(&inputs));
+    }
+    explore::plan(inputs, previous.as_ref(), length.unwrap_or(Length::Rounds(what.seeds.unwrap_or(1))))
+}
+
+fn place(plan: &CampaignPlan) -> PathBuf {
+    let header = &plan.header;
+    let plain = |c: char| if c.is_ascii_alphanumeric() || "+-_.".contains(c) { c } else { '-' };
+    let name: String = header.campaign.chars().map(plain).collect();
+    Path::new(FOLDER).join(format!("{name}-{}-{}", header.date, header.id))
+}
+
+fn jobs(given: Option<NonZeroUsize>) -> usize {
+    given.or_else(|| std::thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get)
+}
+
+/// `200 runs, about 60 min with 2 at once`.
+fn size(plan: &CampaignPlan, jobs: usize) -> String {
+    let minutes = timing::estimate(&plan.runs, jobs).as_millis().div_ceil(60_000);
+    format!("{}, about {minutes} min with {jobs} at once", count(plan.runs.len(), "run"))
+}

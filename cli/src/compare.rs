@@ -1,0 +1,514 @@
+//! `shakedown compare`: what has changed between two campaigns, or between runs: failures, and measurements with an estimate of
+//! their noise.
+//!
+//! Measurements are compared cell by cell, as ratios. The noise is estimated from the differences between runs of the same cell in
+//! the same campaign, which have other seeds. It is the half-width of a 95 % confidence interval (Student's t, pooled variance of
+//! logarithms).
+
+mod unlike;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use harness::campaign::{collect, merge};
+use harness::exit::{self, usage};
+use harness::spelling;
+use jiff::civil::Date;
+use reports::campaign::{Failure, Figures, Gone, Past, Row, Status, Summary, UNEXPECTED_PASS};
+use serde::Serialize;
+
+/// Smaller values count as this one, because zero has no logarithm.
+const LEAST: f64 = 1e-3;
+/// Smaller changes are rounding errors.
+const UNCHANGED: f64 = 5e-4;
+/// The quantiles 0.975 of Student's distribution for 1 to 10 degrees of freedom.
+const T: [f64; 10] = [12.71, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228];
+/// The limit for the number of new failures.
+const NEW_FAILURES: &str = "new-failures";
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// The earlier campaign or run: its directory, or `summary.json`; or a store of runs
+    before: PathBuf,
+    /// The later one
+    after: PathBuf,
+    /// Exit with 1 if something is worse by more than this: `throughput`, `latency`, `latency-p99`, `without-service` or `recovery`
+    /// with a percentage, such as `latency=10%`; or `new-failures=0`. Can be repeated
+    #[arg(long, value_name = "NAME=MOST")]
+    limit: Vec<Limit>,
+    /// Print a JSON document
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
+    let comparison = Comparison::of(&side(&args.before)?, &side(&args.after)?, &args.limit);
+    if args.json {
+        println!("{}", serde_json::to_string_pretty(&comparison)?);
+    } else {
+        print(&comparison);
+    }
+    Ok(comparison.exit_code)
+}
+
+/// The runs of a campaign, a run directory, or a store.
+fn side(path: &Path) -> anyhow::Result<Side> {
+    let of_campaign =
+        |summary: Summary| Side { commit: summary.plan.commit().to_owned(), runs: summary.runs };
+    if path.is_file() || path.join("summary.json").exists() {
+        return merge::read_summary(path).map(of_campaign);
+    }
+    let directories = merge::with_shards(&[path.to_owned()]);
+    if directories[0].join("plan.jsonl").exists() {
+        return merge::summary(&directories).map(of_campaign);
+    }
+    let runs = collect::runs(path);
+    if runs.is_empty() {
+        return Err(usage(format!("{} is neither a campaign nor a run, and has no runs", path.display())));
+    }
+    Ok(Side { commit: String::new(), runs })
+}
+
+fn print(comparison: &Comparison) {
+    for failure in &comparison.new_failures {
+        println!("{:>12} {failure}", "new failure");
+    }
+    for failure in &comparison.gone_failures {
+        let known = comparison.gone.iter().find(|gone| gone.failure == *failure);
+        let why = known.map_or_else(String::new, |gone| format!(" ({}; {})", gone.state, gone.reason));
+        println!("{:>12} {failure}{why}", "gone");
+    }
+    if !comparison.is_decided {
+        println!("{:>12} unknown, because no run of the later one was decided", "failures:");
+    } else if comparison.new_failures.is_empty() && comparison.gone_failures.is_empty() {
+        println!("{:>12} the same in both", "failures:");
+    }
+    for difference in &comparison.unlike {
+        println!("{:>12} {}", "differs:", reports::printable(difference));
+    }
+    if comparison.differences.is_empty() {
+        return;
+    }
+
+    println!("\n{:<16} {:>10} {:>10} {:>8} {:>8}", "measurement", "before", "after", "change", "noise");
+    comparison.differences.iter().for_each(print_difference);
+
+    match comparison.differences.iter().find_map(|difference| difference.measured_from) {
+        Some(MeasuredFrom::Invocation) => {
+            println!("\nLatency is response time outside of faults, from the invocation to the completion.");
+        }
+        Some(MeasuredFrom::ScheduledStart) => println!(
+            "\nLatency counts from the scheduled start, because some runs have no response time in their results.\n\
+             It includes the time that clients were behind their schedule."
+        ),
+        None => {}
+    }
+}
+
+fn print_difference(difference: &Difference) {
+    let Difference { measurement, before, after, change, noise, remark, .. } = difference;
+    let unit = if *measurement == "throughput" { "/s" } else { " ms" };
+    let (before, after) = (format!("{before:.1}{unit}"), format!("{after:.1}{unit}"));
+    let noise = noise.map_or_else(|| "?".to_owned(), |noise| format!("±{:.1}%", noise * 100.0));
+    println!("{measurement:<16} {before:>10} {after:>10} {:>+7.1}% {noise:>8}  {remark}", change * 100.0);
+}
+
+/// Something that every run measures.
+struct Measure {
+    name: &'static str,
+    get: Figure,
+    /// Takes the place of `get` if all runs have it.
+    response_time: Option<Figure>,
+    higher_is_better: bool,
+}
+
+type Figure = fn(&Figures) -> Option<f64>;
+
+impl Measure {
+    const fn new(name: &'static str, get: Figure) -> Self {
+        Self { name, get, response_time: None, higher_is_better: false }
+    }
+
+    /// The figure by which these runs can be compared.
+    fn figure<'a>(&self, runs: impl Iterator<Item = &'a Row>) -> (Figure, Option<MeasuredFrom>) {
+        let Some(response_time) = self.response_time else { return (self.get, None) };
+
+        let mut all = runs.filter_map(|row| row.result.as_ref()).map(|result| &result.figures);
+        if all.any(|figures| (self.get)(figures).is_some() && response_time(figures).is_none()) {
+            (self.get, Some(MeasuredFrom::ScheduledStart))
+        } else {
+            (response_time, Some(MeasuredFrom::Invocation))
+        }
+    }
+}
+
+const MEASURES: [Measure; 5] = [
+    Measure { higher_is_better: true, ..Measure::new("throughput", |run| run.ok_per_s) },
+    Measure { response_time: Some(|run| run.response_p50_ms), ..Measure::new("latency", |run| run.p50_ms) },
+    Measure {
+        response_time: Some(|run| run.response_p99_ms),
+        ..Measure::new("latency-p99", |run| run.p99_ms)
+    },
+    Measure::new("without-service", |run| run.gap_ms),
+    Measure::new("recovery", |run| run.recovery_ms),
+];
+
+/// Where a latency begins.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum MeasuredFrom {
+    Invocation,
+    ScheduledStart,
+}
+
+/// How much worse a measurement may become, or how many failures may be new.
+#[derive(Debug, Clone, PartialEq)]
+struct Limit {
+    name: &'static str,
+    /// A share (0.1 for 10 %), or a number of failures.
+    most: f64,
+}
+
+impl FromStr for Limit {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let known: Vec<&'static str> =
+            MEASURES.iter().map(|measure| measure.name).chain([NEW_FAILURES]).collect();
+        let example = || format!("`{text}` is not a limit; write latency=10% or {NEW_FAILURES}=0");
+        let (name, value) = text.split_once('=').ok_or_else(example)?;
+        let found = known.iter().find(|known| **known == name);
+        let name = *found.ok_or_else(|| spelling::unknown("measurement", name, &known, None))?;
+        let (digits, unit) = match value.strip_suffix('%') {
+            Some(digits) if name != NEW_FAILURES => (digits, 0.01),
+            None if name == NEW_FAILURES => (value, 1.0),
+            _ => return Err(example()),
+        };
+        let most = digits.trim().parse::<f64>().ok().filter(|most| *most >= 0.0 && most.is_finite());
+        Ok(Self { name, most: most.ok_or_else(example)? * unit })
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+struct Difference {
+    measurement: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    measured_from: Option<MeasuredFrom>,
+    /// Geometric means over the cells that both campaigns measured.
+    before: f64,
+    after: f64,
+    /// The change as a share: -0.1 for a tenth less.
+    change: f64,
+    /// The noise as a share; `None` without repeated runs of a cell.
+    noise: Option<f64>,
+    cells: usize,
+    remark: String,
+    #[serde(skip)]
+    worse: f64,
+}
+
+#[derive(Debug, Clone)]
+struct Side {
+    /// The tested commit; empty if it is not known.
+    commit: String,
+    runs: Vec<Row>,
+}
+
+/// What became of a failure that is gone.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+struct GoneFailure {
+    failure: String,
+    /// `fixed`, `flaky` or `not seen this time`.
+    state: &'static str,
+    reason: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+struct Comparison {
+    schema: u32,
+    /// Cells with the kind of their anomaly.
+    new_failures: Vec<String>,
+    gone_failures: Vec<String>,
+    /// Why the latter are gone, as far as it is known.
+    gone: Vec<GoneFailure>,
+    /// Options and machines that differ. With any, a measurement says nothing about the build.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unlike: Vec<String>,
+    differences: Vec<Difference>,
+    exit_code: u8,
+    /// Whether a run of the later side passed or failed.
+    #[serde(skip)]
+    is_decided: bool,
+}
+
+impl Comparison {
+    fn of(before: &Side, after: &Side, limits: &[Limit]) -> Self {
+        let gone = gone(before, after);
+        let (before, after) = (&before.runs[..], &after.runs[..]);
+        let is_decided = |row: &&Row| row.status.is_decided();
+        let is_tested = |cell: &str| after.iter().filter(is_decided).any(|row| row.planned.cell.name == cell);
+        let (old, new) = (failures(before), failures(after));
+        let named = |(cell, kind): &(&str, &str)| format!("{cell}: {kind}");
+        let mut comparison = Self {
+            schema: 1,
+            new_failures: new.difference(&old).map(named).collect(),
+            gone_failures: old.difference(&new).filter(|(cell, _)| is_tested(cell)).map(named).collect(),
+            gone,
+            unlike: unlike::between(before, after),
+            differences: MEASURES.iter().filter_map(|measure| difference(measure, before, after)).collect(),
+            exit_code: exit::VALID,
+            is_decided: after.iter().any(|row| is_decided(&row)),
+        };
+        if !comparison.unlike.is_empty() {
+            let called =
+                comparison.differences.iter_mut().filter(|one| ["worse", "better"].contains(&&*one.remark));
+            called.for_each(|difference| "not comparable".clone_into(&mut difference.remark));
+        }
+        for limit in limits {
+            comparison.exit_code = exit::most_severe(&[comparison.judge(limit), comparison.exit_code]);
+        }
+        comparison
+    }
+
+    /// Whether a limit is kept. A difference below the noise decides nothing, and nor does one between unlike tests.
+    fn judge(&mut self, limit: &Limit) -> u8 {
+        if limit.name == NEW_FAILURES {
+            let is_kept = self.new_failures.len() as f64 <= limit.most;
+            let code = if is_kept { exit::VALID } else { exit::VIOLATION };
+            return if self.is_decided { code } else { exit::UNKNOWN };
+        }
+        let found = self.differences.iter_mut().find(|difference| difference.measurement == limit.name);
+        let Some(difference) = found.filter(|_| self.unlike.is_empty()) else { return exit::UNKNOWN };
+        if difference.worse <= limit.most {
+            return exit::VALID;
+        }
+        let is_clear = difference.noise.is_some_and(|noise| difference.change.abs() > noise);
+        difference.remark += &format!("; past the limit of {:.0} %", limit.most * 100.0);
+        if is_clear { exit::VIOLATION } else { exit::UNKNOWN }
+    }
+}
+
+/// The failures that are gone, with the evidence.
+fn gone(before: &Side, after: &Side) -> Vec<GoneFailure> {
+    let mut past = Past::default();
+    for side in [before, after] {
+        past.add(Date::default(), &side.commit, &side.runs);
+    }
+    let entry = |(failure, gone, reason): (&Failure, Gone, String)| GoneFailure {
+        failure: format!("{}: {}", failure.cell, failure.kind),
+        state: gone.name(),
+        reason,
+    };
+    past.gone(&after.commit, &after.runs).into_iter().map(entry).collect()
+}
+
+/// Cells with the kinds of their anomalies, and those whose expected violation did not appear.
+fn failures(runs: &[Row]) -> BTreeSet<(&str, &str)> {
+    let mut failures = BTreeSet::new();
+    for row in runs.iter().filter(|row| matches!(row.status, Status::Failed | Status::Known)) {
+        let kinds = row.result.iter().flat_map(|result| &result.kinds).map(String::as_str);
+        let missed = kinds.clone().next().is_none().then_some(UNEXPECTED_PASS);
+        failures.extend(kinds.chain(missed).map(|kind| (row.planned.cell.name.as_str(), kind)));
+    }
+    failures
+}
+
+/// The logarithms of a measurement by cell.
+fn logarithms(figure: Figure, runs: &[Row]) -> BTreeMap<String, Vec<f64>> {
+    let mut values: BTreeMap<String, Vec<f64>> = BTreeMap::new();
+    for row in runs {
+        if let Some(value) = row.result.as_ref().and_then(|result| figure(&result.figures)) {
+            values.entry(row.planned.cell.name.clone()).or_default().push(value.max(LEAST).ln());
+        }
+    }
+    values
+}
+
+fn difference(measure: &Measure, before: &[Row], after: &[Row]) -> Option<Difference> {
+    let (figure, measured_from) = measure.figure(before.iter().chain(after));
+    let before = logarithms(figure, before);
+    let after = logarithms(figure, after);
+
+    let (mut weights, mut sum, mut old, mut squares, mut free, mut cells) = (0.0, 0.0, 0.0, 0.0, 0, 0);
+    for (cell, a) in &before {
+        let Some(b) = after.get(cell) else { continue };
+        let weight = 1.0 / (1.0 / a.len() as f64 + 1.0 / b.len() as f64);
+        weights += weight;
+        sum += weight * (mean(b) - mean(a));
+        old += weight * mean(a);
+        squares += deviation(a) + deviation(b);
+        free += a.len() + b.len() - 2;
+        cells += 1;
+    }
+    if cells == 0 {
+        return None;
+    }
+    let (change, old) = (sum / weights, old / weights);
+    let noise = (free > 0).then(|| (t(free) * (squares / free as f64 / weights).sqrt()).exp_m1());
+    let worse = if measure.higher_is_better { (-change).exp_m1() } else { change.exp_m1() };
+    let change_share = change.exp_m1();
+    let remark = match noise {
+        _ if change_share.abs() < UNCHANGED => "unchanged",
+        None => "unknown noise: no combination has several runs",
+        Some(noise) if change_share.abs() <= noise => "the noise is larger than the difference",
+        Some(_) if worse > 0.0 => "worse",
+        Some(_) => "better",
+    };
+    Some(Difference {
+        measurement: measure.name,
+        measured_from,
+        before: old.exp(),
+        after: (old + change).exp(),
+        change: change_share,
+        noise,
+        cells,
+        remark: remark.to_owned(),
+        worse,
+    })
+}
+
+fn mean(values: &[f64]) -> f64 {
+    values.iter().sum::<f64>() / values.len() as f64
+}
+
+/// The sum of squared deviations from the mean.
+fn deviation(values: &[f64]) -> f64 {
+    let mean = mean(values);
+    values.iter().map(|value| (value - mean).powi(2)).sum()
+}
+
+/// The quantile 0.975 of Student's distribution, to two digits.
+fn t(free: usize) -> f64 {
+    T.get(free - 1).copied().unwrap_or(1.96 + 2.5 / free as f64)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use checker::RunOutcome;
+    use expect_test::expect;
+    use harness::campaign::cells::PlannedCell;
+    use harness::campaign::plan::CampaignPlan;
+    use reports::campaign::{Cell, RunResult};
+
+    use super::*;
+
+    /// A run of a workload, with an anomaly of this kind or without any.
+    pub(crate) fn row(workload: &str, ok_per_s: f64, kind: Option<&str>) -> Row {
+        let (cell, _) = PlannedCell::of(None, vec!["--nemesis=kill".to_owned()]).unwrap();
+        let mut planned = CampaignPlan::of_runs("nightly", &[(cell, 1)]).runs.remove(0);
+        (planned.cell, planned.arguments) = (Cell::new("etcd", workload, Vec::new(), 3), Vec::new());
+        let result = RunResult {
+            missing_faults: Vec::new(),
+            outcome: if kind.is_some() { RunOutcome::Violation } else { RunOutcome::Valid },
+            code: u8::from(kind.is_some()),
+            kind: kind.map(str::to_owned),
+            kinds: kind.into_iter().map(str::to_owned).collect(),
+            figures: Figures { ok_per_s: Some(ok_per_s), ..Figures::default() },
+            ..collect::broken("".as_ref(), &planned, std::time::Duration::ZERO, "")
+        };
+        Row { planned, status: Status::of_code(result.code), flaky: false, result: Some(result) }
+    }
+
+    fn side(runs: Vec<Row>) -> Side {
+        Side { commit: String::new(), runs }
+    }
+
+    fn rows(rates: &[f64]) -> Side {
+        side(rates.iter().map(|rate| row("set", *rate, None)).collect())
+    }
+
+    fn limits(text: &str) -> Vec<Limit> {
+        vec![text.parse().unwrap()]
+    }
+
+    #[test]
+    fn clear_difference_past_the_limit_is_a_violation() {
+        let (before, after) = (rows(&[100.0, 101.0, 99.0]), rows(&[80.0, 81.0, 79.0]));
+        let found = Comparison::of(&before, &after, &limits("throughput=10%"));
+        let throughput = &found.differences[0];
+        assert!((throughput.change + 0.2).abs() < 0.01, "{throughput:?}");
+        assert!(throughput.noise.unwrap() < 0.05 && throughput.remark.starts_with("worse"), "{throughput:?}");
+        assert_eq!(found.exit_code, 1);
+        assert_eq!(Comparison::of(&before, &after, &limits("throughput=30%")).exit_code, 0);
+        assert_eq!(Comparison::of(&after, &before, &limits("throughput=10%")).exit_code, 0);
+    }
+
+    #[test]
+    fn other_options_or_machines_are_named_and_decide_nothing() {
+        let with = |rates: &[f64], option: &str, machine: &str| {
+            let mut side = rows(rates);
+            for (seed, row) in side.runs.iter_mut().enumerate() {
+                row.planned.arguments =
+                    vec!["etcd".to_owned(), option.to_owned(), format!("--seed={seed}{machine}")];
+                row.result.as_mut().unwrap().machine = machine.to_owned();
+            }
+            side
+        };
+        let before = with(&[100.0, 101.0, 99.0], "--rate=100", "2 × Xeon");
+        let compared = |option, machine| {
+            let found = Comparison::of(
+                &before,
+                &with(&[50.0, 51.0, 49.0], option, machine),
+                &limits("throughput=10%"),
+            );
+            format!("{} {:?} {}", found.exit_code, found.unlike, found.differences[0].remark)
+        };
+
+        expect![[r#"3 ["options: --rate=100 before, --rate=50 after"] not comparable"#]]
+            .assert_eq(&compared("--rate=50", "2 × Xeon"));
+        expect![[r#"3 ["machine: 2 × Xeon before, 1 × Xeon after"] not comparable"#]]
+            .assert_eq(&compared("--rate=100", "1 × Xeon"));
+        expect!["1 [] worse; past the limit of 10 %"].assert_eq(&compared("--rate=100", ""));
+    }
+
+    #[test]
+    fn latency_is_response_time_only_if_both_sides_have_it() {
+        let measured = |p50_ms, response_p50_ms| {
+            let mut row = row("set", 1.0, None);
+            row.result.as_mut().unwrap().figures =
+                Figures { p50_ms: Some(p50_ms), response_p50_ms, ..Figures::default() };
+            side(vec![row; 2])
+        };
+        let compared = |before, after| {
+            let found =
+                Comparison::of(&measured(100.0, before), &measured(900.0, after), &limits("latency=10%"));
+            let latency = &found.differences[0];
+            (latency.measured_from.unwrap(), latency.after.round(), found.exit_code)
+        };
+
+        assert_eq!(compared(Some(5.0), Some(5.0)), (MeasuredFrom::Invocation, 5.0, 0));
+        assert_eq!(compared(Some(5.0), Some(7.0)), (MeasuredFrom::Invocation, 7.0, 1));
+        assert_eq!(compared(None, Some(5.0)), (MeasuredFrom::ScheduledStart, 900.0, 1));
+        assert_eq!(compared(Some(5.0), None), (MeasuredFrom::ScheduledStart, 900.0, 1));
+    }
+
+    #[test]
+    fn difference_below_the_noise_decides_nothing() {
+        let (before, after) = (rows(&[100.0, 200.0]), rows(&[70.0, 140.0]));
+        let found = Comparison::of(&before, &after, &limits("throughput=10%"));
+        expect!["the noise is larger than the difference; past the limit of 10 %"]
+            .assert_eq(&found.differences[0].remark);
+        assert_eq!(found.exit_code, 3);
+        let single = Comparison::of(&rows(&[100.0]), &rows(&[50.0]), &limits("throughput=10%"));
+        assert_eq!((single.differences[0].noise, single.exit_code), (None, 3));
+    }
+
+    #[test]
+    fn failure_is_gone_only_if_its_cell_was_tested() {
+        let before = side(vec![row("set", 1.0, Some("lost")), row("bank", 1.0, Some("wrong-total"))]);
+        let after = side(vec![row("set", 1.0, None), row("register", 1.0, Some("stale"))]);
+        let found = Comparison::of(&before, &after, &limits("new-failures=0"));
+        assert_eq!(found.new_failures, ["etcd/register/none/3: stale"]);
+        assert_eq!(found.gone_failures, ["etcd/set/none/3: lost"]);
+        assert_eq!(found.gone[0].state, "not seen this time");
+        expect![
+            "before: 1 of 1 run; the builds cannot be compared: it is not known which builds were tested"
+        ]
+        .assert_eq(&found.gone[0].reason);
+        assert_eq!(found.exit_code, 1);
+        assert_eq!(Comparison::of(&before, &after, &limits("new-failures=1")).exit_code, 0);
+        let missed = side(vec![Row { status: Status::Failed, ..row("set", 1.0, None) }]);
+        assert_eq!(Comparison::of(&after, &missed, &[]).new_failures, ["etcd/set/none/3: unexpected pass"]);
+    }
+}

@@ -1,0 +1,169 @@
+//! `shakedown doctor`: which targets and faults work on this machine, and how to enable the others.
+
+use std::process::Command;
+
+use anyhow::Context;
+use harness::exit::{self, usage};
+use harness::plan::access::{self, AccessArguments};
+use harness::plan::arguments::{parsed, planned};
+use harness::plan::{missing, target_of_file, typed};
+use harness::{files, print, spelling};
+use nemesis::doctor::Probe;
+use nemesis::{Kind, Nemesis};
+use targets::access::AddressList;
+use targets::{Diagnosis, Executable, Target};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// Targets and faults, as in `doctor etcd clock`: tests only what they need, and shows the faults that `run` would
+    /// apply and leave out. The exit code is 5 if such a run could not be valid [default: everything]
+    #[arg(value_name = "TARGET|FAULT")]
+    names: Vec<String>,
+    #[command(flatten)]
+    access: AccessArguments,
+    /// Options of that run, as in `doctor redis -- --setting everysec`
+    #[arg(last = true, requires = "names", value_name = "OPTION")]
+    options: Vec<String>,
+}
+
+pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
+    let is_named = !args.names.is_empty();
+    let (mut targets, mut kinds) = (if is_named { Vec::new() } else { targets::all() }, Vec::new());
+    let mut target_names = Vec::new();
+    let mut faults = Vec::new();
+    for name in &args.names {
+        match target_of_file(name).transpose().map_err(usage)?.or_else(|| targets::find(name)) {
+            Some(target) => {
+                targets.push(target);
+                target_names.push(name);
+            }
+            None => {
+                kinds.push(Kind::find(name).ok_or_else(|| unknown(name))?);
+                // Without its script or its other build, a name only asks for the mechanisms.
+                faults.extend(name.parse().ok().filter(|fault: &Nemesis| fault.kind() != Kind::Upgrade));
+            }
+        }
+    }
+    let has_image = |target: &dyn Target| matches!(target.provider().executable(), Executable::Image(_));
+    let has_images = args.options.iter().any(|option| option.starts_with("--image"))
+        || targets
+            .iter()
+            .any(|target| has_image(&**target) || target.parts().iter().any(|(_, part)| has_image(*part)));
+    let is_needed = |probe: &Probe| {
+        probe.is_needed(None)
+            || has_images && probe.is_for_images()
+            || kinds.iter().any(|kind| probe.is_needed(Some(*kind)))
+    };
+    let own = files::this_executable()?;
+    let guardian = || {
+        let mut guardian = Command::new(&own);
+        guardian.arg("guardian");
+        guardian
+    };
+    let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
+    let probes = runtime.block_on(nemesis::doctor::examine(&guardian));
+    let mut is_available = true;
+    println!("mechanisms");
+    for probe in probes.iter().filter(|probe| !is_named || is_needed(probe)) {
+        let detail = format!("{} ({})", probe.detail, probe.used_for);
+        row(probe.available, probe.mechanism, &detail, probe.remedy);
+        is_available &= probe.available;
+    }
+    if !targets.is_empty() {
+        println!("targets");
+    }
+    let can_hide_root = !rustix::process::geteuid().is_root()
+        || probes.iter().any(Probe::hides_root)
+        || nemesis::guardian::nobody::is_available();
+    let options =
+        [access::words(&args.access.options(), AddressList::with_password), args.options.clone()].concat();
+    let mut installed = Vec::new();
+    for (position, target) in targets.iter().enumerate() {
+        // An existing cluster needs no server on this machine.
+        let chosen = target_names
+            .get(position)
+            .and_then(|name| parsed(&[std::slice::from_ref(*name), &options].concat()).ok());
+        let chosen = chosen.and_then(|arguments| arguments.chosen_target().ok());
+        let found = look_for(chosen.as_deref().unwrap_or(&**target), can_hide_root);
+        match &found {
+            Ok(place) => row(true, target.name(), place, ""),
+            Err(Diagnosis { problem, remedy }) => row(false, target.name(), problem, remedy),
+        }
+        is_available &= found.is_ok();
+
+        // There is no plan while the workload is unknown.
+        if found.is_ok() && !target.properties().serves_one_workload {
+            installed.extend(target_names.get(position).copied());
+        }
+    }
+    for name in installed {
+        println!("faults of `run {name}`");
+        is_available &= show_plan(name, &faults, &options);
+    }
+    Ok(if is_named && !is_available { exit::INFRASTRUCTURE } else { exit::VALID })
+}
+
+/// Shows the faults that `run` would apply and leave out. Returns whether that run could be valid.
+fn show_plan(target: &str, faults: &[Nemesis], options: &[String]) -> bool {
+    let mut arguments = vec![target.to_owned(), "--dry-run".to_owned()];
+    arguments.extend(faults.iter().map(|fault| format!("--nemesis={fault}")));
+    arguments.extend_from_slice(options);
+    if options.is_empty() && faults.iter().any(|fault| fault.kind().needs_switch()) {
+        arguments.push("--net=switch".to_owned());
+    }
+
+    let plan = match planned(&arguments).and_then(|plan| missing::check(&plan).map(|()| plan)) {
+        Ok(plan) => plan,
+        Err(error) => {
+            row(false, "the run is refused", &print::with_causes(&error), "");
+            return false;
+        }
+    };
+    for nemesis in &plan.nemesis {
+        row(true, &nemesis.to_string(), "planned", "");
+    }
+    for missing in &plan.left_out {
+        let effect = if missing.required { "left out, so the run is at best unknown" } else { "left out" };
+        row(false, &missing.fault, &format!("{effect}: {}", missing.cause), &missing.fix);
+    }
+    if plan.nemesis.is_empty() && plan.left_out.is_empty() {
+        row(true, "none", "the run is without faults", "");
+    }
+    plan.left_out.iter().all(|missing| !missing.required)
+}
+
+fn unknown(name: &str) -> anyhow::Error {
+    let all = targets::all();
+    let known: Vec<&str> = all.iter().map(|target| target.name()).chain(Kind::ALL.map(Kind::name)).collect();
+    usage(spelling::unknown("target or fault", name, &known, Some("faults")))
+}
+
+/// The path of a target, or why it cannot run and what to do.
+fn look_for(target: &dyn Target, can_hide_root: bool) -> Result<String, Diagnosis> {
+    if let Some(missing) = target.missing() {
+        let remedy = format!("{}\nor shakedown install {}", missing.script(), typed(target));
+        return Err(Diagnosis { problem: missing.what, remedy });
+    }
+    let place = target.provider().executable().diagnose(target.name())?;
+    for (_, part) in target.parts() {
+        part.provider().executable().diagnose(target.name())?;
+    }
+
+    let refuses_root = target.nodes(None).iter().flatten().any(|node| node.process().refuses_root);
+    if refuses_root && !can_hide_root {
+        return Err(Diagnosis {
+            problem: "it refuses to run as root, which cannot be hidden from it without user namespaces or a change of account"
+                .into(),
+            remedy: "run shakedown as an ordinary user, or allow user namespaces".into(),
+        });
+    }
+    Ok(place)
+}
+
+fn row(available: bool, name: &str, detail: &str, remedy: &str) {
+    let word = if available { "yes" } else { "no" };
+    println!("  {word:<3}  {name:<28}  {detail}");
+    for line in remedy.lines().filter(|_| !available) {
+        println!("  {:<3}  {:<28}  -> {line}", "", "");
+    }
+}

@@ -1,0 +1,43 @@
+//! `shakedown logs`: node logs, faults, leader changes and operations of a run, merged on its clock.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use harness::durations::duration;
+use history::Nanos;
+use reports::merged::{Filter, Period, write_lines};
+
+use super::recording;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// A run directory, such as `store/latest`
+    run_dir: PathBuf,
+    /// Begin at this time since the start of the run, such as `12s` or `1m30.5s`
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    from: Option<Nanos>,
+    /// End at this time since the start of the run
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    to: Option<Nanos>,
+    /// Show two seconds before and after each operation that proves this anomaly, such as `A1`
+    #[arg(long, value_name = "ANOMALY", conflicts_with_all = ["from", "to"])]
+    around: Option<String>,
+    /// Show only the logs, operations and faults of these nodes or roles
+    #[arg(long = "node", value_name = "NODE", value_delimiter = ',')]
+    shown_nodes: Vec<String>,
+    /// Show only the operations on this key, and the log lines that contain it; can be repeated
+    #[arg(long)]
+    key: Vec<String>,
+}
+
+pub(super) fn main(args: Args) -> anyhow::Result<u8> {
+    let period = args.around.map_or(Period::Between(args.from, args.to), Period::Around);
+    let filter = Filter { period, nodes: args.shown_nodes, keys: args.key };
+    recording::write(&args.run_dir, filter, write_lines, Path::new("-"))
+}
+
+/// A duration, or seconds as the first column of the output has them.
+fn time(text: &str) -> Result<Nanos, String> {
+    let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    seconds.map_or_else(|| duration(text), Ok).map(Nanos::from)
+}

@@ -1,0 +1,130 @@
+//! `shakedown report`: write the report of a run again, or for the first time if the run was killed; or the report of any history
+//! that `check` reads.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+use checker::Budget;
+use harness::exit::{self, usage};
+use harness::judge::{self, CheckReport, check_progress};
+use harness::plan::node_env::NodeVariable;
+use harness::progress::Progress;
+use harness::run::log_sources;
+use harness::store::{self, redact};
+use history::RunPaths;
+use reports::HistoryInfo;
+
+use super::check;
+
+/// The text that identifies a report of a history, near its beginning.
+const MARK: &str = "<meta name=\"generator\" content=\"shakedown report\">";
+/// The part of a file that is searched for it, in bytes.
+const MARK_WITHIN_BYTES: u64 = 512;
+
+#[derive(Debug, clap::Args)]
+#[group(id = "report")]
+#[command(
+    override_usage = "shakedown report <RUN_DIR>\n       shakedown report [OPTIONS] <FILE>",
+    mut_arg("files", |arg| arg.num_args(1).value_name("RUN_DIR|FILE").help("A run directory, such as `store/latest`, or a history in any format")),
+    mut_arg("json", |arg| arg.hide(true)),
+    mut_arg("verbose", |arg| arg.hide(true)),
+    mut_arg("draw", |arg| arg.hide(true)),
+    mut_arg("follow", |arg| arg.hide(true)),
+    mut_arg("merge", |arg| arg.hide(true)),
+    mut_arg("common_clock", |arg| arg.hide(true)),
+    mut_arg("until_idle", |arg| arg.hide(true))
+)]
+pub(super) struct Args {
+    /// How to check a history. A run already has a verdict.
+    #[command(flatten)]
+    check: check::Args,
+    /// For a history: the report file (`….html`) or its directory [default: next to the history]
+    #[arg(long, value_name = "PATH")]
+    out: Option<PathBuf>,
+}
+
+pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
+    args.check.choose_threads();
+    let path = args.check.only_file()?;
+    match judge::run_of(path) {
+        Some(run) if args.check.says_nothing() && args.out.is_none() => of_run(&run),
+        Some(run) if path.is_dir() => Err(usage(format!(
+            "the report of a run checks the consistency model of the run, and is {}; for another one, pass its history, {}",
+            run.report().display(),
+            run.history().display()
+        ))),
+        _ => of_history(path, args),
+    }
+}
+
+fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
+    // Removing secrets replaces files, and what the run writes to them afterwards would be lost.
+    let running = format!("{} is still running, and writes its report when it ends", paths.dir.display());
+    ensure!(!store::is_locked(&paths.dir), usage(running));
+    let mut history = None;
+    if !paths.verdict().exists() {
+        let checked = check_progress::with_progress(&Progress::new(), Budget::default(), |budget| {
+            judge::run_as(paths, None, budget, &judge::Unrecorded::default())
+        });
+        let (checked, recorded) = checked.map_err(usage)?;
+        check::tell_remarks(&checked);
+        // A run that was killed still has its secrets.
+        let target = log_sources::described(paths).map_err(|error| {
+            usage(format!("the report must not contain secrets, but they cannot be determined: {error}"))
+        })?;
+        let passed = log_sources::node_env(paths)?;
+        let mut secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
+        secrets.extend(passed.iter().filter_map(NodeVariable::secret));
+
+        redact::directory(&paths.dir, &secrets)?;
+        judge::write_verdict(paths, &redact::value(checked.verdict, &secrets))?;
+        history = secrets.is_empty().then_some(recorded);
+        eprintln!("{:>12} the run did not finish; its history was checked now", "note:");
+    }
+    for problem in log_sources::render(paths, history).map_err(usage)? {
+        eprintln!("{:>12} {problem}", "note:");
+    }
+    println!("{:>12} {}", "report:", paths.report().display());
+    Ok(exit::VALID)
+}
+
+fn of_history(path: &Path, args: &Args) -> anyhow::Result<u8> {
+    let page = page_path(path, args.out.as_deref());
+    refuse_others(&page)?;
+    let CheckReport { verdict, remarks, how_checked, .. } = args.check.judge_alone(path)?;
+    let how_checked = how_checked
+        .ok_or_else(|| usage(format!("{} is part of a run; name its directory", path.display())))?;
+    let proof = how_checked.proof();
+    let html = reports::history_page(&verdict, &HistoryInfo { remarks, ..how_checked.info }, &proof)?;
+    let folder = page.parent().map_or(Ok(()), fs::create_dir_all);
+    folder.and_then(|()| fs::write(&page, html)).map_err(|error| {
+        usage(format!("cannot write {}: {error}; choose another file with --out", page.display()))
+    })?;
+    print!("{}", reports::headline(&verdict));
+    println!("{:>12} {}", "report:", page.display());
+    Ok(exit::VALID)
+}
+
+fn page_path(history: &Path, out: Option<&Path>) -> PathBuf {
+    let mut name = history.file_name().unwrap_or("history".as_ref()).to_owned();
+    name.push(".html");
+    match out {
+        Some(page) if page.extension().is_some_and(|end| end == "html") && !page.is_dir() => page.to_owned(),
+        Some(folder) => folder.join(name),
+        None => history.with_file_name(name),
+    }
+}
+
+/// Overwrites reports only, and no other file.
+fn refuse_others(page: &Path) -> anyhow::Result<()> {
+    let Ok(file) = File::open(page) else { return Ok(()) };
+    let mut beginning = Vec::new();
+    let is_ours = file.take(MARK_WITHIN_BYTES).read_to_end(&mut beginning).is_ok()
+        && String::from_utf8_lossy(&beginning).contains(MARK);
+    if is_ours {
+        return Ok(());
+    }
+    Err(usage(format!("{} exists and is not a report; choose another file with --out", page.display())))
+}

@@ -1,0 +1,164 @@
+//! `shakedown reproduce`: shows documented bugs of released servers. An old release, or one with the fix, is installed in a folder of
+//! its own; other servers and the drivers as by `shakedown install`.
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+
+use harness::exit::{self, usage};
+use harness::plan::arguments::parsed;
+use harness::shell::quoted_path;
+use serde::Deserialize;
+use targets::system::{Missing, install_steps, over, packages};
+
+use super::install::{install, missing};
+use super::run;
+
+const BUGS: &str = include_str!("reproduce/bugs.toml");
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// Install what is missing without asking
+    #[arg(long)]
+    yes: bool,
+    /// Run a release with the fix, in which the same test must find nothing
+    #[arg(long)]
+    fixed: bool,
+    /// The name of the bug; without it all bugs are listed
+    bug: Option<String>,
+    /// More options of `shakedown run`, such as `--binary PATH` for another build, `--seed 3` or `--out DIR`
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "OPTIONS")]
+    options: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Known {
+    servers: BTreeMap<String, Server>,
+    bugs: BTreeMap<String, Bug>,
+}
+
+/// How any release of a server is installed.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Server {
+    /// The value of `--binary`, below the folder of the release.
+    path: PathBuf,
+    /// The line that makes it, with placeholders.
+    install: String,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Bug {
+    issue: String,
+    what: String,
+    affected: String,
+    /// The release that shows it, unless that is the one which the target uses anyway.
+    release: Option<String>,
+    /// A release that does not.
+    fixed: Option<String>,
+    /// The arguments of `shakedown run`. The first one is the target, and also names the server.
+    run: String,
+    /// In which release, how often and how soon the run showed it.
+    seen: String,
+}
+
+pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
+    let known: Known = toml::from_str(BUGS).and_then(toml::Value::try_into).expect("invariant: tested");
+    let Some(name) = &args.bug else {
+        for (name, Bug { issue, what, affected, run, seen, .. }) in known.bugs {
+            println!("{name}\n    {what}\n    {issue}\n    {affected}");
+            println!("    seen with {seen}\n    shakedown run {run}");
+        }
+        return Ok(exit::VALID);
+    };
+    let Some(bug) = known.bugs.get(name) else {
+        let names: Vec<&str> = known.bugs.keys().map(String::as_str).collect();
+        return Err(usage(format!("there is no bug `{name}`; there are {}", names.join(", "))));
+    };
+    if args.fixed && bug.fixed.is_none() {
+        return Err(usage(format!("{name}: there is no release with a fix; see docs/known-bugs.md")));
+    }
+    let release = if args.fixed { &bug.fixed } else { &bug.release };
+    let mut typed = args.options.clone();
+    if let Some(release) = release
+        && !typed.iter().any(|word| word.split('=').next() == Some("--binary"))
+    {
+        let binary = known.servers[bug.target()].installed(bug.target(), release, args.yes)?;
+        let Some(binary) = binary else { return Ok(exit::INFRASTRUCTURE) };
+        typed.extend(["--binary".to_owned(), binary.display().to_string()]);
+    }
+    if args.fixed {
+        typed.push("--expect=valid".to_owned());
+    }
+    let arguments = bug.arguments(&typed);
+    // If the user cannot be asked, the run says what is missing.
+    if (args.yes || std::io::stdin().is_terminal()) && !install_the_rest(&arguments, args.yes)? {
+        return Ok(exit::INFRASTRUCTURE);
+    }
+    let word = if args.fixed { "Fixed" } else { "Reproducing" };
+    eprintln!("{word:>12} {name}: {} ({})", bug.what, bug.issue);
+    run::line(&arguments)
+}
+
+/// Installs what a run with these arguments lacks: the driver, and the server unless `--binary` names one.
+fn install_the_rest(arguments: &[String], is_wanted: bool) -> anyhow::Result<bool> {
+    let run = parsed(arguments)?;
+    let target = run.chosen_target()?;
+    let has_all = run.binary.is_some() && target.missing().is_none();
+    Ok(has_all || install(target.name(), &|| missing(&*target), is_wanted)?)
+}
+
+impl Server {
+    /// The path of a release, which is installed if it is missing and the user agrees.
+    fn installed(&self, target: &str, release: &str, is_wanted: bool) -> anyhow::Result<Option<PathBuf>> {
+        let name = format!("{target}-{release}");
+        let folder = packages().join(&name);
+        let path = folder.join(&self.path);
+        let line = self.line(release, &folder);
+        let missing = || {
+            let what = format!("not found: {}", path.display());
+            (!path.exists()).then(|| Missing { what, steps: install_steps(&line) })
+        };
+        Ok(install(&name, &missing, is_wanted)?.then_some(path))
+    }
+
+    fn line(&self, release: &str, folder: &Path) -> String {
+        self.install.replace("{version}", release).replace("{folder}", &quoted_path(folder))
+    }
+}
+
+impl Bug {
+    fn target(&self) -> &str {
+        self.run.split(' ').next().unwrap_or_default()
+    }
+
+    /// The arguments of the run. Options that were typed replace those of the bug.
+    fn arguments(&self, typed: &[String]) -> Vec<String> {
+        let own: Vec<String> = self.run.split(' ').map(str::to_owned).collect();
+        over(&own, typed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_bug_is_a_run_and_can_be_installed() {
+        let Known { servers, bugs } = toml::from_str(BUGS).unwrap();
+        for (name, bug) in bugs {
+            let typed = ["--seed".to_owned(), "1".to_owned(), "--expect=valid".to_owned()];
+            let arguments = bug.arguments(&typed);
+            assert_eq!(arguments.iter().filter(|word| word.starts_with("--expect")).count(), 1, "{name}");
+            // Reading the description of a system would start its client program.
+            let words = [&["raft".to_owned()], &arguments[1..]].concat();
+            harness::plan::arguments::parsed(&words).unwrap();
+            for release in [bug.release.as_ref(), bug.fixed.as_ref()].into_iter().flatten() {
+                let line = servers[bug.target()].line(release, Path::new("/f"));
+                assert!(line.contains(release) && line.contains("/f"), "{line}");
+            }
+        }
+    }
+}

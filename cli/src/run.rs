@@ -1,0 +1,159 @@
+//! `shakedown run` and `shakedown crashes`: the command line becomes a plan; the plan is run.
+
+use std::ffi::OsString;
+
+use harness::plan::arguments::{Arguments, completed, parsed, plan};
+use harness::plan::binary::Binaries;
+use harness::plan::{Plan, addresses, events, missing, sweep};
+use harness::progress::Progress;
+use harness::{exit, run};
+use history::MissingFault;
+use internal::situations::{PREFIX, is_case};
+use internal::text::count;
+use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+
+/// The words before the arguments: `shakedown run`.
+const COMMAND_WORDS: usize = 2;
+
+pub(super) fn main(args: Arguments) -> anyhow::Result<u8> {
+    after(COMMAND_WORDS, args)
+}
+
+pub(super) fn crashes() -> anyhow::Result<u8> {
+    let mut words = vec![sweep::FLAG.to_owned()];
+    for word in std::env::args_os().skip(COMMAND_WORDS) {
+        words.push(
+            word.into_string().map_err(|word| exit::usage(format!("{} is not UTF-8", word.display())))?,
+        );
+    }
+    line(&words)
+}
+
+/// One run of a campaign, which ends with the process that started it.
+pub(super) fn planned(parent: i32, args: Arguments) -> anyhow::Result<u8> {
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    // The parent may have ended before the signal was asked for.
+    if getppid().map(|pid| pid.as_raw_nonzero().get()) != Some(parent) {
+        return Ok(exit::INTERRUPTED);
+    }
+    // `--parent PID` comes first.
+    after(COMMAND_WORDS + 2, args)
+}
+
+/// Runs with the arguments that follow so many words of the command line.
+fn after(words: usize, args: Arguments) -> anyhow::Result<u8> {
+    let typed: Result<Vec<String>, OsString> =
+        std::env::args_os().skip(words).map(OsString::into_string).collect();
+    let args = match typed {
+        Ok(typed) => completed(args, &typed)?,
+        // A path can have any bytes; systems without a description have no options of their own.
+        Err(_) => args.with_chosen_target()?,
+    };
+    start(args)
+}
+
+/// Runs with these words as arguments.
+pub(super) fn line(arguments: &[String]) -> anyhow::Result<u8> {
+    start(completed(parsed(arguments)?, arguments)?)
+}
+
+fn start(args: Arguments) -> anyhow::Result<u8> {
+    let (out, is_dry) = (args.out.clone(), args.dry_run);
+    let progress = Progress::new().verbose(args.verbose);
+    let plan = plan(args)?;
+    if is_dry { dry_run(&plan) } else { Ok(run::perform(plan, &out, progress)?.code) }
+}
+
+/// Says what a run would do, and which events its faults could wait for. Nothing is started.
+fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
+    let binaries = Binaries::find(plan)?;
+    missing::check(plan)?;
+    let line = |word: &str, text: &str| println!("{word:>12} {text}");
+    let nodes = count(plan.nodes.len(), "node");
+    let seconds = plan.time_limit().as_secs_f64();
+    let cluster = format!("{} ({}) with {nodes}", plan.target.name(), binaries.tested.display());
+    let load =
+        format!("{} and the workload {}", count(plan.concurrency as usize, "client"), plan.workload.name());
+    line("Would run", &format!("{cluster}, {load} for {seconds} s"));
+    for warning in plan.warnings() {
+        line("Warning", &warning);
+    }
+    for note in plan.target.configuration().notes() {
+        line("note:", note);
+    }
+    for role in plan.roles().all().iter().filter(|role| !role.name.is_empty()) {
+        line("Role", &role_summary(role, &binaries));
+    }
+    for job in plan.target.jobs() {
+        line("Job", &job_summary(&job, &binaries));
+    }
+    if plan.sweep.is_some() {
+        let roles = plan.roles();
+        let operations = roles.all().iter().flat_map(|role| plan.target.control_of(&role.name).operations());
+        let operations = operations.collect::<Vec<_>>().join(", ");
+        line("Maintenance", if operations.is_empty() { "none; see [operations]" } else { &operations });
+        line("Crashes", &format!("up to {}", plan.strongest_crash().description()));
+        line("Command", &plan.repro());
+        return Ok(exit::VALID);
+    }
+    line("Faults", &faults(plan));
+    for case in plan.schedule.iter().filter(|fault| is_case(&fault.kind)) {
+        line("Case", &format!("{}: {}", case.kind.trim_start_matches(PREFIX), case.selector));
+    }
+    if plan.has_cases() && plan.min_cases() > 0 {
+        let cases = count(plan.min_cases(), "case");
+        let limit = plan.extension().as_secs_f64();
+        line("Extension", &format!("at most {limit} s, to complete {cases} (--extend, --min-cases)"));
+    }
+    for group in MissingFault::grouped(&plan.left_out) {
+        line("Left out", &group);
+    }
+    if let Some(load) = addresses::load(plan) {
+        line("Load", &load);
+    } else {
+        let (seen, unseen): (Vec<_>, Vec<_>) =
+            events(plan)?.into_iter().partition(|(_, obstacle)| obstacle.is_none());
+        let names: Vec<&str> = seen.iter().map(|(event, _)| event.name()).collect();
+        line("Events", &format!("{} (for faults such as `kill@acked`)", names.join(", ")));
+        for (event, obstacle) in unseen {
+            line("Not seen", &format!("{event}: {}", obstacle.unwrap_or_default()));
+        }
+    }
+    line("Command", &plan.repro());
+    Ok(exit::VALID)
+}
+
+/// What was written or inferred about a role.
+fn role_summary(role: &history::Role, binaries: &Binaries) -> String {
+    let size = role.nodes.len();
+    let program = binaries.of_nodes[&role.nodes[0]].display();
+
+    let mut facts = vec![format!("{} of {program}, {} must be up", count(size, "node"), role.quorum(size))];
+    facts.extend(role.serves_clients.then(|| "serves clients".to_owned()));
+    facts.push(if role.keeps_data { "keeps data" } else { "keeps no data" }.to_owned());
+    facts.extend(role.is_spared.then(|| "only holds commands".to_owned()));
+    for (relation, others) in [("starts after", &role.after), ("needs", &role.needs)] {
+        facts.extend((!others.is_empty()).then(|| format!("{relation} {}", others.join(", "))));
+    }
+    format!("{}: {}", role.name, facts.join("; "))
+}
+
+fn job_summary(job: &targets::Node, binaries: &Binaries) -> String {
+    let awaited: Vec<String> = job.first_start.awaits.iter().map(ToString::to_string).collect();
+    let when =
+        if awaited.is_empty() { "at the start".to_owned() } else { format!("when {}", awaited.join(", ")) };
+    format!("{}: {} runs once, {when}", job.id, binaries.of_nodes[&job.id].display())
+}
+
+/// `8 kill, 19 pause@acked, 1 hold@acked`: the faults that were named, and those that the schedule adds.
+fn faults(plan: &Plan) -> String {
+    let mut counts: Vec<(String, usize)> = plan.nemesis.iter().map(|named| (named.to_string(), 0)).collect();
+    for fault in plan.schedule.iter().filter(|fault| !is_case(&fault.kind)) {
+        match counts.iter_mut().find(|(kind, _)| *kind == fault.kind) {
+            Some((_, count)) => *count += 1,
+            None => counts.push((fault.kind.clone(), 1)),
+        }
+    }
+    let counted: Vec<String> = counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
+    if counted.is_empty() { "none".to_owned() } else { counted.join(", ") }
+}
