@@ -175,7 +175,7 @@ impl fmt::Display for Nemesis {
 /// A text that names no fault.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownNemesis {
-    #[error("unknown nemesis {0:?}; expected one of {names}", names = list(Kind::ALL.map(Kind::usage)))]
+    #[error("unknown fault {0:?}; expected one of {names}", names = list(Kind::ALL.map(Kind::usage)))]
     Kind(String),
     /// Its argument or its event does not fit the kind.
     #[error("{0}")]
@@ -216,8 +216,8 @@ mod tests {
     #[test]
     fn each_invalid_name_has_its_own_error() {
         let message = |text: &str| text.parse::<Nemesis>().unwrap_err().to_string();
-        assert!(message("flood").starts_with("unknown nemesis \"flood\"; expected one of kill[:REGEX], "));
-        assert!(message("flood@acked").starts_with("unknown nemesis \"flood@acked\""));
+        assert!(message("flood").starts_with("unknown fault \"flood\"; expected one of kill[:REGEX], "));
+        assert!(message("flood@acked").starts_with("unknown fault \"flood@acked\""));
         let wrong = ["command", "command:", "pause:n1", "kill:a(b", "kill@died", "clock@acked", "hold"];
         expect_test::expect![[r#"
             `command` needs an argument: command:FILE

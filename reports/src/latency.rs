@@ -1,4 +1,4 @@
-//! What clients experienced during the load. `docs/latency.md` defines the figures.
+//! What clients experienced during the load. `docs/formats.md` defines the figures.
 //!
 //! *Response time* lasts from the invocation to the completion. [`waiting`] corrects it for coordinated
 //! omission, [`outages`] finds the times without service, and [`impact`] relates all three to the faults.

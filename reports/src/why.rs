@@ -69,7 +69,7 @@ pub(crate) fn of_sweep(run: &Run, sweep: &Sweep, errors: &Errors) -> Option<NoRe
     let mut reasons = Vec::from_iter(untested.map(|reason| clip(reason, SENTENCE_CHARACTERS)));
     reasons.extend(client_errors(errors).filter(|_| sweep.has_mostly_errors()));
 
-    let next = "Fix the cause above, and repeat the sweep.".to_owned();
+    let next = "Fix the cause above, and repeat the crash test.".to_owned();
     Some(NoResult { cause: Cause::Undecided, reasons, next })
 }
 

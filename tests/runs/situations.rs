@@ -130,5 +130,5 @@ fn option_that_yields_no_case_is_named_by_the_verdict() {
     let said = dir.run(0, &format!("{RUN} --nemesis none --time-limit 1s --extend 90s --situations 50"));
 
     assert_has(&said, &["Warning `--situations 50` yields no generated scenario"]);
-    assert_has(&dir.verdict().reason, &["no situation is tested"]);
+    assert_has(&dir.verdict().reason, &["yields no generated scenario"]);
 }

@@ -125,7 +125,7 @@ fn correct_server_of_an_ordinary_user_survives_the_strictest_disk() {
 
     let tried = sweep.total(|row| row.classes_tried);
     let classes = sweep.total(|row| row.classes);
-    assert_has(&journal.0.dir.verdict().reason, &[&format!("{tried} of {classes} classes")]);
+    assert_has(&journal.0.dir.verdict().reason, &[&format!("{tried} of {classes} kinds")]);
     assert!(!journal.0.dir.join("store/latest/jobs").exists());
 }
 

@@ -36,7 +36,7 @@ fn sweep_fails_a_campaign_until_it_is_known_and_its_finding_stays_complete() {
     machine.run(&[1], &format!("{campaign} --out first"));
     let result = summary(&machine, "first").runs.remove(0).result.unwrap();
     assert!(result.repro.starts_with("shakedown crashes") && result.figures.sweep.is_some(), "{result:?}");
-    assert_has(&machine.dir.read("first/index.html"), &[CELL, "Crash sweeps"]);
+    assert_has(&machine.dir.read("first/index.html"), &[CELL, "Crash tests"]);
 
     machine.run(&[1], "campaign merge first --out artifact");
     let run = format!("artifact/{}", result.directory.unwrap());

@@ -34,7 +34,7 @@ pub(crate) fn summary(run: &Run, dir: &RunPaths, sweep: &Sweep, layout: &Layout)
 
     let mut out = String::new();
     if layout.is_verbose {
-        out += &layout.labelled("sweep", &format!("{}: {}", verdict.run_id, conclusion::system(run)));
+        out += &layout.labelled("run", &format!("{}: {}", verdict.run_id, conclusion::system(run)));
         out += &recording(sweep, layout);
     } else if verdict.outcome == RunOutcome::Valid {
         conclusion.rows.push(("system", conclusion::system(run)));

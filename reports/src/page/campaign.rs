@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use askama::Template;
 use checker::run_health::NOT_STARTED;
+use internal::lists::Order;
 
 use super::Page;
 use super::context::{self, Fact, about};
@@ -245,7 +246,7 @@ fn untested(group: &[Tried]) -> BTreeMap<&str, Vec<&str>> {
 fn sweeps(summary: &Summary) -> Vec<(&Row, SweepFigures)> {
     let mut all =
         Vec::from_iter(summary.results().filter_map(|(row, result)| Some((row, result.figures.sweep?))));
-    all.sort_by_key(|&(row, _)| (row.status, !row.is_notable(), &row.planned.cell));
+    all.order_by_key(|&(row, _)| (row.status, !row.is_notable(), &row.planned.cell));
     all
 }
 
@@ -338,7 +339,7 @@ fn matrix<'a>(mut rows: Vec<&'a Row>) -> Matrix<'a> {
         let cell = &row.planned.cell;
         (&cell.target, cell.nodes, cell.faults(), &cell.variant)
     };
-    rows.sort_by_cached_key(line);
+    rows.order_by_key(line);
     let lines = rows.chunk_by(|one, other| line(one) == line(other)).map(|rows| {
         let cells = by_workload(rows);
         (&rows[0].planned.cell, workloads.iter().map(|name| field(cells.get(name)?)).collect())
