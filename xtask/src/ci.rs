@@ -41,7 +41,11 @@ fn lints(root: &Path) -> anyhow::Result<()> {
     }
     step("load generator of the benchmarks", node::lint_generator)?;
 
-    step("clippy", || cargo::run("clippy --workspace --all-targets --features mutants -- -D warnings"))?;
-    step("clippy without mutants", || cargo::run("clippy --workspace --all-targets -- -D warnings"))?;
-    step("documentation", || cargo::run("doc --workspace --no-deps --document-private-items"))
+    // In the profile of the tests, the macros and build scripts of all dependencies are already built.
+    let clippy = |features| {
+        cargo::run(&format!("clippy --release --workspace --all-targets{features} -- -D warnings"))
+    };
+    step("clippy", || clippy(" --features mutants"))?;
+    step("clippy without mutants", || clippy(""))?;
+    step("documentation", || cargo::run("doc --release --workspace --no-deps --document-private-items"))
 }
