@@ -3,7 +3,7 @@
 //! The first line has the number of the format. Every other line is an [`Entry`], in the order of arrival. Entries are no
 //! counts: each says that something has happened for the first time. For the crates of shakedown; not part of the public API.
 
-#![allow(missing_docs, reason = "`docs/assertions.md` describes the format")]
+#![allow(missing_docs, reason = "`docs/formats.md` describes the format")]
 
 use std::fmt;
 use std::fs::File;

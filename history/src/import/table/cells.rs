@@ -1,6 +1,6 @@
 //! The forms in which spreadsheets, data frames and scripts write values into the cells of a table.
 //!
-//! `docs/history-format.md` lists them for users. What can only be read in one way is read that way: `2.0` is 2, and `TRUE` is
+//! `docs/formats.md` lists them for users. What can only be read in one way is read that way: `2.0` is 2, and `TRUE` is
 //! true. Numbers that have lost digits are errors, because two identifiers could have become one.
 
 use serde_json::{Number, Value};
