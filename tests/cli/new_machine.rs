@@ -101,6 +101,34 @@ fn files_of_a_new_system_are_complete_and_never_overwritten() {
 }
 
 #[test]
+fn new_files_refer_to_a_schema_beside_them() {
+    let dir = Folder::new();
+    for line in ["new plain --ci github", "new suite --test true", "new copy --from redis"] {
+        dir.run(0, line);
+    }
+
+    for (folder, file, kind) in [
+        ("plain", "plain", "description"),
+        ("suite", "suite", "description"),
+        ("copy", "copy", "description"),
+        (".", "campaign", "campaign"),
+    ] {
+        let text = dir.read(&format!("{folder}/{file}.toml"));
+        assert!(text.starts_with(&format!("#:schema ./{kind}.schema.json\n")), "{text}");
+        assert_has(&dir.read(&format!("{folder}/{kind}.schema.json")), &[&format!("shakedown {kind}")]);
+    }
+}
+
+#[test]
+fn schema_that_exists_is_kept() {
+    let dir = Folder::new();
+    dir.write("demo/description.schema.json", "{}");
+
+    dir.run(0, "new demo");
+    assert_eq!(dir.read("demo/description.schema.json"), "{}");
+}
+
+#[test]
 fn name_that_is_a_path_or_a_target_is_rejected() {
     let dir = Folder::new();
     for name in ["../demo", "Demo", "raft", ""] {
