@@ -10,6 +10,7 @@
 mod ambiguous;
 mod http;
 mod key_numbers;
+pub(crate) mod keys;
 mod redis;
 mod resp;
 mod values;
@@ -26,8 +27,11 @@ use workloads::own::interned;
 use workloads::{Client, Feature, Request, TextAccess};
 
 use self::ambiguous::AmbiguousResponses;
-use self::http::{CommonHeaders, Headers, HttpCall, HttpClient, LeaderHint};
+use self::http::{Headers, HttpCall, HttpClient, LeaderHint};
 use self::key_numbers::KeyNumbers;
+use self::keys::any_protocol::TEXTS;
+use self::keys::http::{ABSENT_VERSION, HEADERS, LEADER_HINT, UNIQUE_VERSIONS};
+use self::keys::redis::{FAIL, SETUP};
 use self::redis::{Command, RedisClient};
 use self::values::{KEY_NUMBER, VERSION, Values, is_constant, names, part};
 use crate::access::{Destination, Wire};
@@ -44,23 +48,16 @@ pub enum Protocol {
     Redis,
 }
 
-/// The table of a client: its settings, and a request for each function.
+/// The table of a client: its settings, which the module `keys` explains, and a request for each function.
 #[derive(Debug, Clone, Default)]
 pub struct Table {
     protocol: Protocol,
-    /// Whether registers hold texts of up to 4 KiB instead of integers.
     texts: bool,
-    /// HTTP: the headers of all requests.
     headers: Headers,
-    /// HTTP: where a refusal names the node that serves.
     leader_hint: Option<LeaderHint>,
-    /// HTTP: the version of a key that does not exist.
     absent_version: Option<String>,
-    /// HTTP: whether a key never has one version with two values, even if it is deleted between them.
     unique_versions: bool,
-    /// Redis: commands that are sent first on every connection.
     setup: Vec<Command>,
-    /// Redis: beginnings of further errors that mean that the command was not executed.
     fail: Vec<String>,
     pub(crate) entries: Vec<Entry>,
     /// The values that are the same for all requests.
@@ -262,13 +259,19 @@ impl<'de> Visitor<'de> for Protocol {
         let mut table = Table { protocol: self, ..Table::default() };
         while let Some(key) = keys.next_key::<Spanned<String>>()? {
             match (self, key.get_ref().as_str()) {
-                (_, "texts") => table.texts = keys.next_value()?,
-                (Self::Http, "headers") => table.headers = keys.next_value::<CommonHeaders>()?.0,
-                (Self::Http, "leader_hint") => table.leader_hint = Some(keys.next_value()?),
-                (Self::Http, "absent_version") => table.absent_version = Some(keys.next_value()?),
-                (Self::Http, "unique_versions") => table.unique_versions = keys.next_value()?,
-                (Self::Redis, "setup") => table.setup = keys.next_value()?,
-                (Self::Redis, "fail") => table.fail = keys.next_value()?,
+                (_, name) if name == TEXTS.name => table.texts = TEXTS.read(&mut keys)?,
+                (Self::Http, name) if name == HEADERS.name => table.headers = HEADERS.read(&mut keys)?.0,
+                (Self::Http, name) if name == LEADER_HINT.name => {
+                    table.leader_hint = Some(LEADER_HINT.read(&mut keys)?)
+                }
+                (Self::Http, name) if name == ABSENT_VERSION.name => {
+                    table.absent_version = Some(ABSENT_VERSION.read(&mut keys)?)
+                }
+                (Self::Http, name) if name == UNIQUE_VERSIONS.name => {
+                    table.unique_versions = UNIQUE_VERSIONS.read(&mut keys)?
+                }
+                (Self::Redis, name) if name == SETUP.name => table.setup = SETUP.read(&mut keys)?,
+                (Self::Redis, name) if name == FAIL.name => table.fail = FAIL.read(&mut keys)?,
                 (_, name) => {
                     let function = Function::named(name);
                     let call = keys.next_value_seed(CallOf(self, function))?;
@@ -307,7 +310,7 @@ pub(crate) struct Function {
     /// Its key in the table.
     pub(crate) name: &'static str,
     /// The placeholders that its request must have. Without `{key}`, for example, all keys would be one register.
-    placeholders: &'static [&'static str],
+    pub(crate) placeholders: &'static [&'static str],
     returns: Returns,
     /// Whether the workload says that it changes nothing.
     reads: bool,
@@ -329,7 +332,21 @@ enum Returns {
     Anything,
 }
 
-/// The functions that are no user's.
+/// The built-in functions. The list is for users, as the comments in [`keys`] are.
+///
+/// * `read`: Reads the value of `{key}`. With `write`, it enables the workload `register`.
+/// * `write`: Writes `{value}` to `{key}`.
+/// * `cas`: Replaces the value of `{key}` by `{new}` if it is `{expected}`.
+/// * `delete`: Deletes `{key}`.
+/// * `create`: Writes `{value}` to `{key}` if the key is absent.
+/// * `add`: Adds `{value}` to the set. With `elements`, it enables the workload `set`.
+/// * `elements`: Reads the whole set.
+/// * `enqueue`: Adds `{value}` to the queue `{key}`. With `dequeue`, it enables the workload `queue`.
+/// * `dequeue`: Takes the oldest element from the queue `{key}`.
+/// * `grant-lease`: Creates `{key}` so that it expires after `{seconds}`. `read` must find the key. With
+///   `renew-lease`, it enables the workload `lease`.
+/// * `renew-lease`: Restarts the time to live of `{key}`. It can use `{seconds}`.
+/// * `NAME`: A function that one of your own workloads calls.
 pub(crate) const FUNCTIONS: [Function; 11] = [
     Function::new("read", &["key"], Returns::Integer),
     Function::new("write", &["key", "value"], Returns::Nothing),

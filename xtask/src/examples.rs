@@ -10,14 +10,17 @@ use crate::files::entries;
 use crate::process::execute;
 use crate::python::{LINTERS, Tools};
 
-const PYTHON: [&str; 5] = ["bench/images", "examples", "tests/clients", "tests/runs/tls", "tests/zoo"];
+const PYTHON: [&str; 6] =
+    ["bench/images", "examples", "tests/clients", "tests/runs/tls", "tests/zoo", "xtask/src/reference"];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
 const MISTAKES: &str = "bench/mistakes";
 
-/// Lints and type-checks the programs in Python.
+/// Validates all descriptions and campaigns against their schemas, and lints and type-checks the programs in Python.
 pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
     let tools = Tools::install(root, LINTERS)?;
+    execute(tools.command("python").arg("xtask/src/reference/validate.py"))?;
+
     let tool =
         |name: &str, options: &[&str], paths: &[&str]| execute(tools.command(name).args(options).args(paths));
 

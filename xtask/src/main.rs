@@ -16,6 +16,7 @@ mod nightly;
 mod package;
 mod process;
 mod python;
+mod reference;
 mod slurm;
 mod steps;
 mod systems;
@@ -44,7 +45,9 @@ enum Task {
     Nightly(nightly::Options),
     /// The house rules alone
     Tidy,
-    /// Format, lints and types of the programs in Python and Go
+    /// Writes the reference of descriptions and campaigns, and their JSON Schemas, from the comments in the code
+    Reference,
+    /// Format, lints and types of the programs in Python and Go; descriptions and campaigns against their schemas
     Examples,
     /// The tests of the faults as an account without privileges
     Unprivileged,
@@ -126,6 +129,7 @@ fn main() -> ExitCode {
         Task::Nightly(options) => nightly::run(root(), &options),
         Task::Tidy => tidy::check(root()),
         Task::Examples => examples::check_python(root()).and_then(|()| examples::check_go(root())),
+        Task::Reference => reference::write(root()),
         Task::Unprivileged => unprivileged::run(),
         Task::Unprepared(options) => unprepared::run(&options),
         Task::UnpreparedInside(inside) => unprepared::inside(root(), &inside),

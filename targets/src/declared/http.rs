@@ -107,32 +107,48 @@ impl Client for HttpClient {
     }
 }
 
-/// The request of one function, and what its answers mean.
+/// The request of one function, and what its responses mean. *Responses* are a status such as `404`, a string in the
+/// body such as `"not found"`, or a list of both. Strings are compared first, and can contain the placeholders of the
+/// function.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table such as { send = \"GET /kv/{key}\" }")]
 pub(crate) struct HttpCall {
+    /// The method and the path, such as `GET /kv/{key}`. The request is sent once, and a redirect is not followed.
     send: RequestLine,
+    /// The body. If it begins with `{` or `[`, it is sent as `application/json`.
     body: Option<Template>,
-    /// They replace those of the table with the same names.
+    /// Headers of this request, such as `{ If-Match = "{version}" }`. They replace headers of the table with the same
+    /// names.
     #[serde(default)]
     pub(super) headers: Headers,
-    /// `None` for the usual statuses of success.
+    /// The responses that mean that the operation took effect. Default: `[200, 201, 204]`.
     ok: Option<Answers>,
+    /// The responses after which the operation can never take effect. If in doubt, leave a response out. Default: a
+    /// status 4xx other than 408 and 499; for a read, every response that is not a result.
     #[serde(default)]
     fail: Answers,
+    /// The responses after which the outcome is unknown. Default: for a change, every response that is neither a
+    /// result nor `fail`.
     #[serde(default)]
     info: Answers,
-    /// Where the answer has the value, or the elements.
+    /// For `read`, `elements`, `dequeue` and your own functions: where the response contains the result. Write
+    /// `body`, or a JSON pointer such as `/data/value`. With `?` at its end, a missing field means an absent key.
+    /// `/items/*/id` takes a field of each item. Default: `body`; your own functions return no value.
     value: Option<Place>,
-    /// The answers that mean an absent key, or an empty queue.
+    /// For `read`, `delete`, `dequeue` and your own functions: the responses that mean that the key does not exist,
+    /// or that the queue is empty.
     #[serde(default)]
     absent: Answers,
-    /// The answers of a compare-and-set that did not match.
+    /// For `cas`, `create`, `renew-lease` and a request with `{version}`: the responses that mean that the condition
+    /// did not hold and nothing was changed. Required for these, unless `previous` is given. One of your own
+    /// functions returns `false` after such a response, and otherwise `true`.
     #[serde(default)]
     mismatch: Answers,
-    /// Where the answer of a compare-and-set has the value that it found.
+    /// For `cas` and `create`: where the response contains the previous value, written like `value`. A `cas` has
+    /// matched if that is the expected value, and a `create` if it is `null` or empty.
     previous: Option<Place>,
-    /// Where the answer of a read has the version of the key.
+    /// For `read`: where the response contains the version of the key, for `{version}`. Write a JSON pointer such as
+    /// `/version`, or `{ header = "ETag" }`.
     version: Option<VersionPlace>,
 }
 

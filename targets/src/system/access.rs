@@ -12,11 +12,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use toml::de::{DeTable, DeValue};
 
-use super::System;
 use super::file::{Client, Description, TextError};
 use super::running::Nodes;
 use super::setting::without;
 use super::template::names;
+use super::{System, keys};
 use crate::access::{Access, AccessOptions, Destination, Wire};
 use crate::template::own_value;
 use crate::{Routes, Target};
@@ -83,15 +83,18 @@ pub(super) fn applicable<'a>(
     mut table: DeTable<'a>,
     typed: &AccessOptions,
 ) -> Result<DeTable<'a>, TextError> {
-    let existing = match table.remove("existing").map(|value| (value.span(), value.into_inner())) {
-        Some((_, DeValue::Table(existing))) => existing,
-        Some((span, _)) => return Err(TextError::at(span, "write a table [existing]")),
-        None => DeTable::new(),
-    };
+    let existing =
+        match table.remove(keys::top::EXISTING.name).map(|value| (value.span(), value.into_inner())) {
+            Some((_, DeValue::Table(existing))) => existing,
+            Some((span, _)) => return Err(TextError::at(span, "write a table [existing]")),
+            None => DeTable::new(),
+        };
     if typed.at.is_empty() {
         return Ok(table);
     }
-    if let Some(reason) = existing.get("refused").and_then(|reason| reason.get_ref().as_str()) {
+    if let Some(reason) =
+        existing.get(keys::existing::REFUSED.name).and_then(|reason| reason.get_ref().as_str())
+    {
         return Err(format!("--at is not possible: {reason}").into());
     }
 

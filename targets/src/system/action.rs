@@ -212,14 +212,28 @@ enum Written {
     List(Vec<Written>),
 }
 
+/// `bootstrap_request`, `join_request`, and the entries of `[members]` and `[operations]` are actions. An action is a
+/// request such as `"POST /snapshot"`, a command such as `["./admin", "snapshot", "{ip}:8001"]`, a table with the
+/// keys below, or a list of such tables. The first step that fails ends the action.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct StepTable {
+    /// An HTTP request: `POST /join` goes to `port`, and `POST http://{ip}:9000/join` to another port. The method is
+    /// `GET`, `POST`, `PUT`, `PATCH` or `DELETE`; a URL alone means `GET`. Any status 2xx is a success. Redirects are
+    /// not followed.
     send: Option<String>,
+    /// A command, in place of `send`. It runs in the folder of the description, and can reach `port` and `ports`. It
+    /// runs inside the node if the node's image contains the program, unless an argument is a file beside the
+    /// description.
     run: Vec<String>,
+    /// The body of the request. JSON gets its `Content-Type`.
     body: Option<String>,
+    /// The headers of the request.
     headers: BTreeMap<String, String>,
+    /// A string that the response or output must contain for a success.
     ok: Option<String>,
+    /// With `member`, the step goes to the node that joins, leaves or is to lead. In `join_request`, such a step is
+    /// repeated when that node has lost its data. Default: the node that is asked, usually the leader.
     to: Option<Receiver>,
 }
 

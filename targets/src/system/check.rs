@@ -10,71 +10,15 @@ use toml::Spanned;
 use super::action::Action;
 use super::containers::is_inner_path;
 use super::file::{Client, Description, Question, Ready, TextError};
-use super::joins::START_ARGS;
+use super::placeholders::{
+    EVERYWHERE, OF_CLIENT, OF_CLUSTER, OF_COMMAND, OF_FAULT, OF_JOIN, OF_LOG, OF_MEMBER, OF_NODE, OF_PEER,
+    OF_QUESTION,
+};
 use super::template::{Template, Values, names};
 use super::{Ports, status};
-use crate::template::{RUN, Secrets, missing, own_value, variable};
+use crate::template::{Secrets, missing, own_value, variable};
 
 const NAME_LIMIT: usize = 40;
-/// The placeholders of every place.
-const EVERYWHERE: &[&str] = &["port", "here", "server", "packages", "python"];
-/// Those of a node's command, environment and files.
-const OF_NODE: &[&str] = &[
-    "index",
-    "index0",
-    "name",
-    "ip",
-    "advertised",
-    "data",
-    "dir",
-    "peers",
-    "peers...",
-    "others",
-    "others...",
-    "peers.count",
-    "first.ip",
-    "first.name",
-    "first.index",
-    "first.index0",
-    START_ARGS,
-];
-/// Those of log files.
-const OF_LOG: &[&str] = &["index", "index0", "name", "data", "dir"];
-/// Those of one peer.
-const OF_PEER: &[&str] = &["peer.ip", "peer.name", "peer.index", "peer.index0"];
-/// Those of the command that initializes the cluster.
-const OF_CLUSTER: &[&str] = &["ip", "peers", "peers...", "peers.count"];
-/// Those of a client program.
-const OF_CLIENT: &[&str] = &["index", "index0", "name", "ip", "host", "addresses", "timeout_ms", RUN];
-/// Those of questions about a node.
-const OF_QUESTION: &[&str] = &["ip", "host", "advertised", "name", "index", "index0"];
-/// Those of `[members]` and `[operations]`.
-const OF_MEMBER: &[&str] = &["ip", "advertised", "member.ip", "name", "index", "index0"];
-/// Those of the requests that form a cluster.
-const OF_JOIN: &[&str] = &[
-    "ip",
-    "advertised",
-    "member.ip",
-    "name",
-    "index",
-    "index0",
-    "peers",
-    "peers...",
-    "first.ip",
-    "first.name",
-    "first.index",
-    "first.index0",
-];
-/// Those of commands for faults.
-const OF_FAULT: &[&str] = &["node", "pid", "data", "dir", "index", "index0", "name", "ip", "host"];
-
-/// Those of the commands of a workload.
-const OF_COMMAND: &[&str] =
-    &["addresses", "ip", "host", "seed", "state", "name", "index", "index0", "data", "dir"];
-
-/// The placeholders of all places, beside `env.NAME` and `value.NAME`.
-pub(super) const PLACES: [&[&str]; 9] =
-    [EVERYWHERE, OF_NODE, OF_PEER, OF_CLUSTER, OF_CLIENT, OF_QUESTION, OF_MEMBER, OF_FAULT, OF_COMMAND];
 
 /// Checks the name of a system.
 ///

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use history::NodeId;
+use internal::lists::Order;
 use toml::Spanned;
 use workloads::commands::{AssertionMode, Commands, Step};
 use workloads::own::Definition;
@@ -23,7 +24,7 @@ use crate::template::own_value;
 impl System {
     fn workloads_in_order(&self) -> impl Iterator<Item = (&str, &OwnWorkload)> {
         let mut all: Vec<(&Spanned<String>, &OwnWorkload)> = self.description.workload.iter().collect();
-        all.sort_by_key(|(name, _)| name.span().start);
+        all.order_by_key(|(name, _)| name.span().start);
         all.into_iter().map(|(name, workload)| (name.get_ref().as_str(), workload))
     }
 }

@@ -25,15 +25,28 @@ pub(super) const OPTIONS_OF_RUNS: [&str; 11] = [
     "--fail-fast",
 ];
 
+/// What differs in a [crash test](../crashes.md). A role with `from` does not inherit this table from its system.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Crashes {
+    /// Options that override those of the description; a setting overrides them in turn. A crash test takes the
+    /// options for size and timing, such as `--time-limit` and `--nodes`, only from here and from the command line.
     pub(super) options: Words,
+    /// Replacements for entries of the description's `values`, such as a lower threshold for compaction. A setting
+    /// overrides them.
     pub(super) values: BTreeMap<String, String>,
+    /// Patterns of files whose contents no start depends on, such as `["{data}/cache/*"]`. These files may change
+    /// outside `{data}`, and may be mapped into memory. SQLite's `*-shm` and LMDB's `lock.mdb` always count as such
+    /// files.
     scratch: Vec<FilePattern>,
+    /// Whether the server may refuse to start after a torn write that it had not acknowledged. `torn-write-refusal`
+    /// is then listed but is not a violation, unless it comes with a signal or a forbidden log line.
     allow_torn_write_refusal: bool,
+    /// A shorter time limit for starts, for crash tests with one node of each role. Default: the `start_timeout` of
+    /// the description.
     #[serde(deserialize_with = "optional_time")]
     start_timeout: Option<Duration>,
+    /// How many writes a node must miss until it needs a snapshot. Default: `600`.
     snapshot_lag: Option<u32>,
 }
 

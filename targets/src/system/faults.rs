@@ -19,22 +19,33 @@ use crate::NodeProcess;
 /// The placeholders that only a started node has.
 const OF_PROCESS: [&str; 3] = ["pid", "data", "dir"];
 
+/// A fault that your own commands apply to one node. `--faults NAME` or the key `faults` selects it, and reports call
+/// it `custom:NAME`. The name consists of lower-case letters, digits and hyphens. The commands run in the folder of
+/// the description.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FaultTable {
+    /// The command that applies the fault. It must exit with status 0.
     pub(super) start: Words,
+    /// The command that ends the fault.
     #[serde(default)]
     pub(super) heal: Words,
+    /// A command that succeeds when the node serves again. It is repeated until then. Default: the node is `ready`.
     #[serde(default)]
     pub(super) check: Words,
-    /// The text in the output of `start` that proves an effect.
+    /// A string that `start` prints only if it has worked, such as `deleted`. It proves that the fault had an effect.
     effect: Option<String>,
+    /// The time limit for each command, and for all attempts of `check` together.
     #[serde(default = "seconds::<60>", deserialize_with = "time")]
     timeout: Duration,
-    /// The role whose nodes it affects.
+    /// The role whose nodes the fault affects. Default: every role.
     on: Option<Spanned<String>>,
+    /// Whether any exit and any log line of the node is expected, until 5 s after the fault. Otherwise the commands
+    /// may only kill the node with `SIGKILL` or shut it down cleanly.
     #[serde(default)]
     ends_node: bool,
+    /// Whether the commands delete the data of the node. The node then starts with `join`, and its terms may begin
+    /// again.
     #[serde(default)]
     loses_data: bool,
 }

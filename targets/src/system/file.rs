@@ -1,4 +1,8 @@
-//! The file that describes a system, as it is written. `docs/your-system.md` explains the keys.
+//! The file that describes a system, as it is written.
+//!
+//! The comments of its tables and keys are for users: `cargo xtask reference` makes the manual and the schema of them.
+//!
+//! Long because these comments are most of its lines.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,170 +34,291 @@ use super::status_patterns::{Alternatives, Pattern};
 use super::template::Template;
 use crate::LeaderLine;
 use crate::access::TlsOptions;
+use crate::declared::keys::client::{HTTP, REDIS};
 use crate::declared::{Protocol, Table};
 use crate::{FilePattern, StackSignal, StopSignal};
 
 /// The words of a command.
 pub(super) type Words = Vec<Spanned<Template>>;
 
-/// The keys of the file.
+/// A description is a TOML file that says how to start the nodes of a system, and how clients talk to them.
+/// [Testing your own system](../your-system.md) shows how to write one. The file and each of its templates can have
+/// up to 1 MiB.
+///
+/// A command is a list of strings: the program and its arguments. No shell interprets them. A duration is a string
+/// such as `"500ms"`, `"20s"` or `"2m"`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Description {
+    /// The name in reports: up to 40 lower-case letters, digits and hyphens. It must differ from the built-in
+    /// targets.
     pub(super) name: Spanned<String>,
+    /// A line for `shakedown list targets`.
     #[serde(default)]
     pub(super) description: String,
+    /// The number of nodes, up to 16; 1 for a system without replication. For an existing cluster, a list of the
+    /// nodes' addresses, each `HOST:PORT` or a URL. Default: `3`.
     #[serde(default = "three")]
     pub(super) nodes: Nodes,
-    /// Without a place in the file if there is none.
+    /// The program of a node and its arguments. An argument that names a file beside the description becomes an
+    /// absolute path. Required, except with an image or an existing cluster. With an image, it replaces `ENTRYPOINT`
+    /// and `CMD`.
     #[serde(default = "no_command")]
     pub(super) command: Spanned<Words>,
-    /// Arguments for `command`, or for the entrypoint of the image. They are moved to `command` when the file is read.
+    /// Arguments that are added to `command`, or to the command of the system in `from`. With an image and without
+    /// `command`, they replace the image's `CMD`.
+    // They are moved to `command` when the file is read.
     pub(super) args: Option<Spanned<Words>>,
     /// Whether the file has `command`, and not only `args`.
     #[serde(skip)]
     pub(super) replaces_entrypoint: bool,
-    /// The container image of the nodes.
+    /// The container image that the nodes run: the output of `docker save`, an OCI archive or layout, `FILE:TAG` for
+    /// one of several images in an archive, or the name of an image that Docker, Podman or skopeo stores on this
+    /// machine. shakedown never pulls or builds an image.
     pub(super) image: Option<Spanned<Template>>,
-    /// The folders of the image that are on the disk of a node, in place of those that it declares.
+    /// The folders of the image that are on the simulated disk, such as `["/var/lib/mykv"]`. Disk faults reach only
+    /// these folders. `{data}` is the first one. Default: the image's `VOLUME`s.
     pub(super) volumes: Option<Vec<Spanned<String>>>,
-    /// The account in the image.
+    /// The account that runs a node in its image: `NAME`, `UID`, `NAME:GROUP` or `UID:GID`. Default: the image's
+    /// `USER`, else the owner of a volume, else root.
     pub(super) user: Option<String>,
-    /// The files in the image that may change outside its volumes.
+    /// Patterns of files in the image, outside its volumes, that may change because they hold no data, such as
+    /// `["/tmp/uploads/*"]`.
     #[serde(default)]
     pub(super) scratch: Vec<FilePattern>,
-    /// The program, file or folder that `--binary` replaces, if it is not the first word of `command`.
+    /// The program, file or folder that is tested, and that `--binary` replaces. `{server}` stands for it. A program
+    /// that is not in `PATH` is also searched in `/usr/local/sbin` and `/usr/sbin`. Not for images. Default: the
+    /// first element of `command`.
     pub(super) server: Option<Spanned<Template>>,
-    /// What to type to install the server.
+    /// The shell commands that install the server, one per line. A run prints them if the server is missing. Give
+    /// `apt-get` a line of its own, because only root runs it. A line that begins with `#` and a space is advice for
+    /// the user. Not for images.
     pub(super) install: Option<Spanned<Template>>,
-    /// The packages of a client program in Python, with their versions.
+    /// Python packages with their versions, such as `["redis==8.2.1"]`. They get a virtual environment of their own,
+    /// and `{python}` is its interpreter.
     #[serde(default)]
     pub(super) python: Vec<Spanned<String>>,
-    /// Further placeholders.
+    /// Strings that other keys use as `{value.NAME}`, and that settings can change, such as `{ acks = "all" }`. A
+    /// value can contain placeholders.
     #[serde(default)]
     pub(super) values: BTreeMap<String, String>,
-    /// Options of every run.
+    /// Options for every run, such as `["--workload", "set"]`. A setting and the command line override them.
     #[serde(default)]
     pub(super) options: Words,
+    /// Variants of the system, which `--setting NAME` selects.
     #[serde(default)]
     pub(super) settings: BTreeMap<String, Setting>,
+    /// Environment variables of the nodes, such as `{ JAVA_OPTS = "-Xmx256m" }`. With an image, they are added to its
+    /// `ENV`.
     #[serde(default)]
     pub(super) env: BTreeMap<String, Spanned<Template>>,
-    /// The variables of `{env.NAME}` that are no secrets.
+    /// The environment variables whose values are not secrets, such as `["RUST_LOG"]`. This concerns `{env.NAME}`,
+    /// and the variables of a Compose file.
     #[serde(default)]
     pub(super) public_env: Vec<String>,
-    /// The templates of files, by the path in the directory of a node.
+    /// Files that each node gets, with the template of each: `{ "node.yaml" = "node.yaml.template" }`. A path is
+    /// relative to `{dir}`, or absolute in an image. Templates can use the placeholders of `command`; unknown
+    /// placeholders and unset variables stay as they are. A file such as `data/node.conf` is in the data directory,
+    /// and is written again after a `wipe`.
     #[serde(default)]
     pub(super) files: BTreeMap<Spanned<String>, Spanned<String>>,
-    /// Patterns of folders that come first in the search path of a node.
+    /// Folders that come first in the `PATH` of a node, such as `["/usr/lib/postgresql/*/bin"]`. Of several matches,
+    /// the highest version comes first. Not for images.
     #[serde(default)]
     pub(super) path: Words,
-    /// Further files that client program and scripts need.
+    /// Further files that the run directory keeps for `rerun`, such as modules that the client program imports.
     #[serde(default)]
     pub(super) keep: Vec<Spanned<String>>,
+    /// The port to which clients connect. Every node has its own IP address, so all nodes use the same port.
+    /// Required, except for an existing cluster, a role that serves no clients, and nodes that only run commands.
     pub(super) port: Option<u16>,
+    /// Further ports for clients.
     #[serde(default)]
     pub(super) ports: Vec<u16>,
+    /// The ports between nodes. Network faults need them on a machine without the virtual switch, where nodes reach
+    /// each other through proxies.
     #[serde(default)]
     pub(super) peer_ports: Vec<u16>,
+    /// How `{peers}` and `{others}` list the nodes, such as `{ each = "{peer.ip}:7000", join = " " }`. Default:
+    /// `{ each = "{peer.ip}:{port}" }`.
     #[serde(default)]
     pub(super) peers: Peers,
+    /// When a node is ready: `http://{ip}:8001/health` (any status 2xx; also `https`), `tcp://{ip}:8001`, or
+    /// `log: started` (a string in a log). Default: the `HEALTHCHECK` of an image, or else when `port` accepts
+    /// connections. A node without `port` must run for one second.
     pub(super) ready: Option<Spanned<Ready>>,
+    /// A command that creates the cluster, such as `["./create.sh", "{peers}"]`. It runs once, when all nodes accept
+    /// connections. It can reach all their ports, and gets the `env` of the first node. Beside `from`, it runs after
+    /// that system's own `init`.
     #[serde(default)]
     pub(super) init: Words,
-    /// This and the next four are further arguments for some starts: see [`Self::command_of`].
+    /// Further arguments of the first node, at every start until the node loses its data.
     #[serde(default)]
     pub(super) first_node: Words,
+    /// Further arguments of the other nodes, at every start. The first node gets them too after it has lost its data.
     #[serde(default)]
     pub(super) other_nodes: Words,
+    /// Further arguments of every node at its first start.
     #[serde(default)]
     pub(super) first_start: Words,
+    /// Further arguments of the first node at its first start.
     #[serde(default)]
     pub(super) bootstrap: Words,
+    /// Further arguments of the other nodes at their first start. Any node that has lost its data gets them too,
+    /// until it has caught up.
     #[serde(default)]
     pub(super) join: Words,
+    /// What the first node is sent when it listens, to create the cluster. It is repeated until it succeeds, within
+    /// `start_timeout`.
     pub(super) bootstrap_request: Option<Action>,
+    /// What the leader is sent to add each further node. Without `[status]`, it goes to the first node. It is
+    /// repeated until it succeeds, within `start_timeout`.
     pub(super) join_request: Option<Action>,
+    /// The working directory of a node: `{dir}`, `{data}`, `{here}` (not for images), or an absolute path in an
+    /// image. Use `{data}` for a server that writes to relative paths, so that disk faults reach its files. Default:
+    /// `{dir}`, or the image's `WORKDIR`.
     pub(super) workdir: Option<Workdir>,
+    /// A command that prints the version of the server, for reports. Not for images.
     #[serde(default)]
     pub(super) version: Words,
-    /// The log files that nodes write themselves, as patterns of paths.
+    /// Log files that the server writes itself, such as `["{dir}/log/*.log"]`. A pattern begins with `{dir}/` or
+    /// `{data}/`, or is an absolute path in an image. `*` matches any characters of a name, and `**` any folders.
+    /// Standard output and standard error are always searched.
     #[serde(default)]
     pub(super) logs: Words,
+    /// Strings that must not occur in a log, such as `["Traceback", "panic:"]`. A line with one of them is a
+    /// violation.
     #[serde(default)]
     pub(super) forbidden_log: Vec<String>,
-    /// Texts of harmless lines, which may contain a forbidden text.
+    /// Strings that mark a log line as harmless, although it contains a forbidden string or reports a crash or a data
+    /// race.
     #[serde(default)]
     pub(super) allowed_log: Vec<String>,
+    /// The consistency level that the system promises for single operations. With `sequential` or a session
+    /// guarantee, the default workload is `sessions`. Default: `linearizable`.
     #[serde(default, deserialize_with = "claim")]
     pub(super) claim: Option<Claim>,
+    /// The consistency level that the system promises for transactions. Default: `strict-serializable`.
     #[serde(default, deserialize_with = "isolation")]
     pub(super) isolation: Option<Isolation>,
-    /// What the system promises, in a sentence.
+    /// What the system promises, in one sentence. Reports show it.
     pub(super) promise: Option<String>,
-    /// Where its documentation says so.
+    /// The URL of the documentation that makes this promise. Reports link to it.
     pub(super) promise_source: Option<Source>,
-    /// Whether the file follows the documentation only, and was never run against the real server.
+    /// Whether the file was never run against the real server. Runs and reports then print a warning.
     #[serde(default)]
     pub(super) never_run: bool,
-    /// The faults of a run that names none.
+    /// The faults that the system promises to survive. A run without `--faults` uses them. Default: `kill` and
+    /// `pause`; `partition` with several nodes; `lost-reply` with roles; and the maintenance in `[operations]` if the
+    /// load is long enough. For an existing cluster, all tables `[fault.NAME]`.
     pub(super) faults: Option<Vec<String>>,
-    /// Whether a run with faults tests the promise only if another node becomes the leader.
+    /// Whether the promise is about failovers. A run with several nodes and faults is then at best `unknown` unless
+    /// another node became the leader.
     #[serde(default)]
     pub(super) needs_failover: bool,
+    /// Whether the server refuses to run as root. If shakedown runs as root, nodes then run as UID 1000, which may
+    /// have no user name; without user namespaces they run as `nobody`. Not for images.
     #[serde(default)]
     pub(super) refuses_root: bool,
+    /// The signal for a clean shutdown. Default: the `STOPSIGNAL` of an image, or else `TERM`.
     pub(super) stop_signal: Option<StopSignal>,
+    /// The signal that makes an unresponsive server log its stacks: `QUIT` for Go and Java.
     pub(super) stack_signal: Option<StackSignal>,
+    /// With `on-failure`, a node that exits with a failure status because of a fault is started again, and that exit
+    /// is not a violation. Default: `no`.
     #[serde(default)]
     pub(super) restart: crate::Restart,
+    /// The time limit for the start of the cluster, and of a node. Default: `30s`, or longer if the health check of
+    /// an image allows more time.
     #[serde(default = "usual_start_timeout", deserialize_with = "time")]
     pub(super) start_timeout: Duration,
+    /// The time limit for a request of a client.
     #[serde(default = "seconds::<1>", deserialize_with = "time")]
     pub(super) request_timeout: Duration,
+    /// The time that the system needs to detect a failed node. The durations of faults depend on it. With roles, the
+    /// longest one counts.
     #[serde(default = "seconds::<1>", deserialize_with = "time")]
     pub(super) election_timeout: Duration,
+    /// The time that background work gets before the final reads.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) settle: Option<Duration>,
+    /// How to find the leader, its term, and how much each node has applied.
     pub(super) status: Option<Status>,
+    /// How to list, add and remove members.
     pub(super) members: Option<Members>,
+    /// Maintenance and the leader transfer, which runs use as faults.
     #[serde(default)]
     pub(super) operations: Operations,
+    /// What differs in `shakedown crashes`.
     #[serde(default)]
     pub(super) crashes: Crashes,
-    /// The values and keys that the system accepts.
+    /// The values and keys that the system accepts, for `--vary`. Nothing beyond these limits is sent. Within them, a
+    /// run finds out before the load what the system accepts.
+    ///
+    /// * `value_bytes`: The size of the largest value. Below 16, values remain numbers. Default: 640 KiB.
+    /// * `empty_values`: Whether a value can be empty. Default: `true`.
+    /// * `value_characters`: The characters that a value can contain beside letters, digits and `_`. Default: all.
+    /// * `key_bytes`: The size of the longest key. Below 16, keys remain as they are. Default: `4097`.
+    /// * `key_characters`: The characters that a key can contain beside letters, digits and `_`. Default: all.
+    /// * `total_bytes`: The size of all large values of a run together. Default: 1 MiB for each second of the load,
+    ///   from 8 to 256 MiB.
     #[serde(default)]
     pub(super) limits: Limits,
-    /// The workloads of the user.
+    /// Your own workloads: operations with their rules, or commands.
     #[serde(default)]
     pub(super) workload: BTreeMap<Spanned<String>, OwnWorkload>,
-    /// The faults of the user.
+    /// Your own faults, as commands.
     #[serde(default)]
     pub(super) fault: BTreeMap<String, FaultTable>,
-    /// Whether nodes and commands report assertions, unless the workload says otherwise.
+    /// Whether to read the assertions that nodes and commands report. With `true`, a run that reaches no assertion is
+    /// `unknown`. Default: they are read only for a folder of test commands.
     pub(super) assertions: Option<bool>,
+    /// How clients talk to the system: the command of a client program, such as
+    /// `["python3", "client.py", "{ip}:{port}"]`, or one of the tables `[client.http]` and `[client.redis]`.
+    /// Required, unless all workloads are commands.
     #[serde(default = "no_client")]
     pub(super) client: Client,
+    /// What the client program takes from the variable `SHAKEDOWN_ACCESS`. A run that needs `tls`, `password` or
+    /// `database` is refused unless this list includes it. With `prefix`, the program promises to name all its data
+    /// after the run.
     #[serde(default)]
     pub(super) client_access: Vec<ClientAccess>,
+    /// Certificates for clients, `ready` and `[status]`. Files are in PEM format, and their paths are relative to the
+    /// description. The options `--tls-…` override these keys.
+    ///
+    /// * `ca`: A file with the authorities to trust, or with the server's self-signed certificate. Default: the
+    ///   authorities of the machine, or `SSL_CERT_FILE`.
+    /// * `cert`: A file with a client certificate.
+    /// * `key`: A file with the unencrypted key of that certificate. Default: the file in `cert`.
+    /// * `server_name`: The name for SNI, which the server's certificate must contain. Default: the host of each
+    ///   node.
+    /// * `insecure`: Whether to accept any certificate. The run and its report say so.
+    /// * `clients`: Whether clients use TLS. With `false`, the table applies only to the `https://` URLs in the
+    ///   description. Default: `true`.
     pub(super) tls: Option<TlsOptions>,
     #[serde(skip)]
     pub(super) role: RoleContext,
 }
 
-/// Other values and options, which `--setting` chooses.
+/// A variant of the system and of its runs. `--setting NAME` selects it, and `shakedown list settings FILE` lists
+/// all.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Setting {
+    /// What differs, in one line.
     pub(super) about: String,
+    /// Replacements for entries of the description's `values`. Each entry must exist there.
     #[serde(default)]
     pub(super) values: BTreeMap<String, String>,
+    /// Options of the run. They override those of the description, and the command line overrides them.
     #[serde(default)]
     pub(super) options: Words,
-    /// The expected outcome, as `--expect` takes it.
+    /// The expected outcome, as `--expect` takes it. With `violation`, the exit code is 0 if the run finds one.
     pub(super) expect: Option<String>,
-    /// What the system promises with this setting. By default that is the promise of the system, or none if a violation is expected.
+    /// What the system promises with this setting. Default: the promise of the system, or none if a violation is
+    /// expected.
     pub(super) promise: Option<String>,
+    /// The URL of the documentation that makes this promise.
     pub(super) promise_source: Option<Source>,
 }
 
@@ -212,11 +337,13 @@ impl TryFrom<String> for Source {
     }
 }
 
-/// How `{peers}` is written.
+/// How a list of nodes is written. The entries of `lists` have the same form.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Peers {
+    /// The entry of one node, such as `{peer.name}={peer.ip}:7001`.
     pub(super) each: Spanned<Template>,
+    /// The string between two entries. Default: `","`.
     #[serde(default = "comma")]
     pub(super) join: String,
 }
@@ -253,22 +380,32 @@ impl TryFrom<String> for Ready {
     }
 }
 
-/// How to learn the state of a node.
+/// How shakedown finds the leader, so that faults can select it. Write `ask` and `leader`, or `leader_log` alone.
+/// `shakedown try` shows what it reads from each node.
+///
+/// A number can be quoted, hexadecimal, or in the format of Prometheus. The string before it counts where it first
+/// occurs as a whole name, or else where it first occurs. A number that cannot be read is absent, not 0.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Status {
-    /// A URL, or a command that prints the state.
+    /// A URL that returns the state of a node, such as `http://{ip}:8001/status`, or a command that prints the state.
     pub(super) ask: Option<Question>,
-    /// The leader's state contains this text.
+    /// A string that only the response of the leader contains, such as `"role":"leader"`. If several nodes lead, the
+    /// highest term counts; without terms, the node that began to lead last.
     pub(super) leader: Option<Pattern>,
-    /// In place of all other keys: the line that a node logs when it becomes the leader.
+    /// A regular expression for a log line that only a new leader writes, such as `became leader at term (\d+)`. Its
+    /// first group, if any, is the term. It replaces `ask`, `leader`, `term` and `applied`. The server must not
+    /// buffer the line.
     pub(super) leader_log: Option<Spanned<LeaderLine>>,
-    /// The text before the number of the term.
+    /// The string before the number of the node's term.
     pub(super) term: Option<Pattern>,
-    /// Whether a term has at most one leader, and a node never forgets its term.
+    /// Whether the nodes form one Raft group. Two leaders in one term, and a term that goes back, are then violations
+    /// instead of remarks. A run that reads no term is then at best `unknown`. Default: `false`.
     pub(super) raft_terms: Option<Spanned<bool>>,
-    /// The text before the number of the last applied entry.
+    /// The string before the number of applied entries. With it, a run finds a node that never catches up. Of a list
+    /// of strings, the first one that is followed by a number counts.
     pub(super) applied: Option<Alternatives>,
+    /// The time limit for a response. Default: `500ms` for a URL, `5s` for a command.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) timeout: Option<Duration>,
 }
@@ -280,49 +417,90 @@ pub(super) enum Question {
     Command(Words),
 }
 
-/// How to list the members, and how to change them.
+/// How to list and change the members of the cluster. `list` alone verifies that all nodes have joined. The fault
+/// `membership` also needs `add`, `remove`, and `applied` in `[status]`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Members {
-    /// Prints the addresses or names of all members.
+    /// Returns the addresses or names of all members.
     pub(super) list: Action,
+    /// Adds a member. It is sent before that node starts.
     pub(super) add: Option<Action>,
+    /// Removes a member.
     pub(super) remove: Option<Action>,
-    /// Further arguments of a node that joins.
+    /// Further arguments of a node that was added again.
     #[serde(default)]
     pub(super) join: Words,
+    /// The time limit for each request or command.
     #[serde(default = "seconds::<10>", deserialize_with = "time")]
     pub(super) timeout: Duration,
 }
 
-/// A workload of the user: operations with a `model` or a `check`, or commands.
+/// A workload of your own. It consists either of [operations](../own-workloads.md) with a `model` or a `check`, or of
+/// [commands](../commands.md) in `run` or `commands`. Without `--workload`, the first workload in the file runs. A
+/// workload with the name of a built-in one replaces that one.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OwnWorkload {
+    /// A line for `shakedown list workloads`. Required with `operations`.
     pub(super) about: Option<String>,
+    /// With `operations`: the command of a model, which says what results are possible. Every key must be
+    /// linearizable.
     #[serde(default)]
     pub(super) model: Words,
+    /// With `operations`, in place of `model`: the command of a check that examines the whole history.
     #[serde(default)]
     pub(super) check: Words,
+    /// With `operations`: how many keys are in use at a time, from 1 to 1,000. New keys replace them during the run.
+    /// Default: no keys; all operations concern one object.
     pub(super) keys: Option<u64>,
+    /// The time that background work gets before the final operations or commands. `--settle` overrides it. Default:
+    /// the `settle` of the description.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) settle: Option<Duration>,
+    /// What clients do. At least one operation needs a weight above 0.
+    ///
+    /// * `f`: The function that the client calls: letters, digits, `-` and `_`. `leader`, `text` and `txn` are
+    ///   reserved.
+    /// * `value`: The argument. Its strings can contain placeholders.
+    /// * `weight`: How often the operation is chosen, compared with the others. Default: `1`.
+    /// * `final`: Whether the operation is also called after the faults, through every node and for each key. Nodes
+    ///   may refuse it, unless its weight is 0. Its `value` can use only ranges and choices as placeholders.
+    /// * `reads`: Whether the operation changes nothing. Without a response, it then counts as `fail` instead of
+    ///   `info`.
+    /// * `consumes`: Whether a final operation takes away what it returns, as one that empties a mailbox does. It is
+    ///   then not called during `settle`.
     pub(super) operations: Option<Vec<Operation>>,
+    /// Whether to read the assertions that nodes and commands report, as `--assertions` does. Default: the
+    /// `assertions` of the description.
     pub(super) assertions: Option<bool>,
+    /// A command that runs once before the load, without faults.
     #[serde(default)]
     pub(super) setup: Words,
+    /// The command of the load, as with `--test`. It runs again and again, in the folder of the description. Exit
+    /// status 0 is a success.
     #[serde(default)]
     pub(super) run: Words,
+    /// A command that runs once at the end, after healing and the last restart.
     #[serde(default, rename = "final")]
     pub(super) last: Words,
-    /// The folder of a template, in place of those three.
+    /// A folder of test commands, in place of `setup`, `run` and `final`. For a folder of such folders, the seed
+    /// picks one.
     pub(super) commands: Option<Spanned<Template>>,
+    /// Runs the commands inside a node, with its network, clock and disk: the name of a role, or `true` for the nodes
+    /// that serve clients.
     pub(super) inside: Option<Spanned<Inside>>,
+    /// Whether the commands are written for faults, so that every failure is a violation, as with `--expects-faults`.
+    /// Default: `false`; always `true` with `commands`.
     pub(super) expects_faults: Option<bool>,
+    /// The exit statuses that mean "could not tell", as with `--inconclusive`. Such an execution has an unknown
+    /// outcome. 0 is not allowed.
     #[serde(default)]
     pub(super) inconclusive: Vec<u8>,
+    /// How long a command may run while no fault is active. `--test-timeout` overrides it. Default: `2m`.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) timeout: Option<Duration>,
+    /// Whether commands wait until a process has reported `setup_complete`. This needs assertions.
     #[serde(default)]
     pub(super) wait_for_setup: bool,
 }
@@ -338,6 +516,7 @@ fn three() -> Nodes {
     Nodes::Started(3)
 }
 
+/// An absent command has no place in the file.
 fn no_command() -> Spanned<Words> {
     Spanned::new(0..0, Words::new())
 }
@@ -421,9 +600,9 @@ impl<'de> Deserialize<'de> for Client {
 
             fn visit_map<A: MapAccess<'de>>(self, mut table: A) -> Result<Client, A::Error> {
                 let protocol = match table.next_key::<String>()?.unwrap_or_default().as_str() {
-                    "http" => Protocol::Http,
-                    "redis" => Protocol::Redis,
-                    other => return Err(A::Error::unknown_field(other, &["http", "redis"])),
+                    name if name == HTTP.name => Protocol::Http,
+                    name if name == REDIS.name => Protocol::Redis,
+                    other => return Err(A::Error::unknown_field(other, &[HTTP.name, REDIS.name])),
                 };
                 let client = Client::Table(Box::new(table.next_value_seed(protocol)?));
                 match table.next_key::<String>()? {

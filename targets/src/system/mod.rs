@@ -1,7 +1,7 @@
 //! A system that is described by a file, so that it can be tested without code in this crate.
 //!
-//! The file says how to start a node, when it is ready, and how clients talk to it: `docs/your-system.md` has all keys. Templates
-//! are read with it, and commands are never interpreted by a shell. A secret stands in the file by the name of its environment
+//! The file says how to start a node, when it is ready, and how clients talk to it: `docs/reference/description.md` has all keys.
+//! Templates are read with it, and commands are never interpreted by a shell. A secret stands in the file by the name of its environment
 //! variable; its value is in memory only.
 //!
 //! Start reading at [`System`], then `file` and `target`.
@@ -21,7 +21,9 @@ mod file;
 mod installed;
 mod installers;
 mod joins;
+mod keys;
 mod operations;
+mod placeholders;
 mod roles;
 mod running;
 mod search_path;
@@ -46,6 +48,7 @@ use toml::Spanned;
 use workloads::Feature;
 
 use self::file::{Client, Description, TextError};
+use self::keys::top::{COMPOSE, ROLE};
 use self::setting::Choice;
 use self::template::{Template, Values};
 use crate::access::Access;
@@ -135,10 +138,10 @@ impl System {
 
     fn checked(source: &DescriptionFile<'_>) -> Result<Self, TextError> {
         let table = access::applicable(file::parse(source.text)?, &source.choice.access)?;
-        if table.contains_key("role") || table.contains_key("compose") {
+        if table.contains_key(ROLE.name) || table.contains_key(COMPOSE.name) {
             return Self::with_roles(source, &table);
         }
-        Self::described(source, file::describe(table, &["role", "compose"])?)
+        Self::described(source, file::describe(table, &[ROLE.name, COMPOSE.name])?)
     }
 
     /// The system of a file without roles, or of one role.

@@ -14,6 +14,7 @@ use super::System;
 use super::action::{Action, Parties, SHOWN_CHARS};
 use super::check::check_characters;
 use super::file::time;
+use super::keys::operations::{TIMEOUT, TRANSFER};
 use crate::{Operator, Peer};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +28,7 @@ pub(super) struct Operations {
 
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(transparent)]
-struct Timeout(#[serde(deserialize_with = "time")] Duration);
+pub(super) struct Timeout(#[serde(deserialize_with = "time")] Duration);
 
 impl Operations {
     pub(super) fn actions(&self) -> impl Iterator<Item = &Action> {
@@ -80,8 +81,10 @@ impl<'de> Deserialize<'de> for Operations {
                 while let Some(key) = table.next_key::<String>()? {
                     check_characters(&key).map_err(A::Error::custom)?;
                     match key.as_str() {
-                        "timeout" => operations.timeout = Some(table.next_value()?),
-                        "transfer" => operations.transfer = Some(table.next_value()?),
+                        name if name == TIMEOUT.name => operations.timeout = Some(TIMEOUT.read(&mut table)?),
+                        name if name == TRANSFER.name => {
+                            operations.transfer = Some(TRANSFER.read(&mut table)?)
+                        }
                         _ => _ = operations.named.insert(key, table.next_value()?),
                     }
                 }

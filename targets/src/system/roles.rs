@@ -31,7 +31,7 @@ pub(super) use self::part::template;
 pub(super) use self::references::{declared_placeholders, is_declared};
 use super::file::{self, Description, Peers, TextError, Words};
 use super::setting::Choice;
-use super::{DescriptionFile, System};
+use super::{DescriptionFile, System, keys};
 
 /// The keys that concern the whole system, and so cannot be in a role.
 const SYSTEM_KEYS: &[&str] = &[
@@ -201,15 +201,16 @@ fn describe(
         all: all.clone(),
         is_background,
         // What `from` adds is colocated with that part, which need not be the main role of this file.
-        is_colocated: table::take(&mut table, "colocated")? == Some(true) && draft.added_by.is_none(),
-        lists: table::take(&mut table, "lists")?.unwrap_or_default(),
+        is_colocated: table::take(&mut table, keys::role_default::COLOCATED)? == Some(true)
+            && draft.added_by.is_none(),
+        lists: table::take(&mut table, keys::role_default::LISTS)?.unwrap_or_default(),
         preparation: draft.preparation.clone().map(table::read).transpose()?.unwrap_or_default(),
         built_in: draft.built_in,
         shipped: draft.shipped.clone(),
         services: draft.services.clone(),
         notes: Vec::new(),
-        keeps_data: table::get(&draft.table, "data")?,
-        min_up: table::get(&draft.table, "min_up")?,
+        keeps_data: table::get(&draft.table, keys::role_default::DATA)?,
+        min_up: table::get(&draft.table, keys::role::MIN_UP)?,
         may_be_job: !draft.table.contains_key("once")
             && draft
                 .services

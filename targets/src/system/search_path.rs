@@ -4,6 +4,8 @@
 
 use std::path::Path;
 
+use internal::lists::Order;
+
 use super::System;
 
 impl System {
@@ -31,7 +33,7 @@ fn newest_first(pattern: &str) -> Vec<String> {
     let matches = glob::glob(pattern).into_iter().flatten().flatten();
     let mut folders: Vec<String> = matches.map(|folder| folder.display().to_string()).collect();
 
-    folders.sort_by_cached_key(|folder| {
+    folders.order_by_key(|folder| {
         let numbers = folder.split(|c: char| !c.is_ascii_digit()).filter_map(|number| number.parse().ok());
         std::cmp::Reverse(numbers.collect::<Vec<u64>>())
     });

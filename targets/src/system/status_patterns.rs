@@ -11,12 +11,11 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
 use super::file::{Status, TextError};
+use super::placeholders::OF_PATTERN;
 use super::template::{Template, Values};
 use crate::ReportedStatus;
 use crate::template::{own_value, variable};
 
-/// The placeholders of a pattern, beside `value.NAME` and `env.NAME`.
-const NAMES: [&str; 6] = ["name", "index", "index0", "ip", "advertised", "port"];
 /// Above this, a floating-point number does not stand for exactly one integer.
 const EXACT_LIMIT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 
@@ -37,15 +36,16 @@ impl TryFrom<String> for Pattern {
     /// A word in braces that resembles no placeholder is text, as in `state{leader}`.
     fn try_from(text: String) -> Result<Self, String> {
         let template = Template(text.into());
-        let has_value = |name: &str| NAMES.contains(&name) || own_value(name).or(variable(name)).is_some();
+        let has_value =
+            |name: &str| OF_PATTERN.contains(&name) || own_value(name).or(variable(name)).is_some();
         let is_placeholder = |name: &str| {
-            spelling::closest(name, &NAMES).is_some() || Template::try_from(format!("{{{name}}}")).is_ok()
+            spelling::closest(name, OF_PATTERN).is_some() || Template::try_from(format!("{{{name}}}")).is_ok()
         };
 
         if let Some(name) = template.0.names().find(|name| !has_value(name) && is_placeholder(name)) {
             return Err(format!(
                 "`{{{name}}}` has no value here; there are {}; write `{{{{{name}}}}}` for this text itself",
-                NAMES.join(", ")
+                OF_PATTERN.join(", ")
             ));
         }
         Ok(Self(template))

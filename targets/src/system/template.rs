@@ -10,7 +10,7 @@ use internal::lists::distinct;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::check::PLACES;
+use super::placeholders::PLACES;
 use super::roles;
 use crate::access::{Destination, host_of};
 use crate::template::{self, own_value, variable};

@@ -18,13 +18,19 @@ const DELIMITERS: &str = "\"'`\\,;(){}<>";
 #[serde(try_from = "Keys")]
 pub(in crate::declared) struct LeaderHint(Keys);
 
+/// Where a refusal names the node that serves: write at least one of `header`, `value` and `after`. A hint is a name,
+/// an index, an address or a URL. Hints to addresses outside the cluster are ignored.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table with `header`, `value` or `after`")]
 struct Keys {
+    /// A header that names the node, such as `Location`.
     header: Option<String>,
+    /// A place in a JSON body, such as `/leader/id`.
     value: Option<Place>,
-    /// The text before it in the body.
+    /// The string before the node in the body, such as `the leader is`.
     after: Option<String>,
+    /// What the system calls its nodes: a string with `{index}` or `{index0}`, such as `"node-{index}"`, or a list
+    /// with a name for each node. Default: `{name}` and `{index}`.
     names: Option<Names>,
 }
 

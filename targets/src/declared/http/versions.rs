@@ -14,6 +14,7 @@ use workloads::{Completion, Request, TextAccess};
 
 use super::place::{Place, integer};
 use super::{HttpCall, HttpClient};
+use crate::declared::keys::version::HEADER;
 use crate::declared::values::{NEXT_VERSION, VERSION, Values, as_text, names};
 use crate::declared::{Call, Table, name_in_table};
 use crate::http::Answer;
@@ -40,7 +41,7 @@ impl TryFrom<toml::Value> for VersionPlace {
         }
 
         let only_key = written.as_table().filter(|keys| keys.len() == 1);
-        match only_key.and_then(|keys| keys.get("header")?.as_str()) {
+        match only_key.and_then(|keys| keys.get(HEADER.name)?.as_str()) {
             Some(name) if HeaderName::try_from(name).is_ok() => Ok(Self::Header(name.to_owned())),
             _ => Err("expected a place in JSON such as \"/version\", or { header = \"ETag\" }".to_owned()),
         }

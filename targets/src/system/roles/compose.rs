@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use images::compose::Project;
 use images::{Condition, Service};
+use internal::lists::Order;
 use internal::spelling;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -17,6 +18,7 @@ use super::{names, table};
 use crate::NODE_LIMIT;
 use crate::system::DescriptionFile;
 use crate::system::file::TextError;
+use crate::system::keys;
 
 /// The keys by which a role says what it runs, if it is no service.
 const PROGRAM_KEYS: [&str; 3] = ["command", "from", "image"];
@@ -46,7 +48,7 @@ pub(super) fn roles<'i>(
     top: &DeTable<'i>,
 ) -> Result<Composition<'i>, TextError> {
     let tables = draft::tables(top)?;
-    let Some(file) = table::get::<Spanned<String>>(top, "compose")? else {
+    let Some(file) = table::get(top, keys::top::COMPOSE)? else {
         for role in &tables {
             draft::refuse(
                 &role.own,
@@ -112,8 +114,8 @@ fn groups<'i>(
     let mut taken: Vec<String> = Vec::new();
 
     for mut role in tables {
-        let is_skipped = table::take(&mut role.own, "skip")? == Some(true);
-        let listed: Option<Vec<Spanned<String>>> = table::take(&mut role.own, "services")?;
+        let is_skipped = table::take(&mut role.own, keys::role::SKIP)? == Some(true);
+        let listed: Option<Vec<Spanned<String>>> = table::take(&mut role.own, keys::role::SERVICES)?;
         let has_service_name = listed.is_none();
 
         let members = match listed {
@@ -181,7 +183,7 @@ fn rename(groups: &mut [Group<'_>]) -> Option<String> {
 
     // In the order of names, so that a new table does not change which of two services keeps its name.
     let mut named: Vec<&mut Group<'_>> = groups.iter_mut().filter(|group| group.has_service_name).collect();
-    named.sort_by_key(|group| {
+    named.order_by_key(|group| {
         (names::derived(&group.members[0], &[]) != group.members[0], group.members.clone())
     });
 
@@ -221,7 +223,7 @@ fn mark_job(role: &mut RoleTable<'_>, all: &[Service]) -> Result<Option<String>,
     };
     let completes = |service: &&Service| is_awaited(service, Condition::Completed);
 
-    let written: Option<bool> = table::get(&role.own, "once")?;
+    let written: Option<bool> = table::get(&role.own, keys::role::ONCE)?;
     let name = role.name.get_ref();
     let note = match role.services.iter().find(completes) {
         _ if written == Some(true) => return Ok(None),

@@ -1,6 +1,7 @@
 //! Collects the keys of each role: those of the top level, of the system in `from`, and its own.
 
 use images::Service;
+use internal::lists::Order;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
@@ -9,25 +10,25 @@ use super::table::{self, Value};
 use super::{BuiltIn, SYSTEM_KEYS, names};
 use crate::NODE_LIMIT;
 use crate::system::file::TextError;
-use crate::system::{DescriptionFile, limited};
+use crate::system::{DescriptionFile, keys, limited};
 
 /// The keys that only files with roles have.
 pub(super) const ROLE_KEYS: &[&str] = &[
-    "from",
-    "setting",
-    "schema",
+    keys::role::FROM.name,
+    keys::role::SETTING.name,
+    keys::role::SCHEMA.name,
     "args",
-    "after",
-    "min_up",
-    "data",
-    "colocated",
-    "lists",
-    "clients",
-    "role",
-    "once",
-    "compose",
-    "services",
-    "skip",
+    keys::role::AFTER.name,
+    keys::role::MIN_UP.name,
+    keys::role_default::DATA.name,
+    keys::role_default::COLOCATED.name,
+    keys::role_default::LISTS.name,
+    keys::top::CLIENTS.name,
+    keys::top::ROLE.name,
+    keys::role::ONCE.name,
+    keys::top::COMPOSE.name,
+    keys::role::SERVICES.name,
+    keys::role::SKIP.name,
 ];
 /// The keys that make no sense as defaults of all roles.
 const OWN_KEYS: &[&str] =
@@ -74,7 +75,7 @@ impl<'i> Draft<'i> {
         append_args(&mut table)?;
         Ok(Self {
             name,
-            after: table::take(&mut table, "after")?.unwrap_or_default(),
+            after: table::take(&mut table, keys::role::AFTER)?.unwrap_or_default(),
             table,
             placeholders: Vec::new(),
             preparation: None,
@@ -179,7 +180,7 @@ impl<'i> Draft<'i> {
 pub(super) fn tables<'i>(top: &DeTable<'i>) -> Result<Vec<RoleTable<'i>>, TextError> {
     const EXPECTED: &str = "write a table [role.NAME] for each role";
 
-    let Some(roles) = top.get("role") else { return Ok(Vec::new()) };
+    let Some(roles) = top.get(keys::top::ROLE.name) else { return Ok(Vec::new()) };
     let entries = roles.get_ref().as_table().filter(|entries| !entries.is_empty());
 
     // Each role has a node, and reading one takes time for every other role.
@@ -192,7 +193,7 @@ pub(super) fn tables<'i>(top: &DeTable<'i>) -> Result<Vec<RoleTable<'i>>, TextEr
         let DeValue::Table(own) = value.get_ref() else { return Err(TextError::at(name.span(), EXPECTED)) };
         tables.push(RoleTable::new(Spanned::new(name.span(), name.get_ref().to_string()), own.clone()));
     }
-    tables.sort_by_key(|role| role.name.span().start);
+    tables.order_by_key(|role| role.name.span().start);
     Ok(tables)
 }
 

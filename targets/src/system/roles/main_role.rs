@@ -1,12 +1,12 @@
 //! Which role serves the clients.
 
-use toml::Spanned;
 use toml::de::DeTable;
 
 use super::draft::Draft;
 use super::order::{needs, role_names};
 use super::{names, table};
 use crate::system::file::TextError;
+use crate::system::keys;
 
 /// The position of the main role.
 pub(super) fn position(top: &DeTable<'_>, drafts: &[Draft<'_>]) -> Result<usize, TextError> {
@@ -14,7 +14,7 @@ pub(super) fn position(top: &DeTable<'_>, drafts: &[Draft<'_>]) -> Result<usize,
     let lasting: Vec<usize> = (0..drafts.len()).filter(|role| !drafts[*role].is_job()).collect();
     let has_port = |role: &usize| drafts[*role].table.contains_key("port");
 
-    if let Some(name) = table::get::<Spanned<String>>(top, "clients")? {
+    if let Some(name) = table::get(top, keys::top::CLIENTS)? {
         let position = names::position(&name, &known)?;
 
         // The port of a service can follow from its Compose file.

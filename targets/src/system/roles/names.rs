@@ -4,8 +4,8 @@ use history::NodeId;
 use internal::spelling;
 use toml::Spanned;
 
-use crate::system::check::PLACES;
 use crate::system::file::TextError;
+use crate::system::placeholders::PLACES;
 
 /// The most characters of a name. It is a part of `{data}`, where servers create Unix sockets.
 const NAME_LIMIT: usize = 24;

@@ -16,7 +16,7 @@ use super::references::Reference;
 use super::{BuiltIn, main_role, names, order, table};
 use crate::shipped::Shipped;
 use crate::system::file::TextError;
-use crate::system::{DescriptionFile, installed};
+use crate::system::{DescriptionFile, installed, keys};
 use crate::template::{self, own_value};
 
 type OwnValues = BTreeMap<String, String>;
@@ -40,7 +40,8 @@ pub(super) fn expand<'i>(
     name: Spanned<String>,
     mut own: DeTable<'i>,
 ) -> Result<Vec<Draft<'i>>, TextError> {
-    let from: Spanned<String> = table::take(&mut own, "from")?.expect("invariant: the caller has seen it");
+    let from: Spanned<String> =
+        table::take(&mut own, keys::role::FROM)?.expect("invariant: the caller has seen it");
     let built_in = BuiltIn::find(from.get_ref());
     let preparation = preparation(&mut own, built_in, &source.here)?;
 
@@ -57,7 +58,7 @@ pub(super) fn expand<'i>(
 
     let main =
         drafts.iter_mut().find(|draft| draft.added_by.is_none()).expect("invariant: it has a main role");
-    main.after.extend(table::take::<Vec<_>>(&mut own, "after")?.unwrap_or_default());
+    main.after.extend(table::take(&mut own, keys::role::AFTER)?.unwrap_or_default());
     main.preparation = preparation;
     main.table = table::overlaid(main.table.clone(), own);
     draft::append_args(&mut main.table)?;
@@ -71,7 +72,7 @@ fn preparation<'i>(
     here: &Path,
 ) -> Result<Option<table::Value<'i>>, TextError> {
     let init = own.remove("init");
-    let Some(schema) = table::take::<Spanned<String>>(own, "schema")? else { return Ok(init) };
+    let Some(schema) = table::take(own, keys::role::SCHEMA)? else { return Ok(init) };
 
     if built_in != Some(BuiltIn::Postgres) || init.is_some() {
         let reason = "only `from = \"postgres\"` without `init` has this key; load the file in `init`";
@@ -123,7 +124,7 @@ fn of_shipped(
     // Most systems need their packages only for the client.
     let mut strings = drafts.iter().flat_map(|draft| draft.table.values()).flat_map(table::strings);
     let uses_python = strings.any(|string| string.contains("{python}"));
-    let python = table::get(&top, "python")?.filter(|_| uses_python).unwrap_or_default();
+    let python = table::field(&top, "python")?.filter(|_| uses_python).unwrap_or_default();
 
     let values = chosen_values(&top, own, outer)?;
     let part = ShippedPart { name: shipped.name, python, folder, values, roles };
@@ -151,7 +152,7 @@ fn parsed(text: &'static str) -> DeTable<'static> {
 
 /// The `values` of a file, with those of a setting.
 fn values(top: &DeTable<'_>, setting: Option<&str>) -> Result<OwnValues, TextError> {
-    let mut values: OwnValues = table::get(top, "values")?.unwrap_or_default();
+    let mut values: OwnValues = table::field(top, "values")?.unwrap_or_default();
 
     let changed = setting.and_then(|name| top.get("settings")?.get_ref().get(name)?.get_ref().get("values"));
     values.extend(changed.cloned().map(table::read::<OwnValues>).transpose()?.unwrap_or_default());
@@ -171,7 +172,7 @@ fn chosen_values(
     };
 
     let mut chosen = None;
-    if let Some(setting) = table::take::<Spanned<String>>(own, "setting")? {
+    if let Some(setting) = table::take(own, keys::role::SETTING)? {
         let settings = top.get("settings").and_then(|settings| settings.get_ref().as_table());
         let known: Vec<&str> = settings.into_iter().flatten().map(|(name, _)| &**name.get_ref()).collect();
 
@@ -183,7 +184,8 @@ fn chosen_values(
     }
 
     let mut values = values(top, chosen.as_deref())?;
-    let changed: BTreeMap<Spanned<String>, String> = table::take(own, "values")?.unwrap_or_default();
+    let changed: BTreeMap<Spanned<String>, String> =
+        table::take(own, keys::role::VALUES)?.unwrap_or_default();
     for (name, value) in changed {
         if !values.contains_key(name.get_ref()) {
             let known: Vec<&str> = values.keys().map(String::as_str).collect();

@@ -15,6 +15,7 @@ use super::references::Reference;
 use super::{BuiltIn, Outline, main_role, names, order, table};
 use crate::system::System;
 use crate::system::file::TextError;
+use crate::system::keys;
 use crate::{FirstStart, FixedCount, Milestone, NODE_LIMIT, Node, Restart, Target};
 
 /// The outlines of all roles. `main` is the position of the one that serves the clients.
@@ -48,7 +49,7 @@ pub(super) fn outlines(
 }
 
 fn outline(draft: &Draft<'_>, roles: &[Draft<'_>], default_port: Option<u16>) -> Result<Outline, TextError> {
-    let port = table::get(&draft.table, "port")?.or(default_port);
+    let port = table::field(&draft.table, "port")?.or(default_port);
     let plain = |names: &[Spanned<String>]| names.iter().map(|name| name.get_ref().clone()).collect();
     let placeholders: Vec<String> = plain(&draft.placeholders);
 
@@ -64,7 +65,7 @@ fn outline(draft: &Draft<'_>, roles: &[Draft<'_>], default_port: Option<u16>) ->
     }
 
     let uses_data = placeholders.iter().any(|name| name == "data");
-    let keeps_data = table::get(&draft.table, "data")?.unwrap_or(uses_data);
+    let keeps_data = table::get(&draft.table, keys::role_default::DATA)?.unwrap_or(uses_data);
 
     let named = |role: &Draft<'_>| role.name.get_ref().clone();
     let awaited_roles: Vec<String> = plain(&draft.after);
@@ -73,15 +74,15 @@ fn outline(draft: &Draft<'_>, roles: &[Draft<'_>], default_port: Option<u16>) ->
 
     Ok(Outline {
         name: draft.name.get_ref().clone(),
-        nodes: table::get(&draft.table, "nodes")?.unwrap_or(draft.services.len().max(1)),
+        nodes: table::get(&draft.table, keys::role::NODES)?.unwrap_or(draft.services.len().max(1)),
         service_names: draft.services.iter().map(|service| service.name.clone()).collect(),
-        is_job: table::get(&draft.table, "once")?.unwrap_or(false),
+        is_job: table::get(&draft.table, keys::role::ONCE)?.unwrap_or(false),
         port,
         awaited_roles,
         after,
         needs: roles.iter().filter(|role| order::needs(draft, role)).map(named).collect(),
         // Any node can take the place of another one, unless they replicate data.
-        min_up: table::get(&draft.table, "min_up")?.or((!keeps_data).then_some(1)),
+        min_up: table::get(&draft.table, keys::role::MIN_UP)?.or((!keeps_data).then_some(1)),
         keeps_data,
         placeholders,
     })

@@ -6,6 +6,7 @@ use serde::de::{DeserializeOwned, IntoDeserializer};
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
 
+use crate::declared::keys::Key;
 use crate::system::file::TextError;
 use crate::template::Template;
 
@@ -19,12 +20,20 @@ pub(super) fn read<T: DeserializeOwned>(value: Value<'_>) -> Result<T, TextError
     T::deserialize(value.into_deserializer()).map_err(|error| TextError::of_toml(&error, &[]).or_at(span))
 }
 
-pub(super) fn get<T: DeserializeOwned>(table: &DeTable<'_>, key: &str) -> Result<Option<T>, TextError> {
-    table.get(key).cloned().map(read).transpose()
+pub(super) fn get<T: DeserializeOwned>(table: &DeTable<'_>, key: Key<T>) -> Result<Option<T>, TextError> {
+    field(table, key.name)
 }
 
-pub(super) fn take<T: DeserializeOwned>(table: &mut DeTable<'_>, key: &str) -> Result<Option<T>, TextError> {
-    table.remove(key).map(read).transpose()
+/// The value of a field of [`Description`](crate::system::file::Description), before the whole table is read.
+pub(super) fn field<T: DeserializeOwned>(table: &DeTable<'_>, name: &str) -> Result<Option<T>, TextError> {
+    table.get(name).cloned().map(read).transpose()
+}
+
+pub(super) fn take<T: DeserializeOwned>(
+    table: &mut DeTable<'_>,
+    key: Key<T>,
+) -> Result<Option<T>, TextError> {
+    table.remove(key.name).map(read).transpose()
 }
 
 pub(super) fn set<'i>(table: &mut DeTable<'i>, key: &'static str, value: Value<'i>) {
