@@ -26,6 +26,8 @@ mod node;
 mod output;
 mod prune;
 mod recording;
+#[cfg(test)]
+mod reference;
 mod report;
 mod reproduce;
 mod rerun;
