@@ -2,6 +2,7 @@
 
 use checker::{Budget, Claim, glossary};
 use history::operation::Pairing;
+use targets::Target;
 use workloads::Workload;
 use workloads::evidence::Evidence;
 
@@ -42,7 +43,7 @@ fn add_workload(page: &mut Page, workload: &dyn Workload) {
     facts.push(format!("Needs: {}", needs(workload)));
 
     let targets = targets::all();
-    let supporting = targets.iter().filter(|target| target.lacks(workload).is_empty());
+    let supporting = targets.iter().filter(|target| supports(target.as_ref(), workload));
     facts.push(format!("Built-in targets: {}", codes(supporting.map(|target| target.name()))));
     facts.push(format!("Default rate: {} operations per second", properties.default_rate));
 
@@ -51,6 +52,11 @@ fn add_workload(page: &mut Page, workload: &dyn Workload) {
     }));
     facts.extend(properties.evidence.iter().map(Evidence::description));
     page.list(facts);
+}
+
+fn supports(target: &dyn Target, workload: &dyn Workload) -> bool {
+    let lacks_digests = workload.properties().replicas && !target.control().reports().digest;
+    target.lacks(workload).is_empty() && !lacks_digests
 }
 
 /// What must hold. The checks of a workload are functions, so only their findings show their names.
