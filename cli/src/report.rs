@@ -51,7 +51,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     match judge::run_of(path) {
         Some(run) if args.check.says_nothing() && args.out.is_none() => of_run(&run),
         Some(run) if path.is_dir() => Err(usage(format!(
-            "the report of a run checks the consistency model of the run, and is {}; for another one, pass its history, {}",
+            "the report of a run checks the consistency level of the run, and is {}; for another one, pass its history, {}",
             run.report().display(),
             run.history().display()
         ))),

@@ -35,10 +35,10 @@ use self::score::Effort;
 
 #[derive(Debug, clap::Parser)]
 pub(super) struct Args {
-    /// The mutants, separated by commas [default: all]
+    /// The planted bugs, separated by commas [default: all]
     #[arg(long, alias = "mutants", value_name = "IDS", value_delimiter = ',')]
     only: Vec<String>,
-    /// The number of seeds per mutant, starting at --seed
+    /// The number of seeds per planted bug, starting at --seed
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
     seeds: u64,
     /// The first seed

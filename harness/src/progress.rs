@@ -26,6 +26,7 @@ pub struct Progress {
 
 impl Progress {
     /// Uses a live line if stderr is a terminal that supports it.
+    #[expect(clippy::new_without_default, reason = "it looks at the terminal, which a default should not")]
     pub fn new() -> Self {
         let bar = ProgressBar::new_spinner();
         let style = ProgressStyle::with_template("{prefix:>12.cyan.bold} {wide_msg}")

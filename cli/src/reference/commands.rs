@@ -14,7 +14,7 @@ pub(super) fn page() -> Page {
     let mut page = Page::new("Commands");
     page.paragraph(
         "`shakedown COMMAND --help` prints the same texts, and `-h` prints a summary with an example. \
-         `shakedown --version` prints the version.",
+         `shakedown --version` prints the version and the commit.",
     );
     add_subcommands(&mut page, &top, top.get_name());
     add_closing_text(&mut page, &top);

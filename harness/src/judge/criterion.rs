@@ -32,7 +32,7 @@ impl Criterion {
                 (Some(workload), _) => Ok(Self::Workload(workload)),
                 (None, Some(spec)) => Self::of_model(spec, Some(claim)),
                 (None, None) => bail!(
-                    "workload `{}` is checked for a guarantee of its own ({}), which is not a consistency model: it \
+                    "workload `{}` is checked for a guarantee of its own ({}), which is not a consistency level: it \
                      cannot be checked for `{claim}`; leave --consistency out",
                     workload.name(),
                     workload.description()

@@ -61,9 +61,9 @@ pub struct Reading {
     /// The state in which every object begins, as JSON: `10`, `[7, 8]`, or by key `{"x": 10}` [default: derived from the first reads]
     #[arg(long, value_name = "JSON", value_parser = json_value, allow_negative_numbers = true, conflicts_with = "follow")]
     pub(crate) initial: Option<Value>,
-    /// The consistency model to check: linearizable, sequential, sessions, a single session guarantee, or for transactions a
-    /// model such as serializable (see `shakedown list consistency`) [default: that of the history, else linearizable]
-    #[arg(long, value_name = "CLAIM", value_parser = crate::spelling::claim)]
+    /// The consistency level to check: linearizable, sequential, sessions, a single session guarantee, or for transactions a
+    /// level such as serializable (see `shakedown list consistency`) [default: that of the history, else linearizable]
+    #[arg(long, value_name = "LEVEL", value_parser = crate::spelling::claim)]
     pub consistency: Option<Claim>,
     /// Whether the last value of a file without a line break is incomplete.
     #[arg(skip)]

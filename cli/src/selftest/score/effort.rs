@@ -32,9 +32,9 @@ pub(crate) enum Effort {
     All,
     /// Two minutes with all faults that a correct server survives.
     Mix,
-    /// A crash sweep of a minute, for bugs that most default runs miss.
+    /// A crash test of a minute, for bugs that most default runs miss.
     Crashes,
-    /// Two minutes of mostly generated scenarios, for those that the sweep misses too.
+    /// Two minutes of mostly generated scenarios, for those that the crash test misses too.
     Situations,
     /// A default run of three minutes, for those that are still missed.
     Long,
