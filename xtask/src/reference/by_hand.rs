@@ -121,7 +121,12 @@ fn add_listed(
 
 /// Adds the rule that only a file with workloads can name functions freely. In others, `raed` is a misspelled key.
 pub(super) fn with_function_names(mut schema: Value, tables: &[Table]) -> Value {
-    schema["if"] = json!({ "required": ["workload"] });
+    // Tombi warns about all other keys of a table unless its schema allows them explicitly.
+    let open = json!({ "additionalProperties": true });
+
+    schema["if"] = json!({ "required": ["workload"], "additionalProperties": true });
+    schema["else"] = open.clone();
+    schema["else"]["properties"]["client"] = open;
 
     for protocol in ["http", "redis"] {
         let table = tables.iter().filter(|table| table.path == child("client", protocol));
@@ -129,7 +134,7 @@ pub(super) fn with_function_names(mut schema: Value, tables: &[Table]) -> Value 
         let names = Vec::from_iter(names.filter(|name| *name != Key::OTHERS));
 
         schema["else"]["properties"]["client"]["properties"][protocol] =
-            json!({ "propertyNames": { "enum": names } });
+            json!({ "propertyNames": { "enum": names }, "additionalProperties": true });
     }
     schema
 }
