@@ -6,6 +6,11 @@
 //! The commands are in the crate `cli`, and what is public here is public only for it. Nothing here depends on the Raft
 //! server: to the harness every server is a black box with sockets.
 
+#![allow(
+    rustdoc::private_intra_doc_links,
+    reason = "the documentation of this internal crate includes private items"
+)]
+
 #[macro_use]
 pub mod print;
 
