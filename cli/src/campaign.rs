@@ -15,9 +15,10 @@ use harness::campaign::submit::Job;
 use harness::campaign::{merge, timing};
 use harness::durations::{duration, typed_time};
 use harness::exit;
-use harness::plan::access::{self, AccessArguments};
+use harness::plan::access::AccessArguments;
+use harness::plan::arguments::Arguments;
 use harness::plan::commands::CommandOptions;
-use harness::plan::{about, separated};
+use harness::plan::{Options, about, separated};
 use harness::print;
 use harness::run::machine::FreeSpace;
 use history::MissingFault;
@@ -304,23 +305,17 @@ enum Machine {
 
 /// The inputs of the plan, without earlier campaigns.
 fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
-    let [target, workload, nemesis] =
+    let [target, workload, faults] =
         [&what.target, &what.workload, &what.nemesis].map(|names| separated(names));
-    let block = Block { target, workload, nemesis, nodes: what.nodes.clone(), ..Block::default() };
+    let block = Block { target, workload, faults, nodes: what.nodes.clone(), ..Block::default() };
     let mut campaign = match &what.config {
         Some(path) => Campaign::read(path)?,
         None => Campaign { cells: vec![block], ..Campaign::default() },
     };
     campaign.seeds = what.seeds.or(campaign.seeds);
     campaign.time_limit = what.time_limit.clone().or(campaign.time_limit);
-    for block in &mut campaign.cells {
-        block.accept_missing(&separated(&what.accept_missing));
-        block.typed = access::words(&what.access.options(), targets::access::AddressList::with_password);
-        block.typed.extend(what.commands.words());
-        block.typed.extend(what.yes.then(|| "--yes".to_owned()));
-        block.typed.extend(what.fail_fast.then(|| "--fail-fast".to_owned()));
-        block.typed.extend(with_equal_signs(&what.options));
-    }
+    campaign.accept_missing = separated(&what.accept_missing);
+    campaign.typed = run_options(what)?;
 
     let cells = Cells::of(&campaign)?;
     match (&cells.refusal, machine) {
@@ -353,16 +348,12 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
     Ok(Inputs { header, cells: cells.all, earlier: Vec::new() })
 }
 
-/// Options as a plan has them: `--rate=5` for `--rate 5`.
-fn with_equal_signs(words: &[String]) -> Vec<String> {
-    let mut options: Vec<String> = Vec::new();
-    for word in words {
-        match options.last_mut().filter(|last| !last.contains('=') && !word.starts_with("--")) {
-            Some(last) => *last += &format!("={word}"),
-            None => options.push(word.clone()),
-        }
-    }
-    options
+/// The options of `run` that the command line has, before and after `--`.
+fn run_options(what: &PlanOptions) -> anyhow::Result<Arguments> {
+    let options =
+        Options { access: what.access.anchored()?, commands: what.commands.clone(), ..Options::default() };
+    let own = Arguments { options, yes: what.yes, fail_fast: what.fail_fast, ..Arguments::default() };
+    own.and(&Arguments::parse_options(&what.options)?)
 }
 
 /// The plan with what the campaign before has found. `length` is that of an exploration with a budget.

@@ -395,7 +395,8 @@ pub(super) mod tests {
 
     /// A run of a workload, with an anomaly of this kind or without any.
     pub(crate) fn row(workload: &str, ok_per_s: f64, kind: Option<&str>) -> Row {
-        let (cell, _) = PlannedCell::of(None, vec!["--nemesis=kill".to_owned()]).unwrap();
+        let (cell, _) =
+            PlannedCell::of(None, harness::plan::arguments::Arguments::of_faults(["kill"])).unwrap();
         let mut planned = CampaignPlan::of_runs("nightly", &[(cell, 1)]).runs.remove(0);
         (planned.cell, planned.arguments) = (Cell::new("etcd", workload, Vec::new(), 3), Vec::new());
         let result = RunResult {

@@ -4,13 +4,12 @@ use std::process::Command;
 
 use anyhow::Context;
 use harness::exit::{self, usage};
-use harness::plan::access::{self, AccessArguments};
-use harness::plan::arguments::{parsed, planned};
-use harness::plan::{missing, target_of_file, typed};
+use harness::plan::access::AccessArguments;
+use harness::plan::arguments::Arguments;
+use harness::plan::{Options, missing, target_of_file, typed};
 use harness::{files, print, spelling};
 use nemesis::doctor::Probe;
 use nemesis::{Kind, Nemesis};
-use targets::access::AddressList;
 use targets::{Diagnosis, Executable, Target};
 
 #[derive(Debug, clap::Args)]
@@ -44,8 +43,12 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
             }
         }
     }
+    let access = Arguments::from(Options { access: args.access.clone(), ..Options::default() });
+    let options = access.and(&Arguments::parse_options(&args.options)?)?;
+    let for_target = |name: &String| Arguments { target: Some(name.clone()), ..options.clone() };
+
     let has_image = |target: &dyn Target| matches!(target.provider().executable(), Executable::Image(_));
-    let has_images = args.options.iter().any(|option| option.starts_with("--image"))
+    let has_images = options.options.image.is_some()
         || targets
             .iter()
             .any(|target| has_image(&**target) || target.parts().iter().any(|(_, part)| has_image(*part)));
@@ -75,15 +78,10 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let can_hide_root = !rustix::process::geteuid().is_root()
         || probes.iter().any(Probe::hides_root)
         || nemesis::guardian::nobody::is_available();
-    let options =
-        [access::words(&args.access.options(), AddressList::with_password), args.options.clone()].concat();
     let mut installed = Vec::new();
     for (position, target) in targets.iter().enumerate() {
         // An existing cluster needs no server on this machine.
-        let chosen = target_names
-            .get(position)
-            .and_then(|name| parsed(&[std::slice::from_ref(*name), &options].concat()).ok());
-        let chosen = chosen.and_then(|arguments| arguments.chosen_target().ok());
+        let chosen = target_names.get(position).and_then(|name| for_target(name).chosen_target().ok());
         let found = look_for(chosen.as_deref().unwrap_or(&**target), can_hide_root);
         match &found {
             Ok(place) => row(true, target.name(), place, ""),
@@ -98,21 +96,20 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     }
     for name in installed {
         println!("faults of `run {name}`");
-        is_available &= show_plan(name, &faults, &options);
+        is_available &= show_plan(for_target(name), &faults, options != Arguments::default());
     }
     Ok(if is_named && !is_available { exit::INFRASTRUCTURE } else { exit::VALID })
 }
 
 /// Shows the faults that `run` would apply and leave out. Returns whether that run could be valid.
-fn show_plan(target: &str, faults: &[Nemesis], options: &[String]) -> bool {
-    let mut arguments = vec![target.to_owned(), "--dry-run".to_owned()];
-    arguments.extend(faults.iter().map(|fault| format!("--nemesis={fault}")));
-    arguments.extend_from_slice(options);
-    if options.is_empty() && faults.iter().any(|fault| fault.kind().needs_switch()) {
-        arguments.push("--net=switch".to_owned());
+fn show_plan(mut run: Arguments, faults: &[Nemesis], has_options: bool) -> bool {
+    run.dry_run = true;
+    if !has_options && faults.iter().any(|fault| fault.kind().needs_switch()) {
+        run.options.net = Some("switch".parse().expect("invariant: it is a network"));
     }
 
-    let plan = match planned(&arguments).and_then(|plan| missing::check(&plan).map(|()| plan)) {
+    let plan = Arguments::of_faults(faults).and(&run).and_then(|run| run.plan());
+    let plan = match plan.and_then(|plan| missing::check(&plan).map(|()| plan)) {
         Ok(plan) => plan,
         Err(error) => {
             row(false, "the run is refused", &print::with_causes(&error), "");

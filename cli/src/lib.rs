@@ -41,7 +41,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use harness::exit::{self, Failure, usage};
-use harness::plan::arguments::{Arguments, wrong_value};
+use harness::plan::arguments::{Typed, wrong_value};
 use harness::print;
 use harness::run::overhead;
 use harness::server;
@@ -59,14 +59,14 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Test a system under faults: run a workload, check the history, write a report
-    Run(Box<Arguments>),
+    Run(Box<Typed>),
     /// Describe your own system, or write a nightly CI job
     New(new::Args),
     /// Start your own system once, and test its client
     Try(try_file::Args),
     /// Restart a server from the states that a crash could have left
     #[command(mut_args(harness::plan::sweep::for_help), long_about = None)]
-    Crashes(Box<Arguments>),
+    Crashes(Box<Typed>),
     /// Make many runs with one report: all combinations of targets, workloads and faults
     Campaign(Box<campaign::Args>),
     /// Check recorded histories, of this suite or of other tools
@@ -108,7 +108,7 @@ enum Command {
         #[arg(long)]
         parent: i32,
         #[command(flatten)]
-        run: Box<Arguments>,
+        run: Box<Typed>,
     },
     /// The parent process of all nodes (started by `run`)
     #[command(hide = true)]
@@ -168,11 +168,11 @@ fn parse() -> anyhow::Result<Command> {
 
 fn perform(command: Command) -> anyhow::Result<u8> {
     match command {
-        Command::Run(args) => run::main(*args),
-        Command::Crashes(_) => run::crashes(),
+        Command::Run(args) => run::main(&args.0),
+        Command::Crashes(args) => run::crashes(args.0),
         Command::Campaign(args) => campaign::main(*args),
         Command::Compare(args) => compare::main(&args),
-        Command::PlannedRun { parent, run } => run::planned(parent, *run),
+        Command::PlannedRun { parent, run } => run::planned(parent, &run.0),
         Command::New(args) => new::main(&args),
         Command::Try(args) => try_file::main(args),
         Command::Check(args) => check::main(&args),

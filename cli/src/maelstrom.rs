@@ -4,7 +4,7 @@
 use clap::Parser;
 use harness::durations::typed_time;
 use harness::exit::{self, usage};
-use harness::plan::arguments::explained;
+use harness::plan::arguments::{Arguments, explained};
 use harness::shell::quoted;
 
 use super::run;
@@ -95,7 +95,9 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     };
     let command: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();
     eprintln!("{:>12} shakedown run {}", "Running", command.join(" "));
-    let mut codes = (0..times.max(1)).map(|_| run::line(&arguments));
+
+    let arguments = Arguments::parse(&arguments)?;
+    let mut codes = (0..times.max(1)).map(|_| run::main(&arguments));
     codes.find(|code| !matches!(code, Ok(exit::VALID))).unwrap_or(Ok(exit::VALID))
 }
 
@@ -129,7 +131,7 @@ fn translated(options: &[String]) -> anyhow::Result<(Vec<String>, u32)> {
         ("latency", test.latency.map(time)),
         ("latency-dist", test.latency_dist),
         ("topology", test.topology),
-        ("nemesis", test.nemesis),
+        ("faults", test.nemesis),
         ("nemesis-interval", test.nemesis_interval.map(interval)),
         ("isolation", test.consistency_models),
         ("availability", test.availability),

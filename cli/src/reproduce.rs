@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
+use checker::Expect;
 use harness::exit::{self, usage};
-use harness::plan::arguments::parsed;
+use harness::plan::arguments::Arguments;
 use harness::shell::quoted_path;
 use serde::Deserialize;
-use targets::system::{Missing, install_steps, over, packages};
+use targets::system::{Missing, install_steps, packages};
 
 use super::install::{install, missing};
 use super::run;
@@ -81,30 +82,29 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         return Err(usage(format!("{name}: there is no release with a fix; see docs/known-bugs.md")));
     }
     let release = if args.fixed { &bug.fixed } else { &bug.release };
-    let mut typed = args.options.clone();
+    let mut typed = Arguments::parse_options(&args.options)?;
     if let Some(release) = release
-        && !typed.iter().any(|word| word.split('=').next() == Some("--binary"))
+        && typed.binary.is_none()
     {
         let binary = known.servers[bug.target()].installed(bug.target(), release, args.yes)?;
         let Some(binary) = binary else { return Ok(exit::INFRASTRUCTURE) };
-        typed.extend(["--binary".to_owned(), binary.display().to_string()]);
+        typed.binary = Some(binary);
     }
     if args.fixed {
-        typed.push("--expect=valid".to_owned());
+        typed = typed.and(&Arguments { expect: Some(Expect::Valid.into()), ..Arguments::default() })?;
     }
-    let arguments = bug.arguments(&typed);
+    let arguments = typed.over(&bug.arguments()?);
     // If the user cannot be asked, the run says what is missing.
     if (args.yes || std::io::stdin().is_terminal()) && !install_the_rest(&arguments, args.yes)? {
         return Ok(exit::INFRASTRUCTURE);
     }
     let word = if args.fixed { "Fixed" } else { "Reproducing" };
     eprintln!("{word:>12} {name}: {} ({})", bug.what, bug.issue);
-    run::line(&arguments)
+    run::main(&arguments)
 }
 
 /// Installs what a run with these arguments lacks: the driver, and the server unless `--binary` names one.
-fn install_the_rest(arguments: &[String], is_wanted: bool) -> anyhow::Result<bool> {
-    let run = parsed(arguments)?;
+fn install_the_rest(run: &Arguments, is_wanted: bool) -> anyhow::Result<bool> {
     let target = run.chosen_target()?;
     let has_all = run.binary.is_some() && target.missing().is_none();
     Ok(has_all || install(target.name(), &|| missing(&*target), is_wanted)?)
@@ -134,10 +134,8 @@ impl Bug {
         self.run.split(' ').next().unwrap_or_default()
     }
 
-    /// The arguments of the run. Options that were typed replace those of the bug.
-    fn arguments(&self, typed: &[String]) -> Vec<String> {
-        let own: Vec<String> = self.run.split(' ').map(str::to_owned).collect();
-        over(&own, typed)
+    fn arguments(&self) -> anyhow::Result<Arguments> {
+        Arguments::parse(&Vec::from_iter(self.run.split(' ')))
     }
 }
 
@@ -149,12 +147,7 @@ mod tests {
     fn every_bug_is_a_run_and_can_be_installed() {
         let Known { servers, bugs } = toml::from_str(BUGS).unwrap();
         for (name, bug) in bugs {
-            let typed = ["--seed".to_owned(), "1".to_owned(), "--expect=valid".to_owned()];
-            let arguments = bug.arguments(&typed);
-            assert_eq!(arguments.iter().filter(|word| word.starts_with("--expect")).count(), 1, "{name}");
-            // Reading the description of a system would start its client program.
-            let words = [&["raft".to_owned()], &arguments[1..]].concat();
-            harness::plan::arguments::parsed(&words).unwrap();
+            assert_eq!(bug.arguments().unwrap().target.as_deref(), Some(bug.target()), "{name}");
             for release in [bug.release.as_ref(), bug.fixed.as_ref()].into_iter().flatten() {
                 let line = servers[bug.target()].line(release, Path::new("/f"));
                 assert!(line.contains(release) && line.contains("/f"), "{line}");

@@ -1,10 +1,8 @@
 //! `shakedown run` and `shakedown crashes`: the command line becomes a plan; the plan is run.
 
-use std::ffi::OsString;
-
-use harness::plan::arguments::{Arguments, completed, parsed, plan};
+use harness::plan::arguments::Arguments;
 use harness::plan::binary::Binaries;
-use harness::plan::{Plan, addresses, events, missing, sweep};
+use harness::plan::{Plan, addresses, events, missing};
 use harness::progress::Progress;
 use harness::{exit, run};
 use history::MissingFault;
@@ -12,56 +10,29 @@ use internal::situations::{PREFIX, is_case};
 use internal::text::count;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
-/// The words before the arguments: `shakedown run`.
-const COMMAND_WORDS: usize = 2;
+pub(super) fn main(args: &Arguments) -> anyhow::Result<u8> {
+    let merged = args.merged()?;
+    let out = merged.out().to_owned();
+    let is_dry = merged.is_dry_run();
+    let progress = Progress::new().verbose(merged.is_verbose());
 
-pub(super) fn main(args: Arguments) -> anyhow::Result<u8> {
-    after(COMMAND_WORDS, args)
+    let plan = merged.plan()?;
+    if is_dry { dry_run(&plan) } else { Ok(run::perform(plan, &out, progress)?.code) }
 }
 
-pub(super) fn crashes() -> anyhow::Result<u8> {
-    let mut words = vec![sweep::FLAG.to_owned()];
-    for word in std::env::args_os().skip(COMMAND_WORDS) {
-        words.push(
-            word.into_string().map_err(|word| exit::usage(format!("{} is not UTF-8", word.display())))?,
-        );
-    }
-    line(&words)
+pub(super) fn crashes(mut args: Arguments) -> anyhow::Result<u8> {
+    args.sweep.crashes = true;
+    main(&args)
 }
 
 /// One run of a campaign, which ends with the process that started it.
-pub(super) fn planned(parent: i32, args: Arguments) -> anyhow::Result<u8> {
+pub(super) fn planned(parent: i32, args: &Arguments) -> anyhow::Result<u8> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     // The parent may have ended before the signal was asked for.
     if getppid().map(|pid| pid.as_raw_nonzero().get()) != Some(parent) {
         return Ok(exit::INTERRUPTED);
     }
-    // `--parent PID` comes first.
-    after(COMMAND_WORDS + 2, args)
-}
-
-/// Runs with the arguments that follow so many words of the command line.
-fn after(words: usize, args: Arguments) -> anyhow::Result<u8> {
-    let typed: Result<Vec<String>, OsString> =
-        std::env::args_os().skip(words).map(OsString::into_string).collect();
-    let args = match typed {
-        Ok(typed) => completed(args, &typed)?,
-        // A path can have any bytes; systems without a description have no options of their own.
-        Err(_) => args.with_chosen_target()?,
-    };
-    start(args)
-}
-
-/// Runs with these words as arguments.
-pub(super) fn line(arguments: &[String]) -> anyhow::Result<u8> {
-    start(completed(parsed(arguments)?, arguments)?)
-}
-
-fn start(args: Arguments) -> anyhow::Result<u8> {
-    let (out, is_dry) = (args.out.clone(), args.dry_run);
-    let progress = Progress::new().verbose(args.verbose);
-    let plan = plan(args)?;
-    if is_dry { dry_run(&plan) } else { Ok(run::perform(plan, &out, progress)?.code) }
+    main(args)
 }
 
 /// Says what a run would do, and which events its faults could wait for. Nothing is started.

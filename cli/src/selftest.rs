@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::bail;
-use checker::RunOutcome;
+use checker::{Expect, RunOutcome};
 use harness::campaign::cells::PlannedCell;
 use harness::campaign::directory::Directory;
 use harness::campaign::merge;
@@ -23,6 +23,7 @@ use harness::campaign::plan::CampaignPlan;
 use harness::campaign::runner::{self, Settings};
 use harness::durations::duration;
 use harness::exit::{self, usage};
+use harness::plan::arguments::Arguments;
 use harness::plan::{parse_nemeses, separated};
 use harness::{server, spelling};
 use history::RunPaths;
@@ -91,7 +92,7 @@ impl Args {
 /// The default of `--time-limit`.
 const TIME_LIMIT: Duration = Duration::from_secs(3600);
 /// An option for every second seed.
-const MANY_SNAPSHOTS: &str = "--node-arg=--snapshot-entries=100";
+const MANY_SNAPSHOTS: &str = "--snapshot-entries=100";
 /// The workload and the faults of consecutive seeds.
 const MIXES: [(&str, &str); 6] = [
     ("register", "kill,pause,partition"),
@@ -171,19 +172,20 @@ fn cell(args: &Args, variant: &Variant, seed: u64) -> anyhow::Result<PlannedCell
     let (workload, faults) = MIXES[mix % MIXES.len()];
     let workload = args.workload.unwrap_or(workload);
     let faults = if args.nemesis.is_empty() { faults.to_owned() } else { args.nemesis.join(",") };
-    let expect = if variant.is_safe { "valid" } else { "violation" };
-    let mut options = vec![
-        "raft".to_owned(),
-        format!("--workload={workload}"),
-        format!("--nemesis={faults}"),
-        format!("--time-limit={}s", args.seconds),
+    let expect = if variant.is_safe { Expect::Valid } else { Expect::Violation(None) };
+
+    let mut run = Arguments {
+        target: Some("raft".to_owned()),
+        workload: Some(workload.to_owned()),
+        time_limit: Some(format!("{}s", args.seconds).parse().map_err(usage)?),
         // All variants have the same time.
-        "--extend=0".to_owned(),
-        format!("--expect={expect}"),
-    ];
-    options.extend(variant.mutant.map(|id| format!("--mutant={id}")));
-    options.extend((mix % 2 == 1).then(|| MANY_SNAPSHOTS.to_owned()));
-    Ok(PlannedCell::of(variant.mutant, options)?.0)
+        extend: Some("0".parse().map_err(usage)?),
+        expect: Some(expect.into()),
+        ..Arguments::of_faults(faults.split(','))
+    };
+    run.options.mutant = variant.mutant.map(str::to_owned);
+    run.options.node_args.extend((mix % 2 == 1).then(|| MANY_SNAPSHOTS.to_owned()));
+    Ok(PlannedCell::of(variant.mutant, run)?.0)
 }
 
 fn median(values: impl Iterator<Item = f64>) -> Option<f64> {

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Brings every message to every node, also if the network loses some.
 
-shakedown run examples/maelstrom/broadcast.py --workload broadcast --nodes 5 --nemesis partition
+shakedown run examples/maelstrom/broadcast.py --workload broadcast --nodes 5 --faults partition
 """
 
 import json

@@ -1,7 +1,7 @@
 // A counter that all nodes share through the store `seq-kv`.
 //
 //	go build -o counter examples/maelstrom/counter.go
-//	shakedown run ./counter --workload g-counter --nodes 3 --nemesis partition
+//	shakedown run ./counter --workload g-counter --nodes 3 --faults partition
 package main
 
 import (

@@ -45,8 +45,8 @@ use workloads::commands::Commands;
 use workloads::own::Definition;
 
 use self::about::Labels;
-use crate::durations::typed_time;
-use crate::shell::{quoted, quoted_path};
+use self::arguments::Arguments;
+use crate::shell::quoted;
 use crate::store::SweepOptions;
 use crate::{digest, spelling};
 pub use applicable::SHARED_SET;
@@ -340,48 +340,6 @@ impl Plan {
         let digest = digest::of_texts([&[&*planned], digests].concat());
         Ok(format!("{}-{}-{}", self.target.name(), self.workload.name(), &digest[..ID_DIGITS]))
     }
-
-    /// The command that repeats the run.
-    pub fn repro(&self) -> String {
-        let configuration = self.target.configuration();
-        let (target, binary) = self.target.arguments(self.binary.as_deref());
-
-        let mut nemesis =
-            if self.nemesis.is_empty() { "none".to_owned() } else { faults::joined(&self.nemesis) };
-        if let Some(folder) = configuration.folder() {
-            // Another machine has the description at another place.
-            nemesis = nemesis.replace(&format!(":{}/", folder.display()), &format!(":{HERE}/"));
-        }
-
-        let Self { rate, concurrency, seed, .. } = self;
-        let workload = self.target.typed_workload(self.workload.name());
-        let name = if self.sweep.is_some() { "crashes" } else { "run" };
-        let mut command = format!("shakedown {name} {} --workload {workload}", quoted(&target));
-        command.extend(self.sweep.map(sweep::command_line));
-        let nodes = NodeCounts::of(&self.roles(), self.nodes.len());
-        command += &format!(" --nemesis {} --nodes {nodes}", quoted(&nemesis));
-        command += &format!(" --time-limit {} --rate {rate}", typed_time(self.time_limit_ms));
-        command += &format!(" --concurrency {concurrency} --seed {seed}{}", self.options.command_line());
-        for (option, path) in [("--binary", binary), ("--upgrade-to", self.upgrade_to.as_deref())] {
-            command.extend(path.map(|path| format!(" {option} {}", quoted_path(path))));
-        }
-
-        // The rest is left out where it is the default.
-        if prefers_switch(&self.nodes) && self.net() == Net::Links {
-            command += " --net links";
-        }
-        if self.extend_ms != self.default_extend_ms() {
-            command += &format!(" --extend {}", typed_time(self.extend_ms));
-        }
-        if self.fail_fast {
-            command += " --fail-fast";
-        }
-        let has_default = configuration.with_options(&[]).iter().any(|word| word.starts_with("--expect"));
-        if *self.expect != Expect::Valid || has_default {
-            command += &format!(" --expect {}", self.expect);
-        }
-        command
-    }
 }
 
 fn serialize_count<S: Serializer>(nodes: &[Node], to: S) -> Result<S::Ok, S::Error> {
@@ -414,7 +372,8 @@ pub(crate) fn typed_with_setting(target: &dyn Target) -> String {
     words.extend(configuration.chosen_setting().map(|setting| format!("--setting {}", quoted(setting))));
 
     if let Some(options) = configuration.chosen_access() {
-        words.extend(access::words(options, ToString::to_string).iter().map(|word| quoted(word)));
+        let access = Arguments::from(Options { access: options.clone().into(), ..Options::default() });
+        words.extend(access.words().iter().map(|word| quoted(word)));
     }
     words.join(" ")
 }
@@ -426,10 +385,10 @@ mod tests {
     #[test]
     fn claim_and_last_restart_follow_from_the_options() {
         let table = [
-            ("--workload=register --nemesis=kill,power", "linearizable", Some("power")),
-            ("--workload=register --nemesis=kill --quorum=never", "linearizable", None),
-            ("--workload=list-append --nemesis=pause", "strict-serializable", None),
-            ("postgres --workload=list-append --nemesis=kill", "serializable", Some("kill")),
+            ("--workload=register --faults=kill,power", "linearizable", Some("power")),
+            ("--workload=register --faults=kill --quorum=never", "linearizable", None),
+            ("--workload=list-append --faults=pause", "strict-serializable", None),
+            ("postgres --workload=list-append --faults=kill", "serializable", Some("kill")),
             ("postgres --workload=list-append --isolation=read-committed", "read-committed", Some("power")),
         ];
         for (line, claim, kind) in table {

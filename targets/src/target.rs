@@ -26,7 +26,7 @@ use workloads::bytes::Limits;
 use workloads::{Feature, Workload};
 
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
-pub use self::configuration::Configuration;
+pub use self::configuration::{Configuration, OptionLists};
 pub use self::container::{Container, ContainerShell, ImageChoice, Inside, image_cache};
 pub use self::control::{
     CatchUp, Control, Joins, LeaderLine, Leadership, Membership, NodeProcess, Operator, Peer, Replica,

@@ -158,7 +158,7 @@ fn nodes_that_do_not_talk_are_a_violation_of_every_workload() {
         let dir = folder_with(ALONE);
         let text = dir.run(1, &format!("{RUN} {options} --nodes 2 --verbose"));
         assert_has(&dir.verdict().reason, &[words]);
-        assert_has(&text, &[&format!("--workload {workload} --nemesis")]);
+        assert_has(&text, &[&format!("--workload {workload} --faults")]);
         assert_eq!(text.contains("broadcasts never reached every node."), workload == "broadcast", "{text}");
     }
 }

@@ -172,7 +172,7 @@ fn unsynced_name_is_lost_only_on_a_strict_disk() {
 #[test]
 fn mapped_data_is_tested_only_by_power_failures() {
     let Some(journal) = Journal::new("mapped", &[]) else { return };
-    journal.refuses(3, &["`journal` through shared mappings", "--nemesis power"]);
+    journal.refuses(3, &["`journal` through shared mappings", "--faults power"]);
 
     let sweep = journal.passes(&format!("{FEW_STATES} --nemesis power"));
     assert!(tried_crashes(&sweep).contains(&Crash::Kept));

@@ -12,8 +12,9 @@ pub(super) fn between(before: &[Row], after: &[Row]) -> Vec<String> {
     let shared = [shared(before, after), shared(after, before)];
 
     let [old, new] = shared.each_ref().map(|rows| options(rows));
-    let only =
-        |own: &Options<'_>, other: &Options<'_>| listed(own.difference(other).map(|(_, option)| *option));
+    let only = |own: &Options<'_>, other: &Options<'_>| {
+        listed(own.difference(other).map(|(_, option)| option.as_str()))
+    };
     let options =
         (old != new).then(|| format!("options: {} before, {} after", only(&old, &new), only(&new, &old)));
 
@@ -34,11 +35,12 @@ fn shared<'a>(own: &'a [Row], others: &[Row]) -> Vec<&'a Row> {
 }
 
 /// Cells with their options.
-type Options<'a> = BTreeSet<(&'a str, &'a str)>;
+type Options<'a> = BTreeSet<(&'a str, String)>;
 
 fn options<'a>(rows: &[&'a Row]) -> Options<'a> {
-    let all =
-        rows.iter().flat_map(|row| row.planned.options().map(|option| (&*row.planned.cell.name, option)));
+    let all = rows
+        .iter()
+        .flat_map(|row| row.planned.options().into_iter().map(|option| (&*row.planned.cell.name, option)));
     all.filter(|(_, option)| !OF_THE_BUILD.iter().any(|name| option.starts_with(name))).collect()
 }
 

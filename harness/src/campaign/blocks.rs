@@ -3,20 +3,21 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
+use std::str::FromStr;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use jiff::civil::Date;
 use nemesis::Kind;
 use reports::campaign::Known;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use targets::access::AddressList;
-use targets::system::over;
 use toml::Value;
 use toml::value::Datetime;
 
 use crate::exit::usage;
 use crate::files;
+use crate::plan::arguments::{Arguments, invalid_value};
 
 /// `shakedown campaign --config campaign.toml` reads from this file what to run. [Continuous integration](../ci.md)
 /// shows how to use it. The file can have up to 1 MiB, and a campaign up to 100,000 runs.
@@ -41,6 +42,12 @@ pub struct Campaign {
     /// The blocks of combinations to run. A campaign needs at least one block.
     #[serde(default)]
     pub cells: Vec<Block>,
+    /// The options of the command line, which replace the `options` of each block.
+    #[serde(skip)]
+    pub typed: Arguments,
+    /// The faults that the command line adds to the option `accept-missing` of each block.
+    #[serde(skip)]
+    pub accept_missing: Vec<String>,
 }
 
 /// A block runs every combination of its targets, workloads, faults and numbers of nodes. A combination has a name
@@ -58,6 +65,9 @@ pub struct Block {
     /// is one entry for each fault that the target survives, and `scenario:all` one for each scenario. Default: the
     /// faults of `shakedown run`, together.
     #[serde(deserialize_with = "names")]
+    pub faults: Vec<String>,
+    /// Another name for `faults`. A block can have only one of the two.
+    #[serde(deserialize_with = "names")]
     pub nemesis: Vec<String>,
     /// The numbers of nodes; with roles, of the main role. Default: as for `shakedown run`.
     #[serde(deserialize_with = "names")]
@@ -70,7 +80,7 @@ pub struct Block {
     pub weight: Option<u32>,
     /// The duration of the load of each run, such as `"1m"`. Default: the `time-limit` of the campaign.
     pub time_limit: Option<String>,
-    /// Whether the runs are crash tests. `workload`, `nemesis`, `nodes` and `time-limit` then have the defaults of
+    /// Whether the runs are crash tests. `workload`, `faults`, `nodes` and `time-limit` then have the defaults of
     /// `shakedown crashes`.
     pub crashes: bool,
     /// With `crashes = true`: the time that each crash test gets for its states, such as `"2m"`. Default: `60s`.
@@ -83,9 +93,6 @@ pub struct Block {
     /// `{ binary = "./etcd", yes = true }`. A value is a string, a number, `true` for a flag, or a list for a
     /// repeated option.
     pub options: BTreeMap<String, Value>,
-    /// Those from the command line, which replace them.
-    #[serde(skip)]
-    pub typed: Vec<String>,
 }
 
 /// Reads one name, or a list of them.
@@ -149,8 +156,45 @@ impl Campaign {
 }
 
 impl Block {
-    /// Its further options as they are typed.
-    pub(crate) fn typed_options(&self) -> anyhow::Result<Vec<String>> {
+    /// Its sets of faults, under either key.
+    pub(super) fn fault_sets(&self) -> anyhow::Result<&[String]> {
+        ensure!(
+            self.faults.is_empty() || self.nemesis.is_empty(),
+            usage("a block has both `faults` and `nemesis`, which mean the same; keep only `faults`")
+        );
+        Ok(if self.faults.is_empty() { &self.nemesis } else { &self.faults })
+    }
+
+    /// The options that all its combinations have.
+    pub(super) fn arguments(&self, campaign: &Campaign) -> anyhow::Result<Arguments> {
+        let mut further = campaign.typed.over(&self.further_options(campaign)?);
+        if self.crashes {
+            // The command line gives these to all blocks, and a sweep rejects them.
+            further.yes = false;
+            further.options.accept_missing.clear();
+        }
+        ensure!(
+            !further.options.access.at.iter().any(AddressList::has_password),
+            usage(
+                "--at: the plan of a campaign is stored, so a URL cannot have a password; write \
+                 `USER:{env.PASSWORD}@HOST`, or `{env.URL}`"
+            )
+        );
+
+        // Every state of a sweep replays its load, so the time that suits a run is far too long.
+        let shared_limit = campaign.time_limit.as_ref().filter(|_| !self.crashes);
+        let mut keys = Arguments {
+            time_limit: value("time-limit", self.time_limit.as_ref().or(shared_limit))?,
+            expect: value("expect", self.expect.as_ref())?,
+            ..Arguments::default()
+        };
+        keys.sweep.crashes = self.crashes;
+        keys.sweep.budget = value("budget", self.budget.as_ref())?;
+        keys.and(&further)
+    }
+
+    /// Its table `options`, with the faults that may be missing in all blocks.
+    pub(super) fn further_options(&self, campaign: &Campaign) -> anyhow::Result<Arguments> {
         let mut typed = Vec::new();
         for (name, value) in &self.options {
             for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
@@ -167,38 +211,18 @@ impl Block {
             }
         }
 
-        let mut typed = over(&typed, &self.typed);
-        if self.crashes {
-            // The command line gives these to all blocks, and a sweep rejects them.
-            typed.retain(|word| word != "--yes" && !word.starts_with("--accept-missing="));
-        }
-
-        let mut addresses = typed.iter().filter_map(|word| word.strip_prefix("--at="));
-        if addresses.any(|list| AddressList::from(list).has_password()) {
-            bail!(usage(
-                "--at: the plan of a campaign is stored, so a URL cannot have a password; write \
-                 `USER:{env.PASSWORD}@HOST`, or `{env.URL}`"
-            ));
-        }
-        Ok(typed)
+        let mut arguments = Arguments::parse_options(&typed)?;
+        arguments.options.accept_missing.extend_from_slice(&campaign.accept_missing);
+        Ok(arguments)
     }
+}
 
-    /// Whether its option `accept-missing` has a fault.
-    pub(super) fn accepts_missing(&self, fault: Kind) -> bool {
-        let Some(option) = self.options.get("accept-missing") else { return false };
-        let values = option.as_array().map_or(std::slice::from_ref(option), Vec::as_slice);
-
-        let mut names = values.iter().filter_map(Value::as_str).flat_map(|list| list.split(','));
-        names.any(|name| name.trim() == fault.name())
-    }
-
-    /// Adds faults to its option `accept-missing`.
-    pub fn accept_missing(&mut self, faults: &[String]) {
-        let option = self.options.entry("accept-missing".to_owned()).or_insert(Value::Array(Vec::new()));
-        let mut all = option.as_array().cloned().unwrap_or_else(|| vec![option.clone()]);
-        all.extend(faults.iter().cloned().map(Value::String));
-        *option = Value::Array(all);
-    }
+/// Parses a key that stands for the option of the same name.
+fn value<T: FromStr<Err: Display>>(name: &str, text: Option<&String>) -> anyhow::Result<Option<T>> {
+    let parse = |text: &String| {
+        text.parse::<T>().map_err(|why| usage(invalid_value(&format!("--{name}"), text, &why.to_string())))
+    };
+    text.map(parse).transpose()
 }
 
 /// The faults of a set such as `kill+pause`. A `+` before anything else than the name of a fault belongs to an argument.
@@ -247,7 +271,7 @@ mod tests {
     fn options_are_typed_as_for_run() {
         let text = "options = { rate = 5.5, fail-fast = true, extend = 0, node-arg = [\"--a\", \"b c\"], x = false }";
         let block: Block = toml::from_str(text).unwrap();
-        let typed = block.typed_options().unwrap();
-        assert_eq!(typed, ["--extend=0", "--fail-fast", "--node-arg=--a", "--node-arg=b c", "--rate=5.5"]);
+        let typed = block.arguments(&Campaign::default()).unwrap().words();
+        assert_eq!(typed, ["--rate=5.5", "--node-arg=--a", "--node-arg=b c", "--extend=0", "--fail-fast"]);
     }
 }

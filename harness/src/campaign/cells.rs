@@ -14,17 +14,14 @@ use targets::system::is_path;
 
 use super::blocks::{Block, Campaign, faults};
 use crate::exit::{self, usage};
-use crate::plan::arguments::{network, planned, single_faults};
+use crate::plan::arguments::{Arguments, described, network, single_faults};
 use crate::plan::binary::Binaries;
 use crate::plan::missing::{self, Refused};
-use crate::plan::{Named, Plan, build_digest, own_workload, sweep};
+use crate::plan::{Named, NodeCounts, Plan, build_digest, own_workload, separated};
 use crate::{digest, print};
 
 /// The default target, as of `run`.
 const TARGET: &str = "raft";
-
-/// Whether a cell can run does not depend on its seed.
-const SEED: &str = "--seed=1";
 
 /// The most runs of a campaign. With the default load they take one processor more than a month.
 pub(super) const MOST_RUNS: u128 = 100_000;
@@ -34,7 +31,7 @@ pub(super) const MOST_RUNS: u128 = 100_000;
 pub struct PlannedCell {
     pub cell: Cell,
     /// The arguments of `run`, without the seed.
-    pub(crate) arguments: Vec<String>,
+    pub(crate) arguments: Arguments,
     pub(crate) time_limit_ms: u64,
     pub(crate) sweep: Option<PlannedSweep>,
     /// Whether its runs walk through the generated scenarios.
@@ -48,9 +45,9 @@ pub struct PlannedCell {
 
 impl PlannedCell {
     /// The cell of `shakedown run` with these arguments, with one run. The label stands for its target.
-    pub fn of(label: Option<&str>, arguments: Vec<String>) -> anyhow::Result<(Self, Plan)> {
-        let plan = planned(&[&arguments[..], &[SEED.to_owned()]].concat())?;
-        let nemesis = faults_in_name(&plan, &arguments);
+    pub fn of(label: Option<&str>, arguments: Arguments) -> anyhow::Result<(Self, Plan)> {
+        let plan = planned(&arguments)?;
+        let nemesis = faults_in_name(&plan, &arguments)?;
         let cell =
             Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes.len());
         let cell = if plan.sweep.is_some() { cell.swept() } else { cell };
@@ -64,8 +61,7 @@ impl PlannedCell {
         let time_limit_ms = plan.time_limit_ms;
         let walks = plan.has_cases();
         let expect = plan.expect.to_string();
-        let is_control =
-            *plan.expect != Expect::Valid && arguments.iter().any(|word| word.starts_with("--expect="));
+        let is_control = *plan.expect != Expect::Valid && arguments.expect.is_some();
         Ok((
             Self { cell, arguments, time_limit_ms, sweep, walks, expect, is_control, seeds: 1, weight: 1 },
             plan,
@@ -73,16 +69,20 @@ impl PlannedCell {
     }
 }
 
+/// Whether a cell can run does not depend on its seed. It must not have one, because each run gets its own.
+fn planned(arguments: &Arguments) -> anyhow::Result<Plan> {
+    arguments.and(&Arguments { seed: Some(1), ..Arguments::default() })?.plan()
+}
+
 /// Maintenance that the user has not asked for is left out: known failures and trends refer to the name of a cell,
 /// which must not change when a system gets another operation.
-fn faults_in_name(plan: &Plan, arguments: &[String]) -> Vec<String> {
-    let words = plan.target.configuration().with_options(arguments);
+fn faults_in_name(plan: &Plan, arguments: &Arguments) -> anyhow::Result<Vec<String>> {
     let policy = plan.target.faults();
-    let are_chosen = words.iter().any(|word| word == "--nemesis" || word.starts_with("--nemesis="))
+    let are_chosen = !arguments.over(&described(&*plan.target)?).nemesis.is_empty()
         || policy.is_users_choice && policy.survived.is_some();
 
     let named = plan.nemesis.iter().filter(|fault| are_chosen || fault.kind() != Kind::Operation);
-    named.map(Nemesis::to_string).collect()
+    Ok(named.map(Nemesis::to_string).collect())
 }
 
 /// The longest time limit that a sweep can have for a start. The version of the server is not known yet.
@@ -151,9 +151,9 @@ impl Cells {
         for (names, arguments) in combinations(campaign, block, &mut self.missing_faults)? {
             let reason = match PlannedCell::of(block.label.as_deref(), arguments) {
                 // `all` includes faults that are also named.
-                Ok((cell, _)) if !added.insert(cell.arguments.clone()) => None,
+                Ok((cell, _)) if !added.insert(cell.arguments.words()) => None,
                 Ok((cell, plan)) => {
-                    self.add_cell(block, PlannedCell { seeds, weight, ..cell }, &plan)?;
+                    self.add_cell(campaign, block, PlannedCell { seeds, weight, ..cell }, &plan)?;
                     None
                 }
                 // That another target gets this fault is no reason to test this one without it.
@@ -173,12 +173,19 @@ impl Cells {
         Ok(())
     }
 
-    fn add_cell(&mut self, block: &Block, cell: PlannedCell, plan: &Plan) -> anyhow::Result<()> {
+    fn add_cell(
+        &mut self,
+        campaign: &Campaign,
+        block: &Block,
+        cell: PlannedCell,
+        plan: &Plan,
+    ) -> anyhow::Result<()> {
         if let Err(error) = missing::check(plan) {
             let mut reason = print::with_causes(&error);
 
             // Every sweep needs the disks of `power`, and nothing remains of it without them.
-            if block.crashes && block.accepts_missing(Kind::Power) {
+            let accepted = separated(&block.further_options(campaign)?.options.accept_missing);
+            if block.crashes && accepted.iter().any(|name| name == Kind::Power.name()) {
                 self.left_out.push(format!("{}: {reason}", cell.cell.name));
                 return Ok(());
             }
@@ -224,32 +231,40 @@ fn combinations(
     campaign: &Campaign,
     block: &Block,
     missing: &mut Vec<MissingFault>,
-) -> anyhow::Result<Vec<(Names, Vec<String>)>> {
-    let nodes: Vec<String> = block.nodes.iter().map(usize::to_string).collect();
+) -> anyhow::Result<Vec<(Names, Arguments)>> {
+    let of_block = block.arguments(campaign)?;
+    let fault_sets = block.fault_sets()?;
+
     let mut all = Vec::new();
     for target in or_default(&block.target) {
-        let target = target.unwrap_or(TARGET);
-        let common = common(campaign, block, target)?;
+        let target = target.map_or(TARGET, String::as_str);
+        let common = with_target(&of_block, target)?;
         let workloads = match &block.workload[..] {
-            [all] if all == "all" => {
-                let parsed: Named<dyn Target> = target.parse().map_err(usage)?;
-                let all = own_workload::all_of(&*parsed);
-                let names = all.iter().map(|workload| workload.name().to_owned());
-                possible(&common, "workload", names)
-            }
+            [all] if all == "all" => possible_workloads(&common, target)?,
             named => named.to_vec(),
         };
-        for nodes in or_default(&nodes) {
+        for nodes in or_default(&block.nodes) {
             for workload in or_default(&workloads) {
-                let base = [common.clone(), option("workload", workload), option("nodes", nodes)].concat();
-                for set in or_default(&block.nemesis) {
-                    let names = [Some(target), workload, set, nodes].map(|name| name.unwrap_or("").into());
+                let base = common.and(&Arguments {
+                    workload: workload.cloned(),
+                    nodes: nodes.map(|count| NodeCounts::Main(*count).into()),
+                    ..Arguments::default()
+                })?;
+                for set in or_default(fault_sets) {
+                    let names = [
+                        Some(target.to_owned()),
+                        workload.cloned(),
+                        set.cloned(),
+                        nodes.map(usize::to_string),
+                    ];
+                    let names = names.map(Option::unwrap_or_default);
 
                     // One sweep has all crashes that the target survives.
-                    let set = set.filter(|set| !(block.crashes && set.trim() == "all"));
-                    all.extend(sets(&base, set, missing).into_iter().map(|nemesis| {
-                        (names.clone(), [&base[..], &option("nemesis", nemesis.as_deref())].concat())
-                    }));
+                    let set = set.map(String::as_str).filter(|set| !(block.crashes && set.trim() == "all"));
+                    for faults in sets(&base, set, missing) {
+                        let faults = Arguments::of_faults(faults.iter().flat_map(|list| list.split(',')));
+                        all.push((names.clone(), base.and(&faults)?));
+                    }
                 }
             }
         }
@@ -257,57 +272,55 @@ fn combinations(
     Ok(all)
 }
 
-/// The names, or a single `None` for the default of `run`.
-fn or_default(names: &[String]) -> Vec<Option<&str>> {
-    if names.is_empty() { vec![None] } else { names.iter().map(|name| Some(name.as_str())).collect() }
+/// The values, or a single `None` for the default of `run`.
+fn or_default<T>(values: &[T]) -> Vec<Option<&T>> {
+    if values.is_empty() { vec![None] } else { values.iter().map(Some).collect() }
 }
 
-fn option(name: &str, value: Option<&str>) -> Vec<String> {
-    value.map(|value| format!("--{name}={value}")).into_iter().collect()
-}
+/// The arguments of all runs of a block with a target.
+fn with_target(of_block: &Arguments, target: &str) -> anyhow::Result<Arguments> {
+    let mut arguments = Arguments { target: Some(target.to_owned()), ..of_block.clone() };
+    let options = &mut arguments.options;
 
-/// The arguments of all runs with a target.
-fn common(campaign: &Campaign, block: &Block, target: &str) -> anyhow::Result<Vec<String>> {
-    let mut arguments = vec![target.to_owned()];
-    arguments.extend(block.crashes.then(|| sweep::FLAG.to_owned()));
-    arguments.extend(option("budget", block.budget.as_deref()));
-
-    // Every state of a sweep replays its load, so the time that suits a run is far too long.
-    let shared_limit = campaign.time_limit.as_deref().filter(|_| !block.crashes);
-    arguments.extend(option("time-limit", block.time_limit.as_deref().or(shared_limit)));
-    arguments.extend(option("expect", block.expect.as_deref()));
-    arguments.extend(block.typed_options()?);
     // Every run with a system of the user would find out again what the machine allows.
     if is_path(target)
-        && !block.options.contains_key("net")
-        && !arguments.iter().any(|word| word.starts_with("--at="))
+        && options.net.is_none()
+        && options.access.at.is_empty()
         // A file with mistakes is reported with the cells.
         && let Ok(described) = target.parse::<Named<dyn Target>>()
-        && let Some(net) = network(&described.nodes(None).unwrap_or_default()).context("cannot choose a network")?
     {
-        arguments.push(format!("--net={net}"));
+        options.net =
+            network(&described.nodes(None).unwrap_or_default()).context("cannot choose a network")?;
     }
     Ok(arguments)
 }
 
-/// The values of an option that are possible with these arguments, on a machine that can apply every fault.
-fn possible(arguments: &[String], name: &str, values: impl Iterator<Item = String>) -> Vec<String> {
-    let is_possible = |value: &String| {
-        let plan = planned(&[arguments, &option(name, Some(value)), &[SEED.to_owned()]].concat());
-        plan.err().is_none_or(|error| error.is::<Refused>())
-    };
-    values.filter(is_possible).collect()
+fn possible_workloads(common: &Arguments, target: &str) -> anyhow::Result<Vec<String>> {
+    let target: Named<dyn Target> = target.parse().map_err(usage)?;
+    let mut names = Vec::from_iter(own_workload::all_of(&*target).iter().map(|one| one.name().to_owned()));
+
+    names.retain(|name| {
+        is_possible(common, &Arguments { workload: Some(name.clone()), ..Arguments::default() })
+    });
+    Ok(names)
+}
+
+/// Whether a run can have further arguments, on a machine that can apply every fault.
+fn is_possible(arguments: &Arguments, further: &Arguments) -> bool {
+    let plan = arguments.and(further).and_then(|all| planned(&all));
+    plan.err().is_none_or(|error| error.is::<Refused>())
 }
 
 /// The sets of faults that an entry means: itself, one per fault for `all`, or one per scenario for `scenario:all`.
 /// What this machine cannot apply of the latter two is added to `missing`.
-fn sets(base: &[String], set: Option<&str>, missing: &mut Vec<MissingFault>) -> Vec<Option<String>> {
+fn sets(base: &Arguments, set: Option<&str>, missing: &mut Vec<MissingFault>) -> Vec<Option<String>> {
     let Some(set) = set else { return vec![None] };
     let among = match set.trim() {
         "all" => None,
         "scenario:all" => {
             let names = SHIPPED.iter().map(|scenario| format!("{}:{}", Kind::Scenario, scenario.name));
-            Some(possible(base, "nemesis", names).iter().filter_map(|name| name.parse().ok()).collect())
+            let possible = names.filter(|name| is_possible(base, &Arguments::of_faults([name])));
+            Some(possible.filter_map(|name| name.parse().ok()).collect())
         }
         _ => return vec![Some(faults(set).join(","))],
     };
@@ -331,6 +344,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
+    use crate::plan::arguments::tests::arguments;
 
     fn cells(text: &str) -> anyhow::Result<Cells> {
         Cells::of(&toml::from_str(text).unwrap())
@@ -363,11 +377,9 @@ mod tests {
 
     #[test]
     fn default_maintenance_is_not_in_the_name_of_a_cell() {
-        let name = |line: &str| {
-            PlannedCell::of(None, line.split(' ').map(str::to_owned).collect()).unwrap().0.cell.name
-        };
+        let name = |line: &str| PlannedCell::of(None, arguments(line)).unwrap().0.cell.name;
         assert_eq!(name("etcd --nodes=1"), "etcd/mixed/kill+pause+power@acked/1");
-        assert_eq!(name("etcd --nodes=1 --nemesis=operation:compact"), "etcd/mixed/operation:compact/1");
+        assert_eq!(name("etcd --nodes=1 --faults=operation:compact"), "etcd/mixed/operation:compact/1");
     }
 
     #[test]
@@ -383,9 +395,9 @@ mod tests {
     fn impossible_combinations_are_left_out_but_not_names_without_any() {
         let found = cells("[[cells]]\nnemesis = ['kill', 'partition']\nnodes = [1, 3]").unwrap();
         assert_eq!(found.all.len(), 3);
-        expect!["raft  partition 1: --nemesis partition: this fault is impossible with --nodes 1; it needs at least 2 nodes"].assert_eq(&found.left_out[0]);
+        expect!["raft  partition 1: --faults partition: this fault is impossible with --nodes 1; it needs at least 2 nodes"].assert_eq(&found.left_out[0]);
         let error = cells("[[cells]]\nnemesis = ['kill', 'partition']\nnodes = 1").unwrap_err();
-        expect!["--nemesis partition: this fault is impossible with --nodes 1; it needs at least 2 nodes"]
+        expect!["--faults partition: this fault is impossible with --nodes 1; it needs at least 2 nodes"]
             .assert_eq(&error.to_string());
         expect!["--workload: unknown workload `regster`; did you mean `register`?"]
             .assert_eq(&cells("[[cells]]\nworkload = 'regster'").unwrap_err().to_string());
@@ -400,6 +412,15 @@ mod tests {
         assert_eq!(cells("[[cells]]\ncrashes = true\nnemesis = 'all'").unwrap().all.len(), 1);
         expect!["`budget` needs `crashes = true` in its block; the time of the whole campaign is --budget"]
             .assert_eq(&cells(&format!("{block}budget = '1m'")).unwrap_err().to_string());
+    }
+
+    #[test]
+    fn faults_and_nemesis_are_the_same_key() {
+        let with = |keys: &str| cells(&format!("[[cells]]\n{keys}")).map(|cells| cells.all);
+        let sets = "['kill', 'kill+pause']";
+        assert_eq!(with(&format!("faults = {sets}")).unwrap(), with(&format!("nemesis = {sets}")).unwrap());
+        expect!["a block has both `faults` and `nemesis`, which mean the same; keep only `faults`"]
+            .assert_eq(&with("faults = 'kill'\nnemesis = 'pause'").unwrap_err().to_string());
     }
 
     #[test]

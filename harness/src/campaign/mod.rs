@@ -18,6 +18,8 @@ pub mod directory;
 pub mod explore;
 pub mod merge;
 pub mod plan;
+#[cfg(test)]
+mod released;
 pub mod runner;
 pub mod shard;
 pub mod submit;

@@ -20,6 +20,7 @@ use reports::campaign::{
 use super::cells::PlannedCell;
 use super::timing;
 use crate::exit::usage;
+use crate::plan::arguments::Arguments;
 use crate::{digest, files};
 
 /// The most runs that repeat an earlier failure.
@@ -163,7 +164,7 @@ pub(super) fn planned((cell, seed, earlier): Draft<'_>) -> PlannedRun {
         run: 0,
         cell: cell.cell.clone(),
         seed,
-        arguments: [&cell.arguments[..], &[format!("--seed={seed}")]].concat(),
+        arguments: Arguments { seed: Some(seed), ..cell.arguments.clone() }.words(),
         time_limit_ms: cell.time_limit_ms,
         sweep: cell.sweep,
         expect: cell.expect.clone(),
@@ -249,7 +250,7 @@ pub(crate) mod tests {
     pub(crate) fn inputs(seed: u64, cells: &[(u32, u32)], earlier: &[(usize, u64)]) -> Inputs {
         let cell = |(n, &(seeds, weight)): (usize, &(u32, u32))| PlannedCell {
             cell: Cell::new("raft", &format!("w{n}"), vec!["kill".into()], 3),
-            arguments: vec!["raft".into(), format!("--workload=w{n}")],
+            arguments: Arguments { workload: Some(format!("w{n}")), ..Arguments::default() },
             time_limit_ms: 10_000,
             sweep: None,
             walks: false,

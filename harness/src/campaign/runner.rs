@@ -25,7 +25,7 @@ use super::collect;
 use super::directory::{self, Directory};
 use super::shard::Shard;
 use super::timing;
-use crate::plan::arguments::parsed;
+use crate::plan::arguments::Arguments;
 use crate::progress::Progress;
 use crate::run::cluster_lock::ClusterAddresses;
 use crate::run::machine::FreeSpace;
@@ -128,7 +128,7 @@ fn clusters(runs: &VecDeque<&PlannedRun>) -> BTreeMap<Vec<String>, ClusterAddres
     for run in runs {
         clusters.entry(target(run)).or_insert_with_key(|words| {
             let may_exist = words.len() > 1 || words.iter().any(|name| is_path(name));
-            let chosen = may_exist.then(|| parsed(words).ok()?.chosen_target().ok()).flatten();
+            let chosen = may_exist.then(|| Arguments::parse(words).ok()?.chosen_target().ok()).flatten();
             chosen.map(|target| ClusterAddresses::of(&*target)).unwrap_or_default()
         });
     }

@@ -1,7 +1,6 @@
 //! The options `--at` and `--tls-…`, which `run`, `try`, `doctor` and `campaign` share.
 
-use std::io;
-
+use anyhow::Context;
 use serde::Serialize;
 use targets::access::{AccessOptions, AddressList, TlsOptions, anchored};
 
@@ -20,28 +19,32 @@ pub struct AccessArguments {
     #[arg(long, value_name = "URL", num_args = 1..)]
     pub at: Vec<AddressList>,
     /// Use TLS, and trust the certificate authorities in this PEM file [default: those of this machine]
-    #[arg(long, value_name = "FILE", value_parser = absolute)]
-    tls_ca: Option<String>,
+    #[arg(long, value_name = "FILE")]
+    pub(super) tls_ca: Option<String>,
     /// Use TLS with the client certificate in this PEM file
-    #[arg(long, value_name = "FILE", value_parser = absolute)]
-    tls_cert: Option<String>,
+    #[arg(long, value_name = "FILE")]
+    pub(super) tls_cert: Option<String>,
     /// The private key of the client certificate [default: the one in the same file]
-    #[arg(long, value_name = "FILE", value_parser = absolute)]
-    tls_key: Option<String>,
+    #[arg(long, value_name = "FILE")]
+    pub(super) tls_key: Option<String>,
     /// Use TLS, and expect this name in the certificates of the nodes [default: the host of each node]
     #[arg(long, value_name = "NAME")]
-    tls_server_name: Option<String>,
+    pub(super) tls_server_name: Option<String>,
     /// Use TLS, and accept any certificate. The report says so
     #[arg(long, conflicts_with = "tls_ca")]
-    tls_insecure: bool,
-}
-
-/// `rerun` and the runs of a campaign may start in another directory.
-fn absolute(path: &str) -> io::Result<String> {
-    Ok(anchored(&std::env::current_dir()?, path))
+    pub(super) tls_insecure: bool,
 }
 
 impl AccessArguments {
+    /// With absolute paths: `rerun` and the runs of a campaign may start in another directory.
+    pub fn anchored(&self) -> anyhow::Result<Self> {
+        let mut access = self.clone();
+        for path in [&mut access.tls_ca, &mut access.tls_cert, &mut access.tls_key].into_iter().flatten() {
+            *path = anchored(&std::env::current_dir().context("cannot find the current folder")?, path);
+        }
+        Ok(access)
+    }
+
     pub fn options(&self) -> AccessOptions {
         let tls = TlsOptions {
             ca: self.tls_ca.clone(),
@@ -55,16 +58,18 @@ impl AccessArguments {
     }
 }
 
-/// The arguments of a command with these options. `address` writes one of `--at`.
-pub fn words(options: &AccessOptions, address: fn(&AddressList) -> String) -> Vec<String> {
-    let TlsOptions { ca, cert, key, server_name, insecure, .. } = &options.tls;
-    let mut words: Vec<String> = options.at.iter().map(|list| format!("--at={}", address(list))).collect();
-
-    for (name, value) in [("ca", ca), ("cert", cert), ("key", key), ("server-name", server_name)] {
-        words.extend(value.as_ref().map(|value| format!("--tls-{name}={value}")));
+impl From<AccessOptions> for AccessArguments {
+    fn from(AccessOptions { at, tls }: AccessOptions) -> Self {
+        let TlsOptions { ca, cert, key, server_name, insecure, clients: _ } = tls;
+        Self {
+            at,
+            tls_ca: ca,
+            tls_cert: cert,
+            tls_key: key,
+            tls_server_name: server_name,
+            tls_insecure: insecure,
+        }
     }
-    words.extend(insecure.then(|| "--tls-insecure".to_owned()));
-    words
 }
 
 impl From<AccessArguments> for RecordedAccess {

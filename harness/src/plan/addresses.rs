@@ -67,7 +67,7 @@ pub fn load(plan: &Plan) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::arguments::{planned, tests::description};
+    use crate::plan::arguments::tests::{description, planned};
 
     /// The plan of a run with nodes at these addresses, or why there is none. Nothing is connected.
     fn plan_of(nodes: &str, options: &[&str]) -> Result<Plan, String> {
@@ -92,17 +92,17 @@ mod tests {
     #[test]
     fn faults_that_need_processes_of_the_run_are_rejected_with_the_reason() {
         for (options, reason) in [
-            (["--nemesis", "kill"], "does not control its processes"),
-            (["--nemesis", "partition n1"], "does not control its network"),
-            (["--nemesis", "power"], "does not control its disks"),
-            (["--nemesis", "clock"], "does not control its clocks"),
-            (["--nemesis", "custom:reboot"], "has no [fault.reboot]; there are restart"),
+            (["--faults", "kill"], "does not control its processes"),
+            (["--faults", "partition n1"], "does not control its network"),
+            (["--faults", "power"], "does not control its disks"),
+            (["--faults", "clock"], "does not control its clocks"),
+            (["--faults", "custom:reboot"], "has no [fault.reboot]; there are restart"),
             (["--net", "switch"], "it has no effect, because `kv` is an existing cluster"),
         ] {
             let error = plan_of("'127.0.0.1:80', '127.0.0.1:81'", &options).unwrap_err();
             assert!(error.contains(reason), "{error}");
         }
-        assert_eq!(plan_of("'127.0.0.1:80'", &["--nemesis", "none"]).unwrap().schedule, []);
+        assert_eq!(plan_of("'127.0.0.1:80'", &["--faults", "none"]).unwrap().schedule, []);
     }
 
     #[test]

@@ -52,7 +52,7 @@ pub(super) fn check(plan: &Plan, written: &[String], is_described: bool) -> anyh
         };
         let wrong = |why: String| match place() {
             Some(place) => usage(format!("{place}: `{text}`: {why}")),
-            None => usage(format!("--nemesis {text}: {why}")),
+            None => usage(format!("--faults {text}: {why}")),
         };
 
         let nemesis = faults::in_full(std::slice::from_ref(&text), &*plan.target)
@@ -116,8 +116,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::plan::arguments::planned;
-    use crate::plan::arguments::tests::description;
+    use crate::plan::arguments::tests::{description, planned};
 
     #[test]
     fn wrong_name_in_a_description_is_reported_with_its_line() {
@@ -132,23 +131,23 @@ mod tests {
 
         let cases = [
             ("# kill n1|n4\nfaults = [\n'pause',\n'kill n1|n4']", "--seed=1"),
-            ("faults = ['partition n1 -> db']", "--nemesis=all"),
+            ("faults = ['partition n1 -> db']", "--faults=all"),
             ("faults = ['kill n1 -> n2']", "--seed=1"),
-            ("options = ['--nemesis', 'pause leader,kill']", "--seed=1"),
-            ("faults = ['kill n4']", "--nemesis=kill n4"),
+            ("options = ['--faults', 'pause leader,kill']", "--seed=1"),
+            ("faults = ['kill n4']", "--faults=kill n4"),
         ];
         expect![[r#"
             /kv.toml:8: `kill n1|n4`: `n4` is not a node; expected one of n1, n2, n3
             /kv.toml:5: `partition n1 -> db`: `db` is not a node; expected one of n1, n2, n3
             /kv.toml:5: `kill n1 -> n2`: `kill` cannot be aimed at `n1 -> n2`: it affects nodes; name a node or a role (see `shakedown list faults`)
             /kv.toml:5: `pause leader`: `leader` is never known: these nodes report no leader (see [status])
-            --nemesis kill n4: `n4` is not a node; expected one of n1, n2, n3
+            --faults kill n4: `n4` is not a node; expected one of n1, n2, n3
         "#]].assert_eq(&cases.map(mistake).concat());
     }
 
     #[test]
     fn pattern_that_is_a_node_stays_a_pattern_and_gets_a_hint() {
-        let plan = planned(&["--nemesis=kill:n3,kill:elected,kill n1:n3".to_owned()]).unwrap();
+        let plan = planned(&["--faults=kill:n3,kill:elected,kill n1:n3".to_owned()]).unwrap();
         assert_eq!(plan.nemesis[0].argument(), Some("n3"));
 
         let hints: String = plan.nemesis.iter().filter_map(|nemesis| hint(&plan, nemesis)).collect();
@@ -158,7 +157,7 @@ mod tests {
 
     #[test]
     fn aimed_kill_does_not_restart_all_nodes_after_the_load() {
-        let plan = planned(&["--nemesis=kill n3".to_owned()]).unwrap();
+        let plan = planned(&["--faults=kill n3".to_owned()]).unwrap();
         assert_eq!(plan.last_restart(plan.time_limit()), None);
     }
 }

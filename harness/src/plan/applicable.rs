@@ -57,7 +57,7 @@ fn external(plan: &Plan) -> anyhow::Result<()> {
     };
     if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| !is_possible(nemesis)) {
         bail!(
-            "--nemesis {nemesis}: `{target}` is an existing cluster, so shakedown does not control {}; write a command for the fault as \
+            "--faults {nemesis}: `{target}` is an existing cluster, so shakedown does not control {}; write a command for the fault as \
              [fault.NAME]",
             needed_control(nemesis)
         );
@@ -80,7 +80,7 @@ fn custom_faults(plan: &Plan) -> anyhow::Result<()> {
             if known.is_empty() { "it describes no faults" } else { &spelling::instead(name, &known, None) };
 
         let target = plan.target.name();
-        ensure!(known.contains(&name), "--nemesis {nemesis}: `{target}` has no [fault.{name}]; {instead}");
+        ensure!(known.contains(&name), "--faults {nemesis}: `{target}` has no [fault.{name}]; {instead}");
     }
     Ok(())
 }
@@ -167,12 +167,12 @@ fn target_options(plan: &Plan) -> anyhow::Result<()> {
         let instead = spelling::instead(name, &levels, None);
         bail!("--isolation {name}: the target `{target}` has no such level; {instead}");
     }
-    let reads = &plan.options.read_consistency;
-    let has_reads = **reads == Reads::Linearizable || properties.has_local_reads;
+    let reads = plan.options.reads();
+    let has_reads = reads == Reads::Linearizable || properties.has_local_reads;
     ensure!(has_reads, "--read-consistency {reads}: the target `{target}` has no such reads");
     if let Some(mistake) = plan.workload.properties().mistakes_stale_read_for {
         ensure!(
-            **reads == Reads::Linearizable || plan.nodes.len() == 1,
+            reads == Reads::Linearizable || plan.nodes.len() == 1,
             "--read-consistency {reads}: `{}` would report a stale read as {mistake}; leave the option \
              out, or use --workload sessions",
             plan.workload.name()
@@ -208,7 +208,7 @@ fn network(plan: &Plan) -> anyhow::Result<()> {
             }
             _ => continue,
         };
-        bail!("--nemesis {nemesis}: {why}");
+        bail!("--faults {nemesis}: {why}");
     }
     Ok(())
 }
@@ -221,7 +221,7 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
         bail!("--accept-missing: {}", spelling::unknown("fault", name, &known, Some("faults")));
     }
     if plan.nemesis.is_empty() {
-        let why = "it has no effect, because --nemesis is none";
+        let why = "it has no effect, because --faults is none";
         ensure!(options.nemesis_interval.is_none(), "--nemesis-interval: {why}");
         ensure!(options.quiet.is_none(), "--quiet: {why}");
         ensure!(options.quorum.is_none(), "--quorum: {why}");
@@ -240,17 +240,17 @@ fn fault_options(plan: &Plan) -> anyhow::Result<()> {
         );
     }
     if options.disk.is_some() && !plan.needs_disks() {
-        bail!("--disk: only disk faults use it; add one to --nemesis, such as `power`");
+        bail!("--disk: only disk faults use it; add one to --faults, such as `power`");
     }
     // The fault and the executable come together, where nodes execute it without a launcher.
     let has_launcher = matches!(plan.main_node().process().start, Start::Launcher(_));
     match (plan.has_faults(|kind| kind == Kind::Upgrade), &plan.upgrade_to) {
         (true, _) if has_launcher => {
-            bail!("--nemesis upgrade: a build of `{}` cannot replace another", plan.target.name())
+            bail!("--faults upgrade: a build of `{}` cannot replace another", plan.target.name())
         }
-        (true, None) => bail!("--nemesis upgrade: name the other build with --upgrade-to PATH"),
+        (true, None) => bail!("--faults upgrade: name the other build with --upgrade-to PATH"),
         (false, Some(_)) => {
-            bail!("--upgrade-to: only the fault `upgrade` uses it; add `upgrade` to --nemesis")
+            bail!("--upgrade-to: only the fault `upgrade` uses it; add `upgrade` to --faults")
         }
         _ => Ok(()),
     }
@@ -273,7 +273,7 @@ fn catch_up(plan: &Plan) -> anyhow::Result<()> {
         // One role without an obstacle is enough.
         let obstacles = controls(plan).into_iter().map(|control| control.obstacle(catch_up));
         if let Some(why) = obstacles.min().flatten() {
-            bail!("--nemesis {kind}: {why}");
+            bail!("--faults {kind}: {why}");
         }
     }
     Ok(())
@@ -314,7 +314,7 @@ fn messages(plan: &Plan) -> anyhow::Result<()> {
     if let Some(nemesis) = plan.nemesis.iter().find(|nemesis| nemesis.kind().needs_framing()) {
         ensure!(
             plan.target.properties().framing.is_some(),
-            "--nemesis {nemesis}: the message framing of the target `{}` is unknown; use latency, reset or black-hole instead",
+            "--faults {nemesis}: the message framing of the target `{}` is unknown; use latency, reset or black-hole instead",
             plan.target.name()
         );
     }
@@ -357,5 +357,5 @@ fn operation(plan: &Plan, nemesis: &Nemesis) -> anyhow::Result<()> {
         }
         _ => return Ok(()),
     };
-    Err(usage(format!("--nemesis {nemesis}: the target `{name}` {reason}")))
+    Err(usage(format!("--faults {nemesis}: the target `{name}` {reason}")))
 }

@@ -50,7 +50,7 @@ impl Binaries {
 
         let commands = plan.nemesis.iter().filter(|nemesis| nemesis.kind() == Kind::Command);
         for file in commands.filter_map(|nemesis| nemesis.argument()) {
-            named(Path::new(file), "--nemesis command:FILE")?;
+            named(Path::new(file), "--faults command:FILE")?;
         }
         installed(&*plan.target)?;
 
@@ -76,7 +76,7 @@ impl Binaries {
                 server.as_ref().is_none_or(is_server)
                     && interpreter(&target).or(interpreter(upgrade)).is_none(),
                 usage(
-                    "--nemesis upgrade: both builds must be executables that nodes start directly, without a script or an interpreter"
+                    "--faults upgrade: both builds must be executables that nodes start directly, without a script or an interpreter"
                 )
             );
         }

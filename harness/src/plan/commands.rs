@@ -11,6 +11,7 @@ use targets::{Container, Target};
 use workloads::commands::{AssertionMode, Commands, Prefix, Source, TEST};
 use workloads::{Reads, Rng, Workload};
 
+use super::arguments::Arguments;
 use super::options::Time;
 use super::{Named, Net, Options, Plan, containers};
 use crate::exit::usage;
@@ -22,16 +23,6 @@ const ENTRIES_LIMIT: usize = 1000;
 const TEMPLATE_WORKERS: &str = "5";
 /// Separates the choice of a template from the other choices of a seed.
 const TEMPLATE_STREAM: u64 = 0x7465_6d70;
-/// The options by which a description tunes its own workloads. They would mean something else for `--test`.
-pub(super) const OPTIONS_OF_OPERATIONS: &[&str] = &[
-    "--workload",
-    "--rate",
-    "--concurrency",
-    "--keys",
-    "--availability",
-    "--read-consistency",
-    "--isolation",
-];
 
 /// The name of a field is its key in `run.json`.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args, Serialize)]
@@ -70,20 +61,7 @@ fn status(text: &str) -> Result<String, String> {
 impl CommandOptions {
     /// The options as they are typed, each after a blank.
     pub(crate) fn command_line(&self) -> String {
-        Options { commands: self.clone(), ..Options::default() }.command_line()
-    }
-
-    /// The same as arguments, each with its value.
-    pub fn words(&self) -> Vec<String> {
-        let Self { test, expects_faults, inconclusive, test_timeout, requires_assertions } = self;
-        let words = [
-            test.as_ref().map(|line| format!("--test={line}")),
-            expects_faults.then(|| "--expects-faults".to_owned()),
-            (!inconclusive.is_empty()).then(|| format!("--inconclusive={}", inconclusive.join(","))),
-            test_timeout.as_ref().map(|time| format!("--test-timeout={time}")),
-            requires_assertions.then(|| "--assertions".to_owned()),
-        ];
-        words.into_iter().flatten().collect()
+        Arguments::from(Options { commands: self.clone(), ..Options::default() }).command_line()
     }
 
     /// The workload of `--test` in a folder, or else in the current one.
@@ -242,7 +220,7 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
         ("--keys", !options.keys.is_empty()),
         ("--availability", options.availability.is_some()),
         ("--isolation", options.isolation.is_some()),
-        ("--read-consistency", *options.read_consistency != Reads::Linearizable),
+        ("--read-consistency", options.reads() != Reads::Linearizable),
     ];
     match of_operations.iter().find(|(_, is_given)| *is_given) {
         Some((option, _)) => {

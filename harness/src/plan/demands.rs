@@ -63,7 +63,7 @@ mod tests {
     fn first_fault_outlasts_the_limit_alone() {
         for seed in 0..5 {
             let plan =
-                plan_of(&format!("etcd --workload availability --nemesis kill,pause --seed {seed}")).unwrap();
+                plan_of(&format!("etcd --workload availability --faults kill,pause --seed {seed}")).unwrap();
             let (first, others) = plan.schedule.split_first().unwrap();
             assert!(first.duration > plan.target.availability().gap.into() && first.kind != "partition");
 
@@ -81,7 +81,7 @@ mod tests {
             "--quorum break",
             "--time-limit 29s",
             "--availability 0.9",
-            "--nemesis latency",
+            "--faults latency",
         ] {
             let plan = plan_of(&format!("etcd --workload availability {option}")).unwrap();
             let limit = plan.target.availability().gap.into();

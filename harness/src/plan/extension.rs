@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn missing_kinds_take_turns_with_faults_for_missing_operations() {
-        let plan = plan_of("--nemesis kill,pause,partition --seed 7").unwrap();
+        let plan = plan_of("--faults kill,pause,partition --seed 7").unwrap();
         let has_only_pauses = |number, operations| {
             let faults = plan.extension_part(number, &missing(&["pause"], operations)).unwrap().faults;
             assert!((2..20).contains(&faults.len()), "{faults:?}");
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn parts_keep_the_interval_and_the_quiet_times() {
         let length = |option: &str| {
-            let plan = plan_of(&format!("--nemesis pause --seed 7 {option}")).unwrap();
+            let plan = plan_of(&format!("--faults pause --seed 7 {option}")).unwrap();
             plan.extension_part(0, &Missing::default()).unwrap().length.as_secs()
         };
         assert_eq!(["", "--nemesis-interval fixed:9s", "--quiet 2s/7s"].map(length), [0, 10, 7]);

@@ -68,9 +68,9 @@ pub(super) fn serialize<S: Serializer>(nemeses: &[Nemesis], to: S) -> Result<S::
 /// The faults that were named one by one.
 pub(super) fn named(typed: &[String], target: &dyn Target) -> anyhow::Result<Vec<Nemesis>> {
     if separated(typed).is_empty() && !typed.is_empty() {
-        return Err(usage("--nemesis: name a fault, or `none`"));
+        return Err(usage("--faults: name a fault, or `none`"));
     }
-    in_full(typed, target).map_err(|error| usage(format!("--nemesis: {error}")))
+    in_full(typed, target).map_err(|error| usage(format!("--faults: {error}")))
 }
 
 /// Parses faults with the short forms that a target allows.
@@ -123,7 +123,7 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         let operations = plan.target.control().default_operations();
         names.extend(operations.iter().map(|name| format!("{}:{name}", Kind::Operation)));
     }
-    parse_for(&*plan.target, &names).map_err(|error| usage(format!("--nemesis: {error}")))
+    parse_for(&*plan.target, &names).map_err(|error| usage(format!("--faults: {error}")))
 }
 
 pub(super) fn wants_all(typed: &[String]) -> bool {
@@ -243,21 +243,21 @@ impl Plan {
         if setting.scripts.change_members() && !setting.roles.all().iter().any(has_members) {
             let target = self.target.name();
             return Err(usage(format!(
-                "--nemesis: a scenario changes the members, which the target `{target}` does not support"
+                "--faults: a scenario changes the members, which the target `{target}` does not support"
             )));
         }
         if let Some(nemesis) = self.nemesis.iter().find(|nemesis| !setting.allows(nemesis)) {
             let spares = setting.timing.quorum == Quorum::Never;
             let quorum = if spares { " and --quorum never" } else { "" };
             if nemesis.aim().is_some() || !setting.roles.is_uniform() {
-                return Err(usage(format!("--nemesis {nemesis}: {}", too_few_nodes(nemesis, &setting))));
+                return Err(usage(format!("--faults {nemesis}: {}", too_few_nodes(nemesis, &setting))));
             }
             let allows = |&nodes: &usize| Setting { nodes, ..setting.clone() }.allows(nemesis);
             let enough = (self.nodes.len()..=NODE_LIMIT).find(allows);
             let needed =
                 enough.map_or_else(String::new, |nodes| format!("; it needs at least {nodes} nodes"));
             return Err(usage(format!(
-                "--nemesis {nemesis}: this fault is impossible with --nodes {}{quorum}{needed}",
+                "--faults {nemesis}: this fault is impossible with --nodes {}{quorum}{needed}",
                 self.nodes.len()
             )));
         }
@@ -279,7 +279,7 @@ impl Plan {
             return Ok(());
         }
         Err(usage(format!(
-            "--nemesis {}: they do not all fit into a load of {} s; use a longer --time-limit, or shorter times in \
+            "--faults {}: they do not all fit into a load of {} s; use a longer --time-limit, or shorter times in \
              --nemesis-interval and --quiet",
             joined(&self.nemesis),
             self.time_limit().as_secs_f64()
@@ -323,7 +323,7 @@ fn no_scenario(error: UnknownScenario) -> anyhow::Error {
     let UnknownScenario::Unreadable { name, error } = error else { return usage(error) };
     let shipped: Vec<&str> = SHIPPED.iter().map(|scenario| scenario.name).collect();
     let instead = spelling::instead(&name, &shipped, Some("faults"));
-    usage(format!("--nemesis scenario:{name}: no such scenario and no such file ({error}); {instead}"))
+    usage(format!("--faults scenario:{name}: no such scenario and no such file ({error}); {instead}"))
 }
 
 #[cfg(test)]
@@ -344,7 +344,7 @@ mod tests {
             ("", "", "kill,pause,operation:compact"),
             ("", "--time-limit 5s", "kill,pause"),
             ("faults = ['kill']", "", "kill"),
-            ("faults = ['operation:compact']", "--nemesis all", "operation:compact"),
+            ("faults = ['operation:compact']", "--faults all", "operation:compact"),
         ] {
             assert_eq!(faults_of(&format!("{faults}\noperations.compact = ['true']"), options), expected);
         }
@@ -361,10 +361,10 @@ mod tests {
             ("'kill', 'slow-disk'", "--accept-missing slow-disk", "kill,slow-disk"),
         ] {
             assert_eq!(
-                faults_of(&format!("faults = [{faults}]"), &format!("--nemesis all {options}")),
+                faults_of(&format!("faults = [{faults}]"), &format!("--faults all {options}")),
                 expected
             );
         }
-        assert_eq!(plan_of("etcd --at 127.0.0.1:1 --dry-run --nemesis all").unwrap().nemesis, []);
+        assert_eq!(plan_of("etcd --at 127.0.0.1:1 --dry-run --faults all").unwrap().nemesis, []);
     }
 }

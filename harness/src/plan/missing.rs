@@ -16,7 +16,7 @@ use crate::store::fault_name::is_accepted;
 pub(super) enum Origin {
     /// The user, on the command line or in a campaign.
     Typed,
-    /// `--nemesis` in the `options` of a description.
+    /// `--faults` in the `options` of a description.
     Options,
     /// The defaults or `all`, which include the `faults` of a description.
     Defaults,
@@ -24,7 +24,7 @@ pub(super) enum Origin {
 
 /// The context of the error about a typed fault that cannot be applied.
 #[derive(Debug, thiserror::Error)]
-#[error("--nemesis {0}")]
+#[error("--faults {0}")]
 pub(crate) struct Refused(String);
 
 /// Moves the faults that cannot be applied to [`Plan::left_out`]. Typed ones stay, unless they are accepted.

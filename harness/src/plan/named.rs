@@ -75,6 +75,7 @@ impl Named<dyn Target> {
     /// The target at the addresses and with the TLS settings of the command line.
     pub fn reached_by(&self, access: &AccessArguments) -> Result<Self, String> {
         let is_given = *access != AccessArguments::default();
+        let access = access.anchored().map_err(|error| print::with_causes(&error))?;
         Ok(self.replaced(is_given.then(|| self.with_access(&access.options())).transpose()?))
     }
 

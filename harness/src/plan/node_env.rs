@@ -15,7 +15,7 @@ use super::Plan;
 pub struct NodeVariable {
     typed: String,
     #[serde(skip)]
-    value: String,
+    value: Option<String>,
 }
 
 impl NodeVariable {
@@ -24,11 +24,29 @@ impl NodeVariable {
     }
 
     pub(crate) fn value(&self) -> &str {
-        &self.value
+        self.value.as_deref().unwrap_or_default()
     }
 
     pub fn secret(&self) -> Option<&str> {
-        (!self.typed.contains('=')).then_some(&self.value)
+        (!self.typed.contains('=')).then_some(self.value())
+    }
+
+    /// Parses the option of one layer. Its variable need not be set if a higher layer replaces it.
+    pub(super) fn perhaps_unset(typed: &str) -> Result<Self, String> {
+        let (name, given) = typed.split_once('=').map_or((typed, None), |(name, value)| (name, Some(value)));
+        if name.is_empty() || name.contains(char::is_whitespace) || typed.contains('\0') {
+            return Err("write NAME=VALUE, or NAME for a variable of this environment".to_owned());
+        }
+
+        let value = given.map(str::to_owned).or_else(|| std::env::var(name).ok());
+        Ok(Self { typed: typed.to_owned(), value })
+    }
+
+    pub(super) fn check(&self) -> Result<(), String> {
+        match self.value {
+            Some(_) => Ok(()),
+            None => Err(format!("the environment variable {} is not set", self.name())),
+        }
     }
 }
 
@@ -36,14 +54,8 @@ impl FromStr for NodeVariable {
     type Err = String;
 
     fn from_str(typed: &str) -> Result<Self, String> {
-        let (name, given) = typed.split_once('=').map_or((typed, None), |(name, value)| (name, Some(value)));
-        if name.is_empty() || name.contains(char::is_whitespace) || typed.contains('\0') {
-            return Err("write NAME=VALUE, or NAME for a variable of this environment".to_owned());
-        }
-
-        let value = given.map(str::to_owned).or_else(|| std::env::var(name).ok());
-        let value = value.ok_or_else(|| format!("the environment variable {name} is not set"))?;
-        Ok(Self { typed: typed.to_owned(), value })
+        let variable = Self::perhaps_unset(typed)?;
+        variable.check().map(|()| variable)
     }
 }
 

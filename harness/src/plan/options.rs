@@ -1,17 +1,16 @@
 //! The options of `shakedown run` that a plan keeps.
 //!
-//! An option is one field here. Its line in `--help` and its part of the command that repeats a run are
-//! derived from the field. The compiler asks for its entry in `run.json` in [`super::recorded`].
+//! An option is one field here. The compiler asks for its line in the table of [`super::arguments`], and for its
+//! entry in `run.json` in [`super::recorded`].
 
+use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::{Arg, FromArgMatches};
 use nemesis::Promises;
 use nemesis::links::Distribution;
 use nemesis::schedule::{Interval, Quiet, Quorum};
 use serde::Serialize;
-use serde_json::Value;
 use targets::maelstrom::topology::Topology;
 use workloads::{Reads, Variation};
 
@@ -20,11 +19,10 @@ use super::commands::CommandOptions;
 use super::node_env::NodeVariable;
 use super::{Named, Net};
 use crate::availability::Limits;
-use crate::durations::duration;
-use crate::shell::quoted;
+use crate::durations::{duration, typed_time};
 
 /// Options with their values. The name of a field is its key in `run.json`.
-#[derive(Debug, Clone, PartialEq, clap::Args, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, clap::Args, Serialize)]
 pub struct Options {
     /// A setting of a system that a file describes: its values and options, such as one that loses writes (see `shakedown list
     /// settings SYSTEM`)
@@ -46,7 +44,7 @@ pub struct Options {
     pub clients: Vec<String>,
     /// How clients read: `linearizable`, or `local` (from the memory of the node that is asked: a way to see a violation)
     #[arg(long, default_value = "linearizable", value_name = "CONSISTENCY")]
-    pub read_consistency: Named<Reads>,
+    pub read_consistency: Option<Named<Reads>>,
     /// What connects the nodes: `links` (a proxy for each connection) or `switch` (a virtual network that carries every protocol
     /// and needs no support by the target; see `shakedown doctor`) [default: links; for a system that a file describes `switch`,
     /// where the machine allows it]
@@ -107,9 +105,9 @@ pub struct Options {
     pub vary: Vec<Named<Variation>>,
     /// The mean latency of messages between the nodes of a program that speaks Maelstrom's protocol, such as 100ms [default: 0]
     #[arg(long, value_name = "TIME")]
-    pub latency: Option<Named<Mean>>,
+    pub latency: Option<Named<Span>>,
     /// How single latencies differ from the mean: `constant`, `uniform` (up to twice the mean) or `exponential` [default: constant]
-    #[arg(long, value_name = "DISTRIBUTION", requires = "latency")]
+    #[arg(long, value_name = "DISTRIBUTION")]
     pub latency_dist: Option<Named<Distribution>>,
     /// The neighbours that such a program is told in the workload `broadcast`: `line`, `grid`, `tree` (also `tree3`, `tree4`) or
     /// `total` [default: grid]
@@ -120,7 +118,7 @@ pub struct Options {
     pub node_args: Vec<String>,
     /// An environment variable for every node, such as `RUST_LOG=debug`. A name alone passes a secret on from this
     /// environment: its value is not stored. Can be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = NodeVariable::perhaps_unset)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub node_env: Vec<NodeVariable>,
     /// Run a deliberately faulty variant of the Raft server (needs a build with `--features mutants`)
@@ -132,14 +130,21 @@ pub struct Options {
     pub ignore_traces: bool,
 }
 
+/// A duration without a limit of its own.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Mean(pub(crate) Duration);
+pub struct Span(pub(crate) Duration);
 
-impl FromStr for Mean {
+impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         duration(text).map(Self)
+    }
+}
+
+impl fmt::Display for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&typed_time(self.0.as_millis() as u64))
     }
 }
 
@@ -165,43 +170,8 @@ pub(super) fn is_links(net: &Option<Named<Net>>) -> bool {
     net.as_deref().is_none_or(|net| *net == Net::Links)
 }
 
-fn arguments() -> clap::Command {
-    <Options as clap::Args>::augment_args(clap::Command::new("run"))
-}
-
-/// Those of a command line that has none.
-impl Default for Options {
-    fn default() -> Self {
-        let matches = arguments().get_matches_from(["run"]);
-        Self::from_arg_matches(&matches).expect("invariant: no option is required")
-    }
-}
-
 impl Options {
-    /// The options as they are typed, each after a blank. Those with their default are left out.
-    pub(crate) fn command_line(&self) -> String {
-        let values = serde_json::to_value(self).expect("invariant: options are plain values");
-        arguments().get_arguments().map(|option| typed(option, &values[option.get_id().as_str()])).collect()
-    }
-}
-
-fn typed(option: &Arg, value: &Value) -> String {
-    let name = option.get_long().expect("invariant: options have long names");
-    match value {
-        Value::String(text) if option.get_default_values().iter().any(|default| default == text.as_str()) => {
-            String::new()
-        }
-        Value::String(text) => format!(" --{name} {}", quoted(text)),
-        Value::Number(number) => format!(" --{name} {number}"),
-        Value::Bool(true) => format!(" --{name}"),
-        Value::Array(values) => {
-            let values: Vec<&str> = values.iter().filter_map(Value::as_str).collect();
-            match option.get_value_delimiter() {
-                Some(_) if values.is_empty() => String::new(),
-                Some(comma) => format!(" --{name} {}", quoted(&values.join(&comma.to_string()))),
-                None => values.iter().map(|value| format!(" --{name}={}", quoted(value))).collect(),
-            }
-        }
-        _ => String::new(),
+    pub(crate) fn reads(&self) -> Reads {
+        self.read_consistency.as_deref().copied().unwrap_or(Reads::Linearizable)
     }
 }

@@ -218,7 +218,7 @@ impl Options {
             access,
             commands,
             clients,
-            read_consistency,
+            read_consistency: _,
             net,
             isolation,
             accept_missing,
@@ -242,7 +242,7 @@ impl Options {
         } = self.clone();
 
         let info = RunInfo {
-            read_consistency: read_consistency.to_string(),
+            read_consistency: self.reads().to_string(),
             net: if is_links(&net) { None } else { name(net) },
             isolation,
             nemesis_interval: name(nemesis_interval),
@@ -291,7 +291,7 @@ impl Options {
                 requires_assertions: options.requires_assertions,
             },
             clients: options.clients.clone(),
-            read_consistency: parse(&info.read_consistency)?,
+            read_consistency: Some(parse(&info.read_consistency)?),
             net: optional(info.net.as_deref())?,
             isolation: info.isolation.clone(),
             accept_missing: options.accept_missing.clone(),
@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn record_without_later_entries_is_repeated_without_an_extension() {
-        let plan = plan_of("--workload=register --nemesis=none").unwrap();
+        let plan = plan_of("--workload=register --faults=none").unwrap();
         let old = RunInfo { extend_ms: None, ..plan.to_record().info };
 
         assert_eq!(repeated(json!(old)), Plan { extend_ms: 0, ..plan });

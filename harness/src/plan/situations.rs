@@ -200,7 +200,7 @@ fn without_fault(kind: Kind, plan: &Plan, survived: &[Nemesis]) -> Reason {
     let (cause, detail) = match left_out {
         Some(missing) => (Cause::NotPossible, format!("it needs `{kind}`, but {}", missing.cause)),
         None if survived.iter().any(|fault| fault.kind() == kind && fault.aim().is_none()) => {
-            (Cause::NotRequested, format!("it needs `{kind}`, which `--nemesis all` has"))
+            (Cause::NotRequested, format!("it needs `{kind}`, which `--faults all` has"))
         }
         None => (Cause::NotPromised, format!("`{kind}` is not among the faults of this system")),
     };
@@ -219,10 +219,10 @@ mod tests {
     fn only_long_runs_with_default_faults_have_cases_unless_the_user_asks() {
         for (line, has_cases) in [
             ("raft", true),
-            ("raft --nemesis all", true),
+            ("raft --faults all", true),
             ("raft --quorum never", true),
-            ("raft --nemesis kill --situations 60", true),
-            ("raft --nemesis kill", false),
+            ("raft --faults kill --situations 60", true),
+            ("raft --faults kill", false),
             ("raft --situations 0", false),
             ("raft --time-limit 10s", false),
             ("raft --workload availability", false),
@@ -247,14 +247,14 @@ mod tests {
             ("", "", (3, 180)),
             ("options = ['--time-limit', '40s']", "", (3, 180)),
             ("", "--extend 1m", (3, 60)),
-            ("", "--nemesis kill --situations 10", (3, 180)),
+            ("", "--faults kill --situations 10", (3, 180)),
             ("", "--time-limit 30s --min-cases 5", (5, 180)),
             ("", "--time-limit 30s", (0, 30)),
             ("", "--time-limit=30s", (0, 30)),
             ("", "--extend 0", (0, 0)),
             ("", "--situations 0", (0, 30)),
             ("", "--min-cases 0", (0, 30)),
-            ("", "--nemesis kill", (0, 30)),
+            ("", "--faults kill", (0, 30)),
             ("", "--quiet 1s/20s", (0, 30)),
         ] {
             let plan = slow_plan(keys, options);
@@ -271,7 +271,7 @@ mod tests {
         let options = [
             "--time-limit 30s --situations 20",
             "--quiet 1s/9s --situations 80",
-            "--nemesis none --min-cases 1",
+            "--faults none --min-cases 1",
         ];
         expect![[r#"
             `--situations 20` yields no generated scenario: a scenario takes about 10.3 s, which is more than its share of the load; use a longer --time-limit, or --min-cases.

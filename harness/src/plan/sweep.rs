@@ -12,91 +12,65 @@ use nemesis::{Kind, Nemesis, Promises};
 use targets::{Node, Target};
 use workloads::{Feature, Workload};
 
+use super::arguments::{Arguments, Scope, described};
 use super::machine::Mechanism;
+use super::options::Span;
 use super::{Named, Net, Plan, applicable, faults};
-use crate::durations::{duration, typed_time};
 use crate::exit::{self, usage};
 use crate::store::SweepOptions;
 
-/// Makes a sweep of a run. Campaigns and `shakedown crashes` add it.
-pub const FLAG: &str = "--crashes";
-
 /// Every state replays and checks the recorded load, so that is small.
-pub(super) const DEFAULTS: [&str; 2] = ["--time-limit=4s", "--concurrency=6"];
+const DEFAULT_TIME_LIMIT: &str = "4s";
+const DEFAULT_CONCURRENCY: &str = "6";
 pub(super) const MOST_DEFAULT_RATE: f64 = 250.0;
 pub(super) const DEFAULT_BUDGET: Duration = Duration::from_secs(60);
 
-/// The options of `run` that mean nothing for a sweep.
-const OPTIONS_OF_RUNS: [&str; 17] = [
-    "assertions",
-    "accept-missing",
-    "at",
-    "availability",
-    "clients",
-    "extend",
-    "latency",
-    "latency-dist",
-    "min-cases",
-    "nemesis-interval",
-    "quiet",
-    "quorum",
-    "situations",
-    "topology",
-    "upgrade-to",
-    "yes",
-    "ignore-traces",
-];
-
 /// The options that only a sweep has.
-#[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args)]
-pub(super) struct SweepArguments {
+#[derive(Debug, Clone, Default, PartialEq, clap::Args)]
+pub struct SweepArguments {
+    // Makes a sweep of a run. Campaigns and `shakedown crashes` set it.
     #[arg(long, hide = true)]
-    pub(super) crashes: bool,
+    pub crashes: bool,
     /// How long states are tried after the first recording [default: 60s]
-    #[arg(long, hide = true, value_parser = duration, value_name = "TIME")]
-    pub(super) budget: Option<Duration>,
+    #[arg(long, hide = true, value_name = "TIME")]
+    pub budget: Option<Named<Span>>,
     /// The number of clusters that try states side by side [default: enough to use all cores]
     #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(SweepOptions::MOST_JOBS)))]
-    pub(super) jobs: Option<u32>,
+    pub jobs: Option<u32>,
     /// Stop after so many distinct states, also before the end of the budget
     #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(super) states: Option<u64>,
+    pub states: Option<u64>,
     /// Count failures after a crash before the first acknowledged write as violations
     #[arg(long, hide = true)]
-    pub(super) first_start: bool,
+    pub first_start: bool,
 }
 
 /// An option of `run` as `crashes --help` shows it.
 pub fn for_help(option: Arg) -> Arg {
+    let is_foreign = |scope: &Scope| matches!(scope, Scope::RunOnly | Scope::Commands);
     match option.get_long().unwrap_or_default() {
         "budget" | "jobs" | "states" | "first-start" => option.hide(false).display_order(0),
         "nemesis" => {
             option.help("The crashes: `kill`, or `power` too [default: those among the faults of a run]")
         }
         "nodes" => option.help("The number of nodes, as for `run` [default: 1, if the system can run alone]"),
-        "time-limit" => option.help("How much load is recorded").default_value("4s"),
+        "time-limit" => option.help("How much load is recorded").default_value(DEFAULT_TIME_LIMIT),
         "concurrency" => option.help("The number of clients during the recording [default: 6]"),
         "seed" => option.help("The seed of the operations and of the order of states [default: random]"),
         "fail-fast" => option.help("Stop at the first violation"),
         "dry-run" => option.help("Print what would be recorded and tried. Nothing is started"),
-        "test" | "expects-faults" | "inconclusive" | "test-timeout" => option.hide(true),
-        name if OPTIONS_OF_RUNS.contains(&name) => option.hide(true),
+        name if Arguments::scopes(name).iter().any(is_foreign) => option.hide(true),
         _ => option,
     }
 }
 
-/// The words without the options that only `run` has.
-pub(crate) fn own_options(words: &[String]) -> Vec<String> {
-    let of_runs = OPTIONS_OF_RUNS.map(|name| format!("--{name}"));
-    targets::system::without(words, &of_runs.each_ref().map(String::as_str))
-}
-
-pub(super) fn check_typed(typed: &[String]) -> anyhow::Result<()> {
-    for option in OPTIONS_OF_RUNS.map(|name| format!("--{name}")) {
-        let is_typed = targets::system::over(std::slice::from_ref(&option), typed).len() == typed.len();
-        ensure!(!is_typed, usage(format!("{option}: only `shakedown run` has this option")));
+/// The layer between the defaults of a run and a description.
+pub(super) fn defaults() -> Arguments {
+    Arguments {
+        time_limit: Some(DEFAULT_TIME_LIMIT.parse().expect("invariant: it is a duration")),
+        concurrency: Some(DEFAULT_CONCURRENCY.to_owned()),
+        ..Arguments::default()
     }
-    Ok(())
 }
 
 /// One node of each role, or as many as must be up.
@@ -126,13 +100,12 @@ pub(super) fn plan(mut plan: Plan, is_typed: bool) -> anyhow::Result<Plan> {
     plan.nemesis = crashes(&plan, is_typed).map_err(usage)?;
 
     // What a setting expects may be the result of its other faults.
-    let described = plan.target.configuration().with_options(&[]);
-    if has_other_faults && described.contains(&format!("--expect={}", plan.expect)) {
+    if has_other_faults && described(&*plan.target)?.expect.as_ref() == Some(&plan.expect) {
         plan.expect = Expect::Valid.into();
     }
 
     let is_useless = plan.options.disk.is_some() && plan.strongest_crash() == Crash::Kill;
-    ensure!(!is_useless, usage("--disk: only power failures use it; add `--nemesis power`"));
+    ensure!(!is_useless, usage("--disk: only power failures use it; add `--faults power`"));
 
     plan.options.quorum = None;
     plan.options.situations = None;
@@ -161,7 +134,7 @@ fn check_target(plan: &Plan) -> anyhow::Result<()> {
 fn crashes(plan: &Plan, is_typed: bool) -> anyhow::Result<Vec<Nemesis>> {
     let is_crash = |nemesis: &Nemesis| [Kind::Kill, Kind::Power].contains(&nemesis.kind());
     if is_typed && (plan.nemesis.is_empty() || !plan.nemesis.iter().all(is_crash)) {
-        bail!("--nemesis: `crashes` has only `kill` and `power`");
+        bail!("--faults: `crashes` has only `kill` and `power`");
     }
     let named =
         if plan.nemesis.iter().any(is_crash) { &plan.nemesis } else { &faults::default_faults(plan)? };
@@ -177,7 +150,7 @@ fn crashes(plan: &Plan, is_typed: bool) -> anyhow::Result<Vec<Nemesis>> {
 
     let target = plan.target.name();
     let refusal = format!("`{target}` does not promise to survive a crash of all its nodes");
-    let way_out = "to test that anyway, use `--nemesis kill`";
+    let way_out = "to test that anyway, use `--faults kill`";
     ensure!(hits_all(&[Kind::Kill, Kind::Power]), "{refusal}: no `kill` or `power` hits them all; {way_out}");
     ensure!(
         is_typed || plan.nodes.len() == 1 || plan.fault_timing().quorum != Quorum::Never,
@@ -214,15 +187,6 @@ impl Plan {
     }
 }
 
-/// The options as they are typed, each after a blank.
-pub(super) fn command_line(options: SweepOptions) -> String {
-    let mut line = format!(" --budget {}", typed_time(options.budget_ms));
-    line.extend(options.jobs.map(|jobs| format!(" --jobs {jobs}")));
-    line.extend(options.states.map(|states| format!(" --states {states}")));
-    line.extend(options.first_start.then_some(" --first-start"));
-    line
-}
-
 #[cfg(test)]
 mod tests {
     use history::RunPaths;
@@ -232,13 +196,13 @@ mod tests {
 
     #[test]
     fn crashes_are_those_that_the_system_promises_to_survive() {
-        let setting = "settings.s = { about = '', options = ['--nemesis', 'power', '--time-limit', '9m'] }";
+        let setting = "settings.s = { about = '', options = ['--faults', 'power', '--time-limit', '9m'] }";
         for (keys, options, expected) in [
             ("", "", Some(Crash::Kill)),
-            ("", "--nemesis=power --disk=strict", Some(Crash::StrictSomeNames)),
+            ("", "--faults=power --disk=strict", Some(Crash::StrictSomeNames)),
             (setting, "--setting=s", Some(Crash::SomeNames)),
             ("faults = ['pause', 'power@acked']", "", Some(Crash::SomeNames)),
-            ("faults = ['kill', 'power']", "--nemesis=kill", Some(Crash::Kill)),
+            ("faults = ['kill', 'power']", "--faults=kill", Some(Crash::Kill)),
             ("faults = ['pause']", "", None),
             ("faults = ['kill n2']", "--nodes=3", None),
             ("options = ['--quorum=never']", "", Some(Crash::Kill)),
@@ -246,7 +210,7 @@ mod tests {
         ] {
             let folder = tempfile::tempdir().unwrap();
             let file = description(folder.path(), &format!("command = ['true']\nport = 1\n{keys}"));
-            let plan = plan_of(&format!("{} {FLAG} {options}", file.display())).ok();
+            let plan = plan_of(&format!("{} --crashes {options}", file.display())).ok();
 
             assert_eq!(plan.as_ref().map(Plan::strongest_crash), expected, "{keys} {options}");
             assert!(plan.is_none_or(|plan| plan.nodes.len() == 1 && plan.time_limit_ms == 4000));
@@ -259,6 +223,6 @@ mod tests {
             .unwrap();
 
         assert_eq!(Plan::of_run(&plan.to_record(), &RunPaths::new("run")).unwrap(), plan);
-        assert_eq!(plan_of(&plan.repro().replace("shakedown crashes", FLAG)).unwrap(), plan);
+        assert_eq!(plan_of(&plan.repro().replace("shakedown crashes", "--crashes")).unwrap(), plan);
     }
 }

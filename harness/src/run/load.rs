@@ -108,7 +108,7 @@ impl Load {
     ) -> Arc<Self> {
         let clients = cluster.clients.clone();
         let endpoints = cluster.endpoints.clone();
-        let reads = *plan.options.read_consistency;
+        let reads = plan.options.reads();
         let isolation = plan.isolation();
         let data = cluster.data.get().map(|varied| varied.data.clone());
         let connect = move |home: &NodeId, follow_hints| {

@@ -1,5 +1,7 @@
 //! Whether two campaigns tested the same build in the same way.
 
+use std::collections::BTreeMap;
+
 use history::RunInfo;
 use serde::{Deserialize, Serialize};
 
@@ -40,17 +42,37 @@ pub enum Change {
 }
 
 impl PlannedRun {
-    /// The options that say how the system is tested.
-    pub fn options(&self) -> impl Iterator<Item = &str> {
+    /// The options that say how the system is tested, in a form that can be compared.
+    pub fn options(&self) -> Vec<String> {
+        comparable(self.stored_options())
+    }
+
+    fn stored_options(&self) -> impl Iterator<Item = &str> {
         let counts = |option: &&str| !IGNORED.iter().any(|ignored| option.starts_with(ignored));
         self.arguments.iter().skip(1).map(String::as_str).filter(counts)
     }
 }
 
+/// Each option once, sorted by name. Earlier versions stored options in the order in which they were written, the
+/// values of a list one by one, and `--nemesis` for `--faults`.
+fn comparable<'a>(words: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut options: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for word in words.map(|word| word.trim_start_matches('-')) {
+        let (name, value) = word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
+        options.entry(if name == "nemesis" { "faults" } else { name }).or_default().extend(value);
+    }
+
+    let word = |(name, values): (&str, Vec<&str>)| match &values[..] {
+        [] => format!("--{name}"),
+        values => format!("--{name}={}", values.join(",")),
+    };
+    options.into_iter().map(word).collect()
+}
+
 impl Build {
     /// The build of a run. `commit` is that of its campaign.
     pub fn of(planned: &PlannedRun, result: &RunResult, commit: &str) -> Self {
-        let options = Vec::from_iter(planned.options());
+        let options = Vec::from_iter(planned.stored_options());
         let build = Self::new(commit, &result.target_version, &result.build_digest, &result.target_digest);
         Self { options: options.join(" "), ..build }
     }
@@ -69,7 +91,10 @@ impl Build {
 
     /// What is different in `later`, and in its options.
     pub fn change(&self, later: &Self) -> Change {
-        match self.options == later.options {
+        // Earlier versions could store an argument of the nodes as a word of its own.
+        let options =
+            |build: &Self| comparable(build.options.replace("--node-arg --", "--node-arg=--").split(" --"));
+        match options(self) == options(later) {
             true => self.change_of_build(later),
             false => Change::Unknown("the runs have other options than before"),
         }

@@ -151,7 +151,7 @@ impl Target for Maelstrom {
         let Situation::ValidWithoutFaults { nodes } = situation else { return None };
         let step = match nodes {
             1 => "add `--nodes 5`: several nodes have to agree",
-            _ => "add `--nemesis partition`: messages between nodes are lost for seconds",
+            _ => "add `--faults partition`: messages between nodes are lost for seconds",
         };
         Some(step.to_owned())
     }

@@ -14,7 +14,6 @@ use toml::de::{DeTable, DeValue};
 
 use super::file::{Client, Description, TextError};
 use super::running::Nodes;
-use super::setting::without;
 use super::template::names;
 use super::{System, keys};
 use crate::access::{Access, AccessOptions, Destination, Wire};
@@ -45,23 +44,6 @@ const KEYS_OF_CLIENTS: [&str; 20] = [
     "election_timeout",
     "settle",
     "never_run",
-];
-
-/// Default options that are meant for the nodes and faults of a cluster that shakedown starts.
-const OPTIONS_OF_STARTED_NODES: [&str; 13] = [
-    "--nemesis",
-    "--nemesis-interval",
-    "--quiet",
-    "--quorum",
-    "--disk",
-    "--net",
-    "--nodes",
-    "--clients",
-    "--node-arg",
-    "--node-env",
-    "--binary",
-    "--upgrade-to",
-    "--expect",
 ];
 
 /// What a client program takes from [`ACCESS_VARIABLE`].
@@ -185,15 +167,6 @@ impl System {
             Some(key) => Err(format!("--setting: it sets `{key}` of the server, which --at does not start")),
             None => Ok(()),
         }
-    }
-
-    /// Those of some default options that apply.
-    pub(super) fn applicable_options(&self, options: Vec<String>) -> Vec<String> {
-        if !self.has_typed_addresses() {
-            return options;
-        }
-
-        without(&options, &OPTIONS_OF_STARTED_NODES)
     }
 
     /// The environment of the client program of a node.

@@ -11,21 +11,36 @@ use toml::Spanned;
 use workloads::commands::{AssertionMode, Commands, Step};
 use workloads::own::Definition;
 
-use super::crashes::OPTIONS_OF_RUNS;
 use super::file::{OwnWorkload, Words};
-use super::setting::{NODE_OPTIONS, joined, over, without};
 use super::{System, check};
-use crate::Configuration;
 use crate::access::AccessOptions;
 use crate::existing::NO_RUN;
 use crate::search::find_in_path;
 use crate::template::own_value;
+use crate::{Configuration, OptionLists};
+
+/// The options whose values are passed on to the nodes.
+const NODE_OPTIONS: [&str; 2] = ["--node-arg", "--node-env"];
 
 impl System {
     fn workloads_in_order(&self) -> impl Iterator<Item = (&str, &OwnWorkload)> {
         let mut all: Vec<(&Spanned<String>, &OwnWorkload)> = self.description.workload.iter().collect();
         all.order_by_key(|(name, _)| name.span().start);
         all.into_iter().map(|(name, workload)| (name.get_ref().as_str(), workload))
+    }
+
+    fn filled_options(&self, options: &Words) -> Vec<String> {
+        let mut values = self.common();
+        values.texts.retain(|name, _| !self.secrets.0.contains_key(name));
+
+        // What goes to the nodes is stored and printed, so it gets its secrets only when a node starts.
+        let mut filled: Vec<String> = Vec::new();
+        for word in values.words(options) {
+            let is_value = filled.last().is_some_and(|last| NODE_OPTIONS.contains(&last.as_str()));
+            let is_for_nodes = is_value || NODE_OPTIONS.iter().any(|option| word.starts_with(option));
+            filled.push(if is_for_nodes { word } else { self.with_secrets(&word) });
+        }
+        filled
     }
 }
 
@@ -95,26 +110,17 @@ impl Configuration for System {
         values
     }
 
-    /// What was typed replaces the options of the setting, and these replace those of the description.
-    fn with_options(&self, typed: &[String]) -> Vec<String> {
-        let mut values = self.common();
-        // The arguments of nodes are stored and printed, so they get their secrets only when a node starts.
-        values.texts.retain(|name, _| !self.secrets.0.contains_key(name));
-        let is_for_nodes = |word: &str| NODE_OPTIONS.iter().any(|option| word.starts_with(option));
-        let complete = |word: String| if is_for_nodes(&word) { word } else { self.with_secrets(&word) };
-        let filled =
-            |words: &Words| joined(&values.words(words)).into_iter().map(complete).collect::<Vec<_>>();
+    fn option_lists(&self) -> OptionLists {
         let setting = self.setting();
-        let mut chosen = setting.map(|setting| filled(&setting.options)).unwrap_or_default();
+        let mut of_setting = setting.map(|setting| self.filled_options(&setting.options)).unwrap_or_default();
         let expect = setting.and_then(|setting| setting.expect.as_ref());
-        chosen.extend(expect.map(|outcome| format!("--expect={outcome}")));
+        of_setting.extend(expect.map(|outcome| format!("--expect={outcome}")));
 
-        let mut usual = filled(&self.description.options);
-        if let Some(table) = self.crashes() {
-            usual = over(&without(&usual, &OPTIONS_OF_RUNS), &filled(&table.options));
-            chosen = without(&chosen, &OPTIONS_OF_RUNS);
+        OptionLists {
+            usual: self.filled_options(&self.description.options),
+            of_crash_test: self.crashes().map(|table| self.filled_options(&table.options)),
+            of_setting,
         }
-        over(&self.applicable_options(over(&usual, &chosen)), typed)
     }
 
     /// A fault that the description defines can be named without `custom:`.

@@ -10,21 +10,6 @@ use super::System;
 use super::file::{Words, optional_time};
 use crate::{CrashPolicy, FilePattern};
 
-/// The options of runs that do not carry over to a sweep: its recording has its own length, size and faults.
-pub(super) const OPTIONS_OF_RUNS: [&str; 11] = [
-    "--time-limit",
-    "--extend",
-    "--nodes",
-    "--clients",
-    "--concurrency",
-    "--nemesis-interval",
-    "--quiet",
-    "--availability",
-    "--accept-missing",
-    "--upgrade-to",
-    "--fail-fast",
-];
-
 /// What differs in a [crash test](../crashes.md). A role with `from` does not inherit this table from its system.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -39,7 +39,6 @@ pub use self::check::check_name;
 pub use self::installed::{Missing, packages};
 pub use self::installers::{InstallStep, install_steps};
 pub use self::roles::{has_compose_file, role_name_like};
-pub use self::setting::{over, without};
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

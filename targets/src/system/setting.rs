@@ -7,9 +7,6 @@ use super::file::{Description, Setting};
 use crate::Configuration;
 use crate::access::AccessOptions;
 
-/// The options whose values are passed on to the nodes.
-pub(super) const NODE_OPTIONS: [&str; 2] = ["--node-arg", "--node-env"];
-
 /// What a run chooses of a system.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Choice {
@@ -57,80 +54,5 @@ impl System {
 
     pub(super) fn setting(&self) -> Option<&Setting> {
         self.description.settings.get(self.chosen_setting()?)
-    }
-}
-
-/// The words with `--nemesis` for its alias `--faults`, so that an option is recognized by one name.
-fn without_aliases(words: &[String]) -> Vec<String> {
-    let mut all: Vec<String> = Vec::new();
-    for word in words {
-        let is_value = all.last().is_some_and(|last| NODE_OPTIONS.contains(&last.as_str()));
-        let is_alias = !is_value && option_name(word) == Some("--faults");
-        all.push(if is_alias { word.replacen("--faults", "--nemesis", 1) } else { word.clone() });
-    }
-    all
-}
-
-/// The words with each of [`NODE_OPTIONS`] joined to its value, which may look like an option.
-pub(super) fn joined(words: &[String]) -> Vec<String> {
-    let mut all: Vec<String> = Vec::new();
-    for word in without_aliases(words) {
-        match all.last_mut().filter(|last| NODE_OPTIONS.contains(&last.as_str())) {
-            Some(last) => *last = format!("{last}={word}"),
-            None => all.push(word),
-        }
-    }
-    all
-}
-
-/// The words `base`, without the options that are also in `more`, and then `more`.
-pub fn over(base: &[String], more: &[String]) -> Vec<String> {
-    let later = joined(more);
-    let given: Vec<&str> = later.iter().filter_map(|word| option_name(word)).collect();
-    [without(base, &given), without_aliases(more)].concat()
-}
-
-/// The words without these options and their values.
-pub fn without(words: &[String], options: &[&str]) -> Vec<String> {
-    let mut is_kept = true;
-    let kept = joined(words).into_iter().filter(|word| {
-        if let Some(option) = option_name(word) {
-            is_kept = !options.contains(&option);
-        }
-        is_kept
-    });
-    kept.collect()
-}
-
-fn option_name(word: &str) -> Option<&str> {
-    word.split('=').next().filter(|name| name.starts_with("--"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn faults_is_the_same_option_as_nemesis() {
-        let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        assert_eq!(over(&words("--nemesis kill"), &words("--faults pause")), words("--nemesis pause"));
-        assert_eq!(over(&words("--faults=kill"), &words("--nemesis=pause")), words("--nemesis=pause"));
-
-        let for_nodes = words("--node-arg --faults");
-        assert_eq!(over(&[], &for_nodes), for_nodes);
-    }
-
-    #[test]
-    fn typed_options_replace_those_of_the_description() {
-        let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        let base = words("--workload log --node-arg=-a --node-arg -b --rate 5 --quiet");
-        for (more, expected) in [
-            ("--seed 1", "--workload log --node-arg=-a --node-arg=-b --rate 5 --quiet --seed 1"),
-            ("kafka --workload=set", "--node-arg=-a --node-arg=-b --rate 5 --quiet kafka --workload=set"),
-            ("--node-arg --rate", "--workload log --rate 5 --quiet --node-arg --rate"),
-            ("--node-arg=-c --quiet", "--workload log --rate 5 --node-arg=-c --quiet"),
-        ] {
-            assert_eq!(over(&base, &words(more)), words(expected));
-        }
     }
 }

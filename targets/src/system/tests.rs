@@ -153,11 +153,11 @@ fn setting_changes_values_and_options() {
     assert!(system.command(&launch()).args[1].ends_with("/shakedown/mykv/release"));
     assert_eq!(system.command(&launch()).args[2], "sync");
     assert_eq!(chosen.command(&launch()).args[1..3], ["/other/build", "async"]);
-    let typed = ["mykv.toml", "--rate=9"].map(str::to_owned);
     let scenario = format!("scenario:{}/cut.scenario", dir.path().canonicalize().unwrap().display());
-    assert_eq!(system.with_options(&typed), ["--workload", "set", "mykv.toml", "--rate=9"]);
-    let expected = ["--nemesis", &scenario, "--workload=log", "--expect=violation", "mykv.toml", "--rate=9"];
-    assert_eq!(chosen.with_options(&typed), expected);
+    assert_eq!(system.option_lists().usual[..2], ["--workload", "set"]);
+    assert!(system.option_lists().of_setting.is_empty());
+    let expected = ["--nemesis", &scenario, "--workload=log", "--expect=violation"];
+    assert_eq!(chosen.option_lists().of_setting, expected);
     let misspelled = Choice { setting: Some("asinc".to_owned()), server: None, ..Choice::default() };
     assert!(system.with_choice(misspelled).unwrap_err().ends_with("did you mean `async`?"));
 }

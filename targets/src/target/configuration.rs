@@ -11,6 +11,15 @@ use workloads::own::Definition;
 
 use crate::access::AccessOptions;
 
+/// The lists of options in a description, with their placeholders filled in. Each overrides those before it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OptionLists {
+    pub usual: Vec<String>,
+    /// Set if the target is prepared for a crash test.
+    pub of_crash_test: Option<Vec<String>>,
+    pub of_setting: Vec<String>,
+}
+
 /// The default of each method is the result for a target with nothing to set.
 pub trait Configuration: Send + Sync {
     /// The folder in which relative paths begin, and for which `{here}` stands.
@@ -53,9 +62,9 @@ pub trait Configuration: Send + Sync {
         BTreeMap::new()
     }
 
-    /// A command line with the default options added. What was typed replaces them.
-    fn with_options(&self, typed: &[String]) -> Vec<String> {
-        typed.to_vec()
+    /// The options that it has for every test.
+    fn option_lists(&self) -> OptionLists {
+        OptionLists::default()
     }
 
     /// The name of a fault as the schedule has it.

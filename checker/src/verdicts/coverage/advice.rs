@@ -70,7 +70,7 @@ fn for_failing(info: &RunInfo, functions: &[Calls]) -> Option<String> {
             last.as_secs_f64()
         ),
     };
-    let with_faults = " `--nemesis none` shows whether the faults are the cause; a system that recovers slowly needs a \
+    let with_faults = " `--faults none` shows whether the faults are the cause; a system that recovers slowly needs a \
                        longer `election_timeout`.";
     let with_faults = if info.nemesis.is_empty() { "" } else { with_faults };
     Some(format!("{facts} See the most frequent errors of the clients.{with_faults}"))

@@ -220,7 +220,7 @@ fn advice_names_what_the_measured_load_lacked() {
         (
             run(&["kill"], [[9, 20], [9, 20]], at_least(10)),
             "`read` also failed without faults: 18 of 40 succeeded, the last at 5.1 s. See the most frequent errors of the \
-             clients. `--nemesis none` shows whether the faults are the cause; a system that recovers slowly needs a longer \
+             clients. `--faults none` shows whether the faults are the cause; a system that recovers slowly needs a longer \
              `election_timeout`.",
         ),
         (run(&["kill"], [[50, 50], [50, 50]], overlaps), "Use more clients (--concurrency)."),

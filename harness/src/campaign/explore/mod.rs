@@ -18,6 +18,7 @@ use self::space::Space;
 use super::cells::{MOST_RUNS, PlannedCell};
 use super::plan::{CampaignPlan, Inputs, failure, number, planned};
 use super::timing;
+use crate::plan::arguments::Arguments;
 
 /// One round of turns. A short night gets only its beginning, so that has what a default run lacks.
 ///
@@ -150,12 +151,12 @@ impl Planner<'_> {
 
         let space = &self.spaces[index];
         let options = space.options(approach, position as usize, self.origin);
-        let step = Step { turn, approach, base: space.base.cell.name.clone(), options };
+        let step = Step { turn, approach, base: space.base.cell.name.clone(), options: options.words() };
 
         // The last digits of a seed choose the cases, so that consecutive runs of one approach do not repeat any.
         let drawn = number(&[&self.seed.to_string(), &turn.to_string()]);
         let first_case = number(&[&self.origin.to_string(), &approach.to_string()]);
-        self.run(step, drawn - drawn % POSITIONS + (first_case + position) % POSITIONS)
+        self.run(step, &options, drawn - drawn % POSITIONS + (first_case + position) % POSITIONS)
     }
 
     /// A run of an earlier night, with the present options of its cell.
@@ -166,13 +167,15 @@ impl Planner<'_> {
             base: run.cell.name.clone(),
             options: Vec::new(),
         };
-        self.run(run.step.clone().unwrap_or_else(ordinary), run.seed)
+        let step = run.step.clone().unwrap_or_else(ordinary);
+        let options = Arguments::parse_options(&step.options).ok()?;
+        self.run(step, &options, run.seed)
     }
 
-    fn run(&mut self, step: Step, seed: u64) -> Option<PlannedRun> {
+    fn run(&mut self, step: Step, options: &Arguments, seed: u64) -> Option<PlannedRun> {
         let space = self.spaces.iter().find(|space| space.base.cell.name == step.base)?;
         let key = (step.base.clone(), step.options.clone());
-        let cell = self.cells.entry(key).or_insert_with(|| space.variant(&step.options).ok());
+        let cell = self.cells.entry(key).or_insert_with(|| space.variant(options).ok());
 
         Some(PlannedRun { step: Some(step), ..planned((cell.as_ref()?, seed, None)) })
     }

@@ -2,7 +2,8 @@
 //!
 //! A variant is the cell with more options of `run`. An option that the user has given to the cell is never replaced.
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
+use checker::Expect;
 use history::MissingFault;
 use internal::lists::distinct;
 use nemesis::{Kind, Nemesis};
@@ -10,28 +11,26 @@ use reports::campaign::{Approach, Aspect, Dimension};
 use reports::situations::Cause;
 use strum::VariantArray;
 use targets::DefaultFaults;
-use targets::system::without;
 use workloads::availability::Availability;
 use workloads::{Variation, Workload};
 
 use crate::campaign::cells::PlannedCell;
 use crate::campaign::plan::number;
-use crate::plan::arguments::single_faults;
-use crate::plan::{Plan, missing, own_workload, sweep, variations};
+use crate::plan::arguments::{Arguments, Scope, described, single_faults};
+use crate::plan::{NodeCounts, Options, Plan, missing, own_workload, variations};
 use crate::print;
 
 /// The variations that change what is stored. The others change only who sends what when.
 const OF_DATA: [Variation; 3] = [Variation::Values, Variation::KeyNames, Variation::ManyKeys];
 /// The rest of the load has each fault once, and leaves terms, snapshots and long logs for the cases.
-const MOSTLY_SCENARIOS: &str = "--situations=85";
+const MOSTLY_SCENARIOS_PERCENT: u32 = 85;
 /// A sweep with one job takes as much time and CPU as about two runs.
-const SWEEP: [&str; 3] = [sweep::FLAG, "--budget=40s", "--jobs=1"];
+const SWEEP_BUDGET: &str = "40s";
 /// The smallest cluster that survives a fault. Each of its nodes decides more often than one of five.
 const FEW_NODES: usize = 3;
 /// With so many kinds of faults or fewer, two and a crash would be most of a default run.
 const FEW_KINDS: usize = 6;
 
-type Options = Vec<String>;
 /// A name, and why it cannot be tried.
 type Possible = (String, Option<String>);
 
@@ -42,7 +41,7 @@ pub(super) struct Space<'a> {
     faults: Vec<Nemesis>,
     missing_faults: Vec<MissingFault>,
     /// The variants of each approach, or why it has none. Those with few faults are drawn instead.
-    lists: Vec<(Approach, Result<Vec<Options>, String>)>,
+    lists: Vec<(Approach, Result<Vec<Arguments>, String>)>,
     names: Vec<(Dimension, Possible)>,
 }
 
@@ -70,55 +69,57 @@ impl<'a> Space<'a> {
     }
 
     /// The options of an approach that is allowed. `position` counts its runs of all nights.
-    pub(super) fn options(&self, approach: Approach, position: usize, origin: u64) -> Options {
+    pub(super) fn options(&self, approach: Approach, position: usize, origin: u64) -> Arguments {
         match self.list(approach) {
             Some(Ok(list)) => list[position % list.len()].clone(),
             _ if approach == Approach::Faults => self.few_faults(position, origin),
-            _ => Vec::new(),
+            _ => Arguments::default(),
         }
     }
 
-    pub(super) fn variant(&self, options: &[String]) -> anyhow::Result<PlannedCell> {
+    pub(super) fn variant(&self, options: &Arguments) -> anyhow::Result<PlannedCell> {
         Ok(self.planned(options)?.0)
     }
 
-    fn planned(&self, options: &[String]) -> anyhow::Result<(PlannedCell, Plan)> {
-        if let Some(fixed) = options.iter().map(|word| name(word)).find(|name| self.is_given(name)) {
-            anyhow::bail!("the campaign sets `{fixed}`");
+    fn planned(&self, options: &Arguments) -> anyhow::Result<(PlannedCell, Plan)> {
+        let given = &self.base.arguments;
+        let given_names = given.names();
+        if let Some(fixed) = options.names().into_iter().find(|name| given_names.contains(name)) {
+            bail!("the campaign sets `--{fixed}`");
         }
 
-        // The load of a run is far too long for a sweep.
-        let (target, given) = self.base.arguments.split_at(1);
-        let is_sweep = options.iter().any(|word| word == sweep::FLAG);
-        let given =
-            if is_sweep { without(&sweep::own_options(given), &["--time-limit"]) } else { given.to_vec() };
+        let mut arguments = options.over(given);
+        if options.sweep.crashes {
+            // The load of a run is far too long for a sweep.
+            arguments = Arguments { time_limit: None, ..arguments.without(Scope::RunOnly) };
+        }
 
         // An exploration looks for violations, also in a setting that expects one.
-        let expect = (self.base.expect != "valid").then(|| "--expect=valid".to_owned());
-        let arguments = [target, &given, options, expect.as_slice()].concat();
+        if *self.plan.expect != Expect::Valid {
+            arguments.expect = Some(Expect::Valid.into());
+        }
 
         let (mut cell, plan) = PlannedCell::of(Some(&self.base.cell.target), arguments)?;
         missing::check(&plan)?;
-        if options.iter().any(|word| word == MOSTLY_SCENARIOS) {
+        if options.options.situations == Some(MOSTLY_SCENARIOS_PERCENT) {
             cell.cell = cell.cell.varied([Approach::Scenarios.to_string()]);
         }
-        ensure!(options.is_empty() || cell.cell.name != self.base.cell.name, "it is the default run");
+        let is_base = *options == Arguments::default();
+        ensure!(is_base || cell.cell.name != self.base.cell.name, "it is the default run");
         Ok((cell, plan))
     }
 
-    fn is_given(&self, option: &str) -> bool {
-        self.base.arguments.iter().any(|word| name(word) == option)
+    fn has_given_faults(&self) -> bool {
+        !self.base.arguments.nemesis.is_empty()
     }
 
-    fn list(&self, approach: Approach) -> Option<&Result<Vec<Options>, String>> {
+    fn list(&self, approach: Approach) -> Option<&Result<Vec<Arguments>, String>> {
         self.lists.iter().find(|(listed, _)| *listed == approach).map(|(_, list)| list)
     }
 
     fn obstacle(&self, approach: Approach) -> Option<String> {
         match approach {
-            Approach::Faults if self.is_given("--nemesis") => {
-                Some("the campaign sets `--nemesis`".to_owned())
-            }
+            Approach::Faults if self.has_given_faults() => Some("the campaign sets `--faults`".to_owned()),
             Approach::Faults if self.plan.sweep.is_some() || self.faults.len() < 2 => {
                 Some("there are fewer than two".to_owned())
             }
@@ -127,7 +128,7 @@ impl<'a> Space<'a> {
     }
 
     /// Keeps the variants that can run. Without any, the approach has the reason of the first.
-    fn add_list(&mut self, approach: Approach, candidates: Vec<Options>, if_none: &str) {
+    fn add_list(&mut self, approach: Approach, candidates: Vec<Arguments>, if_none: &str) {
         let mut reason = None;
         let mut possible = Vec::new();
         for options in candidates {
@@ -147,10 +148,9 @@ impl<'a> Space<'a> {
 
     fn add_faults(&mut self) -> anyhow::Result<()> {
         let policy = self.plan.target.faults();
-        let described = self.plan.target.configuration().with_options(&[]);
         let lists_none = policy.defaults == DefaultFaults::Basic;
-        let is_limited = lists_none && described.iter().any(|word| name(word) == "--nemesis");
-        let is_fixed = self.is_given("--nemesis") || self.plan.sweep.is_some() || !self.plan.starts_nodes();
+        let is_limited = lists_none && !described(&*self.plan.target)?.nemesis.is_empty();
+        let is_fixed = self.has_given_faults() || self.plan.sweep.is_some() || !self.plan.starts_nodes();
 
         let mut untried = Vec::from_iter(self.plan.left_out.iter().map(left_out));
         if !is_fixed && !is_limited {
@@ -181,14 +181,14 @@ impl<'a> Space<'a> {
     }
 
     /// Returns the options of all workloads that can run, those of the default first.
-    fn add_workloads(&mut self) -> Vec<Options> {
+    fn add_workloads(&mut self) -> Vec<Arguments> {
         let own = self.plan.workload.name();
         self.names.push((Dimension::Workload, (own.to_owned(), None)));
 
         let target = self.plan.target.clone();
         let mut others = Vec::new();
         for workload in own_workload::all_of(&*target).iter().filter(|workload| workload.name() != own) {
-            let options = vec![format!("--workload={}", workload.name())];
+            let options = Arguments { workload: Some(workload.name().to_owned()), ..Arguments::default() };
             if self.planned(&options).is_ok() {
                 let obstacle = self.unpromised(&**workload);
                 others.extend(obstacle.is_none().then_some(options));
@@ -196,10 +196,13 @@ impl<'a> Space<'a> {
             }
         }
 
-        let if_none =
-            if self.is_given("--workload") { "the campaign sets `--workload`" } else { "there is only one" };
+        let if_none = if self.base.arguments.workload.is_some() {
+            "the campaign sets `--workload`"
+        } else {
+            "there is only one"
+        };
         self.add_list(Approach::Workloads, others.clone(), if_none);
-        std::iter::once(Vec::new()).chain(others).collect()
+        std::iter::once(Arguments::default()).chain(others).collect()
     }
 
     /// Why a workload that the system supports could report what it has never promised.
@@ -214,9 +217,9 @@ impl<'a> Space<'a> {
     }
 
     /// With each workload: the variations of data together, those of clients together, and then each alone.
-    fn add_data(&mut self, workloads: &[Options]) {
+    fn add_data(&mut self, workloads: &[Arguments]) {
         let mut reasons = Vec::new();
-        let mut variants: Vec<(usize, Options)> = Vec::new();
+        let mut variants: Vec<(usize, Arguments)> = Vec::new();
         for (rank, workload) in workloads.iter().enumerate() {
             let Ok((_, plan)) = self.planned(workload) else { continue };
             let mut possible = Vec::new();
@@ -231,7 +234,7 @@ impl<'a> Space<'a> {
             let mut groups = vec![of_data, of_clients];
             groups.extend(possible.into_iter().map(|one| vec![one]));
             for (place, group) in groups.iter().enumerate().filter(|(_, group)| !group.is_empty()) {
-                let options = [&workload[..], &[vary(group)]].concat();
+                let options = vary(group).over(workload);
                 if variants.iter().all(|(_, other)| *other != options) {
                     variants.push((rank + place, options));
                 }
@@ -257,15 +260,16 @@ impl<'a> Space<'a> {
     }
 
     fn add_scenarios(&mut self) {
-        let mut options = vec![MOSTLY_SCENARIOS.to_owned()];
+        let mut options =
+            Arguments::from(Options { situations: Some(MOSTLY_SCENARIOS_PERCENT), ..Options::default() });
         let is_used = |fault: &&Nemesis| {
             nemesis::situations::FAULTS.contains(&fault.kind())
                 && fault.aim().is_none()
                 && fault.trigger().is_none()
         };
         let used = Vec::from_iter(self.faults.iter().filter(is_used));
-        if !self.is_given("--nemesis") && !used.is_empty() {
-            options.push(nemesis_option(used));
+        if !self.has_given_faults() {
+            options = Arguments::of_faults(used).over(&options);
         }
 
         let planned = self.planned(&options).map_err(|error| print::with_causes(&error));
@@ -273,9 +277,7 @@ impl<'a> Space<'a> {
         let family = Vec::from_iter(family.map(|one| (one.name, one.obstacle)));
 
         let list = match planned {
-            Ok((cell, _)) if cell.walks => {
-                Ok(Vec::from_iter(self.sizes().map(|size| [&options[..], &size].concat())))
-            }
+            Ok((cell, _)) if cell.walks => Ok(Vec::from_iter(self.sizes().map(|size| size.over(&options)))),
             Ok(_) => {
                 let first = family.iter().find_map(|(_, reason)| reason.as_ref());
                 Err(first.map_or_else(
@@ -293,7 +295,7 @@ impl<'a> Space<'a> {
     }
 
     /// Records that cross a page come first. One node tries the most states, and only a cluster receives snapshots.
-    fn add_crashes(&mut self, workloads: &[Options]) {
+    fn add_crashes(&mut self, workloads: &[Arguments]) {
         // `shakedown crashes` would fall back to kills, and to nodes of its own.
         if !self.faults.iter().any(|fault| [Kind::Kill, Kind::Power].contains(&fault.kind())) {
             return self.add_list(
@@ -307,19 +309,24 @@ impl<'a> Space<'a> {
         let has_size = self.plan.roles().is_uniform()
             && nodes > 1
             && (nodes == self.base.cell.nodes || self.is_built_in());
-        let cluster = has_size.then(|| vec![format!("--nodes={nodes}")]);
+        let cluster = has_size.then(|| size(nodes));
 
-        let mut variants = vec![vec![vary(&[Variation::Values])]];
+        let mut variants = vec![vary(&[Variation::Values])];
         variants.extend(cluster);
         variants.extend_from_slice(workloads);
 
-        let sweeps = variants.iter().map(|options| [&SWEEP.map(str::to_owned)[..], options].concat());
+        let mut sweep = Arguments::default();
+        sweep.sweep.crashes = true;
+        sweep.sweep.budget = Some(SWEEP_BUDGET.parse().expect("invariant: it is a duration"));
+        sweep.sweep.jobs = Some(1);
+
+        let sweeps = variants.iter().map(|options| options.over(&sweep));
         self.add_list(Approach::Crashes, sweeps.collect(), "");
     }
 
     /// Each pass has every fault once, in other company. In every second one each run also has a crash or a partition,
     /// because the harm of most faults shows only after a restart or an election.
-    fn few_faults(&self, position: usize, origin: u64) -> Options {
+    fn few_faults(&self, position: usize, origin: u64) -> Arguments {
         let size = if self.faults.len() > FEW_KINDS { 2 } else { 1 };
         let runs = self.faults.len().div_ceil(size);
         let pass = position / runs;
@@ -335,14 +342,15 @@ impl<'a> Space<'a> {
         chosen.extend(exposing.nth(position % runs).filter(|_| pass.is_multiple_of(2)));
 
         let size = self.sizes().cycle().nth(pass / 2 % 2).unwrap_or_default();
-        [vec![nemesis_option(distinct(chosen))], size].concat()
+        Arguments::of_faults(distinct(chosen)).over(&size)
     }
 
     /// The options for the sizes of the cluster. A description may work only with the size that it names.
-    fn sizes(&self) -> impl Iterator<Item = Options> + Clone + use<> {
-        let may_shrink = self.is_built_in() && self.base.cell.nodes > FEW_NODES && !self.is_given("--nodes");
-        let few = may_shrink.then(|| vec![format!("--nodes={FEW_NODES}")]);
-        few.into_iter().chain([Vec::new()])
+    fn sizes(&self) -> impl Iterator<Item = Arguments> + Clone + use<> {
+        let may_shrink =
+            self.is_built_in() && self.base.cell.nodes > FEW_NODES && self.base.arguments.nodes.is_none();
+        let few = may_shrink.then(|| size(FEW_NODES));
+        few.into_iter().chain([Arguments::default()])
     }
 
     fn is_built_in(&self) -> bool {
@@ -399,15 +407,10 @@ fn left_out(missing: &MissingFault) -> Possible {
     (missing.fault.clone(), Some(missing.cause.clone()))
 }
 
-/// `--nodes` of `--nodes=3`.
-fn name(word: &str) -> &str {
-    word.split_once('=').map_or(word, |(name, _)| name)
+fn size(nodes: usize) -> Arguments {
+    Arguments { nodes: Some(NodeCounts::Main(nodes).into()), ..Arguments::default() }
 }
 
-fn nemesis_option(faults: Vec<&Nemesis>) -> String {
-    format!("--nemesis={}", Vec::from_iter(faults.iter().map(ToString::to_string)).join(","))
-}
-
-fn vary(variations: &[Variation]) -> String {
-    format!("--vary={}", Vec::from_iter(variations.iter().map(ToString::to_string)).join(","))
+fn vary(variations: &[Variation]) -> Arguments {
+    Options { vary: variations.iter().copied().map(Into::into).collect(), ..Options::default() }.into()
 }

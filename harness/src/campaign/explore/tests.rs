@@ -104,7 +104,7 @@ fn description_without_faults_promises_nothing_about_disks_and_clocks() {
 
 #[test]
 fn faults_in_the_options_of_a_description_are_all_that_it_promises() {
-    assert_eq!(Vec::from_iter(faults(&described("options = ['--nemesis', 'pause']", "", 3))), ["pause"]);
+    assert_eq!(Vec::from_iter(faults(&described("options = ['--faults', 'pause']", "", 3))), ["pause"]);
 }
 
 #[test]

@@ -13,8 +13,11 @@ use crate::plan::{Named, applicable, commands, own_workload, sweep};
 
 impl Arguments {
     /// The workload, and its commands if it has any.
-    pub(super) fn workload(&self, seed: u64) -> anyhow::Result<(Named<dyn Workload>, Option<Commands>)> {
-        let target = &*self.target;
+    pub(super) fn workload(
+        &self,
+        target: &dyn Target,
+        seed: u64,
+    ) -> anyhow::Result<(Named<dyn Workload>, Option<Commands>)> {
         let shell = self.options.commands.shell(None)?;
         let workload = match (&shell, self.workload.as_deref()) {
             (Some(shell), typed) => commands::shell_workload(shell, typed)?,
@@ -27,7 +30,7 @@ impl Arguments {
 
         let commands = self.options.commands.planned(shell, (target, workload.name()), seed)?;
         let why = "a crash state is judged by the operations that were acknowledged before it, and commands do not show \
-                   theirs; use `shakedown run --nemesis kill,power`";
+                   theirs; use `shakedown run --faults kill,power`";
         ensure!(commands.is_none() || !self.sweep.crashes, usage(format!("`{workload}` is commands: {why}")));
 
         applicable::features(target, &*workload)?;

@@ -335,7 +335,7 @@ mod tests {
     #[test]
     fn built_in_target_has_proxies_only_with_faults() {
         let needs = |options| needs_proxies(&plan_of(options).unwrap());
-        assert_eq!(["--nemesis=none", "--nemesis=kill"].map(needs), [false, true]);
+        assert_eq!(["--faults=none", "--faults=kill"].map(needs), [false, true]);
     }
 
     #[test]

@@ -140,7 +140,7 @@ impl Job<'_> {
             tally.remark(format!("{limit} keeps meanwhile. Those moments were left out. {fix}."));
         } else {
             tally.untested(format!(
-                "{limit} keeps. {fix}. If it survives power failures, use `--nemesis power`."
+                "{limit} keeps. {fix}. If it survives power failures, use `--faults power`."
             ));
         }
         has_states
