@@ -76,7 +76,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         })?;
         let passed = log_sources::node_env(paths)?;
         let mut secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
-        secrets.extend(passed.iter().filter_map(NodeVariable::secret));
+        secrets.extend(passed.iter().flat_map(NodeVariable::secrets));
 
         redact::directory(&paths.dir, &secrets)?;
         judge::write_verdict(paths, &redact::value(checked.verdict, &secrets))?;

@@ -23,6 +23,8 @@ pub struct Service {
     pub user: Option<String>,
     pub working_dir: Option<PathBuf>,
     pub mounts: Vec<Mount>,
+    /// The sources of those mounts that the key `secrets` names.
+    pub secret_files: Vec<PathBuf>,
     /// What it calls itself.
     pub hostname: Option<String>,
     /// All names by which other services reach it.

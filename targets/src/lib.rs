@@ -13,6 +13,7 @@ pub mod http;
 mod in_image;
 pub mod liar;
 pub mod maelstrom;
+pub mod passwords;
 pub mod postgres;
 pub mod program;
 pub mod quota;

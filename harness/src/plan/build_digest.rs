@@ -55,10 +55,11 @@ pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
 fn of_container(container: &Container, target: &dyn Target) -> String {
     let secrets = target.configuration().secrets();
     let variables = container.environment.iter().flat_map(|(name, value)| [name, value]);
-    let texts = [&container.image.id].into_iter().chain(&container.entrypoint).chain(variables);
-    digest::of_texts(
-        texts.map(String::as_str).filter(|text| !secrets.iter().any(|secret| text.contains(secret))),
-    )
+    let texts = container.entrypoint.iter().chain(variables);
+
+    // The id of the image has a secret such as `1234` only by chance.
+    let public = texts.filter(|text| !secrets.iter().any(|secret| text.contains(secret)));
+    digest::of_texts([&container.image.id].into_iter().chain(public).map(String::as_str))
 }
 
 /// The files that the nodes of one role run; `None` if its command does not say.

@@ -16,6 +16,8 @@ pub struct NodeVariable {
     typed: String,
     #[serde(skip)]
     value: Option<String>,
+    #[serde(skip)]
+    secrets: Vec<String>,
 }
 
 impl NodeVariable {
@@ -27,8 +29,9 @@ impl NodeVariable {
         self.value.as_deref().unwrap_or_default()
     }
 
-    pub fn secret(&self) -> Option<&str> {
-        (!self.typed.contains('=')).then_some(self.value())
+    /// A value that was not typed, and the passwords inside it.
+    pub fn secrets(&self) -> impl Iterator<Item = &str> {
+        self.secrets.iter().map(String::as_str)
     }
 
     /// Parses the option of one layer. Its variable need not be set if a higher layer replaces it.
@@ -39,7 +42,11 @@ impl NodeVariable {
         }
 
         let value = given.map(str::to_owned).or_else(|| std::env::var(name).ok());
-        Ok(Self { typed: typed.to_owned(), value })
+        let secrets = match (given, &value) {
+            (None, Some(value)) => [vec![value.clone()], targets::passwords::in_text(value)].concat(),
+            _ => Vec::new(),
+        };
+        Ok(Self { typed: typed.to_owned(), value, secrets })
     }
 
     pub(super) fn check(&self) -> Result<(), String> {
@@ -65,7 +72,7 @@ impl Plan {
         let mut all = self.target.configuration().secrets();
 
         // The run directory shows the name of the target in any case, and `rerun` needs it.
-        let passed = self.options.node_env.iter().filter_map(NodeVariable::secret);
+        let passed = self.options.node_env.iter().flat_map(NodeVariable::secrets);
         all.extend(
             passed
                 .filter(|value| !self.target.origin().contains(value) && !self.target.name().contains(value)),
@@ -82,7 +89,7 @@ mod tests {
     fn value_may_be_empty_or_contain_the_separator() {
         for value in ["", "a=b, c"] {
             let variable: NodeVariable = format!("LOG={value}").parse().unwrap();
-            assert_eq!((variable.name(), variable.value(), variable.secret()), ("LOG", value, None));
+            assert_eq!((variable.name(), variable.value(), variable.secrets().next()), ("LOG", value, None));
         }
     }
 

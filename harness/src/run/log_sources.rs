@@ -37,7 +37,7 @@ pub fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
 
     let passed = node_env(paths).or_else(|error| if is_redacted { Ok(Vec::new()) } else { Err(error) })?;
     let mut secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
-    secrets.extend(passed.iter().filter_map(NodeVariable::secret));
+    secrets.extend(passed.iter().flat_map(NodeVariable::secrets));
 
     let names = nodes(paths);
     let roles = Record::read(paths).map(|record| record.origin.roles).unwrap_or_default();

@@ -1,5 +1,4 @@
-//! Removes secrets from the files of a run and from what is printed. A secret is the value of an environment variable that the
-//! description of a system names.
+//! Removes secrets from the files of a run and from what is printed. The target and the plan say which values are secrets.
 //!
 //! A secret is found as it is, in base64 (also as a part of a longer text, such as `user:secret`), and with any of its characters
 //! escaped as in URLs, JSON, XML, SQL and shells. It is not found if it is hashed, encrypted or compressed.
@@ -65,7 +64,7 @@ enum Content {
     /// JSON of shakedown, with one value a line or with one in all.
     Lines,
     Record,
-    /// A copy of a file of the user, which may be the program that checks the run.
+    /// A copy of a file of the user, which may be the program that checks the run, or the start script of a finding.
     Copy,
     /// Numbers and names of shakedown or its Raft server.
     Fixed,
@@ -80,7 +79,7 @@ impl Content {
             [name] if name.ends_with(".jsonl") => Self::Lines,
             [name] if name.ends_with(".json") => Self::Record,
             ["nodes", _, "trace.jsonl" | "stdout.exits" | "stderr.exits"] => Self::Fixed,
-            ["target", ..] => Self::Copy,
+            ["target", ..] | ["start.sh"] => Self::Copy,
             _ => Self::Text,
         }
     }
@@ -478,12 +477,14 @@ mod tests {
     fn programs_of_the_user_and_formats_keep_ordinary_words() {
         let dir = tempfile::tempdir().unwrap();
         let text = "if kind == 'info': login('t0ken-1234')\n";
-        let files = ["target/check.py", "nodes/n1/trace.jsonl", "nodes/n1/stderr.log"];
+        let files =
+            ["target/check.py", "findings/F1/start.sh", "nodes/n1/trace.jsonl", "nodes/n1/stderr.log"];
         files.iter().for_each(|file| files::write(&dir.path().join(file), text).unwrap());
 
         directory(dir.path(), &["info", "t0ken-1234"]).unwrap();
         let without_token = text.replace("t0ken-1234", "[removed]");
-        let expected = [without_token.clone(), text.to_owned(), without_token.replace("info", "[removed]")];
+        let without_both = without_token.replace("info", "[removed]");
+        let expected = [&*without_token, &*without_token, text, &*without_both];
         assert_eq!(files.map(|file| fs::read_to_string(dir.path().join(file)).unwrap()), expected);
     }
 

@@ -38,8 +38,9 @@ struct File {
     target: Option<String>,
 }
 
-/// The mounts of a service. Each named volume is shared, as `NAME` or `NAME/SUBPATH`, until [`find_shared`].
-pub(super) fn read(project: &Project, keys: &mut Keys<'_>) -> Vec<Mount> {
+/// The mounts of a service, and the files of its `secrets`. Each named volume is shared, as `NAME` or `NAME/SUBPATH`, until
+/// [`find_shared`].
+pub(super) fn read(project: &Project, keys: &mut Keys<'_>) -> (Vec<Mount>, Vec<PathBuf>) {
     let mut found = Vec::new();
     for volume in keys.take_all::<Vec<Volume>>("volumes") {
         found.push(("volumes", source_of(project, &volume, keys.remarks), volume.target));
@@ -50,11 +51,14 @@ pub(super) fn read(project: &Project, keys: &mut Keys<'_>) -> Vec<Mount> {
         found.push(("tmpfs", Ok(MountSource::Memory), target.into()));
     }
 
+    let mut secret_files = Vec::new();
     for (key, folder) in FILE_KEYS {
         for File { source, target } in keys.take_all::<Vec<File>>(key) {
-            let path = project.definition(key, &source)["file"].as_str();
-            let copy =
-                path.map(|path| MountSource::Copy { path: project.folder.join(path), is_writable: false });
+            let path =
+                project.definition(key, &source)["file"].as_str().map(|path| project.folder.join(path));
+            secret_files.extend(path.clone().filter(|_| key == "secrets"));
+
+            let copy = path.map(|path| MountSource::Copy { path, is_writable: false });
             let copy = copy.ok_or("is supported only with `file`");
             found.push((key, copy, Path::new(folder).join(target.unwrap_or(source))));
         }
@@ -70,7 +74,7 @@ pub(super) fn read(project: &Project, keys: &mut Keys<'_>) -> Vec<Mount> {
             }
         }
     }
-    mounts
+    (mounts, secret_files)
 }
 
 fn below_root(target: &Path) -> Option<PathBuf> {

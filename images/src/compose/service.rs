@@ -40,6 +40,7 @@ pub(super) fn containers(project: &Project, mut keys: Keys<'_>) -> Vec<Service> 
     }
 
     let (replicas, restarts) = deployment(&mut keys);
+    let (mounts, secret_files) = mounts::read(project, &mut keys);
     let service = Service {
         image: image.unwrap_or_default(),
         is_built,
@@ -48,7 +49,8 @@ pub(super) fn containers(project: &Project, mut keys: Keys<'_>) -> Vec<Service> 
         environment: environment(&mut keys),
         user: keys.take("user"),
         working_dir: keys.take("working_dir"),
-        mounts: mounts::read(project, &mut keys),
+        mounts,
+        secret_files,
         host_names: host_names(project, hostname.as_deref(), &mut keys),
         hostname,
         ports: ports(&mut keys),

@@ -125,7 +125,6 @@ impl System {
         }
 
         self.other_roles = others;
-        self.add_secrets_of_services();
         self.add_templates();
         self.choice.images = Some(choice.clone());
         Ok(())

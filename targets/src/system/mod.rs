@@ -137,10 +137,13 @@ impl System {
 
     fn checked(source: &DescriptionFile<'_>) -> Result<Self, TextError> {
         let table = access::applicable(file::parse(source.text)?, &source.choice.access)?;
-        if table.contains_key(ROLE.name) || table.contains_key(COMPOSE.name) {
-            return Self::with_roles(source, &table);
-        }
-        Self::described(source, file::describe(table, &[ROLE.name, COMPOSE.name])?)
+        let mut system = match table.contains_key(ROLE.name) || table.contains_key(COMPOSE.name) {
+            true => Self::with_roles(source, &table)?,
+            false => Self::described(source, file::describe(table, &[ROLE.name, COMPOSE.name])?)?,
+        };
+
+        system.add_found_secrets(source.text);
+        Ok(system)
     }
 
     /// The system of a file without roles, or of one role.

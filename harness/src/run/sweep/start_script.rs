@@ -11,6 +11,7 @@ use std::path::Path;
 
 use aho_corasick::{AhoCorasick, MatchKind};
 use history::NodeId;
+use internal::text::LEAST_SECRET_CHARS;
 use nemesis::disk::tree;
 use reports::crashes::Program;
 use targets::Start;
@@ -19,6 +20,7 @@ use super::job::Job;
 use crate::files;
 use crate::run::cluster::restarts::NodeStart;
 use crate::shell::{quoted, quoted_path};
+use crate::store::redact;
 
 /// The end of `"${NAME:?}"`, which stands for a secret.
 const REQUIRED_VARIABLE: &str = r#":?}""#;
@@ -30,14 +32,23 @@ const CONFIGURATION_BYTES: u64 = 256 << 10;
 struct Words {
     parts: AhoCorasick,
     replacements: Vec<String>,
+    /// Removes the secrets that no variable stands for, such as private keys.
+    redact: Box<dyn Fn(&mut String)>,
 }
 
 impl Words {
     /// The replacements are shell syntax.
-    fn new(pairs: Vec<(String, String)>) -> anyhow::Result<Self> {
+    fn new(mut pairs: Vec<(String, String)>, secrets: &[&str]) -> anyhow::Result<Self> {
+        pairs.extend(secret_variables(secrets));
         let (parts, replacements): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
         let parts = AhoCorasick::builder().match_kind(MatchKind::LeftmostLongest).build(parts)?;
-        Ok(Self { parts, replacements })
+        Ok(Self { parts, replacements, redact: Box::new(redact::in_place(secrets)) })
+    }
+
+    fn literal(&self, text: &str) -> String {
+        let mut text = text.to_owned();
+        (self.redact)(&mut text);
+        quoted(&text)
     }
 
     fn of(&self, text: &str) -> String {
@@ -52,12 +63,12 @@ impl Words {
             {
                 continue;
             }
-            word.extend((done < found.start()).then(|| quoted(&text[done..found.start()])));
+            word.extend((done < found.start()).then(|| self.literal(&text[done..found.start()])));
             word += &self.replacements[found.pattern()];
             done = found.end();
         }
 
-        word.extend((done < text.len() || text.is_empty()).then(|| quoted(&text[done..])));
+        word.extend((done < text.len() || text.is_empty()).then(|| self.literal(&text[done..])));
         word
     }
 }
@@ -95,7 +106,6 @@ impl Job<'_> {
         variables.extend(
             starts.values().take(1).map(|start| format!("recorded_in={}", quoted_path(&start.run_directory))),
         );
-        parts.extend(self.plan.secrets().into_iter().filter_map(secret_variable));
 
         if let Some(files) = self.shared.record.files() {
             files.keep(&self.draft().dir)?;
@@ -120,7 +130,7 @@ impl Job<'_> {
             list(if first_nodes.is_empty() { &self.cluster.nodes } else { first_nodes })
         ));
 
-        let words = Words::new(parts)?;
+        let words = Words::new(parts, &self.plan.secrets())?;
         let cases: Vec<String> =
             starts.iter().map(|(node, start)| self.case(node, &starts, start, &words)).collect();
         let sections = [variables.join("\n"), self.preparations(&words)?.join("\n"), cases.join("\n")];
@@ -226,11 +236,20 @@ impl Job<'_> {
     }
 }
 
-/// A secret, and the environment variable that it has come from.
-fn secret_variable(secret: &str) -> Option<(String, String)> {
+/// Each secret, and the variable that stands for it. One from a Compose file has no name, and gets a number.
+fn secret_variables(secrets: &[&str]) -> Vec<(String, String)> {
+    let with_variable = |(secret, number): (&&str, usize)| {
+        let is_removed_line = secret.chars().count() >= LEAST_SECRET_CHARS && !secret.contains('\n');
+        let name = variable_with(secret).or_else(|| is_removed_line.then(|| format!("SECRET_{number}")))?;
+        Some(((*secret).to_owned(), format!(r#""${{{name}{REQUIRED_VARIABLE}"#)))
+    };
+    secrets.iter().zip(1..).filter_map(with_variable).collect()
+}
+
+/// The environment variable that a secret has come from.
+fn variable_with(secret: &str) -> Option<String> {
     let (name, _) = std::env::vars_os().find(|(_, value)| value == secret && !value.is_empty())?;
-    let name = name.to_str().filter(|name| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))?;
-    Some((secret.to_owned(), format!(r#""${{{name}{REQUIRED_VARIABLE}"#)))
+    name.into_string().ok().filter(|name| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
 }
 
 /// One word that a shell splits into these.
@@ -244,12 +263,20 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn secret_without_a_variable_gets_one_or_is_removed() {
+        let words = Words::new(Vec::new(), &["it's made up", "first line\nlast line"]).unwrap();
+
+        assert_eq!(words.of("it's made up"), r#""${SECRET_1:?}""#);
+        assert_eq!(words.of("key: last line"), "'key: [removed]'");
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(50))]
 
         #[test]
         fn shell_changes_nothing_but_the_path(before in r#"[ab '"$`\\\n*;#]{0,8}"#, after in r#"[ '"$`/]{0,4}"#) {
-            let words = Words::new(vec![("/jobs/1".to_owned(), r#""$work""#.to_owned())]).unwrap();
+            let words = Words::new(vec![("/jobs/1".to_owned(), r#""$work""#.to_owned())], &[]).unwrap();
             let word = words.of(&format!("{before}/jobs/1{after} /jobs/12"));
 
             let script = format!("work='a b'; printf %s {word}");
