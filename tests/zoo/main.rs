@@ -5,6 +5,7 @@
 mod common;
 
 mod bytes;
+mod container_harm;
 mod containers;
 mod crashes;
 mod endings;

@@ -3,6 +3,8 @@
 //! The child mounts everything with the rights of the guardian, and only then enters a user namespace with one account. So
 //! the program has no say over its mounts, its host name or its network, also as root. This is not a sandbox.
 
+mod kernel;
+
 use std::ffi::CString;
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -138,6 +140,8 @@ impl Container {
         for (link, target) in DEVICE_LINKS {
             symlink(target, link).context(&format!("cannot create {link}"))?;
         }
+
+        self.protect_kernel()?;
 
         umask(Mode::from_raw_mode(SERVER_UMASK));
         let (uid, gid) = self.account;

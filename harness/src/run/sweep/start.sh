@@ -20,6 +20,20 @@ copy_image() {
   cp -a "${IMAGE:-$1}" "$2"
 }
 
+# The options that keep such a node from changing the kernel. bubblewrap alone leaves /proc/sys writable for root.
+read_only() {
+  for path; do echo --ro-bind-try "$path" "$path"; done
+}
+masked() {
+  for path; do
+    if [ -d "$path" ]; then
+      echo --tmpfs "$path" --remount-ro "$path"
+    elif [ -e "$path" ]; then
+      echo --dev-bind /dev/null "$path"
+    fi
+  done
+}
+
 #VARIABLES
 
 # The data of a cluster has the addresses of its nodes, so they get a network of their own.

@@ -21,6 +21,8 @@ pub(super) fn lines(node: &NodeId, start: &NodeStart, container: &Container, wor
     let mut lines = vec![
         format!("copy_image {} {root}", quoted_path(&container.image.root)),
         format!("printf %s {} > {root}.hosts", words.of(&start.hosts)),
+        format!("read_only=$(read_only {})", guardian::Container::READ_ONLY_PATHS.join(" ")),
+        format!("masked=$(masked {})", guardian::Container::MASKED_PATHS.join(" ")),
     ];
     let mut mounts = vec![format!("--bind nodes/{node} {own} --bind {root}.hosts /etc/hosts")];
 
@@ -55,8 +57,8 @@ pub(super) fn lines(node: &NodeId, start: &NodeStart, container: &Container, wor
     let images::Account { uid, gid, .. } = container.account;
     lines.extend([
         format!("exec env -i {} \"$bwrap\" \\", variables(start, container, words).join(" ")),
-        format!("  --unshare-user --unshare-pid --unshare-uts --die-with-parent --uid {uid} --gid {gid} --hostname {hostname} \\"),
-        format!("  --bind {root} / --dev /dev --proc /proc --ro-bind /sys /sys {} --chdir {directory} \\", mounts.join(" ")),
+        format!("  --unshare-user --unshare-pid --unshare-uts --die-with-parent --cap-drop CAP_SYS_ADMIN --uid {uid} --gid {gid} --hostname {hostname} \\"),
+        format!("  --bind {root} / --dev /dev --proc /proc --ro-bind /sys /sys $read_only $masked {} --chdir {directory} \\", mounts.join(" ")),
         format!("  {} ;;", Vec::from_iter(arguments).join(" ")),
     ]);
     lines
