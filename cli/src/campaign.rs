@@ -20,7 +20,7 @@ use harness::plan::arguments::Arguments;
 use harness::plan::commands::CommandOptions;
 use harness::plan::{Options, about, separated};
 use harness::print;
-use harness::run::machine::FreeSpace;
+use harness::recorder::machine::FreeSpace;
 use history::MissingFault;
 use internal::lists::distinct;
 use internal::text::count;

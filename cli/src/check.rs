@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use checker::{Budget, Claim, RunOutcome, Standing, Verdict};
+use harness::check::{self, CheckReport, Reading};
 use harness::durations::duration;
 use harness::exit::usage;
+use harness::judge::check_progress;
 use harness::judge::follow::Follow;
-use harness::judge::{CheckReport, Reading, check_progress};
 use harness::progress::Progress;
-use harness::{exit, interrupts, judge, store};
+use harness::{exit, interrupts, store};
 use history::import::Format;
 use history::{Header, RunPaths};
 use serde_json::json;
@@ -139,7 +140,7 @@ fn draw(verdict: &Verdict, folder: &Path) -> anyhow::Result<()> {
 
 /// Prints a single verdict; returns its exit code.
 fn show(checked: &CheckReport, args: &Args) -> anyhow::Result<u8> {
-    tell_remarks(checked);
+    tell_remarks(&checked.remarks);
     if args.json {
         println!("{}", checked.to_json()?);
     } else {
@@ -149,7 +150,7 @@ fn show(checked: &CheckReport, args: &Args) -> anyhow::Result<u8> {
 }
 
 fn check(files: &[PathBuf], reading: &Reading, budget: Budget) -> anyhow::Result<CheckReport> {
-    check_progress::with_progress(&Progress::new(), budget, |budget| judge::files(files, reading, budget))
+    check_progress::with_progress(&Progress::new(), budget, |budget| check::files(files, reading, budget))
 }
 
 /// Prints one line per file. A file that cannot be read does not stop the others.
@@ -163,7 +164,7 @@ fn many(files: &[PathBuf], args: &Args) -> u8 {
         codes.push(code);
         match checked {
             Ok(checked) => {
-                tell_remarks(&checked);
+                tell_remarks(&checked.remarks);
                 println!("{}", line(file, &checked, args.reading.consistency, took, args.json));
             }
             Err(error) if args.json => println!("{}", json!({"file": file, "error": format!("{error:#}")})),
@@ -200,8 +201,8 @@ fn line(file: &Path, checked: &CheckReport, claim: Option<Claim>, took: Duration
     line
 }
 
-pub(super) fn tell_remarks(checked: &CheckReport) {
-    for remark in &checked.remarks {
+pub(super) fn tell_remarks(remarks: &[String]) {
+    for remark in remarks {
         eprintln!("{:>12} {remark}", "note:");
     }
 }
@@ -210,8 +211,8 @@ pub(super) fn tell_remarks(checked: &CheckReport) {
 fn follow(file: &Path, args: &Args) -> anyhow::Result<u8> {
     let (reading, budget) = (&args.reading, &args.budget());
     let path = growing_history(file).map_err(usage)?;
-    let full_check = || judge::files(&[store::history_by_now(&path)], reading, budget);
-    let model = |header: Option<&Header>| judge::model_to_follow(&path, reading, header);
+    let full_check = || check::files(&[store::history_by_now(&path)], reading, budget);
+    let model = |header: Option<&Header>| check::model_to_follow(&path, reading, header);
     let follow = Follow { path: &path, model: &model, budget, full_check: &full_check };
     // Kept until the end, because the final check of the file can take long, too.
     let interrupted = interrupts::listen(|| ())?;
@@ -310,7 +311,7 @@ mod tests {
     /// What `shakedown check` prints, without measurements.
     fn printed(path: &Path, threads: usize) -> String {
         threads::choose(NonZeroUsize::new(threads).unwrap());
-        let mut checked = match judge::files(&[path.to_owned()], &Reading::default(), &Budget::default()) {
+        let mut checked = match check::files(&[path.to_owned()], &Reading::default(), &Budget::default()) {
             Ok(checked) => checked,
             Err(error) => return format!("{error:#}"),
         };

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use harness::check::{history_of, run_of, skipped_remark};
 use harness::exit::{self, usage};
-use harness::judge::{history_of, run_of, skipped_remark};
 use history::import::{Choices, EdnWriter, EventReader, Format, ReadOptions};
 use history::{Event, EventKind, Nanos, Order, ReadError, Truncation};
 use internal::text::count;

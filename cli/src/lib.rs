@@ -41,11 +41,10 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use harness::exit::{self, Failure, usage};
+use harness::load::overhead;
 use harness::plan::arguments::{Typed, wrong_value};
-use harness::print;
-use harness::run::overhead;
-use harness::server;
 pub use harness::server::{Node, Server};
+use harness::{print, server};
 
 /// Tests distributed systems for consistency violations under faults: starts the real server processes on this machine, runs
 /// concurrent clients, injects faults, and checks the recorded history.

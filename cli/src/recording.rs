@@ -7,9 +7,9 @@ use std::path::Path;
 
 use anyhow::Context;
 use harness::exit::{self, usage};
-use harness::run::log_sources::sources;
+use harness::perform::log_sources::sources;
 use harness::store::Record;
-use harness::{judge, print};
+use harness::{check, print};
 use history::RunPaths;
 use reports::crashes::Sweep;
 use reports::merged::{Filter, Period, Recording, Selection, Sources};
@@ -34,7 +34,7 @@ pub(super) fn write(run: &Path, mut filter: Filter, format: Format, out: &Path) 
     }
 
     // The patterns of a server's own logs need an absolute path.
-    let paths = run.canonicalize().ok().and_then(|run| judge::run_of(&run)).ok_or_else(|| {
+    let paths = run.canonicalize().ok().and_then(|run| check::run_of(&run)).ok_or_else(|| {
         usage(format!(
             "{} is not a run directory; expected one with run.json, such as store/latest",
             run.display()

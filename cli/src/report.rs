@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use checker::Budget;
+use harness::check::{CheckReport, run_of};
 use harness::exit::{self, usage};
-use harness::judge::{self, CheckReport, check_progress};
+use harness::judge::{self, check_progress};
+use harness::perform::log_sources;
 use harness::plan::node_env::NodeVariable;
 use harness::progress::Progress;
-use harness::run::log_sources;
 use harness::store::{self, redact};
 use history::RunPaths;
 use reports::HistoryInfo;
@@ -48,7 +49,7 @@ pub(super) struct Args {
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     args.check.choose_threads();
     let path = args.check.only_file()?;
-    match judge::run_of(path) {
+    match run_of(path) {
         Some(run) if args.check.says_nothing() && args.out.is_none() => of_run(&run),
         Some(run) if path.is_dir() => Err(usage(format!(
             "the report of a run checks the consistency level of the run, and is {}; for another one, pass its history, {}",
@@ -69,7 +70,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
             judge::run_as(paths, None, budget, &judge::Unrecorded::default())
         });
         let (checked, recorded) = checked.map_err(usage)?;
-        check::tell_remarks(&checked);
+        check::tell_remarks(&checked.remarks);
         // A run that was killed still has its secrets.
         let target = log_sources::described(paths).map_err(|error| {
             usage(format!("the report must not contain secrets, but they cannot be determined: {error}"))

@@ -15,7 +15,7 @@ use harness::exit::{most_severe, usage};
 use harness::plan::{Named, Net, NodeCounts, Plan, addresses, containers, of_the_load};
 use harness::progress::Progress;
 use harness::store::{Record, read_json};
-use harness::{print, run};
+use harness::{perform, print};
 use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_entries};
 
 #[derive(Debug, clap::Args)]
@@ -135,7 +135,7 @@ fn repeat(args: &Args, paths: &RunPaths, mut record: Record) -> anyhow::Result<u
     let times = args.times.unwrap_or(1);
     let (mut codes, mut reproduced, mut failed) = (Vec::new(), 0, None);
     for _ in 0..times {
-        let outcome = match run::perform(plan.clone(), &out, Progress::new().verbose(args.verbose)) {
+        let outcome = match perform::perform(plan.clone(), &out, Progress::new().verbose(args.verbose)) {
             Ok(outcome) => outcome,
             Err(error) => {
                 failed = Some(error);

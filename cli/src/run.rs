@@ -4,7 +4,7 @@ use harness::plan::arguments::Arguments;
 use harness::plan::binary::Binaries;
 use harness::plan::{Plan, addresses, events, missing};
 use harness::progress::Progress;
-use harness::{exit, run};
+use harness::{exit, perform};
 use history::MissingFault;
 use internal::situations::{PREFIX, is_case};
 use internal::text::count;
@@ -17,7 +17,7 @@ pub(super) fn main(args: &Arguments) -> anyhow::Result<u8> {
     let progress = Progress::new().verbose(merged.is_verbose());
 
     let plan = merged.plan()?;
-    if is_dry { dry_run(&plan) } else { Ok(run::perform(plan, &out, progress)?.code) }
+    if is_dry { dry_run(&plan) } else { Ok(perform::perform(plan, &out, progress)?.code) }
 }
 
 pub(super) fn crashes(mut args: Arguments) -> anyhow::Result<u8> {

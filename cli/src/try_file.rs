@@ -3,14 +3,13 @@
 
 use checker::Expect;
 use harness::exit::{self, usage};
-use harness::interrupts;
 use harness::plan::about::Labels;
 use harness::plan::access::AccessArguments;
 use harness::plan::arguments::{draw_seed, network};
 use harness::plan::commands::CommandOptions;
 use harness::plan::node_env::NodeVariable;
 use harness::plan::{Named, Net, Options, Plan, addresses, applicable, containers};
-use harness::run::client_test;
+use harness::{interrupts, try_client};
 use targets::Target;
 use workloads::commands::Commands;
 
@@ -87,7 +86,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 
     let interrupted = interrupts::listen(|| {})?;
     for plan in plans {
-        match client_test::run(plan, interrupted.clone())? {
+        match try_client::run(plan, interrupted.clone())? {
             exit::VALID => {}
             code => return Ok(code),
         }

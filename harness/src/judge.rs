@@ -1,149 +1,60 @@
-//! From the files of a run to its verdict. This file loads them; [`observed`] judges, also for sweeps and live runs.
+//! From the files of a run to its verdict. This file loads them; [`observed`] judges, also for crash tests and live runs.
 //!
 //! It needs no plan, target or nemesis. The only processes that it starts are users' models and checks.
 
-mod alternatives;
 mod assertions;
-mod assumed_state;
 pub mod check_progress;
-mod clock_error;
 mod commands;
+pub(crate) mod crash_test;
 mod crashes;
-mod criterion;
+pub(crate) mod criterion;
 mod damage;
 mod failover;
 pub mod follow;
 mod hints;
-mod input;
 mod journal;
 mod losses;
 mod not_recovered;
 mod observed;
-mod questions;
-mod reading;
 mod roles;
-pub(crate) mod sweep;
 mod terms;
-mod untested;
+pub(crate) mod untested;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Instant;
 
 use anyhow::Context;
 use checker::raft_trace::raft_trace;
-use checker::{Budget, Claim, Decision, Finding, Verdict};
-use history::import::{Choices, EventReader, ReadOptions};
+use checker::{Budget, Claim, Finding, Verdict};
 use history::{
     Caveat, History, MissingFault, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, legacy, read_history,
     read_run_entries,
 };
+use reports::StoredVerdict;
 pub use reports::raft_traces as traces;
-use reports::{HistoryInfo, Layout, Proof, StoredVerdict};
-use serde::Serialize;
 use workloads::Workload;
 
-use self::assumed_state::AssumedValue;
 use self::criterion::workload;
 use self::damage::data_was_damaged;
-use self::input::truncation_remark;
 use crate::store::{Record, write_json};
 use crate::user_program;
 
-pub use alternatives::AlternativeVerdict;
-pub use criterion::{Model, model_to_follow, models_of};
-pub use input::skipped_remark;
+pub use criterion::{Model, models_of};
 pub use observed::{FinalState, Judge, Observed};
-pub use reading::Reading;
 
-pub struct CheckReport<V = Verdict> {
-    /// The run directory, unless only a history was checked.
-    pub(crate) run: Option<RunPaths>,
-    pub verdict: V,
-    /// Whether another interpretation of the history would change the verdict.
-    pub depends: Option<AlternativeVerdict>,
-    /// The initial values that were guessed.
-    pub assumed_initial: Vec<AssumedValue>,
+/// The verdict on a run, and remarks about its files.
+pub struct RunVerdict {
+    pub verdict: Verdict,
     pub remarks: Vec<String>,
-    /// How it was checked, for a single history without a run.
-    pub how_checked: Option<HowChecked>,
 }
 
-/// A report whose reason can still get parts.
-type Draft = CheckReport<Decision>;
-
-impl Draft {
-    fn render(self) -> CheckReport {
-        let Self { run, verdict, depends, assumed_initial, remarks, how_checked } = self;
-        CheckReport { run, verdict: verdict.render(), depends, assumed_initial, remarks, how_checked }
+impl AsRef<Verdict> for RunVerdict {
+    fn as_ref(&self) -> &Verdict {
+        &self.verdict
     }
 }
 
-/// How a history without a run was checked: how the file was read, which consistency model was checked, and the operations that
-/// prove the anomalies. The terminal, the report and the JSON output show it.
-pub struct HowChecked {
-    path: PathBuf,
-    options: ReadOptions,
-    choices: Choices,
-    /// What the report says about the file and the claim, without the remarks.
-    pub info: HistoryInfo,
-    /// The operations, without their lines.
-    proof: Proof,
-}
-
-impl HowChecked {
-    /// The operations with their lines, for which the file is read again. A pipe has none.
-    pub fn proof(&self) -> Proof {
-        let mut proof = self.proof.clone();
-        let is_readable_again = self.path.is_file() || self.path.is_dir();
-        if is_readable_again
-            && let Ok(reader) = EventReader::open_as(&self.path, self.options, None, self.choices)
-        {
-            // If the file has changed since, only the line numbers are missing.
-            let _without_lines = proof.find_lines(&self.path, reader);
-        }
-        proof
-    }
-}
-
-impl CheckReport {
-    /// The verdict for a terminal.
-    pub fn summary(&self, layout: &Layout) -> String {
-        match &self.how_checked {
-            Some(how_checked) => {
-                reports::summary_with(&self.verdict, self.run.as_ref(), &how_checked.proof(), layout)
-            }
-            None => reports::summary(&self.verdict, self.run.as_ref(), layout),
-        }
-    }
-
-    /// The verdict as JSON: that of a run, and for a history without a run also the operations of the proof.
-    pub fn to_json(&self) -> serde_json::Result<String> {
-        let how_checked = self.how_checked.as_ref().filter(|_| !self.verdict.anomalies.is_empty());
-        serde_json::to_string_pretty(&JsonReport {
-            verdict: &self.verdict,
-            missing_faults: self.run.as_ref().and_then(|run| missing_faults(run).ok()).unwrap_or_default(),
-            depends: self.depends.as_ref(),
-            assumed_initial: &self.assumed_initial,
-            proof: how_checked.map(HowChecked::proof),
-        })
-    }
-}
-
-#[derive(Serialize)]
-struct JsonReport<'a> {
-    #[serde(flatten)]
-    verdict: &'a Verdict,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    missing_faults: Vec<MissingFault>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    depends: Option<&'a AlternativeVerdict>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    assumed_initial: &'a [AssumedValue],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    proof: Option<Proof>,
-}
-
-fn missing_faults(run: &RunPaths) -> anyhow::Result<Vec<MissingFault>> {
+pub(crate) fn missing_faults(run: &RunPaths) -> anyhow::Result<Vec<MissingFault>> {
     Ok(Record::read(run)?.missing_faults())
 }
 
@@ -187,10 +98,10 @@ pub fn run_as(
     claim: Option<Claim>,
     budget: &Budget,
     unrecorded: &Unrecorded,
-) -> anyhow::Result<(CheckReport, Recorded)> {
+) -> anyhow::Result<(RunVerdict, Recorded)> {
     let record = Record::read(paths)?;
     if record.crashes.is_some() {
-        return sweep::report(paths, record.info, claim);
+        return crash_test::report(paths, record.info, claim);
     }
 
     let judge = Judge::of_run(&record, paths, claim)?;
@@ -201,15 +112,7 @@ pub fn run_as(
     if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
         check.duration_ms = record.log_search_ms.unwrap_or_default();
     }
-    let checked = CheckReport {
-        run: Some(paths.clone()),
-        verdict,
-        depends: None,
-        assumed_initial: Vec::new(),
-        remarks,
-        how_checked: None,
-    };
-    Ok((checked, (observed.history, truncation)))
+    Ok((RunVerdict { verdict, remarks }, (observed.history, truncation)))
 }
 
 /// Reads what a run has observed so far. `remarks` gets those about its files.
@@ -281,25 +184,9 @@ fn recorded_claim(info: &RunInfo, workload: &dyn Workload) -> anyhow::Result<Opt
     Ok((recorded != own).then_some(recorded))
 }
 
-/// Checks several histories as one, or a single one together with the other files of its run directory if there is one.
-pub fn files(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Result<CheckReport> {
-    if let [path] = paths
-        && let Some(run) = run_of(path).filter(|_| reading.says_nothing())
-    {
-        return run_as(&run, reading.consistency, budget, &Unrecorded::default()).map(|(checked, _)| checked);
-    }
-    let paths: Vec<PathBuf> = paths.iter().map(|path| history_of(path)).collect();
-    alternatives::judge(&paths, reading, budget)
-}
-
-/// The history of a run directory, or the file itself.
-pub fn history_of(path: &Path) -> PathBuf {
-    let run = RunPaths::containing(path).filter(|_| path.is_dir());
-    run.map_or_else(|| path.to_owned(), |run| run.history())
-}
-
-/// The run whose directory or history this is.
-pub fn run_of(path: &Path) -> Option<RunPaths> {
-    let (run, file) = (RunPaths::containing(path)?, path.canonicalize().ok()?);
-    (path.is_dir() || run.history().canonicalize().is_ok_and(|history| history == file)).then_some(run)
+pub(crate) fn truncation_remark(path: &Path, truncation: Option<&Truncation>) -> Vec<String> {
+    let remark = |Truncation { line, reason }: &Truncation| {
+        format!("{}:{line}: {reason}; checked on the whole lines before it", path.display())
+    };
+    truncation.map(remark).into_iter().collect()
 }

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use checker::{RunOutcome, Verdict};
 use harness::exit::{self, usage};
+use harness::perform::{self, Outcome};
 use harness::plan::Plan;
 use harness::print;
 use harness::progress::Progress;
-use harness::run::{self, Outcome};
 use harness::shell::quoted_path;
 use harness::shrink::{self, Probe, Seen};
 use harness::store::Record;
@@ -85,7 +85,7 @@ impl Search<'_> {
             if Instant::now() > self.deadline {
                 return Ok(self.give_up("stopped at the time limit; see --budget"));
             }
-            let outcome = run::perform(plan.clone(), &self.store, Progress::silent())?;
+            let outcome = perform::perform(plan.clone(), &self.store, Progress::silent())?;
             if outcome.interrupted {
                 return Ok(self.give_up("interrupted"));
             }

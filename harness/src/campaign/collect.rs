@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::directory;
 use crate::store::{PARTIAL, Record, read_json};
-use crate::{exit, files, run};
+use crate::{exit, files, perform};
 
 /// The longest part of the output of a run that is read for its last error, in bytes.
 const OUTPUT_BYTES: usize = 4096;
@@ -145,7 +145,7 @@ fn first_anomalies(paths: &RunPaths, verdict: &Verdict) -> Vec<FirstAnomaly> {
             kind: first.kind.clone(),
             title: first.name().to_owned(),
             explanation: first.explanation.clone(),
-            detected_s: run::first_anomaly(&history, paths, &of_kind).filter(|_| has_times).map(rounded),
+            detected_s: perform::first_anomaly(&history, paths, &of_kind).filter(|_| has_times).map(rounded),
         }
     };
     first_of_each_kind(&verdict.anomalies).map(described).collect()

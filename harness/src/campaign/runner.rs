@@ -21,14 +21,13 @@ use strum::VariantArray;
 use targets::system::is_path;
 use tokio::sync::watch;
 
-use super::collect;
 use super::directory::{self, Directory};
 use super::shard::Shard;
-use super::timing;
+use super::{collect, timing};
+use crate::cluster::lock::ClusterAddresses;
 use crate::plan::arguments::Arguments;
 use crate::progress::Progress;
-use crate::run::cluster_lock::ClusterAddresses;
-use crate::run::machine::FreeSpace;
+use crate::recorder::machine::FreeSpace;
 use crate::store::SweepOptions;
 use crate::{exit, files, interrupts};
 

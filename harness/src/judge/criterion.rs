@@ -1,20 +1,15 @@
-//! What a history is checked for: the guarantees of a workload, or a model with a claim; and how that is detected.
+//! What a history is checked for: the guarantees of a workload, or a model with a claim.
 //!
 //! A [`Model`] is anything that `--model` can name: objects with a sequential specification, transactions, and checks of their own.
 
-use std::path::Path;
-
-use anyhow::{Context, bail};
+use anyhow::bail;
 use checker::{Budget, Check, CheckError, Claim, Finding, OwnedLock, Spec, Verdict};
-use history::import::ModelGuess;
-use history::{Header, History};
+use history::History;
 use workloads::{Run, Workload};
 
-use super::Reading;
-use super::input::Input;
 use crate::user_program::{self, Program};
 
-pub(super) enum Criterion {
+pub(crate) enum Criterion {
     Workload(Box<dyn Workload>),
     Model(Spec, Claim),
     Own(Own),
@@ -22,7 +17,7 @@ pub(super) enum Criterion {
 
 impl Criterion {
     /// The checkers of the workload, or its model and the claim.
-    pub(super) fn of_workload(workload: Box<dyn Workload>, claim: Option<Claim>) -> anyhow::Result<Self> {
+    pub(crate) fn of_workload(workload: Box<dyn Workload>, claim: Option<Claim>) -> anyhow::Result<Self> {
         let Some(claim) = claim else { return Ok(Self::Workload(workload)) };
         let is_own = workload.claim() == Some(claim);
         match workload.model().or_else(|| workload.name().parse().ok()) {
@@ -42,7 +37,7 @@ impl Criterion {
     }
 
     /// Linearizability, unless there is another claim.
-    pub(super) fn of_model(spec: Spec, claim: Option<Claim>) -> anyhow::Result<Self> {
+    pub(crate) fn of_model(spec: Spec, claim: Option<Claim>) -> anyhow::Result<Self> {
         let claim = claim.unwrap_or(Claim::Linearizable);
         if claim.supports(spec) {
             return Ok(Self::Model(spec, claim));
@@ -57,7 +52,7 @@ impl Criterion {
     }
 
     /// A model with a claim, or a check, which has only one.
-    pub(super) fn named(model: Model, claim: Option<Claim>) -> anyhow::Result<Self> {
+    pub(crate) fn named(model: Model, claim: Option<Claim>) -> anyhow::Result<Self> {
         match (model, claim) {
             (Model::Object(spec), claim) => Self::of_model(spec, claim),
             (Model::Own(own), None) => Ok(Self::Own(own)),
@@ -65,7 +60,7 @@ impl Criterion {
         }
     }
 
-    pub(super) fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Workload(workload) => workload.name(),
             Self::Own(own) => own.name(),
@@ -74,7 +69,7 @@ impl Criterion {
     }
 
     /// The claim that was checked. A finding is named after it: of transactions, `linearizable` means strict serializability.
-    pub(super) fn claim(&self, verdict: &Verdict) -> String {
+    pub(crate) fn claim(&self, verdict: &Verdict) -> String {
         match (self, &verdict.checks[..]) {
             (Self::Workload(workload), _) => {
                 workload.claim().map_or_else(|| workload.name().to_owned(), |claim| claim.to_string())
@@ -86,7 +81,7 @@ impl Criterion {
     }
 
     /// A suggestion after an error.
-    pub(super) fn way_out(&self, error: &CheckError) -> String {
+    pub(crate) fn way_out(&self, error: &CheckError) -> String {
         let is_unknown = matches!(error, CheckError::UnknownFunction { .. });
         match self {
             Self::Model(Spec::Kv, claim @ (Claim::Sessions | Claim::Session(_))) if is_unknown => {
@@ -96,7 +91,7 @@ impl Criterion {
         }
     }
 
-    pub(super) fn check(&self, run: &Run<'_>, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
+    pub(crate) fn check(&self, run: &Run<'_>, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
         match self {
             Self::Workload(workload) => workload.check_run(run, budget),
             Self::Own(own) => Ok(vec![own.judge(run.history, budget)?]),
@@ -113,103 +108,8 @@ pub fn models_of(claim: Claim) -> Vec<&'static str> {
 }
 
 /// The workload of that name, or an error that lists all.
-pub(super) fn workload(name: &str) -> anyhow::Result<Box<dyn Workload>> {
+pub(crate) fn workload(name: &str) -> anyhow::Result<Box<dyn Workload>> {
     crate::spelling::workload(name).map_err(anyhow::Error::msg)
-}
-
-/// What `--workload` means for a history.
-pub(super) fn of_named_workload(
-    name: &str,
-    history: &History,
-    claim: Option<Claim>,
-) -> anyhow::Result<Criterion> {
-    let operations = &history.operations;
-    let txn = operations.names().find("txn");
-    let has_transactions = (0..operations.len()).any(|at| Some(operations.function(at)) == txn);
-
-    // Jepsen's workload of this name records transactions on registers, and ours inserts into a set.
-    if name == "long-fork" && has_transactions {
-        return Criterion::of_model(Spec::RwRegister, claim);
-    }
-    Criterion::of_workload(workload(name)?, claim)
-}
-
-/// The workload or model of the header, or the model that fits the functions of the operations.
-pub(super) fn detect(path: &Path, input: &Input, claim: Option<Claim>) -> anyhow::Result<Criterion> {
-    let history = &input.history;
-    if let Some(name) = named_workload(history.header.as_ref()) {
-        let is_workload = workloads::find(name).is_some();
-        return match Model::find(name) {
-            Some(Model::Object(spec)) if !is_workload || !has_final_reads(history) => {
-                Criterion::of_model(spec, claim)
-            }
-            Some(own) if !is_workload => Criterion::named(own, claim),
-            _ => Criterion::of_workload(workload(name)?, claim),
-        };
-    }
-    if history.operations.is_empty() {
-        let is_empty = path.metadata().is_ok_and(|file| file.is_file() && file.len() == 0);
-        let what =
-            if is_empty { "the file is empty" } else { "there is no operation of a client in this file" };
-        bail!("{}: {what}, so there is nothing to check", path.display());
-    }
-    let mut guess = ModelGuess::default();
-    // Some histories contain reads only at the end.
-    let operations = &history.operations;
-    let end = operations.len().saturating_sub(SAMPLE_OPERATIONS).max(SAMPLE_OPERATIONS);
-    let examined = (0..operations.len().min(SAMPLE_OPERATIONS)).chain(end..operations.len());
-    examined.for_each(|at| guess.observe_operation(operations, at));
-    let path = path.display();
-    match guess.model() {
-        Some(model) => Criterion::named(Model::parse(model).map_err(anyhow::Error::msg)?, claim),
-        None if guess.candidates().is_empty() => bail!(
-            "{path}: no model fits this history: {}; `shakedown list models` lists what can be checked",
-            guess.advice_for_file(input.readers[0].names_of_add())
-        ),
-        None => {
-            bail!("{path}: this may be {}; say which with --model", names(&guess.candidates()).join(" or "))
-        }
-    }
-}
-
-/// The model for the incremental check of a history with this header; `None` if only the whole file can be checked.
-pub fn model_to_follow(
-    path: &Path,
-    reading: &Reading,
-    header: Option<&Header>,
-) -> anyhow::Result<Option<Spec>> {
-    let claimed =
-        header.is_none_or(|header| ["", Claim::Linearizable.name()].contains(&header.claim.as_str()));
-    let is_linearizable = reading.consistency.map_or(claimed, |claim| claim == Claim::Linearizable);
-    match reading.model {
-        Some(Model::Object(model)) => return Ok(is_linearizable.then_some(model)),
-        Some(Model::Own(_)) => return Ok(None),
-        None => {}
-    }
-    let name = reading.workload.as_deref().or(named_workload(header)).with_context(|| {
-        format!("{} does not name its workload; specify --model or --workload", path.display())
-    })?;
-    let model = workloads::find(name).map_or_else(|| name.parse().ok(), |workload| workload.model());
-    Ok(model.filter(|_| is_linearizable))
-}
-
-/// The operations from which the model is detected, at the beginning and at the end.
-const SAMPLE_OPERATIONS: usize = 10_000;
-
-/// The names of models as `shakedown list models` has them.
-fn names(models: &[&'static str]) -> Vec<&'static str> {
-    let mut names: Vec<&str> = models.iter().filter_map(|name| Model::find(name)).map(Model::name).collect();
-    names.dedup();
-    names
-}
-
-/// Whether a run recorded the history: simulated and foreign ones have no final phase.
-pub(super) fn has_final_reads(history: &History) -> bool {
-    (0..history.operations.len()).any(|at| history.operations.is_final(at))
-}
-
-pub(super) fn named_workload(header: Option<&Header>) -> Option<&str> {
-    Some(header?.workload.as_str()).filter(|name| !name.is_empty())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -298,7 +198,7 @@ impl Model {
     }
 
     /// As [`Self::find`], with a suggestion for an unknown name.
-    pub(super) fn parse(name: &str) -> Result<Self, String> {
+    pub(crate) fn parse(name: &str) -> Result<Self, String> {
         let known: Vec<&str> = Self::all().map(|(name, _)| name).collect();
         Self::find(name).ok_or_else(|| crate::spelling::unknown("model", name, &known, Some("models")))
     }

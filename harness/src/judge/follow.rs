@@ -10,11 +10,8 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::{Budget, Check, CheckResult, RunOutcome, Spec, Standing, Stream, decide_counted};
+use checker::{Budget, Check, CheckResult, RunOutcome, Spec, Standing, Stream, Verdict};
 use history::{Event, Header, HistoryReader, Order, ReadError, Timeline, Truncation};
-use internal::text::count;
-
-use super::{CheckReport, truncation_remark};
 
 /// The pause at the end of the file before it is read again.
 const POLL: Duration = Duration::from_millis(20);
@@ -28,27 +25,27 @@ const FULL_CHECK_PERIOD: Duration = Duration::from_secs(1);
 /// The pause between two checks of the whole file, as a multiple of the time of the last one.
 const FULL_CHECK_SHARE: u32 = 3;
 
-pub struct Follow<'a> {
+/// `R` is the result of a check of the whole file.
+pub struct Follow<'a, R> {
     pub path: &'a Path,
     /// The model for the incremental check of a history with this header, if there is one.
     pub model: &'a dyn Fn(Option<&Header>) -> anyhow::Result<Option<Spec>>,
     pub budget: &'a Budget,
     /// Checks the present lines of the file.
-    pub full_check: &'a dyn Fn() -> anyhow::Result<CheckReport>,
+    pub full_check: &'a dyn Fn() -> anyhow::Result<R>,
 }
 
 /// The result at the end of the file, or at a violation.
-#[derive(Default)]
-pub struct Followed {
-    header: Option<Header>,
-    stream: Option<Stream>,
+pub struct Followed<R> {
+    pub(crate) header: Option<Header>,
+    pub(crate) stream: Option<Stream>,
     /// What a check of the whole file has found.
-    violation: Option<CheckReport>,
-    truncation: Option<Truncation>,
+    pub(crate) violation: Option<R>,
+    pub(crate) truncation: Option<Truncation>,
 }
 
-impl Followed {
-    fn is_run(&self) -> bool {
+impl<R> Followed<R> {
+    pub(crate) fn is_run(&self) -> bool {
         self.header.as_ref().is_some_and(Header::is_run)
     }
 
@@ -58,21 +55,22 @@ impl Followed {
     }
 }
 
-impl Follow<'_> {
+impl<R: AsRef<Verdict>> Follow<'_, R> {
     /// Checks until there is a violation, or until `is_over` confirms the end of the file. Calls `show` now and then with the
     /// number of completed operations, and the state of the incremental check if the model has one.
     pub fn run(
         &self,
         is_over: impl FnMut() -> bool + Send + 'static,
         show: &mut dyn FnMut(u64, Option<Standing>),
-    ) -> anyhow::Result<Followed> {
+    ) -> anyhow::Result<Followed<R>> {
         let (send, events) = sync_channel(QUEUE_EVENTS);
         let path = self.path.to_owned();
         // Without a receiver the check has ended.
         let read = move || _ = send.send(ReaderEvent::End(read_all(&path, is_over, &send)));
         let thread = std::thread::Builder::new().name("follow".into()).spawn(read);
         thread.context("cannot start the thread that reads the history")?;
-        let (mut followed, mut received, mut completed) = (Followed::default(), 0, 0);
+        let mut followed = Followed { header: None, stream: None, violation: None, truncation: None };
+        let (mut received, mut completed) = (0, 0);
         // The events and the time that the next check of the whole file waits for.
         let (mut due_events, mut due) = (FIRST_FULL_CHECK_EVENTS, Instant::now());
         let mut next_tick = Instant::now() + TICK;
@@ -105,9 +103,10 @@ impl Follow<'_> {
                 let checked = (self.full_check)()?;
                 due_events = received + received / 2;
                 due = Instant::now() + FULL_CHECK_PERIOD.max(start.elapsed() * FULL_CHECK_SHARE);
-                let is_early = !followed.is_run() && checked.verdict.checks.iter().any(judges_the_end);
+                let verdict = checked.as_ref();
+                let is_early = !followed.is_run() && verdict.checks.iter().any(judges_the_end);
                 followed.violation =
-                    (checked.verdict.outcome == RunOutcome::Violation && !is_early).then_some(checked);
+                    (verdict.outcome == RunOutcome::Violation && !is_early).then_some(checked);
             }
             show(completed, standing);
             if followed.is_violation() {
@@ -118,45 +117,6 @@ impl Follow<'_> {
             stream.end().with_context(|| self.path.display().to_string())?;
         }
         Ok(followed)
-    }
-
-    /// The verdict of the incremental check, or of a final check of the whole file if the former left something out or the latter
-    /// has a better explanation.
-    pub fn conclude(&self, followed: Followed) -> anyhow::Result<CheckReport> {
-        if let Some(checked) = followed.violation {
-            return Ok(checked);
-        }
-        let Some(stream) = &followed.stream else {
-            return self.check_at_the_end("this model has no incremental check");
-        };
-        let finding = stream.observations().qualify(stream.finding());
-        let verdict = decide_counted(followed.header.as_ref(), stream.counts(), vec![finding]);
-        if verdict.outcome == RunOutcome::Violation {
-            // The check of the whole file has better explanations, and detects lines that are out of order.
-            if let Ok(checked) = (self.full_check)()
-                && (checked.verdict.outcome == RunOutcome::Violation || !followed.is_run())
-            {
-                return Ok(checked);
-            }
-        } else if let Some((keys, why)) = stream.standing().lost {
-            let keys = count(keys, "key");
-            return self.check_at_the_end(&format!("{keys} could not be checked incrementally ({why})"));
-        }
-        let remarks = truncation_remark(self.path, followed.truncation.as_ref());
-        Ok(CheckReport {
-            run: None,
-            verdict,
-            depends: None,
-            assumed_initial: Vec::new(),
-            remarks,
-            how_checked: None,
-        })
-    }
-
-    fn check_at_the_end(&self, why: &str) -> anyhow::Result<CheckReport> {
-        let mut checked = (self.full_check)()?;
-        checked.remarks.push(format!("{why}, so the whole file was checked at the end"));
-        Ok(checked)
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) fn final_state(caveats: &[Caveat], events: &[RunEvent]) -> FinalState
 }
 
 /// Names the functions of a history without a run that were tried often, and always in vain.
-pub(super) fn never_succeeded(operations: &Operations) -> Option<String> {
+pub(crate) fn never_succeeded(operations: &Operations) -> Option<String> {
     /// A few attempts can all fail by chance.
     const LEAST_ATTEMPTS: usize = 10;
 

@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use workloads::template::Observed;
 use workloads::{Completion, Template, Workload};
 
-use super::load::{Load, Session, join};
-use super::stop::{Reason, Stop};
+use crate::load::stop::{Reason, Stop};
+use crate::load::{Load, Session, join};
 
 /// The most time in which no node receives anything. Some systems exchange their state only every 5 s, and then need a second exchange.
 const PATIENCE: Duration = Duration::from_secs(12);

@@ -6,7 +6,7 @@ mod data;
 mod faults;
 mod findings;
 mod healed;
-pub(super) mod recording;
+mod recording;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,26 +22,25 @@ use tokio::time::Instant;
 
 use self::faults::RunningNemesis;
 use self::recording::Recording;
-use super::cluster::RunCluster;
-use super::cluster::reach::Reach;
-use super::commands::CommandLoad;
-use super::final_reads::follower_refusals;
-use super::load::{Load, join, workers};
 use super::load_extension::Extension;
-use super::load_progress;
-use super::machine::Machine;
 use super::many_keys::{self, Filled};
 use super::phase::{CutOff, Phases};
-use super::recorder::Recorder;
 use super::scenario_client::ScenarioClient;
-use super::stall::StallDetector;
-use super::stop::{Reason, Stop};
 use super::unresponsive::Responsive;
-use super::{warm_up, watcher};
+use super::{load_progress, watcher};
+use crate::cluster::RunCluster;
+use crate::cluster::reach::Reach;
 use crate::judge::Unrecorded;
+use crate::load::commands::CommandLoad;
+use crate::load::final_reads::follower_refusals;
+use crate::load::stop::{Reason, Stop};
+use crate::load::{Load, join, warm_up, workers};
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, aims};
 use crate::progress::Progress;
+use crate::recorder::Recorder;
+use crate::recorder::machine::Machine;
+use crate::recorder::stall::StallDetector;
 use crate::store::Record;
 
 /// How often the run looks for a failure of the harness.
@@ -146,7 +145,7 @@ impl Run<'_> {
         let load = Load::with_first_process(filled.next_process, self.plan, &self.cluster, self.recorder);
 
         let scenario_client = ScenarioClient::new(self.plan, &load);
-        *self.cluster.scenario_client.lock() = Arc::downgrade(&scenario_client);
+        *self.cluster.scenario_client.lock() = Some(Arc::<ScenarioClient>::downgrade(&scenario_client));
 
         let ended = self.apply_load(&load, &reach).await?;
         let used = self.heal(ended, &reach).await;

@@ -18,7 +18,7 @@ use nemesis::runner::Cases;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::cluster::reach::Reach;
+use crate::cluster::reach::Reach;
 use crate::plan::{Missing, Plan};
 use crate::progress::Progress;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use internal::text::count;
 
-use super::recorder::{LiveCounts, Recorder};
 use crate::progress::Progress;
+use crate::recorder::{LiveCounts, Recorder};
 
 /// Shows the load until the task is aborted.
 pub(super) async fn show(progress: Progress, recorder: Recorder, limit: Duration) {

@@ -13,10 +13,10 @@ use workloads::durability::Written;
 use workloads::shape::{MOST_FILLED, filling_template, is_one_of_many};
 use workloads::{Request, Variation};
 
-use super::final_reads::only_readable_keys;
-use super::home::Home;
-use super::load::{Load, Session, join};
-use super::stop::Stop;
+use crate::load::final_reads::only_readable_keys;
+use crate::load::home::Home;
+use crate::load::stop::Stop;
+use crate::load::{Load, Session, join};
 use crate::plan::Plan;
 
 /// The time for the writes as a part of `--time-limit`, and its limit.

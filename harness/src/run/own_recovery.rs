@@ -12,8 +12,8 @@ use history::{Declined, NodeId, Outcome};
 use workloads::outcome::Exchange;
 use workloads::{Completion, Template};
 
-use super::load::{Load, Session};
-use super::stall::Patience;
+use crate::load::{Load, Session};
+use crate::recorder::stall::Patience;
 
 /// Its process numbers follow those of the client of scenarios.
 const GENERATION: u32 = 20_000;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, interval, sleep_until};
 
-use super::stop::{Reason, Stop};
+use crate::load::stop::{Reason, Stop};
 use crate::progress::Progress;
 
 /// How long a run goes on after an interrupt of its load. A healthy cluster is healed and read in this time, so that the

@@ -15,9 +15,9 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 use workloads::durability::Written;
 
-use super::final_reads::FinalReads;
-use super::load::{Load, Session, join};
-use super::stop::Reason;
+use crate::load::final_reads::FinalReads;
+use crate::load::stop::Reason;
+use crate::load::{Load, Session, join};
 
 /// The pause after the first round. It doubles with each round, up to this part of the whole time.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);

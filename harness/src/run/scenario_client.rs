@@ -9,12 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use checker::Claim;
 use history::NodeId;
-use nemesis::KeyStep;
+use nemesis::{KeyStep, async_trait};
 use tokio::sync::Mutex;
 use workloads::cold_keys::ColdKeys;
 use workloads::{Completion, Feature, Invocation, Request, Template};
 
-use super::load::{Load, Session};
+use crate::cluster::KeyClient;
+use crate::load::{Load, Session};
 use crate::plan::Plan;
 
 /// They continue the process numbers of the operations before the load, which never need so many.
@@ -74,40 +75,6 @@ impl ScenarioClient {
             has_templates,
         });
         Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), written, state })
-    }
-
-    /// Returns the number of operations, or the error of the first that did not succeed. It must not be cancelled: the
-    /// process would be left with an open operation.
-    ///
-    /// An attempt that `resumes` leaves out what the ones before have served. Its values are new, because an earlier
-    /// write may still take effect.
-    pub(super) async fn perform(
-        self: Arc<Self>,
-        step: KeyStep,
-        node: NodeId,
-        resumes: bool,
-    ) -> Result<usize, String> {
-        let load = &self.load;
-        if !load.client_nodes.contains(&node) {
-            return Err("--clients does not name it".to_owned());
-        }
-
-        let mut state = self.state.lock().await;
-        let templates = state.templates(step, load);
-        let State { main, reader, keys, step: last, .. } = &mut *state;
-        if last.replace(step) != Some(step) || !resumes {
-            for sender in [&mut *main, &mut *reader] {
-                sender.done = 0;
-                sender.served = 0;
-            }
-        }
-        let reads = keys.as_ref().filter(|_| step == KeyStep::Ask).map(ColdKeys::ask_by_reads);
-
-        let (read, served) = tokio::join!(
-            self.send(reader, FIRST_GENERATION + 1, &node, reads.unwrap_or_default()),
-            self.send(main, FIRST_GENERATION, &node, templates),
-        );
-        Ok(read? + served?)
     }
 
     async fn send(
@@ -170,6 +137,33 @@ impl ScenarioClient {
         let mut reads = state.keys.as_ref().map(ColdKeys::final_templates).unwrap_or_default();
         reads.retain(|read| self.can_read(read));
         reads
+    }
+}
+
+#[async_trait]
+impl KeyClient for ScenarioClient {
+    async fn perform(self: Arc<Self>, step: KeyStep, node: NodeId, resumes: bool) -> Result<usize, String> {
+        let load = &self.load;
+        if !load.client_nodes.contains(&node) {
+            return Err("--clients does not name it".to_owned());
+        }
+
+        let mut state = self.state.lock().await;
+        let templates = state.templates(step, load);
+        let State { main, reader, keys, step: last, .. } = &mut *state;
+        if last.replace(step) != Some(step) || !resumes {
+            for sender in [&mut *main, &mut *reader] {
+                sender.done = 0;
+                sender.served = 0;
+            }
+        }
+        let reads = keys.as_ref().filter(|_| step == KeyStep::Ask).map(ColdKeys::ask_by_reads);
+
+        let (read, served) = tokio::join!(
+            self.send(reader, FIRST_GENERATION + 1, &node, reads.unwrap_or_default()),
+            self.send(main, FIRST_GENERATION, &node, templates),
+        );
+        Ok(read? + served?)
     }
 }
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use workloads::Template;
 
-use super::final_reads::FinalReads;
-use super::load::{Session, join};
-use super::stop::Reason;
+use crate::load::final_reads::FinalReads;
+use crate::load::stop::Reason;
+use crate::load::{Session, join};
 
 /// How often everything is read, at equal distances.
 const ROUNDS: u32 = 5;

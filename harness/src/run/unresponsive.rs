@@ -13,9 +13,9 @@ use workloads::outcome::is_silence;
 use workloads::template::Observed;
 use workloads::{Completion, Invocation, Request};
 
-use super::cluster::RunCluster;
-use super::load::Load;
-use super::stall::StallDetector;
+use crate::cluster::RunCluster;
+use crate::load::Load;
+use crate::recorder::stall::StallDetector;
 
 const PAUSE: Duration = Duration::from_millis(100);
 

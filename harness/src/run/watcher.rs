@@ -13,10 +13,11 @@ use history::assertions::{self, Entry, State};
 use history::{RunPaths, read_run_events};
 use workloads::bytes::Data;
 
-use super::cluster::RunCluster;
-use super::stop::{Reason, Stop};
+use crate::cluster::RunCluster;
+use crate::judge;
+use crate::judge::RunVerdict;
 use crate::judge::follow::Follow;
-use crate::judge::{self, CheckReport};
+use crate::load::stop::{Reason, Stop};
 use crate::plan::Plan;
 use crate::progress::Progress;
 
@@ -91,7 +92,7 @@ pub(super) fn start(
 
 impl Watcher {
     /// The verdict so far, which is a violation only if that is to end the run.
-    fn judge(&self) -> anyhow::Result<CheckReport> {
+    fn judge(&self) -> anyhow::Result<RunVerdict> {
         let unrecorded = judge::Unrecorded { ignores_traces: self.ignores_traces, ..Default::default() };
         let (mut checked, _) = judge::run_as(&self.paths, None, &self.budget, &unrecorded)?;
         if !self.counts(&checked.verdict) {

@@ -9,20 +9,40 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// The upper modules, and which of them each may use. All other modules, such as `store`, are below them and
 /// may use none, so that no rule can be bypassed through a third module.
-const UPPER_MODULES: [(&str, &[&str]); 6] = [
+const UPPER_MODULES: [(&str, &[&str]); 13] = [
     ("interrupts", &[]),
     ("plan", &[]),
     ("judge", &[]),
-    ("run", &["interrupts", "plan", "judge"]),
+    ("recorder", &[]),
+    ("cluster", &["plan", "recorder"]),
+    ("load", &["plan", "recorder", "cluster"]),
+    ("run", &["plan", "judge", "recorder", "cluster", "load"]),
+    ("crash_test", &["plan", "judge", "recorder", "cluster", "load"]),
+    ("try_client", &["plan", "recorder", "cluster", "load"]),
+    ("check", &["judge"]),
+    ("perform", &["interrupts", "plan", "judge", "cluster", "load", "run", "crash_test"]),
     ("shrink", &["plan"]),
-    ("campaign", &["interrupts", "plan", "judge", "run"]),
+    ("campaign", &["interrupts", "plan", "judge", "recorder", "cluster", "perform"]),
 ];
 /// The crate of the command line, which may use all of them. The other rules treat it as one more module.
 const CLI: &str = "cli";
 
 /// The crates that start and control nodes, and the modules that may use them.
 const NODE_CRATES: [&str; 2] = ["nemesis", "targets"];
-const NODE_MODULES: [&str; 6] = ["interrupts", "plan", "run", "shrink", "campaign", CLI];
+const NODE_MODULES: [&str; 12] = [
+    "interrupts",
+    "plan",
+    "recorder",
+    "cluster",
+    "load",
+    "run",
+    "crash_test",
+    "try_client",
+    "perform",
+    "shrink",
+    "campaign",
+    CLI,
+];
 
 /// The file that builds targets.
 const TARGET_BUILDER: &str = "plan/named.rs";
@@ -149,6 +169,9 @@ mod tests {
         for (file, text, complaint) in [
             ("judge.rs", "use crate::plan::Plan;", "judge may not use plan"),
             ("judge/a.rs", "use crate::{exit, run::{self, logs}};", "judge may not use run"),
+            ("cluster/a.rs", "use crate::run::execute;", "cluster may not use run"),
+            ("crash_test.rs", "use super::run::execute;", "crash_test may not use run"),
+            ("judge/a.rs", "use crate::check::Reading;", "judge may not use check"),
             ("plan/a.rs", "fn f() { print!(\"{}\", super::super::judge::A) }", "plan may not use judge"),
             ("store/mod.rs", "#[cfg(test)] mod tests; use super::plan;", "store may not use plan"),
             ("judge.rs", "use nemesis::Kind;", "judge may not use the crate nemesis"),

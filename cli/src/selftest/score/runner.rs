@@ -212,7 +212,7 @@ fn scored(case: &Case, paths: &RunPaths) -> anyhow::Result<Scored> {
     let is_single_run = record.crashes.is_none() && case.effort != Effort::Explore;
     let history =
         (is_single_run && !checks.is_empty()).then(|| read_history(&paths.history()).unwrap_or_default().0);
-    let seconds = history.and_then(|history| harness::run::first_anomaly(&history, paths, &verdict));
+    let seconds = history.and_then(|history| harness::perform::first_anomaly(&history, paths, &verdict));
 
     // The run has ignored the traces, so that they end neither it nor an exploration.
     let mut outcome = verdict.outcome;

@@ -4,8 +4,8 @@ use history::Caveat;
 use internal::text::count;
 
 use super::Run;
-use crate::run::limits::{FoundLimits, mebibytes};
-use crate::run::stop::Reason;
+use crate::load::limits::{FoundLimits, mebibytes};
+use crate::load::stop::Reason;
 use crate::store::Record;
 
 impl Run<'_> {

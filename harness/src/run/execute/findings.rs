@@ -11,7 +11,7 @@ use targets::ClientFinding;
 use tokio::task::block_in_place;
 
 use super::Run;
-use crate::run::stop::Reason;
+use crate::load::stop::Reason;
 use crate::store::{Record, redact};
 
 impl Run<'_> {

@@ -10,13 +10,13 @@ use tokio::time::timeout;
 use workloads::{Feature, Invocation, Request, Template, Variation, durability};
 
 use super::Run;
-use crate::run::commands::CommandLoad;
+use crate::load::commands::CommandLoad;
+use crate::load::final_reads::{FinalReads, only_readable_keys};
+use crate::load::stop::Reason;
+use crate::load::{Load, Session};
+use crate::recorder::stall::StallDetector;
 use crate::run::convergence::{self, empty_queues};
-use crate::run::final_reads::{FinalReads, only_readable_keys};
-use crate::run::load::{Load, Session};
 use crate::run::phase::CutOff;
-use crate::run::stall::StallDetector;
-use crate::run::stop::Reason;
 use crate::run::unresponsive::Responsive;
 use crate::run::{many_keys, own_recovery, read_back, settle};
 

@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
-use history::{Caveat, Clock, Header, RunEntry, RunEvent, RunPaths, RunPhase};
+use history::{Caveat, Clock, RunEntry, RunEvent, RunPaths, RunPhase};
 use nemesis::EventSink;
 use tokio::sync::mpsc;
 
 use crate::judge::Unrecorded;
 use crate::print::with_causes;
 use crate::progress::Progress;
-use crate::run::machine::{Machine, reserve_space};
-use crate::run::recorder::Recorder;
+use crate::recorder::machine::{Machine, reserve_space};
+use crate::recorder::{Recorder, header};
 use crate::store::Record;
 
 const SINK_EVENTS: usize = 1024;
@@ -88,27 +88,6 @@ fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock
 
     let failure = RunEvent::Infrastructure { time: clock.now(), detail: with_causes(&error) };
     Unrecorded { events: vec![failure], caveats, ..Unrecorded::default() }
-}
-
-pub(in crate::run) fn header(record: &Record, clock: Clock) -> Header {
-    let info = &record.info;
-    let is_own = record.own_workload.is_some() || record.commands.is_some();
-
-    // Without the run, a workload of the user must not be taken for a built-in one.
-    let workload =
-        if is_own { format!("{} of {}", info.workload, info.target) } else { info.workload.clone() };
-    // A guarantee of its own has the name of the workload.
-    let claim = if info.claim == info.workload { &workload } else { &info.claim };
-    Header {
-        shakedown_history: history::event::FORMAT_VERSION,
-        claim: claim.clone(),
-        workload,
-        clock: "CLOCK_MONOTONIC".to_owned(),
-        run_id: info.run_id.clone(),
-        wall_origin_ms: clock.wall_origin_ms(),
-        target_digest: info.target_digest.clone(),
-        suite_digest: info.suite_digest.clone(),
-    }
 }
 
 /// Returns the events about forbidden lines.

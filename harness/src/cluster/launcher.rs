@@ -1,0 +1,370 @@
+//! Turns the server of each node into what the guardian starts: executable, arguments, environment, disk and clock.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context;
+use history::{NodeId, RunPaths};
+use nemesis::guardian::{self, Account, NodeSignal, OpenExecutable, SpawnCommand};
+use nemesis::procfs::Image;
+use nemesis::{Disk, Processes, Upgrade};
+use parking_lot::Mutex;
+use targets::{Container, Launch, NodeCommand, Server, Start, StopSignal, Transport};
+
+use super::containers::{Containers, fill_volumes};
+use super::short_path::ShortPath;
+use crate::files;
+use crate::plan::binary::{Binaries, interpreter};
+use crate::plan::{Plan, containers};
+
+/// The environment variable that identifies all processes of a run.
+pub(crate) const RUN_VARIABLE: &str = "SHAKEDOWN_RUN_DIR";
+/// The interpreter of the launchers of targets.
+pub(crate) const SHELL: &str = "/bin/sh";
+/// The lines of `/etc/hosts` that every container has.
+const LOCAL_HOSTS: &str = "127.0.0.1 localhost\n::1 localhost ip6-localhost\n";
+
+pub(super) struct Launcher {
+    processes: Arc<Processes>,
+    /// Only the nodes that the run starts.
+    nodes: BTreeMap<NodeId, StartedNode>,
+    /// How each of them starts the next time.
+    next: Mutex<BTreeMap<NodeId, Launch>>,
+    /// Those of `--node-arg`, with their secrets.
+    extra_args: Vec<String>,
+    /// The nodes that get them.
+    main_nodes: Vec<NodeId>,
+    /// Those of `--node-env`, for the nodes of all roles.
+    extra_env: Vec<(String, String)>,
+    paths: RunPaths,
+    short_path: ShortPath,
+    /// Set if any node runs from an image.
+    containers: Option<Containers>,
+}
+
+struct StartedNode {
+    server: Arc<dyn Server>,
+    executable: OpenExecutable,
+    /// See [`Program::words`].
+    words: Vec<String>,
+    is_piped: bool,
+}
+
+impl Launcher {
+    /// Opens each executable once, so that a new build during the run does not change the nodes.
+    pub(super) async fn open(
+        plan: &Plan,
+        binaries: &Binaries,
+        paths: &RunPaths,
+        processes: &Arc<Processes>,
+    ) -> anyhow::Result<Self> {
+        let mut opened = BTreeMap::new();
+        let mut nodes = BTreeMap::new();
+        for node in plan.nodes.iter().chain(&plan.target.jobs()) {
+            let Some(server) = node.server.clone() else { continue };
+            let Program { executable: path, words } = match server.container() {
+                Some(container) => Program::of_image(container),
+                None => Program::of(server.process().start, &binaries.of_nodes[&node.id]),
+            };
+            if !opened.contains_key(&path) {
+                opened.insert(path.clone(), open(processes, &path).await?);
+            }
+
+            let is_piped = node.transport == Transport::Stdio;
+            nodes.insert(node.id.clone(), StartedNode { server, executable: opened[&path], words, is_piped });
+        }
+
+        let configuration = plan.target.configuration();
+        let variables = plan.options.node_env.iter();
+        let needs_short_path = plan.nodes.iter().any(|node| node.process().needs_short_path);
+        let containers = containers::check(plan)?.map(|root| Containers::new(paths, root)).transpose()?;
+        if let Some(containers) = &containers {
+            files::write(&containers.hosts_file(), LOCAL_HOSTS)?;
+        }
+
+        Ok(Self {
+            containers,
+            processes: processes.clone(),
+            nodes,
+            next: Mutex::default(),
+            extra_args: plan.options.node_args.iter().map(|word| configuration.with_secrets(word)).collect(),
+            main_nodes: plan.roles().serving_nodes(),
+            extra_env: variables
+                .map(|given| (given.name().to_owned(), configuration.with_secrets(given.value())))
+                .collect(),
+            paths: paths.clone(),
+            short_path: if needs_short_path {
+                ShortPath::to(paths, &plan.node_ids())
+            } else {
+                ShortPath::unchanged(paths)
+            },
+        })
+    }
+
+    /// Gives all nodes these lines of `/etc/hosts`, before their first start.
+    pub(super) async fn name_hosts(&self, lines: &str) -> anyhow::Result<()> {
+        if let Some(containers) = &self.containers {
+            files::write(&containers.hosts_file(), &format!("{LOCAL_HOSTS}{lines}"))?;
+        }
+
+        // The mount outlives the name of the file.
+        let file = tempfile::NamedTempFile::new_in(&self.paths.dir).context("cannot write the host names")?;
+        files::write(
+            file.path(),
+            &format!("{lines}{}", std::fs::read_to_string("/etc/hosts").unwrap_or_default()),
+        )?;
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o644))?;
+
+        // A machine may allow a switch and no mounts. Plain programs then have only their addresses.
+        let _has_no_names = self.processes.guardian().replace_hosts(file.path()).await;
+        Ok(())
+    }
+
+    /// The two builds between which the fault `upgrade` switches.
+    pub(super) async fn upgrade(&self, binaries: &Binaries) -> anyhow::Result<Option<Upgrade>> {
+        let Some(path) = binaries.upgrade.clone() else { return Ok(None) };
+        let tested = self.nodes.iter().find(|(node, _)| self.main_nodes.contains(node));
+        let (_, node) = tested.context("no node runs the build that is to be upgraded")?;
+
+        let mut containers = BTreeMap::new();
+        for (node, container) in &binaries.upgraded {
+            containers.insert(node.clone(), self.prepare_container(&self.next(node), container)?);
+        }
+
+        // The label of its container stands for the other image, which may have the same files as this one.
+        let file = containers.values().next().map_or_else(|| path.clone(), guardian::Container::label);
+        let program = Program::of(node.server.process().start, &file);
+        Ok(Some(Upgrade {
+            name: program.words.into_iter().next().filter(|_| program.executable == path),
+            from: node.executable,
+            to: open(&self.processes, &file).await?,
+            file: Image::of_file(&file).with_context(|| format!("cannot inspect {}", file.display()))?,
+            containers,
+            refusals: node.server.process().downgrade_refusals,
+            path,
+        }))
+    }
+
+    /// Writes the files of a node or a job, and returns what starts it.
+    pub(super) fn prepare(&self, launch: &Launch) -> anyhow::Result<SpawnCommand> {
+        let started = &self.nodes[&launch.node];
+        let directory = self.paths.node(&launch.node);
+        let command = self.command(launch);
+        for (name, text) in command.files.iter().filter(|(name, _)| name.is_relative()) {
+            files::write(&directory.join(name), text)?;
+        }
+
+        let container = started.server.container();
+        if let Some(container) = container {
+            fill_volumes(container, &launch.data)
+                .with_context(|| format!("cannot create the volumes of {}", launch.node))?;
+        }
+
+        let options = started.server.process();
+        let usual_directory = if options.starts_in_data { &launch.data } else { &directory };
+        Ok(SpawnCommand {
+            container: container.map(|container| self.prepare_container(launch, container)).transpose()?,
+            environment: self.environment(launch),
+            stdout: directory.join("stdout.log"),
+            stderr: directory.join("stderr.log"),
+            directory: command.directory.unwrap_or_else(|| usual_directory.clone()),
+            account: options.refuses_root.then_some(Account::Disguised),
+            is_piped: started.is_piped,
+            ..SpawnCommand::new(started.executable, self.arguments(launch))
+        })
+    }
+
+    fn prepare_container(
+        &self,
+        launch: &Launch,
+        container: &Container,
+    ) -> anyhow::Result<guardian::Container> {
+        let node = &launch.node;
+        let starts_in_data = self.nodes[node].server.process().starts_in_data;
+        let containers = self.containers.as_ref().expect("invariant: the plan has an image");
+
+        let prepared = containers.prepare(node, container, &self.command(launch).files, starts_in_data);
+        prepared.with_context(|| format!("cannot prepare the container of {node}"))
+    }
+
+    pub(super) fn containers(&self) -> Option<&Containers> {
+        self.containers.as_ref()
+    }
+
+    /// Undoes what a node without a process has written to its image.
+    pub(super) fn renew_layers(&self, node: &NodeId) -> anyhow::Result<()> {
+        let renewed = self.containers.as_ref().map_or(Ok(()), |containers| containers.renewal(node)());
+        renewed.with_context(|| format!("cannot reset the container of {node}"))
+    }
+
+    /// What gives a node that has lost its data the files of its first start.
+    pub(super) fn refill(&self, launch: &Launch) -> nemesis::Refill {
+        let given = self.files_in_data(launch);
+        let container = self.nodes[&launch.node].server.container().cloned();
+        let renew_layers = self.containers.as_ref().map(|containers| containers.renewal(&launch.node));
+
+        Box::new(move |data| {
+            given
+                .iter()
+                .try_for_each(|(name, text)| files::write(&data.join(name), text))
+                .map_err(io::Error::other)?;
+            container.iter().try_for_each(|container| fill_volumes(container, data))?;
+            renew_layers.map_or(Ok(()), |renew| renew())
+        })
+    }
+
+    /// Makes a node known to the nemesis. It does not start yet.
+    pub(super) fn register(&self, plan: &Plan, launch: &Launch) -> anyhow::Result<()> {
+        let node = &launch.node;
+        let Some(started) = self.nodes.get(node) else {
+            self.processes.add_external(node.clone());
+            return Ok(());
+        };
+
+        let directory = self.paths.node(node);
+        let options = started.server.process();
+        let command = self.prepare(launch)?;
+        self.next.lock().insert(node.clone(), launch.clone());
+        self.processes.add(node.clone(), command);
+        self.processes.set_stop(node, signal(options.stop_signal));
+        if options.restart == targets::Restart::OnFailure {
+            self.processes.restart_on_failure(node);
+        }
+
+        if launch.loses_power {
+            // The mount would hide the files of the description that are in the data directory.
+            let backing = directory.join("disk");
+            std::fs::rename(&launch.data, &backing)
+                .with_context(|| format!("cannot create {}", backing.display()))?;
+            files::create_folder(&launch.data)?;
+
+            let promises = plan.options.disk.as_deref().copied().unwrap_or_default();
+            self.processes.set_disk(node, Disk::new(launch.data.clone(), backing, promises));
+        }
+
+        let areas = internal::lists::distinct(plan.nemesis.iter().filter_map(|fault| fault.kind().clock()));
+        if !areas.is_empty() {
+            let clock = directory.join("clock");
+            let given =
+                std::path::absolute(&clock).and_then(|path| self.processes.give_clock(node, &path, &areas));
+            given.with_context(|| format!("cannot write {}", clock.display()))?;
+        }
+        Ok(())
+    }
+
+    /// As the nodes see it.
+    pub(super) fn run_directory(&self) -> &Path {
+        &self.short_path.paths.dir
+    }
+
+    pub(super) fn next(&self, node: &NodeId) -> Launch {
+        self.next.lock()[node].clone()
+    }
+
+    /// Changes the arguments and the environment of a node from its next start on.
+    pub(super) fn set_next(&self, launch: Launch) {
+        self.processes.set_arguments(&launch.node, self.arguments(&launch));
+        self.processes.set_environment(&launch.node, self.environment(&launch));
+        self.next.lock().insert(launch.node.clone(), launch);
+    }
+
+    /// Leaves out the arguments that only a node without data gets.
+    pub(super) fn set_started(&self, node: &NodeId) {
+        self.set_next(Launch { is_empty: false, ..self.next(node) });
+    }
+
+    /// The files of a node that are in its data directory, by their paths in it.
+    pub(super) fn files_in_data(&self, launch: &Launch) -> Vec<(PathBuf, String)> {
+        let files = self.command(launch).files.into_iter();
+        files.filter_map(|(path, text)| Some((path.strip_prefix("data").ok()?.to_owned(), text))).collect()
+    }
+
+    /// All arguments of a started node, beginning with the program name.
+    pub(super) fn arguments(&self, launch: &Launch) -> Vec<String> {
+        let extra_args = if self.main_nodes.contains(&launch.node) { &self.extra_args[..] } else { &[] };
+        [&self.nodes[&launch.node].words[..], &self.command(launch).args, extra_args].concat()
+    }
+
+    /// Its environment: minimal, and the same on every machine, unless the server adds to it.
+    pub(super) fn environment(&self, launch: &Launch) -> Vec<(String, String)> {
+        let path = std::env::var("PATH").unwrap_or_else(|_| "/usr/local/bin:/usr/bin:/bin".into());
+        let home = self.short_path.paths.dir.display().to_string();
+        let usual = [("PATH", &*path), ("HOME", &home), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
+
+        // Programs use the first of two variables with the same name, or the last.
+        let mut all = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
+
+        // An image has its own.
+        if self.nodes[&launch.node].server.container().is_some() {
+            all.clear();
+        }
+
+        // Python buffers what it prints into a pipe, and a kill loses the buffer. Programs that send their messages that
+        // way flush them, and rely on the buffer to keep the lines of their threads apart.
+        if !self.nodes[&launch.node].is_piped {
+            all.insert("PYTHONUNBUFFERED".to_owned(), "1".to_owned());
+        }
+        all.extend(self.command(launch).env);
+        all.extend(self.extra_env.clone());
+        all.insert(RUN_VARIABLE.to_owned(), self.paths.dir.display().to_string());
+        all.into_iter().collect()
+    }
+
+    pub(super) fn command(&self, launch: &Launch) -> NodeCommand {
+        let server = &self.nodes[&launch.node].server;
+        let seen = server.container().and(self.containers.as_ref()).map(Containers::seen);
+
+        let data = seen.as_ref().unwrap_or(&self.short_path.paths).node(&launch.node).join("data");
+        server.command(&Launch { data, ..launch.clone() })
+    }
+}
+
+fn signal(stop: StopSignal) -> NodeSignal {
+    match stop {
+        StopSignal::Term => NodeSignal::Terminate,
+        StopSignal::Int => NodeSignal::Interrupt,
+        StopSignal::Quit => NodeSignal::Quit,
+    }
+}
+
+async fn open(processes: &Processes, path: &Path) -> anyhow::Result<OpenExecutable> {
+    processes.open(path).await.with_context(|| format!("cannot open {}", path.display()))
+}
+
+/// What the guardian executes.
+pub(crate) struct Program {
+    pub(crate) executable: PathBuf,
+    /// The name of the program, and the arguments of an interpreter.
+    pub(crate) words: Vec<String>,
+}
+
+impl Program {
+    /// The guardian finds the program in the container, and so the image stands for it.
+    fn of_image(container: &Container) -> Self {
+        Self { executable: container.image.root.clone(), words: Vec::new() }
+    }
+
+    pub(crate) fn of(start: Start, path: &Path) -> Self {
+        match start {
+            Start::ByName => {
+                let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+                Self { executable: path.to_owned(), words: vec![name] }
+            }
+            // The guardian executes files by descriptor. But a script may look for files beside its own path, and
+            // an interpreter in a virtual environment finds its packages by the path with which it was started.
+            Start::ByPath => {
+                let mut words = interpreter(path).unwrap_or_default();
+                let executable = words.first().map_or(path, Path::new).to_owned();
+                words.push(path.to_string_lossy().into_owned());
+                Self { executable, words }
+            }
+            Start::Launcher(script) => {
+                let words = ["sh", "-c", script, &path.to_string_lossy()].map(str::to_owned).to_vec();
+                Self { executable: SHELL.into(), words }
+            }
+        }
+    }
+}

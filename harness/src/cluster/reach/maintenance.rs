@@ -1,0 +1,43 @@
+//! Whether the nodes have replaced any file during the load. Snapshots and compactions do, and many bugs of recovery
+//! need one.
+//!
+//! Simulated disks see every rename and removal. Elsewhere the times of directories tell, which a new file changes
+//! too. So the remark may be missing there, but it is never wrong.
+
+use std::fs;
+use std::path::Path;
+use std::time::SystemTime;
+
+use history::{Caveat, NodeId};
+use nemesis::Kind;
+
+use super::storage::Storage;
+use crate::cluster::RunCluster;
+use crate::plan::Plan;
+
+/// Whether the run tests recovery, and is long enough for maintenance.
+pub(super) fn is_expected(plan: &Plan) -> bool {
+    plan.lasts_for_maintenance() && plan.has_faults(|kind| matches!(kind, Kind::Kill | Kind::Power))
+}
+
+pub(super) fn missing(cluster: &RunCluster, since: SystemTime) -> Option<Caveat> {
+    let may_have_replaced = |node: &NodeId| match cluster.processes.disk_usage(node) {
+        Some(usage) => usage.has_dropped_name(),
+        None => has_changed_names(&cluster.launches[node].data, since),
+    };
+    if cluster.nodes.iter().any(may_have_replaced) {
+        return None;
+    }
+
+    let detail = "No node renamed or removed a file in {data} while it served the load, so recovery from a snapshot or \
+                  a compacted log was probably not tested. Lower the server's thresholds, or add an `operation:NAME` fault.";
+    let keeps_data = Storage::of(cluster, &cluster.nodes, since).why_unused().is_none();
+    keeps_data.then(|| Caveat::Remark { detail: detail.to_owned() })
+}
+
+fn has_changed_names(directory: &Path, since: SystemTime) -> bool {
+    let modified = fs::metadata(directory).and_then(|metadata| metadata.modified());
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let mut below = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    modified.is_ok_and(|time| time > since) || below.any(|entry| has_changed_names(&entry.path(), since))
+}

@@ -1,0 +1,224 @@
+//! The directory of a finding: the data from before the failing start, the logs, the history, and `start.sh`.
+
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use history::{Event, HistoryWriter, Nanos, NodeId, RunPaths};
+use internal::crash::{FileOperation, Survival};
+use nemesis::disk::{UNSEEN_SYNCS, tree};
+use reports::crashes::{CrashFinding, Cut, Program, Standing};
+
+use super::failure::Failure;
+use super::job::Job;
+use super::recording::Recorded;
+use super::tally::Symptom;
+use super::trial::{Case, Evidence};
+use crate::cluster::reach::OWN_ENTRIES;
+use crate::load::stop::Reason;
+use crate::recorder::header;
+use crate::{digest, files};
+
+/// The kept end of each log.
+const LOG_BYTES: u64 = 1 << 20;
+
+impl Job<'_> {
+    /// Where a finding is put together.
+    pub(super) fn draft(&self) -> RunPaths {
+        RunPaths::new(self.paths.dir.join("finding"))
+    }
+
+    /// Begins a finding with the data and the configuration of the nodes. None may run.
+    pub(super) fn copy_nodes(&self) -> anyhow::Result<()> {
+        let draft = self.draft();
+        tree::remove(&draft.dir)?;
+
+        for node in &self.cluster.nodes {
+            let copied = tree::copy(&self.cluster.stored_data(node), &draft.node(node).join("data"));
+            copied.with_context(|| format!("cannot copy the data of {node}"))?;
+
+            for entry in files::entries(&self.paths.node(node)) {
+                let name = files::name(&entry);
+                let copy = draft.node(node).join(name);
+                match entry.symlink_metadata() {
+                    _ if OWN_ENTRIES.contains(&name) => {}
+                    Ok(metadata) if metadata.is_dir() => tree::copy(&entry, &copy)?,
+                    Ok(metadata) if metadata.is_file() => _ = fs::copy(&entry, &copy)?,
+                    Ok(metadata) if metadata.is_symlink() => symlink(fs::read_link(&entry)?, &copy)?,
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn evidence(&self, failure: Failure, history: Vec<Event>) -> anyhow::Result<Evidence> {
+        Ok(Evidence {
+            failure,
+            is_at_second_start: false,
+            has_written: false,
+            majority: Vec::new(),
+            history,
+            logs: self.logs()?,
+        })
+    }
+
+    /// The logs of nodes and clients, by their path from the directory of the job.
+    pub(super) fn logs(&self) -> anyhow::Result<Vec<(PathBuf, String)>> {
+        let mut found = Vec::new();
+        for node in &self.cluster.nodes {
+            let directory = self.paths.node(node);
+            for log in self.cluster.log_files(node) {
+                // A copy of the data must stay as it is.
+                let is_beside =
+                    log.starts_with(&directory) && !log.starts_with(self.cluster.stored_data(node));
+                let place = if is_beside { log.clone() } else { directory.join(files::name(&log)) };
+                found.push((place, log));
+            }
+        }
+        let of_clients =
+            files::entries(&self.paths.dir).into_iter().filter(|file| files::name(file).ends_with(".log"));
+        found.extend(of_clients.map(|log| (log.clone(), log)));
+
+        let read = |(place, log): (PathBuf, PathBuf)| {
+            let text = internal::text::end_of(&File::open(log)?, LOG_BYTES)?;
+            Ok((place.strip_prefix(&self.paths.dir)?.to_owned(), text))
+        };
+        found.into_iter().map(read).collect()
+    }
+
+    pub(super) fn write_history(&self, path: &Path, history: &[Event]) -> anyhow::Result<()> {
+        let write = || {
+            let header = header(self.shared.record, self.memory.recorder.clock);
+            let mut writer = HistoryWriter::new(File::create(path)?, &header)?;
+            history.iter().try_for_each(|event| writer.append(&mut event.clone()))?;
+            writer.flush()
+        };
+        write().with_context(|| format!("cannot write {}", path.display()))
+    }
+
+    /// Completes what [`Self::copy_nodes`] has begun. Without a case, the recording itself has failed.
+    pub(super) fn keep_finding(
+        &self,
+        symptom: &Symptom,
+        case: Option<(&Recorded, Case)>,
+        evidence: Evidence,
+        was_repeated: bool,
+    ) -> anyhow::Result<()> {
+        let shared = self.shared;
+        let draft = self.draft();
+
+        let first_nodes = if evidence.is_at_second_start { Vec::new() } else { evidence.majority.clone() };
+        self.write_history(&draft.history_plain(), &evidence.history)?;
+        evidence.logs.iter().try_for_each(|(path, text)| files::write(&draft.dir.join(path), text))?;
+
+        let finding = self.finding(symptom, case, evidence, was_repeated)?;
+        self.write_start_script(&first_nodes, finding.program.as_ref())?;
+        let name = finding.anomaly.name().to_owned();
+        {
+            // The lock also keeps other jobs away from the directory.
+            let mut tally = shared.tally.lock();
+            let Some((directory, is_new)) = tally.add_finding(symptom, finding) else { return Ok(()) };
+
+            let place = shared.paths.dir.join(&directory);
+            tree::remove(&place)?;
+            files::create_folder(&place)?;
+            fs::rename(&draft.dir, &place).with_context(|| format!("cannot create {}", place.display()))?;
+            if is_new {
+                let word = if symptom.standing == Standing::Violation { "Violated" } else { "Noted" };
+                shared.progress.line(word, &format!("{name} ({directory})"));
+            }
+        }
+
+        if shared.plan.fail_fast && symptom.standing == Standing::Violation {
+            shared.stop.request(Reason::Violated);
+        }
+        shared.store()
+    }
+
+    /// The server of a node, unless that is the tested one or in an image.
+    fn other_program(&self, node: &NodeId) -> Option<Program> {
+        let role = &self.cluster.roles.of(node)?.name;
+        let (_, part) = self.plan.target.parts().into_iter().skip(1).find(|(name, _)| name == role)?;
+        let path = part
+            .configuration()
+            .server_path()
+            .or_else(|| self.shared.binaries.of_nodes.get(node).cloned())?;
+
+        let sha256 = digest::of_file(&path).ok()?;
+        Some(Program { role: role.clone(), path: path.display().to_string(), sha256 })
+    }
+
+    fn finding(
+        &self,
+        symptom: &Symptom,
+        case: Option<(&Recorded, Case)>,
+        Evidence { failure, is_at_second_start, majority, .. }: Evidence,
+        was_repeated: bool,
+    ) -> anyhow::Result<CrashFinding> {
+        let cut = match case {
+            Some((recorded, Case { state, is_control: false, .. })) => {
+                let time = recorded.disks.time(state.point);
+                Some(Cut {
+                    crash: state.crash,
+                    time,
+                    step: recorded.step_at(time).to_owned(),
+                    node: recorded.disks.node(state).clone(),
+                    majority,
+                    operations: recorded.disks.excerpt(state, &self.paths.dir.join("replay"))?,
+                })
+            }
+            _ => None,
+        };
+        let second_crash = case.filter(|_| is_at_second_start).map(|(_, case)| case.second_crash);
+
+        let first = match (&cut, case) {
+            (Some(cut), _) => {
+                format!("after {}{} ({})", cut.crash.description(), moment(&cut.operations), cut.step)
+            }
+            (None, Some(_)) => "after an orderly stop".to_owned(),
+            (None, None) => "during the recording".to_owned(),
+        };
+        let second =
+            second_crash.map(|crash| format!(", a start with some writes, and then {}", crash.description()));
+        let limit = case.zip(cut.as_ref()).and_then(|((recorded, _), cut)| unseen_syncs(recorded, cut));
+
+        Ok(CrashFinding {
+            directory: String::new(),
+            standing: symptom.standing,
+            anomaly: failure.anomaly,
+            circumstances: format!(
+                "This happened {first}{}.{}",
+                second.unwrap_or_default(),
+                limit.unwrap_or_default()
+            ),
+            program: cut.as_ref().and_then(|cut| self.other_program(&cut.node)),
+            cut,
+            second_crash,
+            states: 0,
+            was_repeated,
+            has_failing_data: was_repeated || case.is_some() && !is_at_second_start,
+        })
+    }
+}
+
+/// A sentence for a loss that `sync` or `syncfs` may have prevented, after a blank.
+fn unseen_syncs(recorded: &Recorded, cut: &Cut) -> Option<String> {
+    let serving = recorded.opened..recorded.all_stopped.unwrap_or(Nanos(u64::MAX));
+    let mut lost = cut.operations.iter().rev().filter(|one| one.survival == Survival::Lost);
+
+    let path = lost.find_map(|one| recorded.disks.never_synced(one, &serving))?;
+    let what =
+        if path == "." { "The data directory".to_owned() } else { format!("`{}`", path.escape_debug()) };
+    Some(format!(" {what} got no fsync during the load; {UNSEEN_SYNCS}."))
+}
+
+/// The place of a cut among the operations around it, after a comma.
+fn moment(operations: &[FileOperation]) -> String {
+    let last = operations.iter().rfind(|one| one.survival != Survival::NotReached);
+    last.map_or_else(String::new, |FileOperation { call, path, survival, .. }| {
+        let relation = if *survival == Survival::Unfinished { "during" } else { "following" };
+        format!(", {relation} `{call} {path}`")
+    })
+}

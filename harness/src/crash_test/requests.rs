@@ -1,0 +1,260 @@
+//! The history of a crash state: the recorded one up to the cut, and what new clients do after each start.
+
+use std::sync::Arc;
+
+use history::{Declined, Event, EventKind, Nanos, NodeId, RunEvent};
+use workloads::outcome::Exchange;
+use workloads::{Completion, Feature, Template, durability};
+
+use super::cut_history;
+use super::failure::{Failure, Halt, Setback, Sign};
+use super::job::Job;
+use super::judging::{Judgement, Period};
+use super::nodes::{Nodes, Wait};
+use super::recording::Recorded;
+use crate::judge::FinalState;
+use crate::load::stop::Stop;
+use crate::load::{Load, Session};
+
+/// The writes between the two starts.
+const WRITES: u32 = 6;
+/// The templates of one worker that are searched for them. Some workers only read.
+const TEMPLATES_PER_WORKER: u64 = 64;
+/// After so many failures of one read, all reads begin again with a new session.
+const READ_ATTEMPTS: u32 = 3;
+
+pub(super) struct Requests<'a> {
+    job: &'a Job<'a>,
+    load: Arc<Load>,
+    history: Vec<Event>,
+    pub(super) period: Period,
+    /// The number of the next template. No earlier one has its values.
+    used: u64,
+    /// Whether missing data gets time to appear, where the workload allows that.
+    is_patient: bool,
+    /// That after the last reads, if it had no failure.
+    pub(super) judgement: Option<Judgement>,
+    /// Whether a write of the trial was acknowledged.
+    pub(super) has_written: bool,
+}
+
+impl<'a> Requests<'a> {
+    pub(super) async fn after(job: &'a Job<'a>, recorded: &Recorded, cut: Nanos, is_patient: bool) -> Self {
+        job.memory.clear().await;
+
+        // No consumer from before the crash holds a message any more.
+        let is_message_queue = job.plan.workload.native() == Some(Feature::MessageQueues);
+        let pause = if is_message_queue { checker::total_queue::REDELIVERY } else { Nanos::default() };
+
+        let recorder = &job.memory.recorder;
+        Self {
+            job,
+            load: Load::new(&job.plan, &job.cluster, recorder),
+            history: cut_history::until(&recorded.history, cut, is_message_queue),
+            period: Period { began: recorder.clock.now(), resumed: cut + pause },
+            used: recorded.templates_at(cut),
+            is_patient,
+            judgement: None,
+            has_written: false,
+        }
+    }
+
+    pub(super) async fn into_history(mut self) -> Vec<Event> {
+        self.collect().await;
+        self.history
+    }
+
+    pub(super) fn final_results(&self) -> Vec<serde_json::Value> {
+        let results = self.history.iter().filter(|event| event.is_final && event.kind == EventKind::Ok);
+        results.map(|event| event.value.clone()).collect()
+    }
+
+    async fn collect(&mut self) {
+        for mut event in self.job.memory.take_history().await {
+            event.time = self.period.shift(event.time);
+            event.intended = None;
+            self.history.push(event);
+        }
+    }
+
+    async fn session(&mut self, node: NodeId) -> Session {
+        self.collect().await;
+        let last = self.history.iter().map(|event| event.process.0).max().unwrap_or(0);
+        let process = (last + 1).next_multiple_of(self.load.process_stride);
+        Session::open(self.load.clone(), process, node, true)
+    }
+
+    /// Performs the operations before the load.
+    pub(super) async fn open(&mut self, nodes: &mut Nodes<'_>) -> Result<(), Setback> {
+        self.perform_all(nodes, None, &self.load.workload.opening_templates(), false).await
+    }
+
+    /// Whether the final reads take what they return.
+    pub(super) fn consumes(&self) -> bool {
+        let properties = self.load.workload.properties();
+        properties.is_emptied || properties.native == Some(Feature::Logs)
+    }
+
+    /// Performs the final reads of the workload, and checks the history.
+    pub(super) async fn read(&mut self, nodes: &mut Nodes<'_>, through_all: bool) -> Result<(), Setback> {
+        let properties = self.load.workload.properties();
+        let settle = self.job.plan.settle().filter(|time| !time.is_zero());
+        let consumes = self.consumes();
+        let may_be_late = consumes || properties.reads_back || properties.is_eventual || settle.is_some();
+
+        self.collect().await;
+        self.make_ordinary();
+        let templates = self.final_templates();
+        let asked = if through_all { nodes.serving().into_iter().map(Some).collect() } else { vec![None] };
+
+        let is_quick = nodes.limit < self.job.full_limit();
+        let mut wait =
+            Wait::new(settle.filter(|time| !is_quick || *time < nodes.limit).unwrap_or(nodes.limit));
+        loop {
+            for node in &asked {
+                self.perform_all(nodes, node.as_ref(), &templates, true).await?;
+            }
+            self.collect().await;
+            let observed = self.job.observe(self.period, None).await?;
+            let mut judgement = self.job.judge(&self.history, FinalState::Complete, observed, None)?;
+
+            let Some(failure) = judgement.failure.take() else {
+                // Only a queue that was found empty shows what it has lost.
+                if consumes
+                    && judgement.undecided().or(judgement.untested()).is_some()
+                    && wait.goes_on().await
+                {
+                    continue;
+                }
+                self.judgement = Some(judgement);
+                return Ok(());
+            };
+
+            // Waiting brings missing data, but does not take back a wrong response.
+            let is_damaged = failure.anomaly.kind == checker::wrong_bytes::KIND;
+            if !may_be_late || is_damaged || failure.sign != Sign::Proof {
+                return failure.raise();
+            }
+            if !self.is_patient || !wait.goes_on().await {
+                return Failure { sign: Sign::Missing, ..failure }.raise();
+            }
+            if !consumes {
+                self.make_ordinary();
+            }
+        }
+    }
+
+    /// Earlier reads are not final any more.
+    fn make_ordinary(&mut self) {
+        self.history.iter_mut().for_each(|event| event.is_final = false);
+    }
+
+    fn final_templates(&self) -> Vec<Template> {
+        if !self.load.workload.properties().reads_back {
+            return [self.load.workload.final_templates(self.used), self.load.shape.final_templates()]
+                .concat();
+        }
+        let invoked = self.history.iter().filter(|event| event.kind == EventKind::Invoke);
+        invoked.filter_map(|event| durability::read_of(&event.f, event.key.clone())).collect()
+    }
+
+    /// Performs operations in one session, through this node or else through any.
+    async fn perform_all(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        through: Option<&NodeId>,
+        templates: &[Template],
+        is_final: bool,
+    ) -> Result<(), Setback> {
+        let mut wait = Wait::new(nodes.limit);
+        loop {
+            let node = through.cloned().unwrap_or_else(|| nodes.contact());
+            let session = self.session(node.clone()).await;
+            let Err(error) = perform_in(session, templates, is_final).await else { return Ok(()) };
+
+            let what = format!("The data could not be read{}", self.last_request().await.unwrap_or_default());
+            let retried = nodes.retry(&mut wait, &what, &format!("{node}: {error}")).await;
+            match Exchange::parse(&error) {
+                Some(Exchange::Unreadable(response)) if retried.as_ref().is_err_and(Setback::is_silence) => {
+                    return Halt::Unreadable { node, limit: nodes.limit, response }.raise();
+                }
+                _ => retried?,
+            }
+        }
+    }
+
+    /// The function and the key of the last operation, in parentheses after a blank.
+    async fn last_request(&mut self) -> Option<String> {
+        self.collect().await;
+        let invocation = self.history.iter().rfind(|event| event.kind == EventKind::Invoke)?;
+
+        let key = invocation.key.as_ref().map(|key| format!(" of key {key}")).unwrap_or_default();
+        Some(format!(" (`{}`{key})", invocation.f))
+    }
+
+    /// Goes on with the workload until some writes are acknowledged.
+    pub(super) async fn write(&mut self, nodes: &mut Nodes<'_>) -> Result<(), Setback> {
+        let load = self.load.clone();
+        let sequence = load.workload.properties().sequence.unwrap_or(1);
+        self.used = self.used.next_multiple_of(sequence);
+
+        let mut wait = Wait::new(nodes.limit);
+        let mut session = self.session(nodes.contact()).await;
+        let mut written = 0;
+        let mut without_write = 0;
+        while written < WRITES || !self.used.is_multiple_of(sequence) {
+            let worker = (without_write / TEMPLATES_PER_WORKER) as u32;
+            if worker == load.workers {
+                return Err(anyhow::anyhow!("the workload `{}` does not write", load.workload.name()).into());
+            }
+            let template = load.workload.template(load.seed, worker, load.workers, self.used);
+            self.used += 1;
+
+            match session.perform_once(&template).await {
+                Some((_, Completion::Fail(why) | Completion::Info(why)))
+                    if Declined::parse(&why).is_none() =>
+                {
+                    drop(session);
+                    nodes.retry(&mut wait, "No write succeeded", &why).await?;
+                    session = self.session(nodes.contact()).await;
+                    without_write -= without_write % TEMPLATES_PER_WORKER;
+                }
+                Some((true, _)) => {
+                    written += 1;
+                    self.has_written = true;
+                    wait = Wait::new(nodes.limit);
+                }
+                Some((false, _)) | None => without_write += 1,
+            }
+        }
+        Ok(())
+    }
+
+    /// Judges the nodes alone, with what their replicas have reported.
+    pub(super) async fn check_nodes(&self, replicas: Vec<RunEvent>) -> Result<(), Setback> {
+        let observed = self.job.observe(self.period, None).await?.with(replicas);
+        let judgement = self.job.judge(&[], FinalState::Incomplete, observed, None)?;
+        judgement.failure.map_or(Ok(()), Failure::raise)
+    }
+}
+
+/// Returns the last error of the first operation that does not succeed.
+async fn perform_in(mut session: Session, templates: &[Template], is_final: bool) -> Result<(), String> {
+    let never = Stop::default();
+    let error = std::cell::Cell::new(String::new());
+    let gives_up = |why: &str| {
+        error.set(why.to_owned());
+        true
+    };
+
+    for template in templates.chunks(1) {
+        let mut attempts = 1;
+        while !session.one_by_one(template, &never, is_final, gives_up).await {
+            if attempts == READ_ATTEMPTS {
+                return Err(error.take());
+            }
+            attempts += 1;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,281 @@
+//! What a recorded cluster does under load: maintenance, a leader change, an orderly restart, and maintenance again,
+//! which then replaces what it wrote before.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::Context;
+use futures_util::future::join_all;
+use history::{Nanos, NodeId, Role};
+use internal::lists::Order;
+use nemesis::disk::recording::DiskRecorder;
+use nemesis::{Cluster, Operation};
+use reports::crashes::Step;
+use tokio::time::sleep;
+
+use super::POLL_PERIOD;
+use super::failure::{Halt, Setback};
+use super::job::Job;
+use super::nodes::{Nodes, Wait};
+use crate::load::stop::{Reason, Stop};
+use crate::load::{Load, workers};
+use crate::plan::Plan;
+
+/// Each part of the load lasts until so many operations have succeeded, too.
+const LEAST_OPERATIONS: u64 = 10;
+/// How long a maintenance operation is repeated. It may be refused while an earlier one goes on in the background.
+const OPERATION_PATIENCE: Duration = Duration::from_secs(5);
+/// The writes that a node misses, unless the target knows after how many it needs a snapshot.
+const SNAPSHOT_LAG: u32 = 600;
+const LAG_WRITERS: u32 = 16;
+
+/// A recording after its first start.
+pub(super) struct Steps<'a> {
+    job: &'a Job<'a>,
+    disks: &'a DiskRecorder,
+    load: Arc<Load>,
+    nodes: Nodes<'a>,
+    pub(super) done: Vec<Step>,
+    pub(super) templates: Vec<u64>,
+    /// Why the states would say nothing about the server.
+    pub(super) obstacle: Option<String>,
+    /// Whether a server does not descend from its node's command. Stopping that would only seem to be a crash.
+    is_server_foreign: bool,
+    pub(super) all_stopped: Option<Nanos>,
+    pub(super) memory_bytes: u64,
+}
+
+impl<'a> Steps<'a> {
+    pub(super) fn new(job: &'a Job<'a>, disks: &'a DiskRecorder) -> Self {
+        // The steps end the load.
+        let endless = Plan { time_limit_ms: u32::MAX.into(), ..job.plan.clone() };
+        Self {
+            job,
+            disks,
+            load: Load::new(&endless, &job.cluster, &job.memory.recorder),
+            nodes: Nodes::new(job, job.full_limit().max(job.plan.target.start_timeout())),
+            done: vec![step("first start", Nanos::default())],
+            templates: Vec::new(),
+            obstacle: None,
+            is_server_foreign: false,
+            all_stopped: None,
+            memory_bytes: 0,
+        }
+    }
+
+    pub(super) async fn under_load(&mut self) -> Result<(), Setback> {
+        let stop = Stop::default();
+        let clients = tokio::spawn(workers(self.load.clone(), stop.clone()));
+        let result = self.all_steps().await;
+
+        stop.request(Reason::LoadComplete);
+        let used = clients.await.context("the load panicked")??;
+        self.begin("orderly stop");
+        self.templates.push(used);
+        result?;
+
+        for node in self.job.cluster.nodes.iter().rev().filter(|_| !self.is_server_foreign) {
+            self.nodes.stop(node).await?;
+        }
+        Ok(())
+    }
+
+    async fn all_steps(&mut self) -> Result<(), Setback> {
+        let Job { cluster, shared, is_first, .. } = self.job;
+        let since = SystemTime::now();
+        self.obstacle = cluster.watch_storage();
+        self.is_server_foreign = self.obstacle.is_some();
+        if self.is_server_foreign {
+            return Ok(());
+        }
+        cluster.processes.excuse_exits(cluster.roles.clone(), cluster.target.election_timeout());
+
+        self.begin("load");
+        self.serve().await?;
+        self.maintain(false).await?;
+        self.memory_bytes = self.job.memory_bytes();
+
+        if *is_first {
+            self.obstacle = cluster.misplaced_data(since, &shared.policy);
+        }
+        let beside = cluster.files_beside_data(&shared.policy);
+
+        for role in cluster.roles.all().iter().filter(|role| role.keeps_data && role.spare() > 0) {
+            self.change_leader(role).await?;
+        }
+        self.restart().await?;
+        self.maintain(true).await?;
+
+        // A server may write nothing until it is stopped.
+        if *is_first {
+            let changed = cluster.changed_beside_data(&beside, &shared.policy);
+            self.obstacle = self.obstacle.take().or_else(|| cluster.unused_data(since)).or(changed);
+            cluster.logs.unmatched_now().into_iter().for_each(|sentence| self.untested(sentence));
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, name: &str) {
+        self.job.show("Recording", name);
+        self.done.push(step(name, self.load.recorder.clock.now()));
+
+        // A worker counts a template when it takes the next one.
+        self.templates.push(self.load.foremost.load(Ordering::Relaxed) + 2);
+    }
+
+    /// Lets the clients work for one part of the time limit.
+    async fn serve(&mut self) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        let of_role =
+            |role: &Role| cluster.control_of(&role.nodes[0]).operations().len() + role.spare().min(1);
+        let parts = 2 * (1 + cluster.roles.all().iter().map(of_role).sum::<usize>());
+        let end = Instant::now() + self.job.plan.time_limit().div_f64(parts as f64);
+
+        let counts = self.load.recorder.counts.clone();
+        let wanted = counts.ok.load(Ordering::Relaxed) + LEAST_OPERATIONS;
+        while Instant::now() < end || counts.ok.load(Ordering::Relaxed) < wanted {
+            sleep(POLL_PERIOD).await;
+            self.disks.check()?;
+            self.nodes.check_exits().await?;
+
+            if Instant::now() > end + self.nodes.limit {
+                // Silence is a failure of the server. If it answers, the cause is in the clients.
+                self.nodes.start(&self.nodes.up.clone()).await?;
+                let advice = "`shakedown try` tests the client";
+                return Err(anyhow::anyhow!("too few operations of the recording succeed; {advice}").into());
+            }
+        }
+        Ok(())
+    }
+
+    /// The nodes of a role, beginning with the leader if that is known.
+    async fn by_rank(&self, role: &Role) -> Vec<NodeId> {
+        let mut nodes = role.nodes.clone();
+        if nodes.len() > 1 {
+            let leader = self.job.cluster.leadership(role).await.map(|(node, _)| node);
+            nodes.order_by_key(|node| Some(node) != leader.as_ref());
+        }
+        nodes
+    }
+
+    /// Performs each operation, on the leader or else on a follower that accepts it.
+    async fn maintain(&mut self, prefers_follower: bool) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        for role in cluster.roles.all() {
+            for name in cluster.control_of(&role.nodes[0]).operations() {
+                let mut nodes = self.by_rank(role).await;
+                nodes.rotate_left(usize::from(prefers_follower));
+                self.begin(&format!("operation `{name}`"));
+
+                let mut wait = Wait::new(OPERATION_PATIENCE);
+                while let Err(error) = cluster.operate(&Operation::Named(name.to_owned()), &nodes[0]).await {
+                    self.nodes.check_exits().await?;
+                    nodes.rotate_left(1);
+                    if !wait.goes_on().await {
+                        self.untested(format!("The operation `{name}` could not be recorded: {error}"));
+                        break;
+                    }
+                }
+                self.serve().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves the leader with entries that no follower has, and lets the others go on until it is far behind.
+    async fn change_leader(&mut self, role: &Role) -> Result<(), Setback> {
+        let Job { cluster, plan, .. } = self.job;
+        let ranked = self.by_rank(role).await;
+        let leader = &ranked[0];
+
+        self.begin(&format!("leader change without {leader}"));
+        self.nodes.check_exits().await?;
+        for follower in &ranked[1..] {
+            self.nodes.kill(follower).await?;
+        }
+        sleep(plan.target.election_timeout() / 4).await;
+        self.nodes.kill(leader).await?;
+
+        let others = Vec::from_iter(cluster.nodes.iter().filter(|node| *node != leader).cloned());
+        match self.nodes.start(&others).await {
+            Ok(()) => self.outrun().await?,
+            Err(setback) if setback.is_silence() => {
+                self.remark(format!(
+                    "The nodes did not serve without {leader}, so no leader change was recorded."
+                ));
+            }
+            Err(setback) => return Err(setback),
+        }
+
+        self.begin(&format!("catch-up of {leader}"));
+        self.nodes.start(&cluster.nodes).await?;
+        if let Err(why) = cluster.settle(std::slice::from_ref(leader), self.nodes.limit).await {
+            self.nodes.check_exits().await?;
+            return Halt::silence("The cluster did not settle", self.nodes.limit, &why).raise();
+        }
+        self.serve().await
+    }
+
+    /// Writes until the node that is down needs a snapshot. These writes are not in the history.
+    async fn outrun(&mut self) -> Result<(), Setback> {
+        let Job { cluster, shared, .. } = self.job;
+        let lag = shared.policy.snapshot_lag.unwrap_or(SNAPSHOT_LAG);
+
+        let mut left = if cluster.can_write() { lag } else { 0 };
+        let mut wait = Wait::new(self.nodes.limit);
+        while left > 0 {
+            let node = self.nodes.contact();
+            let writers =
+                (0..LAG_WRITERS).map(|_| cluster.write_repeatedly(&node, left.div_ceil(LAG_WRITERS)));
+            left = left.saturating_sub(join_all(writers).await.into_iter().sum());
+
+            match self.nodes.retry(&mut wait, "", "").await {
+                Err(setback) if setback.is_silence() && left > 0 => {
+                    self.remark(format!(
+                        "The node that was down missed only {} of {lag} writes.",
+                        lag - left
+                    ));
+                    return Ok(());
+                }
+                Err(setback) if !setback.is_silence() => return Err(setback),
+                _ => {}
+            }
+        }
+        self.serve().await
+    }
+
+    /// Restarts one node of each role with data, and the roles that may not outlive it.
+    async fn restart(&mut self) -> Result<(), Setback> {
+        let cluster = &self.job.cluster;
+        self.begin("orderly restart");
+
+        for role in cluster.roles.all().iter().rev() {
+            let ranked = self.by_rank(role).await;
+            for node in ranked.iter().rev().take(if role.keeps_data { 1 } else { ranked.len() }) {
+                self.nodes.stop(node).await?;
+            }
+        }
+        self.all_stopped = self.nodes.up.is_empty().then(|| self.load.recorder.clock.now());
+        self.nodes.start(&cluster.nodes).await?;
+
+        self.begin("load");
+        self.serve().await
+    }
+
+    fn untested(&self, sentence: String) {
+        if self.job.is_first {
+            self.job.shared.tally.lock().untested(sentence);
+        }
+    }
+
+    fn remark(&self, sentence: String) {
+        if self.job.is_first {
+            self.job.shared.tally.lock().remark(sentence);
+        }
+    }
+}
+
+fn step(name: &str, began: Nanos) -> Step {
+    Step { name: name.to_owned(), began, file_operations: 0, new_files: Vec::new() }
+}

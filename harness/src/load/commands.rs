@@ -1,0 +1,391 @@
+//! A workload of commands from above: what runs before the load, during it, and after it. `docs/commands.md` has the rules.
+//!
+//! Each execution is one operation of the history. [`execution`] starts and records it, [`outcome`] decides what its end
+//! means, and [`choice`] says which command runs when. Whether a run is valid is left to `checker::commands`.
+
+mod choice;
+mod execution;
+mod launch;
+mod outcome;
+mod output;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use history::{Caveat, NodeId, Process};
+use nemesis::{EventSink, FaultPeriod};
+use parking_lot::Mutex;
+use tokio::sync::{RwLock, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use workloads::Rng;
+use workloads::commands::{Commands, Prefix};
+
+use self::choice::{Choice, Command};
+pub(crate) use self::execution::Execution;
+use self::execution::Job;
+use self::launch::Launch;
+pub(crate) use self::outcome::Outcome;
+use self::outcome::{Cut, Recovery};
+use super::join;
+use super::stop::{Reason, Stop};
+use crate::cluster::RunCluster;
+use crate::plan::Plan;
+use crate::recorder::Recorder;
+
+/// The pause between two looks at a condition that has no signal.
+const POLL_PERIOD: Duration = Duration::from_millis(10);
+/// The pause before a test that could not tell is repeated after the load.
+const REPEAT_PAUSE: Duration = Duration::from_millis(200);
+
+pub(crate) struct CommandLoad {
+    commands: Commands,
+    choice: Choice,
+    launch: Launch,
+    cluster: Arc<RunCluster>,
+    recorder: Recorder,
+    sink: EventSink,
+    stop: Stop,
+    recovery: Recovery,
+    secrets: Vec<String>,
+    seed: u64,
+    workers: u32,
+    /// The least time from one start of a worker to its next.
+    period: Duration,
+    /// One for each worker. The last is for the commands before and after the load.
+    slots: Mutex<Vec<Slot>>,
+    /// Numbers the executions.
+    started: AtomicU64,
+    /// The commands that have ended with status 0.
+    succeeded: Mutex<BTreeSet<String>>,
+    /// Whether an execution did not end by itself.
+    has_cut_one: AtomicBool,
+    /// Drivers share it, unless they have to run alone.
+    drivers: RwLock<()>,
+    contact: Mutex<Contact>,
+    is_healed: watch::Sender<bool>,
+}
+
+/// What the history and the seeds know of a worker.
+struct Slot {
+    process: Process,
+    executions: u64,
+}
+
+/// Whether the commands of the load use the nodes at all.
+#[derive(Default)]
+struct Contact {
+    /// The traffic of clients before the first of them. shakedown sends no request from then until the first fault.
+    traffic_before: usize,
+    is_seen: bool,
+    /// The drivers that have ended without it.
+    silent: BTreeSet<String>,
+}
+
+impl CommandLoad {
+    /// `None` unless the workload of the plan is commands.
+    pub(crate) fn new(
+        plan: &Plan,
+        cluster: &Arc<RunCluster>,
+        (recorder, sink): (&Recorder, &EventSink),
+        stop: &Stop,
+    ) -> anyhow::Result<Option<Arc<Self>>> {
+        let Some(commands) = plan.commands.clone() else { return Ok(None) };
+        let stride = Process::stride(plan.concurrency, plan.nodes.len());
+
+        Ok(Some(Arc::new(Self {
+            choice: Choice::new(&commands, plan.seed, plan.concurrency),
+            launch: Launch::new(plan, &commands, cluster)?,
+            commands,
+            cluster: cluster.clone(),
+            recorder: recorder.clone(),
+            sink: sink.clone(),
+            stop: stop.clone(),
+            recovery: Recovery::new(plan),
+            secrets: plan.secrets().into_iter().map(str::to_owned).collect(),
+            seed: plan.seed,
+            workers: plan.concurrency,
+            period: Duration::try_from_secs_f64(f64::from(plan.concurrency) / plan.rate).unwrap_or_default(),
+            slots: Mutex::new(
+                (0..stride).map(|first| Slot { process: Process(first), executions: 0 }).collect(),
+            ),
+            started: AtomicU64::new(0),
+            succeeded: Mutex::default(),
+            has_cut_one: AtomicBool::new(false),
+            drivers: RwLock::default(),
+            contact: Mutex::default(),
+            is_healed: watch::Sender::new(false),
+        })))
+    }
+
+    /// Everything before the load. An ordinary test has to pass without faults, alone and then beside itself.
+    pub(crate) async fn prepare(self: &Arc<Self>) -> anyhow::Result<()> {
+        self.wait_for_setup().await?;
+        if let Some(first) = &self.choice.first {
+            for node in self.nodes_of(first) {
+                let execution = self.alone(first, node, false).await?;
+                execution.demand_success("did not succeed, so the load was not started")?;
+            }
+        }
+
+        self.watch_contact();
+        if self.commands.expects_faults {
+            return Ok(());
+        }
+
+        let test = &self.choice.drivers[0];
+        self.alone(test, None, false).await?.demand_success("did not succeed without faults")?;
+        self.demand_contact(test)?;
+
+        let beside = |worker| {
+            let load = self.clone();
+            async move {
+                let test = &load.choice.drivers[0];
+                let job = Job { command: test, worker: Some(worker), node: None, is_final: false };
+                load.execute(job, load.time_limit()).await?.demand_success("did not succeed without faults")
+            }
+        };
+        let workers = (0..self.workers).filter(|_| self.workers > 1);
+        join(workers.map(beside).collect(), "a command panicked").await.map(drop)
+    }
+
+    async fn wait_for_setup(&self) -> anyhow::Result<()> {
+        let Some(assertions) = self.cluster.assertions.as_ref().filter(|_| self.commands.waits_for_setup)
+        else {
+            return Ok(());
+        };
+        let limit = self.cluster.target.start_timeout();
+        timeout(limit, assertions.setup_complete()).await.with_context(|| {
+            format!(
+                "no process sent the setup message within {} s; send it, raise `start_timeout`, or remove `wait_for_setup`",
+                limit.as_secs()
+            )
+        })
+    }
+
+    /// Runs the commands of the load until it is over, and until those that are running then have ended.
+    pub(crate) async fn apply(self: Arc<Self>) -> anyhow::Result<()> {
+        let work = |worker| {
+            let load = self.clone();
+            async move { load.work(worker).await.inspect_err(|_| load.stop.request(Reason::Broken)) }
+        };
+        let workers: JoinSet<_> = (0..self.workers).map(work).collect();
+
+        // The other workers still have to record the end of their commands.
+        workers.join_all().await.into_iter().collect()
+    }
+
+    async fn work(&self, worker: u32) -> anyhow::Result<()> {
+        for turn in 0.. {
+            let next_start = Instant::now() + self.period;
+            let Some(command) = self.choice.next(worker, &mut Rng::of(self.seed, worker, turn)) else {
+                break;
+            };
+
+            let permission = async {
+                match command.prefix {
+                    Some(Prefix::SerialDriver) => (None, Some(self.drivers.write().await)),
+                    Some(Prefix::Anytime) => (None, None),
+                    _ => (Some(self.drivers.read().await), None),
+                }
+            };
+            let Some(permission) = self.during_load(permission).await else { break };
+            let job = Job { command, worker: Some(worker), node: None, is_final: false };
+            self.execute(job, self.end_of_load()).await?;
+            drop(permission);
+
+            self.demand_contact(command)?;
+            if command.prefix == Some(Prefix::SingletonDriver) {
+                self.stop.request(Reason::LoadComplete);
+            }
+            if self.during_load(sleep_until(next_start)).await.is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` if the load is over first.
+    async fn during_load<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.stop.load_over() => None,
+            result = wait => Some(result),
+        }
+    }
+
+    /// Waits until a command of the load has to be ended.
+    async fn end_of_load(&self) -> Cut {
+        let is_cut_short =
+            self.choice.last.as_ref().is_some_and(|last| last.prefix == Some(Prefix::Eventually));
+        let late = async {
+            self.is_healed
+                .subscribe()
+                .wait_for(|is_healed| *is_healed)
+                .await
+                .expect("invariant: this is a sender");
+            self.time_limit().await
+        };
+        tokio::select! {
+            () = self.stop.early() => Cut::Stopped,
+            () = self.stop.load_over(), if is_cut_short => Cut::ForEventually,
+            cut = late => cut,
+        }
+    }
+
+    async fn time_limit(&self) -> Cut {
+        sleep(self.commands.timeout()).await;
+        Cut::Late(self.commands.timeout())
+    }
+
+    /// From now on, the commands that are still running have their time to finish.
+    pub(crate) fn all_healed(&self) {
+        self.sink.activity().all_healed(self.sink.now());
+        self.is_healed.send_replace(true);
+    }
+
+    /// Everything after the last restart. `is_served` is whether a request of shakedown has succeeded since.
+    pub(crate) async fn finish(&self, is_served: bool) -> anyhow::Result<()> {
+        let period = self.sink.activity().period();
+        if is_served {
+            self.recovery.served(period);
+        }
+        sleep(self.recovery.calm_in(period, self.sink.now())).await;
+
+        if !self.commands.is_template() {
+            self.repeat_until_served().await?;
+        }
+
+        let Some(last) = self.choice.last_after(self.has_cut_one.load(Ordering::Relaxed)) else {
+            return Ok(());
+        };
+        for node in self.nodes_of(last) {
+            self.demand_result(&self.alone(last, node, true).await?);
+        }
+        Ok(())
+    }
+
+    /// One more execution of the test. Where nothing else shows that the system serves again, it is repeated until it does.
+    async fn repeat_until_served(&self) -> anyhow::Result<()> {
+        loop {
+            let is_due = self.recovery.serves(self.sink.activity().period(), self.sink.now());
+            let execution = self.alone(&self.choice.drivers[0], None, true).await?;
+            if is_due || !matches!(execution.outcome, Outcome::Excused | Outcome::Inconclusive) {
+                self.demand_result(&execution);
+                return Ok(());
+            }
+            sleep(REPEAT_PAUSE).await;
+        }
+    }
+
+    /// What runs after the load has the last word, so a run is not valid without its result.
+    fn demand_result(&self, execution: &Execution) {
+        if !matches!(execution.outcome, Outcome::Success | Outcome::Failure) {
+            let Execution { command, status, .. } = execution;
+            let advice = execution.outcome.advice();
+            let detail =
+                format!("After all faults were healed, `{command}` had no result ({status}).{advice}");
+            self.sink.caveat(Caveat::Untested { detail });
+        }
+    }
+
+    /// Runs each command once, for `try`.
+    pub(crate) async fn each_once(&self, show: impl Fn(&Execution)) -> anyhow::Result<bool> {
+        self.wait_for_setup().await?;
+
+        let mut is_watching = false;
+        for command in &self.choice.in_order() {
+            if command.is_load() && !std::mem::replace(&mut is_watching, true) {
+                self.watch_contact();
+            }
+            let job = Job { command, worker: None, node: None, is_final: false };
+            let execution = self.run(job, self.time_limit()).await?;
+            show(&execution);
+            if execution.outcome != Outcome::Success {
+                return Ok(false);
+            }
+            self.demand_contact(command)?;
+        }
+        Ok(true)
+    }
+
+    /// The executions of a command that runs before or after the load. Each node has a disk of its own to prepare and to
+    /// check, but a template allows only one such command.
+    fn nodes_of(&self, command: &Command) -> Vec<Option<&NodeId>> {
+        match &self.launch.inside[..] {
+            nodes @ [_, ..] if command.prefix.is_none() => nodes.iter().map(Some).collect(),
+            _ => vec![None],
+        }
+    }
+
+    async fn alone(
+        &self,
+        command: &Command,
+        node: Option<&NodeId>,
+        is_final: bool,
+    ) -> anyhow::Result<Execution> {
+        self.execute(Job { command, worker: None, node, is_final }, self.time_limit()).await
+    }
+
+    /// Runs a command. It is an error if its end says nothing about the system.
+    async fn execute(&self, job: Job<'_>, cut: impl Future<Output = Cut>) -> anyhow::Result<Execution> {
+        let execution = self.run(job, cut).await?;
+        match execution.outcome {
+            Outcome::NotStarted => return Err(execution.error("could not be started")),
+            Outcome::FailedWithoutFault => return Err(execution.error("failed before any fault")),
+            Outcome::Cut(Cut::Late(_)) if job.worker.is_some() => {
+                let Execution { command, status, .. } = &execution;
+                let detail = format!("`{command}` had no result at the end of the load ({status}).");
+                self.sink.caveat(Caveat::Remark { detail });
+            }
+            _ => {}
+        }
+        Ok(execution)
+    }
+
+    fn watch_contact(&self) {
+        let mut contact = self.contact.lock();
+        contact.traffic_before = self.cluster.links.client_traffic_to(&self.cluster.nodes);
+        contact.is_seen = !self.launch.inside.is_empty();
+    }
+
+    fn has_contact(&self) -> bool {
+        let mut contact = self.contact.lock();
+        if !contact.is_seen && self.sink.activity().period() == FaultPeriod::BeforeFaults {
+            contact.is_seen =
+                self.cluster.links.client_traffic_to(&self.cluster.nodes) > contact.traffic_before;
+        }
+        contact.is_seen
+    }
+
+    /// Fails when every driver has ended once, and no node was reached.
+    fn demand_contact(&self, ended: &Command) -> anyhow::Result<()> {
+        if !ended.is_load() || self.has_contact() || self.stop.is_load_over() {
+            return Ok(());
+        }
+
+        let silent = &mut self.contact.lock().silent;
+        silent.insert(ended.name.clone());
+        let has_hope = self.choice.drivers.iter().any(|driver| !silent.contains(&driver.name));
+        ensure!(has_hope, "`{}` ended without connecting to any node. {}", ended.name, self.launch.advice());
+        Ok(())
+    }
+
+    /// Waits until a command has reached a node: until then, faults would test nothing.
+    pub(crate) async fn first_contact(&self) -> anyhow::Result<()> {
+        let limit = self.commands.timeout();
+        let deadline = Instant::now() + limit;
+
+        while !self.has_contact() && !self.stop.is_early() {
+            if Instant::now() > deadline {
+                self.stop.request(Reason::Broken);
+                bail!("no command connected to a node within {limit:?}. {}", self.launch.advice());
+            }
+            sleep(POLL_PERIOD).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,224 @@
+//! One execution of a command, from its start to the two events that the history has of it.
+
+use std::pin::pin;
+use std::sync::atomic::Ordering;
+
+use anyhow::{Context, anyhow};
+use history::{Event, EventKind, Nanos, NodeId, Process};
+use nemesis::guardian::ExitStatus;
+use nemesis::{FaultPeriod, RunningCommand};
+use serde_json::json;
+use workloads::Rng;
+
+use super::choice::Command;
+use super::outcome::{Cut, Exit, Outcome};
+use super::output::Output;
+use super::{CommandLoad, POLL_PERIOD};
+use crate::cluster::assertions::AssertionFiles;
+
+/// Separates the seeds of executions from the choice of commands.
+const SEED_STREAM: u64 = 0x7365_6564;
+/// Seeds fit the integers of every language, and of a shell.
+const SEED_LIMIT: u64 = 1 << 31;
+/// The lines of output in a message.
+const SHOWN_LINES: usize = 20;
+
+/// A command, and who runs it.
+#[derive(Clone, Copy)]
+pub(super) struct Job<'a> {
+    pub(super) command: &'a Command,
+    /// `None` before and after the load.
+    pub(super) worker: Option<u32>,
+    /// The node that it has to run in.
+    pub(super) node: Option<&'a NodeId>,
+    pub(super) is_final: bool,
+}
+
+/// An execution that is over.
+pub(crate) struct Execution {
+    pub(crate) command: String,
+    pub(crate) outcome: Outcome,
+    /// How it ended, such as `exit status 1`.
+    pub(crate) status: String,
+    output: String,
+}
+
+impl Execution {
+    pub(crate) fn last_lines(&self) -> String {
+        let lines = Vec::from_iter(self.output.lines().map(crate::logs::shown));
+        lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n")
+    }
+
+    pub(super) fn error(&self, what: &str) -> anyhow::Error {
+        let Self { command, outcome, status, output } = self;
+        let printed = if output.is_empty() {
+            "It printed nothing".to_owned()
+        } else {
+            format!("It printed:\n{}", self.last_lines())
+        };
+        anyhow!("the command `{command}` {what} ({status}).{} {printed}", outcome.advice())
+    }
+
+    pub(super) fn demand_success(&self, otherwise: &str) -> anyhow::Result<()> {
+        if self.outcome == Outcome::Success { Ok(()) } else { Err(self.error(otherwise)) }
+    }
+}
+
+/// A command whose process runs.
+struct Started {
+    running: RunningCommand,
+    output: Output,
+    node: NodeId,
+    assertions: Option<AssertionFiles>,
+    /// These three are from before the start of the process.
+    time: Nanos,
+    period: FaultPeriod,
+    is_served: bool,
+}
+
+impl CommandLoad {
+    /// Runs a command until it ends, or until `cut` says why it has to be killed.
+    pub(super) async fn run(
+        &self,
+        job: Job<'_>,
+        cut: impl Future<Output = Cut>,
+    ) -> anyhow::Result<Execution> {
+        let command = job.command.name.clone();
+        let slot = job.worker.map_or_else(|| self.slots.lock().len() - 1, |worker| worker as usize);
+        let (process, seed) = self.next_of(slot);
+        let mut cut = pin!(cut);
+
+        let mut started = loop {
+            let start = self.start(job, seed).await.with_context(|| format!("cannot start `{command}`"))?;
+            if let Some(started) = start {
+                break started;
+            }
+            tokio::select! {
+                () = tokio::time::sleep(POLL_PERIOD) => {}
+                cut = &mut cut => {
+                    let status = "no node was running for it".to_owned();
+                    return Ok(Execution { command, outcome: Outcome::Cut(cut), status, output: String::new() });
+                }
+            }
+        };
+
+        let node = (!self.launch.inside.is_empty()).then(|| started.node.clone());
+        let event = Event { process, node, f: command.clone(), is_final: job.is_final, ..Event::default() };
+        let value = json!({ "seed": seed });
+        self.recorder.client(Event { time: started.time, value, ..event.clone() }).await;
+
+        let open = self.cluster.links.operations().begin(process, &started.node, true);
+        let end = started.end(cut).await?;
+        let time = self.sink.now();
+        let outcome = end.map_or_else(Outcome::Cut, |status| self.outcome(job.command, status, &started));
+        open.end(outcome == Outcome::Success);
+
+        let secrets = Vec::from_iter(self.secrets.iter().map(String::as_str));
+        let output = started.output.finish(outcome == Outcome::Success, &secrets);
+        let status = end.map_or_else(|cut| cut.to_string(), |status| status.to_string());
+        drop(started.assertions);
+
+        let execution = Execution { command, outcome, status, output };
+        self.record_end(&execution, Event { time, ..event }, slot).await;
+        Ok(execution)
+    }
+
+    /// The process of a worker, and the seed of its next execution.
+    fn next_of(&self, slot: usize) -> (Process, u64) {
+        let worker = &mut self.slots.lock()[slot];
+        worker.executions += 1;
+        let seed = Rng::of(self.seed ^ SEED_STREAM, slot as u32, worker.executions).below(SEED_LIMIT);
+        (worker.process, seed)
+    }
+
+    /// `None` if it has to run inside a node, and none can take it now.
+    async fn start(&self, job: Job<'_>, seed: u64) -> anyhow::Result<Option<Started>> {
+        let processes = &self.cluster.processes;
+        let runs_inside = !self.launch.inside.is_empty();
+        let nodes = job.node.map_or_else(|| self.launch.nodes(job.command, seed), |node| vec![node.clone()]);
+        let Some(node) = nodes.into_iter().find(|node| !runs_inside || processes.is_active(node)) else {
+            return Ok(None);
+        };
+        let inside = runs_inside.then_some(&node);
+
+        let mut command = self.launch.spawn_command(job.command, &node, seed).await?;
+        let assertions =
+            self.cluster.assertions.as_ref().map(|all| all.of_command(&job.command.name, inside));
+        let assertions = assertions.transpose()?;
+        for (name, value) in assertions.iter().flat_map(AssertionFiles::environment) {
+            command.environment.retain(|(inherited, _)| *inherited != name);
+            command.environment.push((name, value));
+        }
+
+        let time = self.sink.now();
+        let period = self.sink.activity().period();
+        let is_served = self.recovery.serves(period, time);
+        let name = NodeId(format!("command-{}", self.started.fetch_add(1, Ordering::Relaxed)));
+        let Some((running, pipe)) = processes.start_command(name, command, inside).await? else {
+            return Ok(None);
+        };
+
+        let output = Output::new(pipe).context("cannot read its output")?;
+        Ok(Some(Started { running, output, node, assertions, time, period, is_served }))
+    }
+
+    fn outcome(&self, command: &Command, status: ExitStatus, started: &Started) -> Outcome {
+        let period = self.sink.activity().period();
+        let is_same_period = period == started.period;
+        let exit = Exit {
+            status,
+            is_undisturbed: started.is_served && is_same_period,
+            is_before_faults: period == FaultPeriod::BeforeFaults,
+            has_worked: self.succeeded.lock().contains(&command.name),
+        };
+
+        let outcome = exit.outcome(&self.commands, command);
+        if outcome == Outcome::Success {
+            self.succeeded.lock().insert(command.name.clone());
+            if is_same_period {
+                self.recovery.served(period);
+            }
+        }
+        outcome
+    }
+
+    async fn record_end(&self, execution: &Execution, mut event: Event, slot: usize) {
+        let Execution { outcome, status, output, .. } = execution;
+        event.kind = outcome.kind();
+        match event.kind {
+            EventKind::Ok => event.value = output.as_str().into(),
+            _ => event.error = Some(format!("{status}\n{output}").trim_end().to_owned()),
+        }
+
+        if event.kind == EventKind::Info {
+            let mut workers = self.slots.lock();
+            let stride = workers.len() as u32;
+            workers[slot].process.0 += stride;
+        }
+        if matches!(outcome, Outcome::Cut(_)) {
+            self.has_cut_one.store(true, Ordering::Relaxed);
+        }
+        self.recorder.client(event).await;
+    }
+}
+
+impl Started {
+    /// Its exit status, or why it has none of its own.
+    async fn end(&mut self, cut: impl Future<Output = Cut>) -> anyhow::Result<Result<ExitStatus, Cut>> {
+        let end = tokio::select! {
+            biased;
+            status = self.running.ended() => Ok(status.context("the guardian has exited")?),
+            cut = cut => Err(cut),
+            never = self.output.follow() => match never {},
+        };
+
+        match end {
+            Ok(status) if status != ExitStatus::Code(0) && self.running.has_lost_its_node() => {
+                return Ok(Err(Cut::WithNode));
+            }
+            Ok(_) => {}
+            Err(_) => self.running.kill().await,
+        }
+        Ok(end)
+    }
+}

@@ -1,0 +1,271 @@
+//! How a command is started: its arguments, its environment, and the addresses by which it reaches the nodes.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use history::{NodeId, RunPaths};
+use internal::lists::distinct;
+use nemesis::guardian::{self, OpenExecutable, SpawnCommand};
+use nemesis::procfs::NODE_VARIABLE;
+use regex_lite::{Captures, Regex};
+use targets::search::located;
+use targets::{Container, Node, Start, Target};
+use workloads::commands::{Commands, Source};
+
+use super::choice::Command;
+use crate::cluster::launcher::{Program, RUN_VARIABLE, SHELL};
+use crate::cluster::{COMMAND_STATE, RunCluster};
+use crate::plan::Plan;
+use crate::shell::quoted;
+
+/// The variables of tools that the advice names.
+const KNOWN_VARIABLES: [&str; 3] = ["PGHOST", "DATABASE_URL", "ETCDCTL_ENDPOINTS"];
+
+pub(super) struct Launch {
+    commands: Commands,
+    target: Arc<dyn Target>,
+    cluster: Arc<RunCluster>,
+    /// The nodes in which commands run; empty if they run beside them.
+    pub(super) inside: Vec<NodeId>,
+    containers: BTreeMap<NodeId, Arc<Container>>,
+    /// Those of them whose `workdir` is their data directory, which then is that of the commands too.
+    start_in_data: Vec<NodeId>,
+    /// The nodes whose addresses they get.
+    serving: Vec<NodeId>,
+    /// The environment of this process, without what each execution gets anew.
+    inherited: BTreeMap<String, String>,
+    paths: RunPaths,
+    /// A placeholder in a line for the shell, or a variable of the shell that looks like one.
+    placeholder: Regex,
+}
+
+impl Launch {
+    pub(super) fn new(plan: &Plan, commands: &Commands, cluster: &Arc<RunCluster>) -> anyhow::Result<Self> {
+        let paths = RunPaths::new(std::path::absolute(&cluster.paths.dir)?);
+
+        let role = commands.inside.as_deref().and_then(|role| cluster.roles.named(role));
+        let mut inside = role.map(|role| role.nodes.clone()).unwrap_or_default();
+        let containers =
+            plan.nodes.iter().filter_map(|node| Some((node.id.clone(), node.container()?.clone())));
+        let containers = BTreeMap::from_iter(containers);
+
+        if let Source::Template { folder, names } = &commands.source
+            && commands.is_in_images
+        {
+            if role.is_none() {
+                inside = plan.node_ids();
+            }
+            let holds = |node: &NodeId, name: &String| has_file(containers.get(node), &folder.join(name));
+            if let Some(name) = names.iter().find(|name| !inside.iter().any(|node| holds(node, name))) {
+                bail!("no node in which commands run has {}", folder.join(name).display());
+            }
+            inside.retain(|node| names.iter().any(|name| holds(node, name)));
+        }
+
+        let starts_in_data = |node: &&Node| inside.contains(&node.id) && node.process().starts_in_data;
+
+        let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
+            Some((name.into_string().ok()?, value.into_string().ok()?))
+        };
+        let mut inherited = BTreeMap::from_iter(std::env::vars_os().filter_map(text));
+        inherited.remove(NODE_VARIABLE);
+
+        // A kill would lose what Python has buffered, and its output would not be in order with its errors.
+        inherited.insert("PYTHONUNBUFFERED".to_owned(), "1".to_owned());
+        inherited.insert(RUN_VARIABLE.to_owned(), shown(&paths.dir));
+
+        Ok(Self {
+            commands: commands.clone(),
+            target: plan.target.shared(),
+            cluster: cluster.clone(),
+            start_in_data: plan.nodes.iter().filter(starts_in_data).map(|node| node.id.clone()).collect(),
+            inside,
+            containers,
+            serving: plan.client_nodes(),
+            inherited,
+            paths,
+            placeholder: Regex::new(r"\$?\{(\w+)\}").expect("invariant: it is valid"),
+        })
+    }
+
+    /// The nodes that an execution can be for, beginning with the one that its seed prefers.
+    pub(super) fn nodes(&self, command: &Command, seed: u64) -> Vec<NodeId> {
+        let mut nodes = if self.inside.is_empty() { self.serving.clone() } else { self.inside.clone() };
+        if let Source::Template { folder, .. } = &self.commands.source
+            && self.commands.is_in_images
+        {
+            nodes.retain(|node| has_file(self.containers.get(node), &folder.join(&command.name)));
+
+            // A server may have the same image as the service for the commands, but not its variables and volumes.
+            let is_for_commands = |node: &NodeId| self.cluster.role_of(node).is_spared;
+            if nodes.iter().any(is_for_commands) {
+                nodes.retain(is_for_commands);
+            }
+        }
+
+        let first = (seed % nodes.len() as u64) as usize;
+        nodes.rotate_left(first);
+        nodes
+    }
+
+    /// What the guardian starts for an execution. `node` is the one that it runs in, or else the one for `{ip}`.
+    pub(super) async fn spawn_command(
+        &self,
+        command: &Command,
+        node: &NodeId,
+        seed: u64,
+    ) -> anyhow::Result<SpawnCommand> {
+        let reached = self.cluster.addresses_for_commands(self.inside.contains(node).then_some(node));
+        let placeholders = self.placeholders(node, seed, &reached);
+
+        let words = self.words(command, &placeholders, &reached);
+        if self.container_of(node).is_some() {
+            let variables = self.variables(placeholders, reached).into_iter();
+            let is_wanted =
+                |(name, value): &(String, String)| name.starts_with("SHAKEDOWN_") && !value.is_empty();
+
+            // The variables of tools would replace those that the service was given for its own use.
+            let environment = variables.filter(is_wanted).collect();
+            return Ok(SpawnCommand { environment, ..SpawnCommand::new(OpenExecutable::default(), words) });
+        }
+
+        let name = &words[0];
+        let path = if name.contains('/') { shown(&self.commands.folder.join(name)) } else { name.clone() };
+        let path = located(&path).with_context(|| format!("there is no executable program {name}"))?;
+        let program = Program::of(Start::ByPath, &path.components().collect::<PathBuf>());
+        let executable = self.cluster.processes.open(&program.executable).await?;
+
+        let mut environment = self.inherited.clone();
+        for (name, value) in self.variables(placeholders, reached) {
+            if value.is_empty() {
+                environment.remove(&name)
+            } else {
+                environment.insert(name, value)
+            };
+        }
+
+        let directory = match self.start_in_data.contains(node) {
+            true => self.paths.node(node).join("data"),
+            false => self.commands.folder.clone(),
+        };
+        environment.insert("PWD".to_owned(), shown(&directory));
+
+        Ok(SpawnCommand {
+            environment: environment.into_iter().collect(),
+            directory,
+            ..SpawnCommand::new(executable, [&program.words, &words[1..]].concat())
+        })
+    }
+
+    /// The container in which a command for a node runs.
+    fn container_of(&self, node: &NodeId) -> Option<&Container> {
+        self.containers.get(node).filter(|_| self.inside.contains(node)).map(|container| &**container)
+    }
+
+    /// The variables of an execution. An empty one is to be removed.
+    fn variables(
+        &self,
+        placeholders: Vec<(&str, String)>,
+        reached: BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<(String, String)> {
+        let is_variable = |name: &str| ["addresses", "seed", "state", "data"].contains(&name);
+        let own = placeholders.into_iter().filter(|(name, _)| is_variable(name));
+
+        let mut variables = self.target.tool_variables(&self.of_tools(reached));
+        variables.extend(own.map(|(name, value)| (format!("SHAKEDOWN_{}", name.to_uppercase()), value)));
+        variables
+    }
+
+    /// Leaves out the nodes that `--clients` excludes. The variables of a role do not depend on it.
+    fn of_tools(&self, mut reached: BTreeMap<NodeId, SocketAddr>) -> BTreeMap<NodeId, SocketAddr> {
+        if self.target.parts().is_empty() {
+            reached.retain(|node, _| self.serving.contains(node));
+        }
+        reached
+    }
+
+    fn placeholders(
+        &self,
+        node: &NodeId,
+        seed: u64,
+        reached: &BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<(&'static str, String)> {
+        let addresses = Vec::from_iter(self.serving.iter().map(|node| reached[node].to_string()));
+        let role = self.cluster.roles.of(node).expect("invariant: every node has a role");
+        let index0 = role.nodes.iter().position(|other| other == node).unwrap_or_default();
+        let container = self.container_of(node);
+        let paths = container.map_or_else(|| self.paths.clone(), |_| RunPaths::new(guardian::Container::RUN));
+
+        let mut placeholders = vec![
+            ("addresses", addresses.join(",")),
+            ("ip", reached[node].ip().to_string()),
+            ("host", reached[node].ip().to_string()),
+            ("port", reached[node].port().to_string()),
+            ("name", node.to_string()),
+            ("index", (index0 + 1).to_string()),
+            ("index0", index0.to_string()),
+            ("seed", seed.to_string()),
+            ("state", shown(&paths.dir.join(COMMAND_STATE))),
+        ];
+        if self.inside.contains(node) {
+            let directory = paths.node(node);
+            let volume =
+                container.and_then(|container| container.volumes().first().map(|(path, _)| shown(path)));
+            let data = volume.unwrap_or_else(|| shown(&directory.join("data")));
+            placeholders.extend([("data", data), ("dir", shown(&directory))]);
+        }
+        placeholders
+    }
+
+    fn words(
+        &self,
+        command: &Command,
+        placeholders: &[(&str, String)],
+        reached: &BTreeMap<NodeId, SocketAddr>,
+    ) -> Vec<String> {
+        match &self.commands.source {
+            Source::Shell(line) => vec![SHELL.to_owned(), "-c".to_owned(), self.filled(line, placeholders)],
+            Source::Keys(_) => self.target.configuration().step_words(
+                (&self.commands.name, command.step),
+                placeholders,
+                reached,
+            ),
+            Source::Template { folder, .. } => vec![shown(&folder.join(&command.name))],
+        }
+    }
+
+    /// A line for the shell with the values of its placeholders. All other braces belong to the shell.
+    fn filled(&self, line: &str, placeholders: &[(&str, String)]) -> String {
+        let value = |found: &Captures<'_>| {
+            let known = placeholders.iter().find(|(name, _)| *name == &found[1]);
+            match known.filter(|_| !found[0].starts_with('$')) {
+                Some(("state", path)) => quoted(path),
+                Some((_, value)) => value.clone(),
+                None => found[0].to_owned(),
+            }
+        };
+        self.placeholder.replace_all(line, value).into_owned()
+    }
+
+    /// What to do about commands that reach no node.
+    pub(super) fn advice(&self) -> String {
+        let of_tools = self.target.tool_variables(&self.cluster.addresses_for_commands(None));
+        let of_tools =
+            of_tools.iter().map(|(name, _)| name.as_str()).filter(|name| KNOWN_VARIABLES.contains(name));
+        let variables = distinct(["SHAKEDOWN_ADDRESSES"].into_iter().chain(of_tools)).join(" or ");
+        format!(
+            "The test may be talking to some other database; let it connect to the address in {variables}"
+        )
+    }
+}
+
+fn has_file(container: Option<&Arc<Container>>, path: &Path) -> bool {
+    container.is_some_and(|container| container.resolve(path).is_some())
+}
+
+fn shown(path: &Path) -> String {
+    path.display().to_string()
+}

@@ -1,0 +1,16 @@
+//! One run: cluster → load and faults → heal → final reads. It records what happens, and makes no verdict.
+//!
+//! Start reading at [`execute`]. The other modules are its phases, and what watches them.
+
+mod convergence;
+pub(crate) mod execute;
+mod load_extension;
+mod load_progress;
+mod many_keys;
+mod own_recovery;
+mod phase;
+mod read_back;
+mod scenario_client;
+mod settle;
+mod unresponsive;
+mod watcher;

@@ -1,0 +1,173 @@
+//! Other clients, one for each node, which no fault affects. They show what the operations of the tested client did.
+
+use std::time::{Duration, Instant};
+
+use anyhow::bail;
+use history::NodeId;
+use workloads::Completion;
+
+use super::{FIRST_NUMBER, holds_by};
+use crate::cluster::RunCluster;
+use crate::cluster::node_client::{NodeClient, PAUSE};
+use crate::cluster::object::Object;
+
+/// The pause between two reads.
+const PERIOD: Duration = Duration::from_millis(5);
+/// How long a value must stay on all nodes to be the final one: replicas may copy it late, and reads may be stale.
+const IS_FINAL_AFTER: Duration = Duration::from_secs(1);
+/// The time limit for a node to show the first value.
+const READABLE_LIMIT: Duration = Duration::from_secs(2);
+const AGREEMENT_LIMIT: Duration = Duration::from_secs(5);
+
+pub(super) struct Observers {
+    object: Object,
+    clients: Vec<NodeClient>,
+    /// The clients of nodes that do not show what is written, until the leader changes.
+    left_out: Vec<NodeClient>,
+    /// All elements that were taken out of queues.
+    taken: Vec<i64>,
+}
+
+/// Whether an operation took effect again after it was overwritten.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effects {
+    One,
+    Two,
+    /// The nodes did not agree.
+    Unknown,
+}
+
+impl Observers {
+    pub(super) async fn start(cluster: &RunCluster, object: Object) -> anyhow::Result<Self> {
+        let mut clients = Vec::new();
+        for node in &cluster.serving {
+            clients.push(cluster.unlinked(&cluster.target, node).await?);
+        }
+        Ok(Self { object, clients, left_out: Vec::new(), taken: Vec::new() })
+    }
+
+    pub(super) fn of(&mut self, node: &NodeId) -> &mut NodeClient {
+        let mut all = self.clients.iter_mut().chain(&mut self.left_out);
+        all.find(|client| client.options.home == *node).expect("invariant: every node has a client")
+    }
+
+    pub(super) async fn can_write_through(&mut self, node: &NodeId) -> bool {
+        let request = self.object.write(&self.object.key(FIRST_NUMBER), FIRST_NUMBER);
+        self.of(node).invoke(&request).await.is_ok()
+    }
+
+    /// Waits until a node accepts the first write; returns that node.
+    pub(super) async fn writable(&mut self, cluster: &RunCluster, until: Instant) -> anyhow::Result<NodeId> {
+        let request = self.object.write(&self.object.key(FIRST_NUMBER), FIRST_NUMBER);
+        let mut last = String::new();
+        loop {
+            for client in self.clients.iter_mut().chain(&mut self.left_out) {
+                let (exchange, node) = (client.invoke(&request).await, client.options.home.clone());
+                let (Completion::Fail(why) | Completion::Info(why)) = exchange.completion else {
+                    return Ok(node);
+                };
+                last = RunCluster::failure(&node, &why, exchange.transcript);
+            }
+            cluster.all_alive()?;
+            if Instant::now() > until {
+                bail!(
+                    "all nodes run, but no write succeeded (start_timeout). The last attempt, through {last}"
+                );
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Leaves out the nodes that never show the first value, such as replicas that answer no reads.
+    pub(super) async fn retain_readable(&mut self, home: &NodeId) {
+        let object = self.object;
+        let deadline = Instant::now() + READABLE_LIMIT;
+        let request = object.read(&object.key(FIRST_NUMBER));
+
+        self.left_out.append(&mut self.clients);
+        for mut client in std::mem::take(&mut self.left_out) {
+            let is_home = client.options.home == *home;
+            let mut has_value = false;
+
+            // What one client takes from a queue, the others cannot see.
+            if is_home || !object.is_taken() {
+                let is_decided = async || {
+                    let read = client.invoke(&request).await;
+                    has_value = object.shows(&read, FIRST_NUMBER);
+                    has_value || !is_home && !read.is_ok()
+                };
+                holds_by(deadline, PERIOD, is_decided).await;
+            }
+
+            if has_value { self.clients.push(client) } else { self.left_out.push(client) }
+        }
+    }
+
+    pub(super) fn can_read(&self) -> bool {
+        !self.clients.is_empty()
+    }
+
+    /// What each node shows. Nodes that do not answer are left out.
+    async fn read(&mut self, key: &str) -> Vec<Vec<i64>> {
+        let request = self.object.read(key);
+        let mut all = Vec::new();
+        for observer in &mut self.clients {
+            if let Completion::Ok(answer) = observer.invoke(&request).await.completion {
+                all.push(self.object.values(&answer));
+            }
+        }
+        if self.object.is_taken() {
+            self.taken.extend(all.into_iter().flatten());
+            all = vec![self.taken.clone()];
+        }
+        all
+    }
+
+    /// Waits until a node shows a value; returns whether one did.
+    pub(super) async fn see(&mut self, key: &str, value: i64, limit: Duration) -> bool {
+        let is_shown = async || self.read(key).await.iter().any(|values| values.contains(&value));
+        holds_by(Instant::now() + limit, PERIOD, is_shown).await
+    }
+
+    /// Overwrites the value of a key, and waits until all nodes show the new one; returns whether they do.
+    pub(super) async fn overwrite(&mut self, home: &NodeId, key: &str, value: i64, limit: Duration) -> bool {
+        let request = self.object.write(key, value);
+        let Some(observer) = self.clients.iter_mut().find(|observer| observer.options.home == *home) else {
+            return false;
+        };
+        let is_written = observer.invoke(&request).await.is_ok();
+        let everywhere = vec![[value]; self.clients.len()];
+        is_written
+            && holds_by(Instant::now() + limit, PERIOD, async || self.read(key).await == everywhere).await
+    }
+
+    /// How often the write of `first` took effect. A register was overwritten with `second` in between, so a second effect brings
+    /// `first` back.
+    pub(super) async fn effects(&mut self, key: &str, first: i64, second: i64) -> Effects {
+        let deadline = Instant::now() + AGREEMENT_LIMIT;
+        let (mut before, mut since) = (Effects::Unknown, Instant::now());
+        while Instant::now() < deadline {
+            let shown = self.read(key).await;
+            let present = self.effects_in(&shown, first, second);
+            if present != before {
+                (before, since) = (present, Instant::now());
+            }
+            if present != Effects::Unknown && since.elapsed() >= IS_FINAL_AFTER {
+                return present;
+            }
+            tokio::time::sleep(PERIOD).await;
+        }
+        Effects::Unknown
+    }
+
+    fn effects_in(&self, shown: &[Vec<i64>], first: i64, second: i64) -> Effects {
+        let times = |values: &Vec<i64>| values.iter().filter(|value| **value == first).count();
+        let all_show = |value| shown == vec![[value]; self.clients.len()];
+        match self.object.is_overwritten() {
+            true if all_show(first) => Effects::Two,
+            true if !all_show(second) => Effects::Unknown,
+            false if shown.iter().any(|values| times(values) > 1) => Effects::Two,
+            _ => Effects::One,
+        }
+    }
+}
