@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use formats::campaign::{Exploration, PlanHeader};
 use harness::campaign::blocks::{Block, Campaign};
 use harness::campaign::cells::Cells;
 use harness::campaign::directory::{Directory, SHARD, results};
@@ -25,7 +26,7 @@ use history::MissingFault;
 use internal::lists::distinct;
 use internal::text::count;
 use jiff::civil::Date;
-use reports::campaign::{Exploration, PlanHeader, Summary};
+use reports::campaign::summarize;
 
 const FOLDER: &str = "campaigns";
 /// The most parts of a plan. Slurm accepts arrays of up to 1001 tasks by default.
@@ -291,7 +292,7 @@ fn run_and_merge(
     let own: Vec<_> = directory.plan.runs.iter().filter(|run| shard.has(run)).cloned().collect();
     let mut header = directory.plan.header.clone();
     header.exploration.iter_mut().for_each(|exploration| exploration.aspects.clear());
-    let summary = Summary::of(&header, &own, results(folder)?);
+    let summary = summarize(&header, &own, results(folder)?);
     println!("{:>12} {}", format!("shard {shard}:"), reports::campaign::headline(&summary));
     Ok(exit::of_campaign(summary.outcome))
 }

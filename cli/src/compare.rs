@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use formats::campaign::{Failure, Figures, Gone, Past, Row, Status, Summary, UNEXPECTED_PASS};
 use harness::campaign::{collect, merge};
 use harness::exit::{self, usage};
 use harness::spelling;
 use jiff::civil::Date;
-use reports::campaign::{Failure, Figures, Gone, Past, Row, Status, Summary, UNEXPECTED_PASS};
 use serde::Serialize;
 
 /// Smaller values count as this one, because zero has no logarithm.
@@ -387,9 +387,9 @@ fn t(free: usize) -> f64 {
 pub(super) mod tests {
     use checker::RunOutcome;
     use expect_test::expect;
+    use formats::campaign::{Cell, RunResult};
     use harness::campaign::cells::PlannedCell;
     use harness::campaign::plan::CampaignPlan;
-    use reports::campaign::{Cell, RunResult};
 
     use super::*;
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use checker::{Expect, RunOutcome};
+use formats::campaign::{PlannedRun, Row, RunResult};
 use harness::campaign::cells::PlannedCell;
 use harness::campaign::directory::Directory;
 use harness::campaign::merge;
@@ -28,7 +29,6 @@ use harness::plan::{parse_nemeses, separated};
 use harness::{server, spelling};
 use history::RunPaths;
 use jiff::Timestamp;
-use reports::campaign::{PlannedRun, Row, RunResult};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -29,10 +29,10 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
+use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::text::count;
 use parking_lot::Mutex;
-use reports::crashes::Sweep;
 use targets::CrashPolicy;
 use tokio::sync::watch;
 

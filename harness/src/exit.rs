@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use checker::{Expect, RunOutcome, Verdict};
-use reports::campaign::Status;
+use formats::campaign::Status;
 
 /// No violation, with sufficient coverage; or the expected violation was found.
 pub const VALID: u8 = 0;

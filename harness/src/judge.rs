@@ -26,12 +26,11 @@ use std::time::Instant;
 use anyhow::Context;
 use checker::raft_trace::raft_trace;
 use checker::{Budget, Claim, Finding, Verdict};
+use formats::run::{StoredVerdict, excused_exits, raft_traces};
 use history::{
     Caveat, History, MissingFault, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, legacy, read_history,
     read_run_entries,
 };
-use reports::StoredVerdict;
-pub use reports::raft_traces as traces;
 use workloads::Workload;
 
 use self::criterion::workload;
@@ -134,7 +133,7 @@ fn load(
     caveats.extend_from_slice(&unrecorded.caveats);
 
     crashes::explain(paths, &mut events);
-    let excused = reports::excused_exits(&entries);
+    let excused = excused_exits(&entries);
     caveats.extend(excused.map(|exits| Caveat::Remark { detail: format!("`restart` excused {exits}.") }));
     caveats.extend(not_recovered::exceptions(paths, &record.info.nodes, &events));
 
@@ -164,7 +163,7 @@ pub fn check_traces(
     info: &RunInfo,
     events: &[RunEvent],
 ) -> anyhow::Result<Option<Finding>> {
-    let traces = traces(paths, &info.nodes);
+    let traces = raft_traces(paths, &info.nodes);
     if traces.is_empty() {
         return Ok(None);
     }

@@ -7,13 +7,14 @@ mod terminal;
 mod violation;
 
 use checker::{Reason, RunOutcome, Verdict};
+use formats::crash_test::Sweep;
+use formats::text::fault_name;
 use history::{FaultPhase, Nanos, Operation};
 use internal::situations::is_case;
 
-use crate::crashes::Sweep;
 use crate::crashes::entry::Entry;
 use crate::errors::Errors;
-use crate::faults::{fault_name, tallies};
+use crate::faults::tallies;
 use crate::load::Run;
 use crate::text::{first_sentences, joined, plural, prefixed, span};
 use crate::why::{self, NoResult};

@@ -3,6 +3,7 @@
 //! A partition is described by its groups, `n1 n3 | n2 n4 n5`, or by the nodes that cannot receive from others.
 
 use checker::FaultTally;
+use formats::text::fault_name;
 use history::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent};
 use internal::lists::distinct;
 use internal::situations::is_case;
@@ -275,14 +276,6 @@ pub fn without_aim(kind: &str) -> String {
         }
         _ => kind.to_owned(),
     }
-}
-
-/// The name of a kind of fault in reports. That of a scenario is the name of its file: `isolated-master`.
-pub(crate) fn fault_name(kind: &str) -> &str {
-    let Some(script) = kind.strip_prefix("scenario:") else { return kind };
-    let file = script.rsplit('/').next().unwrap_or(script);
-    let name = file.strip_suffix(".scenario").unwrap_or(file);
-    if name.is_empty() { kind } else { name }
 }
 
 /// Groups events by fault, in the order of the schedule. `end` is that of the time axis.

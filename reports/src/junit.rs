@@ -10,21 +10,22 @@ use std::path::Path;
 use std::time::Duration;
 
 use checker::{Anomaly, RunOutcome};
+use formats::campaign::Cell;
+use formats::crash_test::Sweep;
 use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
-use crate::campaign::Cell;
 use crate::commands::Execution;
 use crate::crashes::entry::Entry;
-use crate::crashes::{Sweep, plain};
+use crate::crashes::plain;
 use crate::errors::{self, Errors};
 use crate::expect::{self, Expectation};
 use crate::load::Run;
 use crate::logs::Log;
 use crate::op::OpRow;
-use crate::order;
 use crate::summary::Layout;
 use crate::text::{clip, more, prefixed, printable};
+use crate::{crashes, order};
 
 /// The maximum size of the included standard error, for all nodes together.
 const MAX_SYSTEM_ERR_BYTES: usize = 32 << 10;
@@ -63,7 +64,7 @@ pub(crate) fn of_sweep(
     let verdict = &run.verdict;
     let details =
         plain::details(sweep, entries, "", Path::new(""), &Layout { is_verbose: true, ..Layout::default() });
-    let description = format!("Tried {}.\n{details}\nrepeat: {}\n", sweep.tried(), verdict.repro);
+    let description = format!("Tried {}.\n{details}\nrepeat: {}\n", crashes::tried(sweep), verdict.repro);
 
     let time = Duration::from(run.end) + sweep.elapsed();
     let mut case = test_case(&cell(run).swept(), status(run, || description.clone()), time);

@@ -1,6 +1,6 @@
 //! Renders the report of a run directory: `report.html`, `junit.xml`, `metrics.json` and `plots/*.svg`. [`history_page`] renders
 //! the page of a single history, and [`campaign`] those of many runs. [`merged`] writes a run as text or as a trace.
-//! The directory of a crash sweep gets the reports of [`crashes`].
+//! The directory of a crash sweep gets the reports of `crashes`.
 //!
 //! **Invariants.** The output depends only on the content of the run directory: it has no current time, no random order and no
 //! absolute paths. `report.html` needs no scripts, no network and no other files. Everything that the system under test wrote
@@ -15,7 +15,7 @@ pub mod campaign;
 mod code_spans;
 mod commands;
 mod conclusion;
-pub mod crashes;
+mod crashes;
 mod cycle;
 mod diagram;
 mod errors;
@@ -35,14 +35,13 @@ pub mod merged;
 mod metrics;
 mod op;
 mod order;
-mod origin;
 mod page;
 
 mod plots;
 mod proof;
 
 mod roles;
-pub mod situations;
+mod situations;
 mod spread;
 mod summary;
 mod surroundings;
@@ -55,6 +54,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use checker::Verdict;
+use formats::crash_test::Sweep;
 use history::{History, RunPaths, Truncation};
 
 use crate::load::Run;
@@ -62,22 +62,21 @@ use crate::logs::sources::Sources;
 use crate::metrics::Metrics;
 use crate::plots::Drawing;
 
-pub use evidence::traced::raft_traces;
 pub use faults::{injected_faults, link_shape, without_aim};
-pub use hits::{HitRow, Hits};
-pub use load::StoredVerdict;
-pub use order::{KnownKinds, first_of_each_kind};
-pub use origin::{Origin, Promise};
 pub use page::HistoryInfo;
 pub use proof::Proof;
-pub use roles::excused_exits;
-pub use spread::carries;
 pub use summary::{Layout, headline, summary, summary_with};
 pub use text::{printable, wrapped};
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ReportError(String);
+
+impl From<formats::ReadError> for ReportError {
+    fn from(error: formats::ReadError) -> Self {
+        Self(error.to_string())
+    }
+}
 
 /// Renders a run directory. Only `run.json` and `verdict.json` are required. `history` is what [`history::read_history`] returned, if it
 /// was read before. Returns descriptions of what could not be read, drawn or written; the report contains them too.
@@ -101,7 +100,7 @@ pub fn render_with(
     sources: Sources,
 ) -> Result<Vec<String>, ReportError> {
     let mut run = Run::load(dir, history, sources)?;
-    if let Some(sweep) = crashes::Sweep::read(dir)? {
+    if let Some(sweep) = Sweep::read(dir)? {
         return crashes::render(dir, run, &sweep);
     }
 

@@ -3,18 +3,20 @@
 //! `run.json` and `verdict.json` are required. All other files may be missing, truncated or invalid; [`Run::problems`] then
 //! describes it.
 
-use std::fs;
 use std::path::Path;
 
 use checker::{Anomaly, Verdict};
+use formats::known::KnownKinds;
+use formats::origin::Origin;
+use formats::read_json;
+use formats::run::StoredVerdict;
 use history::Operations;
 use history::{
     EventReader, Format, History, Message, MissingFault, Nanos, Operation, ReadError, RunEntry, RunEvent,
     RunInfo, RunPaths, RunPhase, Truncation, read_history, read_run_entries,
 };
 use internal::lists::{distinct, merge_ranges};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::assertions::Assertions;
@@ -23,19 +25,8 @@ use crate::faults::{self, Fault};
 use crate::logs::reader::Context;
 use crate::logs::sources::Sources;
 use crate::logs::{self, Log};
-use crate::order::KnownKinds;
-use crate::origin::Origin;
 use crate::text::plural;
 use crate::{ReportError, spread};
-
-/// The content of `verdict.json`.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct StoredVerdict {
-    #[serde(flatten)]
-    pub verdict: Verdict,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub missing_faults: Vec<MissingFault>,
-}
 
 /// An entry of `run.json`.
 #[derive(Deserialize)]
@@ -80,7 +71,7 @@ impl Run {
         history: Option<(History, Option<Truncation>)>,
         sources: Sources,
     ) -> Result<Self, ReportError> {
-        Self::with_verdict(dir, read_json(&dir.verdict()), history, sources)
+        Self::with_verdict(dir, read_json(&dir.verdict()).map_err(ReportError::from), history, sources)
     }
 
     /// Reads what a terminal shows. The verdict may be that of a later check, and of the history only the header is read.
@@ -222,13 +213,6 @@ pub(crate) fn final_readers(operations: &Operations) -> Vec<String> {
 /// The latency since the intended start; `None` for operations without a completion.
 pub(crate) fn latency(operation: &Operation) -> Option<Nanos> {
     operation.ret.map(|ret| ret.saturating_sub(operation.intended.min(operation.call)))
-}
-
-pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {
-    let name = path.display();
-    let unreadable = |error| ReportError(format!("cannot read {name}: {error}; is this a run directory?"));
-    let text = fs::read(path).map_err(unreadable)?;
-    serde_json::from_slice(&text).map_err(|error| ReportError(format!("{name}: {error}")))
 }
 
 /// What was read of a file. Its error is a problem, without the path of the run directory, because a report must not depend on it.

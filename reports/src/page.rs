@@ -15,6 +15,8 @@ mod tested;
 
 use askama::Template;
 use checker::{Anomaly, RunOutcome, Verdict, durability};
+use formats::known::{KnownKinds, first_of_each_kind};
+use formats::origin::Promise;
 use history::RunPaths;
 
 use self::anomaly::AnomalyView;
@@ -27,8 +29,7 @@ use crate::expect::{self, Expectation};
 use crate::load::Run;
 use crate::logs::Log;
 use crate::metrics::Metrics;
-use crate::order::{KnownKinds, first_of_each_kind};
-use crate::origin::Promise;
+use crate::order::tally;
 use crate::plots::Drawing;
 use crate::proof::Proof;
 use crate::text::{self, SENTENCE_CHARACTERS, by_outcome, clip, grouped, joined, plural, printable};
@@ -160,7 +161,7 @@ impl<'a> Page<'a> {
 
         self.about_anomalies = match first_of_each_kind(&verdict.anomalies).count() {
             0 | 1 => format!("{} with events and log lines", plural(verdict.anomalies.len(), "proof")),
-            _ => format!("the proofs, by kind: {}", known.tally(&verdict.anomalies)),
+            _ => format!("the proofs, by kind: {}", tally(known, &verdict.anomalies)),
         };
         self.more_anomalies = &verdict.anomalies[views.len()..];
         self.anomalies = views;

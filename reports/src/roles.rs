@@ -1,12 +1,11 @@
 //! The roles of a run in its reports: their table, their leaders, and the exits that `restart` excused.
 
-use std::collections::BTreeMap;
-
-use history::{NodeId, Role, Roles, RunEntry, RunEvent};
+use formats::run::excused_nodes;
+use history::{Role, Roles, RunEntry, RunEvent};
 
 use crate::events::leaders;
 use crate::load::Run;
-use crate::text::{or_dash, plural};
+use crate::text::or_dash;
 
 /// The events of a run with the leaders of one role.
 pub(crate) struct LeaderTrack {
@@ -31,25 +30,6 @@ impl LeaderTrack {
     pub(crate) fn title(&self) -> String {
         self.role.as_ref().map_or_else(|| "leader".to_owned(), |role| format!("{role} leader"))
     }
-}
-
-fn excused_nodes(entries: &[RunEntry]) -> impl Iterator<Item = &NodeId> {
-    entries.iter().filter_map(|entry| match &entry.event {
-        RunEvent::Exited { node, .. } => entry.excused_by.and(Some(node)),
-        _ => None,
-    })
-}
-
-/// Counts the exits that `restart` excused, if there are any: `1 exit of api2, 3 exits of worker1`.
-pub fn excused_exits(entries: &[RunEntry]) -> Option<String> {
-    let mut counts = BTreeMap::new();
-    for node in excused_nodes(entries) {
-        *counts.entry(node).or_insert(0) += 1;
-    }
-
-    let counts =
-        Vec::from_iter(counts.iter().map(|(node, count)| format!("{} of {node}", plural(*count, "exit"))));
-    (!counts.is_empty()).then(|| counts.join(", "))
 }
 
 /// A row of the table of roles.

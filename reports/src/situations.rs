@@ -1,5 +1,6 @@
 //! Which situations the generated scenarios of a run have reached, and why not the others.
 
+use formats::scenarios::{Cause, PlannedSituation, Reason};
 use history::FaultPhase;
 use internal::lists::distinct;
 use internal::situations::PREFIX;
@@ -7,41 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::faults::Fault;
 use crate::load::Run;
-
-/// What is known of a situation before the run: an entry of `family` in `run.json`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct PlannedSituation {
-    pub name: String,
-    pub summary: String,
-    /// The number of its cases, for all seeds together.
-    pub cases: usize,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub obstacle: Option<Reason>,
-}
-
-/// Why a situation was not reached.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Reason {
-    pub cause: Cause,
-    pub detail: String,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display)]
-#[serde(rename_all = "kebab-case")]
-pub enum Cause {
-    /// Cases began, but none got to its last step.
-    #[strum(to_string = "not completed")]
-    NotCompleted,
-    #[strum(to_string = "no time")]
-    NoTime,
-    /// The system survives the fault that it needs, but the run does not have it.
-    #[strum(to_string = "not requested")]
-    NotRequested,
-    #[strum(to_string = "not possible here")]
-    NotPossible,
-    #[strum(to_string = "not promised")]
-    NotPromised,
-}
 
 /// An entry of `situations` in `metrics.json`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -81,17 +47,15 @@ fn result(
     SituationResult { name, summary, cases, begun: begun.len(), completed, not_reached }
 }
 
-impl Cause {
-    /// What follows a number of situations.
-    pub(crate) fn phrase(self, is_one: bool) -> String {
-        let needs = if is_one { "needs" } else { "need" };
-        match self {
-            Self::NotCompleted => "did not get to the last step".to_owned(),
-            Self::NoTime => format!("{needs} more time"),
-            Self::NotRequested => format!("{needs} other faults"),
-            Self::NotPossible => "cannot be done with this system".to_owned(),
-            Self::NotPromised => format!("{needs} a fault that the system need not survive"),
-        }
+/// What follows a number of situations.
+pub(crate) fn phrase(cause: Cause, is_one: bool) -> String {
+    let needs = if is_one { "needs" } else { "need" };
+    match cause {
+        Cause::NotCompleted => "did not get to the last step".to_owned(),
+        Cause::NoTime => format!("{needs} more time"),
+        Cause::NotRequested => format!("{needs} other faults"),
+        Cause::NotPossible => "cannot be done with this system".to_owned(),
+        Cause::NotPromised => format!("{needs} a fault that the system need not survive"),
     }
 }
 
@@ -106,7 +70,7 @@ pub(crate) fn unreached(results: &[SituationResult]) -> Option<String> {
     let causes = Vec::from_iter(results.iter().filter_map(|one| Some(one.not_reached.as_ref()?.cause)));
     let counted = distinct(causes.iter()).into_iter().map(|cause| {
         let count = causes.iter().filter(|other| *other == cause).count();
-        format!("{count} {}", cause.phrase(count == 1))
+        format!("{count} {}", phrase(*cause, count == 1))
     });
 
     let why = Vec::from_iter(counted).join(", ");

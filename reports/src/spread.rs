@@ -6,10 +6,10 @@ use std::io::{BufRead, BufReader};
 use std::ops::Range;
 
 use checker::{Anomaly, Verdict};
+use formats::run::carries;
 use history::message::Envelope;
 use history::{Message, NodeId, RunPaths};
 use internal::lists::distinct;
-use serde_json::{Number, Value};
 
 use crate::diagram::Diagram;
 use crate::faults::{self, Fault};
@@ -21,8 +21,6 @@ use crate::text::shortened;
 const MAX_MESSAGES: usize = 40;
 /// The most anomalies whose messages are drawn.
 const MAX_ANOMALIES: usize = 5;
-/// Fields whose numbers are no values of the system.
-const NUMBERS: [&str; 3] = ["msg_id", "in_reply_to", "code"];
 /// The height of a message, and of the names above the first.
 const ROW: f64 = 26.0;
 const HEAD: f64 = 34.0;
@@ -64,19 +62,6 @@ fn add_if_news(drawn: &mut Vec<Message>, sent: Message, subject: &str) {
 
 fn is_client(name: &str) -> bool {
     name.strip_prefix('c').is_some_and(|number| number.parse::<u64>().is_ok())
-}
-
-/// Whether a value occurs in a message, or is the key of one of its objects.
-pub fn carries(content: &Value, subject: &str) -> bool {
-    match content {
-        Value::Object(fields) => fields.iter().any(|(name, value)| {
-            name == subject || !NUMBERS.contains(&name.as_str()) && carries(value, subject)
-        }),
-        Value::Array(values) => values.iter().any(|value| carries(value, subject)),
-        Value::String(text) => text == subject,
-        Value::Number(number) => subject.parse().is_ok_and(|subject: Number| subject == *number),
-        Value::Null | Value::Bool(_) => false,
-    }
 }
 
 /// Draws the messages of an anomaly; `None` when there are none. `id` must be unique in the page.
@@ -187,7 +172,7 @@ fn arrow(svg: &mut Svg, from: f64, to: f64, y: f64, sent: &Message, faults: &[Fa
 #[cfg(test)]
 mod tests {
     use history::Nanos;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -5,19 +5,21 @@ use std::ops::Range;
 
 use checker::verdict::ViolatedKeys;
 use checker::{Anomaly, CheckOutcome, CheckResult, FaultTally, RunOutcome, Verdict};
+use formats::crash_test::Sweep;
+use formats::known::first_of_each_kind;
+use formats::text::fault_name;
 use history::RunPaths;
 
 use crate::commands::{self, Execution};
 use crate::conclusion::{self, Conclusion};
-use crate::crashes::{self, Sweep};
 use crate::errors::{self, Errors};
 use crate::evidence::{Evidence, terminal};
-use crate::faults::{fault_name, tallies};
+use crate::faults::tallies;
 use crate::load::Run;
 use crate::metrics::Stored;
-use crate::order::{self, first_of_each_kind};
 use crate::proof::{self, Proof};
 use crate::text::{by_outcome, bytes, clip, grouped, more, or_dash, plural, prefixed, printable, wrapped};
+use crate::{crashes, order};
 
 pub(crate) const MAX_ANOMALIES: usize = 5;
 /// How many operations are shown for each anomaly.

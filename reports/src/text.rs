@@ -7,6 +7,7 @@ use checker::Counts;
 use history::{Nanos, RunInfo};
 use serde_json::Value;
 
+pub(crate) use formats::text::{commit, plural, prefixed};
 pub(crate) use internal::text::{grouped, shortened};
 
 /// The maximum length of reasons and explanations, in characters.
@@ -101,11 +102,6 @@ pub(crate) fn joined(parts: &[&str], separator: &str) -> String {
     parts.iter().copied().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(separator)
 }
 
-/// A text after a prefix; nothing if the text is empty.
-pub(crate) fn prefixed(prefix: &str, text: &str) -> String {
-    if text.is_empty() { String::new() } else { format!("{prefix}{text}") }
-}
-
 /// The last line of a list that shows only some of its items: `… and 3 more in the report`; nothing if it shows all.
 pub(crate) fn more(all: usize, shown: usize, what: &str) -> String {
     if all > shown { format!("… and {} more {what}\n", all - shown) } else { String::new() }
@@ -129,21 +125,9 @@ pub(crate) fn versioned(name: &str, version: &str) -> String {
     }
 }
 
-/// A commit with as many digits as are needed to find it. Other texts stay as they are.
-pub(crate) fn commit(text: &str) -> &str {
-    const DIGITS: usize = 12;
-    let is_hash = text.len() >= 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_hash { &text[..DIGITS] } else { text }
-}
-
 /// A value as text, without quotation marks if it is a string.
 pub(crate) fn unquoted(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
-}
-
-/// `1 operation`, `2 operations`.
-pub(crate) fn plural(n: usize, word: &str) -> String {
-    format!("{} {word}{}", grouped(n as u64), if n == 1 { "" } else { "s" })
 }
 
 /// A point in time with a number of decimals, or the line number in a history without timestamps.

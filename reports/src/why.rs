@@ -2,10 +2,10 @@
 
 use checker::run_health::failed_start;
 use checker::{CheckOutcome, CheckResult, Reason, RunOutcome, Verdict};
+use formats::campaign::Build;
+use formats::crash_test::Sweep;
 use history::{FaultPhase, RunEvent};
 
-use crate::campaign::Build;
-use crate::crashes::Sweep;
 use crate::errors::Errors;
 use crate::load::Run;
 use crate::text::{SENTENCE_CHARACTERS, clip};

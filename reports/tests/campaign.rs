@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
 use expect_test::expect;
+use formats::campaign::{
+    Build, Cell, Earlier, Gone, Known, PlanHeader, PlannedRun, RunResult, Started, Status, Summary,
+};
 use jiff::ToSpan;
 use jiff::civil::{Date, date};
 use proptest::prelude::*;
-use reports::campaign::{
-    Build, Cell, Earlier, Gone, Known, PlanHeader, PlannedRun, RunResult, Started, Status, Summary,
-    annotations, headline, render,
-};
+use reports::campaign::{annotations, headline, render, summarize};
 
 use crate::campaigns::campaign;
 use crate::snapshot::{assert_stored, lines_with};
@@ -24,7 +24,7 @@ fn report(runs: u32, places: &[Vec<u32>]) -> (Summary, reports::campaign::Files)
     let (header, planned, results) = campaign(runs);
     let by_run: BTreeMap<u32, _> = results.into_iter().map(|result| (result.run, result)).collect();
     let found = places.iter().flatten().filter_map(|run| by_run.get(run).cloned());
-    let summary = Summary::of(&header, &planned, found);
+    let summary = summarize(&header, &planned, found);
     let files = render(&summary, "").unwrap();
     (summary, files)
 }
@@ -53,10 +53,10 @@ proptest! {
 fn worst_of_different_results_counts_and_is_flaky() {
     let (header, planned, mut results) = campaign(1);
     results.push(lost_write(&results[0]));
-    let summary = Summary::of(&header, &planned, results.clone());
+    let summary = summarize(&header, &planned, results.clone());
     assert_eq!((summary.outcome, summary.runs[0].flaky), (Status::Failed, true));
     results.reverse();
-    assert_eq!(Summary::of(&header, &planned, results), summary);
+    assert_eq!(summarize(&header, &planned, results), summary);
     expect![[r#"
         - **etcd: register, kill, 3 nodes** (Several results of this run differ; the worst one counts)
         <p>Several results of this run differ; the worst one counts.</p>"#]]
@@ -72,7 +72,7 @@ fn known_failure_is_tolerated_only_in_its_cell_with_its_kind_until_its_date() {
         results[0].kinds = kinds.iter().map(|kind| (*kind).to_owned()).collect();
         header.date = date.parse().unwrap();
         header.known[0].cell = cell.to_owned();
-        let summary = Summary::of(&header, &planned, results.clone());
+        let summary = summarize(&header, &planned, results.clone());
         (summary.outcome, summary.plan.known[0].absent)
     };
     let known = ["nonlinearizable"];
@@ -92,9 +92,9 @@ fn names_of_test_cases_do_not_depend_on_seeds() {
         cases.map(|line| line.split("time=").next().unwrap().to_owned()).collect()
     };
     let (header, mut planned, results) = campaign(100);
-    let first = render(&Summary::of(&header, &planned, results), "").unwrap().junit;
+    let first = render(&summarize(&header, &planned, results), "").unwrap().junit;
     planned.iter_mut().for_each(|run| run.seed += 1);
-    let second = render(&Summary::of(&header, &planned, Vec::new()), "").unwrap().junit;
+    let second = render(&summarize(&header, &planned, Vec::new()), "").unwrap().junit;
     assert_eq!(names(&first).len(), 100);
     assert_eq!(names(&first), names(&second));
 }
@@ -107,7 +107,7 @@ fn texts_stay_within_the_limits_of_github() {
         (result.code, result.outcome) = (if result.run % 2 == 0 { 1 } else { 5 }, RunOutcome::Violation);
         result.kinds = vec![format!("kind-{}", result.run)];
     }
-    let summary = Summary::of(&header, &planned, results);
+    let summary = summarize(&header, &planned, results);
     let markdown = render(&summary, "").unwrap().markdown;
     assert!((10_000..65_536).contains(&markdown.len()), "{}", markdown.len());
     expect![[r#"
@@ -131,7 +131,7 @@ fn page_needs_no_other_files_and_escapes_what_it_shows() {
         result.directory = Some(format!("runs/{text}"));
         result.repro = text.to_owned();
     }
-    let page = render(&Summary::of(&header, &planned, results), "").unwrap().html;
+    let page = render(&summarize(&header, &planned, results), "").unwrap().html;
     for forbidden in ["<script", "<img", "src=\"", "<link", "@import", "\u{202e}"] {
         assert!(!page.contains(forbidden), "{forbidden}");
     }
@@ -141,7 +141,7 @@ fn page_needs_no_other_files_and_escapes_what_it_shows() {
 #[test]
 fn names_of_violations_are_explained_on_the_page() {
     let (header, planned, results) = campaign(1);
-    let page = render(&Summary::of(&header, &planned, [lost_write(&results[0])]), "").unwrap().html;
+    let page = render(&summarize(&header, &planned, [lost_write(&results[0])]), "").unwrap().html;
     expect![[r##"
         <h3>etcd: register, kill, 3 nodes <a class="tag" href="#name-lost-write">lost write</a></h3>
         <div id="name-lost-write"><dt>lost write</dt><dd class="meaning">an acknowledged write is gone from at least one node, or never reached it.</dd></div>"##]].assert_eq(&lines_with(&page, &["name-lost-write"]));
@@ -155,7 +155,7 @@ fn bug_has_one_entry_with_its_smallest_run_and_counts_once_in_the_trend() {
         run.cell = Cell::new("mykv", "set", faults.split('+').map(str::to_owned).collect(), 3);
     }
     let lost = |result: &RunResult| RunResult { kinds: vec!["lost".into()], ..lost_write(result) };
-    let bugs = |runs: usize| Summary::of(&header, &planned[..runs], results.iter().map(lost));
+    let bugs = |runs: usize| summarize(&header, &planned[..runs], results.iter().map(lost));
 
     let page = render(&bugs(4), "").unwrap().html;
     expect![[r##"
@@ -176,7 +176,7 @@ fn earlier_start_is_a_sentence_of_its_own() {
         reason: "n1 exited with status 1".into(),
         ..results[0].clone()
     };
-    let summary = Summary::of(&header, &planned, results);
+    let summary = summarize(&header, &planned, results);
     expect![[r#"
         - **etcd: register, kill, 3 nodes** not-started, 1 of 1 run: n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.
         ::error title=etcd%3A register%2C kill%2C 3 nodes%3A not-started%2C 1 of 1 run::n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.
@@ -197,7 +197,7 @@ fn reports_with_every_status_are_as_stored() {
     planned.retain(|planned| [1, 2, 5, 9, 13, 17, 25, 71, 96, 102].contains(&planned.run));
     // The first run is expected to find a violation, and does not.
     (planned[0].expect, results[0].code) = ("violation".into(), 1);
-    assert_stored("campaign", &texts(&Summary::of(&header, &planned, results)));
+    assert_stored("campaign", &texts(&summarize(&header, &planned, results)));
 }
 
 /// The build that a night tests, how many of its runs fail, and how many it has.
@@ -217,7 +217,7 @@ fn night(before: Option<&Summary>, date: Date, option: &str, (build, failed, run
     let lost = RunResult { kinds: vec!["lost".into(), "stale".into()], ..lost_write(&passed) };
     let results =
         (1..=runs).map(|run| RunResult { run, ..if run <= failed { &lost } else { &passed }.clone() });
-    Summary::of(&PlanHeader { date, about, nights, past, ..header }, &planned, results)
+    summarize(&PlanHeader { date, about, nights, past, ..header }, &planned, results)
 }
 
 fn lost_write(result: &RunResult) -> RunResult {
@@ -306,7 +306,7 @@ fn seed_that_failed_and_passes_is_flaky_only_with_the_same_build() {
     let is_flaky = |date, digest: &str, code| {
         let earlier = Some(Earlier { date, kinds: vec!["lost".into()], target_digest: String::new() });
         let result = RunResult { code, build_digest: Some(digest.into()), ..runs[1].result.clone().unwrap() };
-        Summary::of(plan, &[PlannedRun { earlier, ..runs[1].planned.clone() }], [result]).runs[0].flaky
+        summarize(plan, &[PlannedRun { earlier, ..runs[1].planned.clone() }], [result]).runs[0].flaky
     };
     assert!(is_flaky(plan.date, "digest 1", 0));
     assert!(!is_flaky(plan.date, "digest 2", 0) && !is_flaky(plan.date, "digest 1", 1));
@@ -370,7 +370,7 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     header.date = date(2026, 12, 22);
     header.past.add(old.plan.date, old.plan.commit(), &old.runs);
     let planned: Vec<PlannedRun> = old.runs.iter().map(|row| row.planned.clone()).collect();
-    let again = Summary::of(&header, &planned, old.runs.iter().filter_map(|row| row.result.clone()));
+    let again = summarize(&header, &planned, old.runs.iter().filter_map(|row| row.result.clone()));
     expect!["0 new, 1 ongoing, 0 fixed since 2026-12-21. 4 runs: 1 failed, 1 unknown, 2 passed"]
         .assert_eq(&headline(&again));
     let page = render(&again, "").unwrap().html;
@@ -378,7 +378,7 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
         <h1>violation:<span> 0 new, 1 ongoing, 0 fixed since 2026-12-21</span></h1>
         <h3>liar: set, no faults, 3 nodes <span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
     let passed = old.runs.iter().filter_map(|row| row.result.clone()).filter(|result| result.run != 1);
-    let summary = Summary::of(&header, &planned, passed);
+    let summary = summarize(&header, &planned, passed);
     let (state, words) = gone(&summary).unwrap();
     expect!["NotSeen: before: 1 of 2 runs; the builds cannot be compared: it is not known which builds were tested"].assert_eq(&format!("{state:?}: {words}"));
 }
@@ -391,7 +391,7 @@ fn rare_kind_is_shown_before_the_repeats_of_a_frequent_one() {
         *result = RunResult { kinds: vec!["lost".into()], ..lost_write(result) };
     }
     results[39].kinds.push("rare".into());
-    let summary = Summary::of(&header, &planned, results);
+    let summary = summarize(&header, &planned, results);
 
     let lines = reports::campaign::annotations(&summary);
     assert!(lines.lines().next().unwrap().contains("rare"), "{lines}");
@@ -404,6 +404,6 @@ fn rare_kind_is_shown_before_the_repeats_of_a_frequent_one() {
 fn run_without_a_start_time_does_not_date_the_campaign() {
     let (header, planned, mut results) = campaign(2);
     results[0].started_ms = 0;
-    let files = reports::campaign::render(&Summary::of(&header, &planned, results), "").unwrap();
+    let files = reports::campaign::render(&summarize(&header, &planned, results), "").unwrap();
     assert!(files.html.contains("<dt>Started</dt><dd>2026-"));
 }

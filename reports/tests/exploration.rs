@@ -4,10 +4,11 @@ mod campaigns;
 
 use checker::RunOutcome;
 use expect_test::expect;
-use reports::campaign::{
-    Approach, Aspect, Bug, Cell, Dimension, Exploration, Known, PlanHeader, PlannedRun, RunCoverage,
-    RunResult, Status, Step, Summary, extent, headline, limits, render,
+use formats::campaign::{
+    Approach, Aspect, Cell, Dimension, Exploration, Known, PlanHeader, PlannedRun, RunCoverage, RunResult,
+    Status, Step, Summary,
 };
+use reports::campaign::{Bug, extent, headline, limits, render, summarize};
 
 /// Runs as `FAULTS VARIANT RESULT`. The result is `valid`, `low`, `doubt`, `-` for none, or kinds of anomalies. Only
 /// `pause`, which the user has named, and `kill` have an effect.
@@ -59,7 +60,7 @@ fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
             ..results[0].clone()
         });
     }
-    Summary::of(&header, &plan, ended)
+    summarize(&header, &plan, ended)
 }
 
 fn words(list: &str) -> Vec<String> {

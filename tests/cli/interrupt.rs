@@ -4,8 +4,8 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
+use formats::campaign::{Status, Summary};
 use history::{RunEvent, RunPaths};
-use reports::campaign::{Status, Summary};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;
 

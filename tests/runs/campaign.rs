@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Stdio;
 
-use reports::campaign::{RunResult, Status, Summary};
+use formats::campaign::{RunResult, Status, Summary};
 
 use crate::common::{Folder, Running, assert_has, said, wait_for};
 use crate::logs::server_after;

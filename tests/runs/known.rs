@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use reports::campaign::Summary;
+use formats::campaign::Summary;
 use serde_json::Value;
 
 use crate::common::{Folder, assert_has};

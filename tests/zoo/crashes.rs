@@ -5,8 +5,8 @@ use std::fs;
 use std::process::Command;
 
 use checker::RunOutcome;
+use formats::crash_test::{CrashFinding, Cut, Standing, Sweep};
 use internal::crash::{Call, Crash, Survival};
-use reports::crashes::{CrashFinding, Cut, Standing, Sweep};
 
 use crate::common::{Folder, assert_has, ended, has};
 use crate::machine::{CLIENT, Machine, Rights};

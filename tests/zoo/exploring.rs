@@ -1,6 +1,6 @@
 //! `campaign --explore` on another server, without root, namespaces and FUSE.
 
-use reports::campaign::{Status, Summary};
+use formats::campaign::{Status, Summary};
 
 use crate::common::assert_has;
 use crate::machine::{Machine, PROXIES, Rights};

@@ -11,7 +11,7 @@ use anyhow::ensure;
 const LONG_FILE_LINES: usize = 600;
 
 /// Which crates of the workspace a crate may depend on. The arrows of ARCHITECTURE.md.
-const LAYERS: [(&str, &[&str]); 13] = [
+const LAYERS: [(&str, &[&str]); 14] = [
     ("internal", &[]),
     ("history", &["internal"]),
     ("images", &["internal"]),
@@ -19,10 +19,24 @@ const LAYERS: [(&str, &[&str]); 13] = [
     ("workloads", &["internal", "history", "checker"]),
     ("targets", &["internal", "history", "images", "checker", "workloads"]),
     ("nemesis", &["internal", "history"]),
-    ("reports", &["internal", "history", "checker"]),
+    ("formats", &["internal", "history", "checker"]),
+    ("reports", &["internal", "history", "checker", "formats"]),
     ("node", &[]),
     ("liar", &[]),
-    ("harness", &["internal", "history", "images", "checker", "workloads", "targets", "nemesis", "reports"]),
+    (
+        "harness",
+        &[
+            "internal",
+            "history",
+            "images",
+            "checker",
+            "workloads",
+            "targets",
+            "nemesis",
+            "formats",
+            "reports",
+        ],
+    ),
     (
         "cli",
         &[
@@ -33,6 +47,7 @@ const LAYERS: [(&str, &[&str]); 13] = [
             "workloads",
             "targets",
             "nemesis",
+            "formats",
             "reports",
             "harness",
             "liar",
@@ -42,11 +57,12 @@ const LAYERS: [(&str, &[&str]); 13] = [
 ];
 
 /// Crates that may not know a runtime or a network.
-const PURE: [(&str, &[&str]); 5] = [
+const PURE: [(&str, &[&str]); 6] = [
     ("internal", &["tokio", "reqwest", "rand"]),
     ("history", &["tokio", "reqwest", "rand"]),
     ("checker", &["tokio", "reqwest"]),
     ("workloads", &["tokio", "reqwest"]),
+    ("formats", &["tokio", "reqwest"]),
     ("reports", &["tokio", "reqwest"]),
 ];
 

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::{bail, ensure};
+use formats::campaign::Known;
 use jiff::civil::Date;
 use nemesis::Kind;
-use reports::campaign::Known;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use targets::access::AddressList;

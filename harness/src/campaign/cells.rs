@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use checker::Expect;
+use formats::campaign::{Cell, PlannedSweep};
 use history::{MissingFault, RunInfo};
 use nemesis::scenario::SHIPPED;
 use nemesis::{Kind, Nemesis};
-use reports::campaign::{Cell, PlannedSweep};
 use targets::Target;
 use targets::system::is_path;
 

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::{Anomaly, CheckOutcome, CheckResult, Expect, RunOutcome, Verdict, run_health};
+use formats::campaign::{Cell, Figures, FirstAnomaly, Goal, PlannedRun, Row, RunCoverage, RunResult, Status};
+use formats::crash_test::Sweep;
+use formats::known::first_of_each_kind;
 use history::{Caveat, MissingFault, RunPaths, read_history};
 use internal::lists::distinct;
-use reports::campaign::{Cell, Figures, FirstAnomaly, Goal, PlannedRun, Row, RunCoverage, RunResult, Status};
-use reports::crashes::Sweep;
-use reports::first_of_each_kind;
 use serde_json::Value;
 
 use super::directory;

@@ -12,8 +12,8 @@ use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use formats::campaign::{PlannedRun, RunResult};
 use parking_lot::Mutex;
-use reports::campaign::{PlannedRun, RunResult};
 
 use super::plan::CampaignPlan;
 use crate::exit::usage;

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use reports::campaign::{Summary, annotations, extent, headline, limits};
+use formats::campaign::Summary;
+use reports::campaign::{annotations, extent, headline, limits, summarize};
 
 use super::directory::{self, PLAN, RESULTS, SHARD};
 use super::plan::CampaignPlan;
@@ -47,7 +48,7 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
         let stored = directory::results(path)?;
         results.extend(stored.into_iter().map(|result| collect::with_anomalies(path, result)));
     }
-    Ok(Summary::of(&plan.header, &plan.runs, results))
+    Ok(summarize(&plan.header, &plan.runs, results))
 }
 
 /// Whether a merge has written this directory, and no campaign has run in it.

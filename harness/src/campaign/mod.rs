@@ -8,7 +8,8 @@
 //! campaign. A result is appended to `results.jsonl` and flushed to disk before the next run starts. After a kill the campaign
 //! goes on with the runs that have none; a run that had ended by then is read from its directory instead of being repeated.
 //!
-//! `reports::campaign` has the formats of the files, and makes the summary. Start reading at [`plan`], then [`runner`].
+//! `formats::campaign` has the formats of the files, and `reports::campaign` makes the summary.
+//! Start reading at [`plan`], then [`runner`].
 
 mod artifact;
 pub mod blocks;

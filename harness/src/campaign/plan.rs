@@ -9,13 +9,13 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::ensure;
+use formats::campaign::{
+    Earlier, Known, PlanHeader, PlannedRun, REMEMBERED_DAYS, Row, SCHEMA, Status, Summary,
+};
 use jiff::civil::Date;
 use jiff::tz::Offset;
 use jiff::{Timestamp, ToSpan};
 use nemesis::situations::POSITIONS;
-use reports::campaign::{
-    Earlier, Known, PlanHeader, PlannedRun, REMEMBERED_DAYS, Row, SCHEMA, Status, Summary,
-};
 
 use super::cells::PlannedCell;
 use super::timing;
@@ -242,8 +242,9 @@ pub(super) fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use formats::campaign::Cell;
     use proptest::prelude::*;
-    use reports::campaign::Cell;
+    use reports::campaign::summarize;
 
     use super::*;
 
@@ -308,7 +309,7 @@ pub(crate) mod tests {
 
         let first = CampaignPlan::new(&night(1));
         for made in 0..=3 {
-            let mut summary = Summary::of(&first.header, &first.runs, []);
+            let mut summary = summarize(&first.header, &first.runs, []);
             summary.runs[..made].iter_mut().for_each(|row| row.status = Status::Passed);
             let mut next = night(2);
             add_previous(&mut next, &summary);

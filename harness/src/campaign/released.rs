@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::RunOutcome;
-use reports::campaign::{Build, Change, PlannedRun, RunResult, Summary};
+use formats::campaign::{Build, Change, PlannedRun, RunResult};
+use reports::campaign::summarize;
 
 use super::blocks::Campaign;
 use super::cells::Cells;
@@ -72,7 +73,7 @@ fn exploration_repeats_each_variant_of_the_release_under_its_name() {
     let campaign = toml::from_str("[[cells]]\nfaults = 'kill+pause'").unwrap();
 
     for before in &released.runs {
-        let night = Summary::of(&released.header, &released.runs, [lost_write(before)]);
+        let night = summarize(&released.header, &released.runs, [lost_write(before)]);
         let next = explore::plan(inputs(&campaign, &released), Some(&night), Length::Rounds(0)).unwrap();
 
         let [after] = &next.runs[..] else { panic!("{:?}", next.runs) };

@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use checker::{Expect, RunOutcome};
+use formats::campaign::{CampaignLink, PlanHeader, PlannedRun, Row, RunResult, Status};
 use internal::text::count;
 use parking_lot::{Condvar, Mutex};
-use reports::campaign::{Bug, CampaignLink, PlanHeader, PlannedRun, Row, RunResult, Status, Summary};
+use reports::campaign::{Bug, summarize};
 use rustix::process::{Pid, Signal, kill_process};
 use strum::VariantArray;
 use targets::system::is_path;
@@ -56,7 +57,7 @@ pub fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
     let pending: VecDeque<&PlannedRun> =
         mine.iter().copied().filter(|run| !ended.contains(&run.run)).collect();
     let header = &directory.plan.header;
-    let mut violations = Summary::of(header, &directory.plan.runs, directory::results(&directory.path)?).runs;
+    let mut violations = summarize(header, &directory.plan.runs, directory::results(&directory.path)?).runs;
     violations.retain(|row| matches!(row.status, Status::Failed | Status::Known));
 
     let progress = Progress::new();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reports::campaign::PlannedRun;
+use formats::campaign::PlannedRun;
 
 /// What a run takes besides its load: start, final reads, check and report.
 pub(super) const OVERHEAD: Duration = Duration::from_secs(8);

@@ -5,10 +5,10 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use formats::crash_test::{CrashFinding, Cut, Program, Standing};
 use history::{Event, HistoryWriter, Nanos, NodeId, RunPaths};
 use internal::crash::{FileOperation, Survival};
 use nemesis::disk::{UNSEEN_SYNCS, tree};
-use reports::crashes::{CrashFinding, Cut, Program, Standing};
 
 use super::failure::Failure;
 use super::job::Job;

@@ -5,10 +5,10 @@ use std::fs::File;
 use std::sync::Arc;
 
 use checker::Counts;
+use formats::crash_test::{Standing, Step};
 use history::{Caveat, Event, EventKind, Nanos, RunEventWriter, RunPhase};
 use internal::text::count;
 use nemesis::disk::recording::{DiskRecorder, Recording, without_numbers};
-use reports::crashes::{Standing, Step};
 
 use super::cut_history;
 use super::failure::Failure;

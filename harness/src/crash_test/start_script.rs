@@ -10,10 +10,10 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use aho_corasick::{AhoCorasick, MatchKind};
+use formats::crash_test::Program;
 use history::NodeId;
 use internal::text::LEAST_SECRET_CHARS;
 use nemesis::disk::tree;
-use reports::crashes::Program;
 use targets::Start;
 
 use super::job::Job;

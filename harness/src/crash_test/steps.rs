@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
+use formats::crash_test::Step;
 use futures_util::future::join_all;
 use history::{Nanos, NodeId, Role};
 use internal::lists::Order;
 use nemesis::disk::recording::DiskRecorder;
 use nemesis::{Cluster, Operation};
-use reports::crashes::Step;
 use tokio::time::sleep;
 
 use super::POLL_PERIOD;

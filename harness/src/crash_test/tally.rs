@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
 use internal::crash::Crash;
 use internal::lists::Order;
 use internal::text::count;
 use nemesis::disk::recording::Class;
-use reports::crashes::{CrashFinding, CrashTally, Standing, Sweep};
 
 use crate::judge::crash_test::LEAST_STATES;
 

@@ -1,9 +1,9 @@
 //! From a failed state to a finding: what kind of failure it is, the weakest crash that shows it, and whether it
 //! happens again. That costs several trials, so it is done once for each symptom.
 
+use formats::crash_test::Standing;
 use internal::crash::Crash;
 use nemesis::disk::recording::CrashState;
-use reports::crashes::Standing;
 
 use super::POLL_PERIOD;
 use super::failure::Sign;

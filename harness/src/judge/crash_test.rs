@@ -2,9 +2,9 @@
 
 use anyhow::ensure;
 use checker::{Anomaly, Claim, Coverage, Finding, RunOutcome, Verdict};
+use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
 use history::{RunInfo, RunPaths, read_history};
 use internal::text::{count, grouped};
-use reports::crashes::{CrashFinding, CrashTally, Standing, Sweep};
 
 use super::{Recorded, RunVerdict};
 use crate::store::read_json;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use anyhow::{Context, anyhow};
+use formats::origin::{Origin, Promise};
 use history::{Caveat, RunInfo, RunPaths, UpgradeInfo};
-use reports::{Origin, Promise};
 use targets::Target;
 use workloads::{Feature, evidence};
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use formats::scenarios::{Cause, PlannedSituation, Reason};
 use internal::lists::distinct;
 use nemesis::situations::{self, Obstacle};
 use nemesis::{Kind, Nemesis, schedule};
-use reports::situations::{Cause, PlannedSituation, Reason};
 
 use super::faults::every_fault;
 use super::{Net, Plan};

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::ops::Not;
 use std::path::PathBuf;
 
+use formats::origin::Origin;
 use history::{Caveat, MissingFault, RunInfo, RunPaths};
-use reports::Origin;
 use serde::{Deserialize, Serialize};
 use workloads::bytes::Limits;
 use workloads::commands::{AssertionMode, Commands};

@@ -3,9 +3,10 @@
 //! GitHub shows 10 errors, 10 warnings and 10 notices of a step, and 50 annotations of a job, and drops the others without a
 //! message.
 
+use formats::campaign::{Gone, Status, Summary};
+
 use super::entries::entries;
 use super::finding::{Finding, Topic, Words};
-use super::{Gone, Status, Summary};
 use crate::text::{prefixed, printable};
 
 /// Annotations of one level per step.

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use checker::RunOutcome;
+use formats::campaign::{Cell, PlanHeader, Row, Status};
 use internal::lists::Order;
 
 use super::finding::kinds;
-use super::{Cell, PlanHeader, Row, Status};
 
 /// Runs of one target that failed in the same way.
 #[derive(Debug, Clone)]

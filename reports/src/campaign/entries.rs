@@ -6,11 +6,12 @@
 
 use std::collections::BTreeSet;
 
+use formats::campaign::{Gone, Row, Status, Summary};
+use formats::text::share;
 use internal::lists::{Order, distinct};
 
 use super::bugs::size;
-use super::finding::{Finding, Topic, findings, share};
-use super::{Gone, Row, Status, Summary};
+use super::finding::{Finding, Topic, findings};
 
 /// How many bugs a campaign has, compared with the one before it.
 pub(crate) struct News {

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
+use formats::campaign::{
+    Build, Cell, Failure, Gone, Known, Row, RunResult, Status, Summary, UNEXPECTED_PASS, by_cell,
+};
+use formats::text::share;
 use internal::lists::Order;
 use jiff::civil::Date;
 
 use super::bugs::{Bug, shows_bug};
-use super::past::{Failure, UNEXPECTED_PASS};
-use super::summary::by_cell;
-use super::{Build, Cell, Gone, Known, Row, RunResult, Status, Summary};
 use crate::text::{clip, joined, plural, prefixed};
 
 /// How many further kinds of anomalies the entry of a bug names.
@@ -250,11 +251,6 @@ fn last_pass(summary: &Summary, failure: &Failure) -> String {
     });
     let fixed = failure.fixed_before.map(|date| format!("counted as fixed since {date}"));
     joined(&[&fixed.unwrap_or_default(), &passed.unwrap_or_default()], ", ")
-}
-
-/// `2 of 5 runs`.
-pub(crate) fn share(some: usize, all: usize) -> String {
-    format!("{some} of {}", plural(all, "run"))
 }
 
 /// The kinds of the failures of a run, or its status.

@@ -7,14 +7,13 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use formats::campaign::{Row, Status, Summary, by_cell, group_by};
 use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use super::bugs::shows_bug;
 use super::exploration;
 use super::finding::{Finding, Topic, Words, findings, kinds, repro, sentence};
-use super::summary::{by_cell, group_by};
-use super::{Row, Status, Summary};
 use crate::junit::{test_case, with_finding};
 use crate::text::{clip, joined, more, printable};
 

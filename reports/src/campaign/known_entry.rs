@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
+use formats::campaign::{PlanHeader, Status};
 use internal::lists::distinct;
 use jiff::ToSpan;
 
 use super::finding::{Finding, Topic};
-use super::{PlanHeader, Status};
 use crate::text::is_unprintable;
 
 /// For how long a copied entry tolerates its failure.

@@ -3,9 +3,10 @@
 //! GitHub drops a job summary of more than 1 MiB per step, and rejects a comment of more than 65,536 characters. The text fits
 //! into both.
 
+use formats::campaign::{Gone, Status, Summary};
+
 use super::entries::entries;
 use super::finding::{Finding, Topic, Words, repro};
-use super::{Gone, Status, Summary};
 use crate::code_spans;
 use crate::text::{commit, joined, printable, span};
 

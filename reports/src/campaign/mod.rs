@@ -1,36 +1,26 @@
 //! Campaigns: the results of many planned runs become one page, one JUnit file, one Markdown text and one outcome.
 //!
-//! [`Summary::of`] is a pure function of the plan and the results: their order, repeated results and the place of the run
+//! [`summarize`] is a pure function of the plan and the results: their order, repeated results and the place of the run
 //! directories make no difference. A planned run without a result is *not run*, and never counts as passed.
 //!
-//! Start reading at `plan` (the input), then `summary`, `finding` and `entries`, then `page/campaign.rs`.
+//! [`formats::campaign`] has the input. Start reading at `summary`, then `finding` and `entries`, then `page/campaign.rs`.
 
 mod annotations;
 mod bugs;
-mod build;
 pub(crate) mod entries;
 pub(crate) mod exploration;
 pub(crate) mod finding;
-mod goals;
 mod junit;
 pub(crate) mod known_entry;
 mod markdown;
-mod past;
-mod plan;
-pub(crate) mod summary;
+mod summary;
 
 pub use annotations::annotations;
 pub use bugs::Bug;
-pub use build::{Build, Change};
-pub use exploration::{Approach, Aspect, Dimension, Exploration, RunCoverage, Step, Tried, extent};
-pub use goals::Goal;
-pub use past::{CampaignLink, Failure, Gone, Past, REMEMBERED_DAYS, Started, UNEXPECTED_PASS};
-pub use plan::{
-    Cell, Earlier, Figures, FirstAnomaly, Known, Night, PlanHeader, PlannedRun, PlannedSweep, RunResult,
-    SCHEMA, SweepFigures,
-};
-pub use summary::{Row, Status, Summary};
+pub use exploration::extent;
+pub use summary::summarize;
 
+use formats::campaign::{Night, Status, Summary};
 use history::MissingFault;
 use strum::VariantArray;
 

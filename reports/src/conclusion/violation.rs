@@ -4,17 +4,18 @@ use std::collections::HashSet;
 
 use checker::verdict::{LOST_WRITE, ViolatedKeys};
 use checker::{Anomaly, Reason, Verdict};
+use formats::crash_test::Sweep;
+use formats::known::first_of_each_kind;
 use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
 use internal::lists::Order;
 
 use super::Conclusion;
-use crate::crashes::Sweep;
+use crate::crashes;
 use crate::crashes::entry::Entry;
 use crate::evidence::{Evidence, end};
 use crate::faults::{Fault, active};
 use crate::load::Run;
 use crate::op::describe_within;
-use crate::order::first_of_each_kind;
 use crate::text::{first_sentences, joined, plural, prefixed, shortened};
 
 /// How many faults are named. With two operations and all other lines, a terminal has no room for more.
@@ -89,7 +90,7 @@ pub(super) fn of_sweep(sweep: &Sweep, entry: &Entry<'_>) -> Conclusion {
         headline,
         text: joined(&[what_is_wrong(&evidence), &finding.circumstances], " "),
         steps: steps.unwrap_or_default(),
-        extent: format!("Seen in {}. Tried: {}.{others}", entry.frequency(), sweep.tried()),
+        extent: format!("Seen in {}. Tried: {}.{others}", entry.frequency(), crashes::tried(sweep)),
         rows: Vec::new(),
     }
 }

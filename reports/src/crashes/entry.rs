@@ -5,11 +5,11 @@ use std::path::{Component, Path};
 use std::slice;
 
 use checker::{Anomaly, Verdict};
+use formats::crash_test::{CrashFinding, Cut, Standing, Sweep};
 use history::{History, Nanos, NodeId, RunPaths, read_history};
 use internal::crash::Crash;
 use internal::lists::{Order, distinct};
 
-use super::{CrashFinding, Cut, Standing, Sweep};
 use crate::faults::Fault;
 use crate::load::or_empty;
 use crate::logs::sources::{LogFile, Sources};
@@ -169,33 +169,31 @@ impl<'a> Entry<'a> {
     }
 }
 
-impl Standing {
-    pub(crate) fn heading(self) -> &'static str {
-        match self {
-            Self::Violation => "Violations",
-            Self::Unconfirmed => "Unconfirmed failures",
-            Self::FirstStart => "Failures before the first acknowledged write",
-            Self::Allowed => "Allowed refusals to start",
-        }
+pub(crate) fn heading(standing: Standing) -> &'static str {
+    match standing {
+        Standing::Violation => "Violations",
+        Standing::Unconfirmed => "Unconfirmed failures",
+        Standing::FirstStart => "Failures before the first acknowledged write",
+        Standing::Allowed => "Allowed refusals to start",
     }
+}
 
-    /// Why such findings are not violations.
-    pub(crate) fn explanation(self) -> Option<&'static str> {
-        match self {
-            Self::Violation => None,
-            Self::Unconfirmed => Some(
-                "These did not happen again from the same state, so the machine may have caused them. They \
+/// Why such findings are not violations.
+pub(crate) fn explanation(standing: Standing) -> Option<&'static str> {
+    match standing {
+        Standing::Violation => None,
+        Standing::Unconfirmed => Some(
+            "These did not happen again from the same state, so the machine may have caused them. They \
                  are not violations, but the outcome cannot be valid.",
-            ),
-            Self::FirstStart => Some(
-                "No acknowledged data was at risk, and many systems promise nothing about a crash during \
+        ),
+        Standing::FirstStart => Some(
+            "No acknowledged data was at risk, and many systems promise nothing about a crash during \
                  their first start. These are violations only with `--first-start`.",
-            ),
-            Self::Allowed => Some(
-                "The server refused to start after a torn write that it had never acknowledged. Its \
+        ),
+        Standing::Allowed => Some(
+            "The server refused to start after a torn write that it had never acknowledged. Its \
                  description allows that with `allow_torn_write_refusal`.",
-            ),
-        }
+        ),
     }
 }
 

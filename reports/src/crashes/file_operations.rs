@@ -4,11 +4,11 @@
 
 use std::ops::Range;
 
+use formats::crash_test::Cut;
 use internal::crash::{Call, FileOperation, Survival};
 use internal::lists::{Order, best_places};
 use internal::text::count;
 
-use super::Cut;
 use crate::text::{abridged, grouped, joined, plural, prefixed};
 
 /// How many operations the page and `README.txt` show.

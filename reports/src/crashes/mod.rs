@@ -1,85 +1,35 @@
-//! The result of `shakedown crashes`, and its reports.
+//! The reports of `shakedown crashes`.
 //!
-//! `sweep` is the stored format. `entry` adds what the folder of a finding contains, and `file_operations`
+//! [`formats::crash_test`] is the stored format. `entry` adds what the folder of a finding contains, and `file_operations`
 //! draws its cut. `plain` and `readme` write text; the page is `crate::page::crashes`.
 
 pub(crate) mod entry;
 pub(crate) mod file_operations;
 pub(crate) mod plain;
 mod readme;
-mod sweep;
 
-use std::time::Duration;
-
+use formats::campaign::SweepFigures;
+use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::crash::Crash;
 
-pub use self::sweep::{CrashFinding, CrashTally, Cut, Program, Standing, Step, Sweep};
-use crate::campaign::SweepFigures;
-use crate::load::{Run, read_json};
+use crate::load::Run;
 use crate::text::{grouped, plural};
 use crate::{ReportError, generated, junit, page, write};
 
-impl Sweep {
-    /// `None` for the directory of an ordinary run.
-    ///
-    /// # Errors
-    /// When `crashes.json` exists and cannot be read.
-    pub fn read(run: &RunPaths) -> Result<Option<Self>, ReportError> {
-        let path = Self::path(run);
-        path.exists().then(|| read_json(&path)).transpose()
-    }
+/// `1,204 crash states, covering 91 of 93 kinds of crashes`.
+pub(crate) fn tried(sweep: &Sweep) -> String {
+    let SweepFigures { states, classes, classes_tried, .. } = sweep.figures();
+    let states = plural(states as usize, "crash state");
 
-    pub fn figures(&self) -> SweepFigures {
-        SweepFigures {
-            states: self.total(|tally| tally.states),
-            classes: self.total(|tally| tally.classes),
-            classes_tried: self.total(|tally| tally.classes_tried),
-            other_findings: self.findings.len() - self.violations().count(),
-        }
-    }
-
-    /// `1,204 crash states, covering 91 of 93 kinds of crashes`.
-    pub(crate) fn tried(&self) -> String {
-        let SweepFigures { states, classes, classes_tried, .. } = self.figures();
-        let states = plural(states as usize, "crash state");
-
-        format!("{states}, covering {} of {} kinds of crashes", grouped(classes_tried), grouped(classes))
-    }
-
-    /// The findings that a kind of crash has caused, by the names of their folders: `F1, F3`. A state that fails is tried
-    /// with weaker crashes, and may fail only after a second one, so the failed states of that kind can be others.
-    pub(crate) fn findings_after(&self, crash: Crash) -> String {
-        let caused = self.findings.iter().filter(|finding| finding.deciding_crash() == Some(crash));
-        Vec::from_iter(caused.filter_map(|finding| finding.directory.rsplit('/').next())).join(", ")
-    }
-
-    /// The tallies, and empty ones for crashes that only findings have.
-    pub(crate) fn rows(&self) -> Vec<CrashTally> {
-        let mut rows = self.crashes.clone();
-        for crash in self.findings.iter().filter_map(CrashFinding::deciding_crash) {
-            if rows.iter().all(|row| row.crash != crash) {
-                rows.push(CrashTally { crash, classes: 0, classes_tried: 0, states: 0, failed: 0 });
-            }
-        }
-        rows
-    }
-
-    /// Some errors are normal, because a recording includes a restart.
-    pub(crate) fn has_mostly_errors(&self) -> bool {
-        self.operations.ok < self.operations.all().div_ceil(2)
-    }
-
-    pub(crate) fn elapsed(&self) -> Duration {
-        Duration::from_millis(self.elapsed_ms)
-    }
+    format!("{states}, covering {} of {} kinds of crashes", grouped(classes_tried), grouped(classes))
 }
 
-impl CrashFinding {
-    /// The crash after which the system failed.
-    fn deciding_crash(&self) -> Option<Crash> {
-        self.second_crash.or(self.cut.as_ref().map(|cut| cut.crash))
-    }
+/// The findings that a kind of crash has caused, by the names of their folders: `F1, F3`. A state that fails is tried
+/// with weaker crashes, and may fail only after a second one, so the failed states of that kind can be others.
+pub(crate) fn findings_after(sweep: &Sweep, crash: Crash) -> String {
+    let caused = sweep.findings.iter().filter(|finding| finding.deciding_crash() == Some(crash));
+    Vec::from_iter(caused.filter_map(|finding| finding.directory.rsplit('/').next())).join(", ")
 }
 
 /// Writes `report.html`, `junit.xml` and the `README.txt` of each finding. Returns the problems.

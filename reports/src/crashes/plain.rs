@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use checker::RunOutcome;
+use formats::crash_test::{Standing, Sweep};
 use history::RunPaths;
 use internal::lists::distinct;
 
 use super::entry::{self, Entry};
-use super::{Standing, Sweep, file_operations};
+use super::file_operations;
 use crate::conclusion::{self, Conclusion};
 use crate::errors::Errors;
 use crate::load::Run;
@@ -62,7 +63,7 @@ fn recording(sweep: &Sweep, layout: &Layout) -> String {
         out += &layout.labelled("clients", &format!("{operations}: {}", by_outcome(sweep.operations)));
     }
     if !sweep.crashes.is_empty() {
-        out += &layout.labelled("tried", &format!("{}, in {}", sweep.tried(), effort(sweep)));
+        out += &layout.labelled("tried", &format!("{}, in {}", super::tried(sweep), effort(sweep)));
     }
     out
 }
@@ -91,10 +92,16 @@ pub(crate) fn details(
 
     for group in rest.chunk_by(|one, other| one.finding.standing == other.finding.standing) {
         let standing = group[0].finding.standing;
-        let heading = if standing == Standing::Violation { "More violations" } else { standing.heading() };
+        let heading =
+            if standing == Standing::Violation { "More violations" } else { entry::heading(standing) };
 
         out += "\n";
-        out += &wrapped("", "", &format!("{heading}. {}", standing.explanation().unwrap_or_default()), width);
+        out += &wrapped(
+            "",
+            "",
+            &format!("{heading}. {}", entry::explanation(standing).unwrap_or_default()),
+            width,
+        );
         out.extend(group.iter().map(|entry| in_short(entry, dir, width)));
     }
 
@@ -112,7 +119,7 @@ pub(crate) fn details(
         vec![
             classes,
             grouped(tally.states),
-            sweep.findings_after(tally.crash),
+            super::findings_after(sweep, tally.crash),
             tally.crash.description().to_owned(),
         ]
     });

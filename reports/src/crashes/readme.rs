@@ -1,8 +1,10 @@
 //! `README.txt` in the folder of a finding: a bug report for a maintainer of the server, who has neither
 //! shakedown nor the rest of the run directory.
 
+use formats::crash_test::{Cut, Program, Standing};
+
 use super::entry::Entry;
-use super::{Cut, Program, Standing, file_operations};
+use super::file_operations;
 use crate::load::Run;
 use crate::summary;
 use crate::text::{joined, printable, versioned, wall, wrapped};

@@ -1,10 +1,9 @@
 //! The moments of anomalies in Raft traces. A stored anomaly has no time, so the traces are replayed.
 
-use std::io;
-
-use checker::raft_trace::{self, Located, Step, Trace};
+use checker::raft_trace::{self, Located, Step};
 use checker::{Anomaly, CheckOutcome, CheckResult};
-use history::{Nanos, NodeId, RunEvent, RunPaths, open_input};
+use formats::run::raft_traces;
+use history::{Nanos, NodeId, RunEvent, RunPaths};
 
 use crate::events::leaders;
 
@@ -77,17 +76,4 @@ fn without_time(event: &str, node: &NodeId, step: Step, events: &[RunEvent]) -> 
     };
     let title = format!("the start of {period} ({time}) with {event}, which has no times");
     Some(TracedMoment { time, title })
-}
-
-/// The traces of the nodes that wrote one.
-pub fn raft_traces(paths: &RunPaths, nodes: &[NodeId]) -> Vec<Trace> {
-    let trace = |node: &NodeId| {
-        let candidates = [paths.trace_compressed(node), paths.trace_plain(node)];
-        let path = candidates.into_iter().find(|path| path.exists())?;
-        Some(Trace {
-            node: node.clone(),
-            open: Box::new(move || open_input(&path).map_err(io::Error::other)),
-        })
-    };
-    nodes.iter().filter_map(trace).collect()
 }

@@ -15,17 +15,18 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use checker::{Anomaly, CheckResult};
+use formats::crash_test::Sweep;
+use formats::origin::Origin;
+use formats::read_json;
 use history::{Nanos, Operations, RunEntry, RunEvent, RunInfo, RunPaths, read_history, read_run_entries};
 use serde::Deserialize;
 
 use crate::ReportError;
 use crate::assertions::Assertions;
-use crate::crashes::Sweep;
 use crate::evidence::Evidence;
 use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
-use crate::load::{axis_end, damaged, or_empty, read_json};
-use crate::origin::Origin;
+use crate::load::{axis_end, damaged, or_empty};
 use crate::roles::LeaderTrack;
 use crate::text::printable;
 
@@ -85,7 +86,7 @@ impl Recording {
         // The anomalies of a crash sweep are from other starts than the recorded ones.
         let has_verdict = dir.verdict().exists() && !Sweep::path(dir).exists();
         let stored = has_verdict.then(|| read_json::<Stored>(&dir.verdict()));
-        let stored = stored.and_then(|read| read.map_err(|error| problems.push(error.0)).ok());
+        let stored = stored.and_then(|read| read.map_err(|error| problems.push(error.to_string())).ok());
         let checks = stored.as_ref().map_or(&[][..], |stored| &stored.checks);
         let traced = Traced::read(dir, &info.nodes, checks, &mut problems);
         let assertions = Assertions::read(dir, &mut problems);
@@ -186,7 +187,8 @@ struct Stored {
 /// # Errors
 /// When `verdict.json` cannot be read.
 pub fn read_anomalies(dir: &RunPaths) -> Result<Vec<Anomaly>, ReportError> {
-    read_json(&dir.verdict()).map(|stored: Stored| stored.anomalies)
+    let stored: Stored = read_json(&dir.verdict())?;
+    Ok(stored.anomalies)
 }
 
 /// The command that shows the logs around an anomaly, for the terminal.

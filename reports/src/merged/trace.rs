@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use checker::Anomaly;
+use formats::text::fault_name;
 use history::{Nanos, Outcome, RunEvent};
 use internal::lists::{Order, distinct};
 use serde_json::json;
@@ -13,7 +14,6 @@ use super::operation_text::{proof_mark, push_call, push_result};
 use super::tracks::{Group, Label, Tracks};
 use super::{RESOLUTION, Recording, Selection, event_text};
 use crate::events::leaders;
-use crate::faults::fault_name;
 
 /// Writes all events of a run, and the selected operations and log lines. Returns notes about what could not
 /// be read or placed.

@@ -5,18 +5,17 @@ use std::fmt::Write as _;
 
 use askama::Template;
 use checker::run_health::NOT_STARTED;
+use formats::campaign::{Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, Tried, group_by};
+use formats::text::share;
 use internal::lists::Order;
 
 use super::Page;
 use super::context::{self, Fact, about};
 use crate::campaign::entries::entries;
-use crate::campaign::finding::{self, Finding, Topic, share};
+use crate::campaign::exploration::shortfall;
+use crate::campaign::finding::{self, Finding, Topic};
 use crate::campaign::known_entry::KnownEntry;
-use crate::campaign::summary::group_by;
-use crate::campaign::{
-    Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, Tried, extent, last_pass, limits, news,
-    runs,
-};
+use crate::campaign::{extent, last_pass, limits, news, runs};
 use crate::conclusion::Conclusion;
 use crate::glossary;
 use crate::svg::escape;
@@ -235,7 +234,7 @@ fn overdue(summary: &Summary) -> Vec<(&Known, String)> {
 fn untested(group: &[Tried]) -> BTreeMap<&str, Vec<&str>> {
     let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for one in group {
-        if let Some(reason) = one.shortfall() {
+        if let Some(reason) = shortfall(one) {
             names.entry(reason).or_default().push(&one.aspect.name);
         }
     }

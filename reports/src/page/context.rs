@@ -5,11 +5,11 @@ use std::fs;
 
 use checker::availability::longest_silence;
 use checker::{Counts, RunOutcome};
+use formats::campaign::CampaignLink;
+use formats::crash_test::Sweep;
 use history::{Nanos, RunInfo, RunPaths};
 
-use crate::campaign::CampaignLink;
 use crate::commands;
-use crate::crashes::Sweep;
 use crate::latency::millis;
 use crate::load::{Run, meets};
 use crate::logs::names;
@@ -68,7 +68,9 @@ pub(super) fn options(run: &Run, metrics: &Metrics) -> Vec<Fact> {
         Fact::new("Load", load(run, metrics)),
     ];
     facts.extend(info.net.as_ref().map(|net| Fact::new("Network", net)));
-    facts.extend(crate::excused_exits(&run.entries).map(|exits| Fact::new("Excused by restart", exits)));
+    facts.extend(
+        formats::run::excused_exits(&run.entries).map(|exits| Fact::new("Excused by restart", exits)),
+    );
     facts
 }
 

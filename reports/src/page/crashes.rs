@@ -2,6 +2,7 @@
 
 use askama::Template;
 use checker::RunOutcome;
+use formats::crash_test::{Standing, Sweep};
 use history::RunPaths;
 use internal::crash::{FileOperation, Survival};
 use internal::lists::distinct;
@@ -12,7 +13,7 @@ use super::context::{self, Fact};
 use crate::conclusion::Conclusion;
 use crate::crashes::entry::Entry;
 use crate::crashes::file_operations::{self, Row};
-use crate::crashes::{Standing, Sweep, plain};
+use crate::crashes::plain;
 use crate::errors::Errors;
 use crate::load::Run;
 use crate::logs::Log;

@@ -6,11 +6,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use checker::{CheckOutcome, Counts, FaultTally, Verdict};
+use formats::text::fault_name;
 use history::{FaultPhase, Nanos, RunEntry};
 use internal::lists::Order;
 
 use crate::events::{describe, describe_entry, incident};
-use crate::faults::{Fault, IDLE, Role, fault_name};
+use crate::faults::{Fault, IDLE, Role};
 use crate::latency::impact::KindRow;
 use crate::latency::millis;
 use crate::load::{Run, meets};

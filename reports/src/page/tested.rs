@@ -1,13 +1,13 @@
 //! What a valid run has and has not tested. It takes the place of a proof on the first screen.
 
+use formats::text::fault_name;
 use history::MissingFault;
 
-use crate::conclusion;
-use crate::faults::{fault_name, tallies};
+use crate::faults::tallies;
 use crate::load::Run;
 use crate::metrics::Metrics;
-use crate::situations;
 use crate::text::{by_outcome, prefixed, shortened};
+use crate::{conclusion, situations};
 
 /// The maximum length of an item, in characters. The section on coverage has the rest.
 const ITEM_CHARACTERS: usize = 300;
@@ -52,7 +52,8 @@ fn items(texts: &[String]) -> Vec<String> {
 
 /// The roles and links without a fault.
 fn spared(run: &Run) -> Vec<&str> {
-    let tables = run.origin.hits.iter().flat_map(|hits| hits.tables(!run.origin.roles.is_uniform()));
+    let tables =
+        run.origin.hits.iter().flat_map(|hits| crate::hits::tables(hits, !run.origin.roles.is_uniform()));
     let rows = tables.flat_map(|(.., rows)| rows.iter());
     rows.filter(|row| row.faults.is_empty()).map(|row| row.name.as_str()).collect()
 }

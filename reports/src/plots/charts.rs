@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 
+use formats::text::fault_name;
 use history::Nanos;
 use plotters::coord::Shift;
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
@@ -13,7 +14,7 @@ use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 use super::{Bars, Drawing, Drawn, Frame, LEFT, RIGHT, WIDTH, guarded, is_shaded, seconds_label};
-use crate::faults::{active, fault_name};
+use crate::faults::active;
 use crate::latency::Series;
 use crate::load::Run;
 use crate::metrics::Metrics;

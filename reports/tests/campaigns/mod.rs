@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use checker::RunOutcome;
-use reports::campaign::{
+use formats::campaign::{
     Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA, Status,
 };
 

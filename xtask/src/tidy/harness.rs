@@ -44,6 +44,10 @@ const NODE_MODULES: [&str; 12] = [
     CLI,
 ];
 
+/// The crate that renders, and the module that may not use it: no verdict depends on how it is shown.
+const REPORTS_CRATE: &str = "reports";
+const JUDGE: &str = "judge";
+
 /// The file that builds targets.
 const TARGET_BUILDER: &str = "plan/named.rs";
 
@@ -85,7 +89,9 @@ fn complaints(file: &str, text: &str, target_types: &[String]) -> anyhow::Result
             complaints.insert(format!("{module} may not use {used}"));
         }
 
-        if NODE_CRATES.contains(&path[0].as_str()) && !NODE_MODULES.contains(&module) {
+        let reaches_nodes = NODE_CRATES.contains(&path[0].as_str()) && !NODE_MODULES.contains(&module);
+        let reaches_reports = path[0] == REPORTS_CRATE && module == JUDGE;
+        if reaches_nodes || reaches_reports {
             complaints.insert(format!("{module} may not use the crate {}", path[0]));
         }
 
@@ -175,6 +181,7 @@ mod tests {
             ("plan/a.rs", "fn f() { print!(\"{}\", super::super::judge::A) }", "plan may not use judge"),
             ("store/mod.rs", "#[cfg(test)] mod tests; use super::plan;", "store may not use plan"),
             ("judge.rs", "use nemesis::Kind;", "judge may not use the crate nemesis"),
+            ("judge/a.rs", "fn f() { reports::summary() }", "judge may not use the crate reports"),
             ("logs.rs", "fn f(a: targets::Node) {}", "logs may not use the crate targets"),
             ("run/a.rs", "use targets::raft::Raft as R;", "only plan/named.rs may name the target type Raft"),
         ] {

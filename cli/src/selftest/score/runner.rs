@@ -230,7 +230,7 @@ fn scored(case: &Case, paths: &RunPaths) -> anyhow::Result<Scored> {
     }
 
     let is_unmodified = is_single_run && case.server.target.is_none() && case.server.mutant.is_none();
-    let traces = is_unmodified.then(|| situations(&judge::traces(paths, &record.info.nodes)));
+    let traces = is_unmodified.then(|| situations(&formats::run::raft_traces(paths, &record.info.nodes)));
     let counted = traces.transpose().context("cannot read the traces")?.into_iter().flatten();
     Ok(Scored {
         case: case.clone(),

@@ -11,8 +11,9 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use formats::campaign::{Approach, Exploration, PlannedRun, Row, Step, Summary};
 use nemesis::situations::POSITIONS;
-use reports::campaign::{Approach, Bug, Exploration, PlannedRun, Row, Step, Summary};
+use reports::campaign::Bug;
 
 use self::space::Space;
 use super::cells::{MOST_RUNS, PlannedCell};

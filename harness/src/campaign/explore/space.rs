@@ -4,11 +4,11 @@
 
 use anyhow::{bail, ensure};
 use checker::Expect;
+use formats::campaign::{Approach, Aspect, Dimension};
+use formats::scenarios::Cause;
 use history::MissingFault;
 use internal::lists::distinct;
 use nemesis::{Kind, Nemesis};
-use reports::campaign::{Approach, Aspect, Dimension};
-use reports::situations::Cause;
 use strum::VariantArray;
 use targets::DefaultFaults;
 use workloads::availability::Availability;

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use checker::RunOutcome;
 use expect_test::expect;
-use reports::campaign::{Dimension, PlanHeader, RunResult};
+use formats::campaign::{Dimension, PlanHeader, RunResult};
+use reports::campaign::summarize;
 
 use super::*;
 use crate::campaign::cells::Cells;
@@ -37,7 +38,7 @@ fn ended(plan: &CampaignPlan, runs: usize, failed: &[u32]) -> Summary {
             false => RunResult { outcome: RunOutcome::Valid, code: 0, ..rest },
         }
     };
-    Summary::of(&plan.header, &plan.runs, plan.runs[..runs].iter().map(result))
+    summarize(&plan.header, &plan.runs, plan.runs[..runs].iter().map(result))
 }
 
 fn step(run: &PlannedRun) -> &Step {

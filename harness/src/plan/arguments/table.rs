@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use anyhow::bail;
-use reports::campaign::CampaignLink;
+use formats::campaign::CampaignLink;
 use targets::access::AddressList;
 
 use self::Scope::{Commands, Operations, RunOnly, RunSize, StartedNodes};

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use formats::hits::{HitRow, Hits};
 use history::{Caveat, RunEvent, ScheduledFault};
 use internal::situations::is_case;
 use nemesis::HitCounts;
 use nemesis::runner::Cases;
-use reports::{HitRow, Hits};
 use targets::ClientFinding;
 use tokio::task::block_in_place;
 

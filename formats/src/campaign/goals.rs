@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use checker::assertions::tally;
 use history::RunPaths;
+use history::assertions::{self, State};
 use internal::lists::Order;
 use serde::{Deserialize, Serialize};
-
-use crate::assertions::{Assertions, is_missed};
 
 /// How many of the runs that know an assertion have reached it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,9 +20,12 @@ pub struct Goal {
 impl Goal {
     /// Those of one run. Its report says if they cannot be read.
     pub fn of_run(dir: &RunPaths) -> Vec<Self> {
+        let entries = assertions::read(dir).unwrap_or_default();
+
         let mut is_reached = BTreeMap::new();
-        for row in Assertions::read(dir, &mut Vec::new()).rows.iter().filter(|row| row.kind.is_goal()) {
-            *is_reached.entry(row.message.clone()).or_insert(false) |= !is_missed(row);
+        for row in tally(&entries).iter().map(|assertion| &assertion.report).filter(|row| row.kind.is_goal())
+        {
+            *is_reached.entry(row.message.clone()).or_insert(false) |= row.state >= State::Satisfied;
         }
 
         let goal =
@@ -31,7 +34,7 @@ impl Goal {
     }
 
     /// One sum for each message, the rarest first.
-    pub(super) fn sums(goals: impl IntoIterator<Item = Self>) -> Vec<Self> {
+    pub fn sums(goals: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut sums: BTreeMap<String, Self> = BTreeMap::new();
         for goal in goals {
             let sum = sums.entry(goal.message.clone()).or_insert(Self { reached: 0, runs: 0, ..goal });

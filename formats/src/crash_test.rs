@@ -1,11 +1,15 @@
 //! `crashes.json`: which crash states were tried, and what failed.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use checker::{Anomaly, Counts};
 use history::{Nanos, NodeId, RunPaths};
 use internal::crash::{Crash, FileOperation};
 use serde::{Deserialize, Serialize};
+
+use crate::campaign::SweepFigures;
+use crate::{ReadError, read_json};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Sweep {
@@ -49,6 +53,44 @@ impl Sweep {
     /// In the order of the verdict's anomalies.
     pub fn violations(&self) -> impl Iterator<Item = &CrashFinding> {
         self.findings.iter().filter(|finding| finding.standing == Standing::Violation)
+    }
+
+    /// `None` for the directory of an ordinary run.
+    ///
+    /// # Errors
+    /// When `crashes.json` exists and cannot be read.
+    pub fn read(run: &RunPaths) -> Result<Option<Self>, ReadError> {
+        let path = Self::path(run);
+        path.exists().then(|| read_json(&path)).transpose()
+    }
+
+    pub fn figures(&self) -> SweepFigures {
+        SweepFigures {
+            states: self.total(|tally| tally.states),
+            classes: self.total(|tally| tally.classes),
+            classes_tried: self.total(|tally| tally.classes_tried),
+            other_findings: self.findings.len() - self.violations().count(),
+        }
+    }
+
+    /// The tallies, and empty ones for crashes that only findings have.
+    pub fn rows(&self) -> Vec<CrashTally> {
+        let mut rows = self.crashes.clone();
+        for crash in self.findings.iter().filter_map(CrashFinding::deciding_crash) {
+            if rows.iter().all(|row| row.crash != crash) {
+                rows.push(CrashTally { crash, classes: 0, classes_tried: 0, states: 0, failed: 0 });
+            }
+        }
+        rows
+    }
+
+    /// Some errors are normal, because a recording includes a restart.
+    pub fn has_mostly_errors(&self) -> bool {
+        self.operations.ok < self.operations.all().div_ceil(2)
+    }
+
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_millis(self.elapsed_ms)
     }
 }
 
@@ -111,6 +153,13 @@ pub struct CrashFinding {
     /// The program of the node whose data was cut, if it is not the tested one of `run.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<Program>,
+}
+
+impl CrashFinding {
+    /// The crash after which the system failed.
+    pub fn deciding_crash(&self) -> Option<Crash> {
+        self.second_crash.or(self.cut.as_ref().map(|cut| cut.crash))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

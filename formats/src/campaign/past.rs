@@ -13,10 +13,9 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change};
-use super::finding::share;
 use super::plan::Earlier;
 use super::summary::{Row, Status, by_cell};
-use crate::text::plural;
+use crate::text::{plural, share};
 
 /// For how many days after its last appearance a failure is remembered, and its runs are repeated.
 pub const REMEMBERED_DAYS: i64 = 14;
@@ -128,7 +127,7 @@ impl Gone {
 
 impl Started {
     /// Whether a build that did not start is the one that had started. `today` is the date of the campaign.
-    pub(crate) fn compared_with(&self, build: &Build, today: Option<Date>) -> String {
+    pub fn compared_with(&self, build: &Build, today: Option<Date>) -> String {
         let when = match today == Some(self.date) {
             true => "in other runs of this campaign".to_owned(),
             false => format!("on {}", self.date),
@@ -195,13 +194,13 @@ impl Past {
     }
 
     /// The oldest failure of a target that has one of these kinds, and is not fixed.
-    pub(super) fn oldest(&self, target: &str, kinds: &[&str]) -> Option<&Failure> {
+    pub fn oldest(&self, target: &str, kinds: &[&str]) -> Option<&Failure> {
         let is_meant = |failure: &&Failure| failure.is_of(target, kinds) && failure.fixed.is_none();
         self.failures.iter().filter(is_meant).min_by_key(|failure| (failure.is_new, failure.since))
     }
 
     /// Of each bug, an exploration repeats only one run. When that is fixed, so is the bug in all other cells.
-    pub(super) fn spread_fixes(&mut self, date: Date, runs: &[Row]) {
+    pub fn spread_fixes(&mut self, date: Date, runs: &[Row]) {
         for (name, rows) in by_cell(runs) {
             let target = &rows[0].planned.cell.target;
             let fixed = self.failures.iter().filter(|one| one.cell == name && one.fixed == Some(date));
@@ -246,7 +245,7 @@ impl Failure {
         }
     }
 
-    pub(super) fn is_of(&self, target: &str, kinds: &[&str]) -> bool {
+    pub fn is_of(&self, target: &str, kinds: &[&str]) -> bool {
         let is_of_target = self.cell.strip_prefix(target).is_some_and(|rest| rest.starts_with('/'));
         is_of_target && kinds.contains(&self.kind.as_str())
     }
@@ -296,7 +295,7 @@ impl Failure {
     }
 
     /// The earlier run with this failure whose seed a run has.
-    pub(super) fn repeated_by<'a>(&self, row: &'a Row) -> Option<&'a Earlier> {
+    pub fn repeated_by<'a>(&self, row: &'a Row) -> Option<&'a Earlier> {
         row.planned.earlier.as_ref().filter(|earlier| earlier.kinds.contains(&self.kind))
     }
 

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::campaign::CampaignLink;
+use crate::hits::Hits;
+use crate::scenarios::PlannedSituation;
 
 /// Which build a run tested, and what it belongs to. Older runs lack these entries.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -16,11 +18,11 @@ pub struct Origin {
     pub roles: history::Roles,
 
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub hits: Option<crate::Hits>,
+    pub hits: Option<Hits>,
 
     /// The situations of generated scenarios; empty if the run was not meant to have any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub family: Vec<crate::situations::PlannedSituation>,
+    pub family: Vec<PlannedSituation>,
 
     /// `commit`, `branch`, `job` and what `--about` adds.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

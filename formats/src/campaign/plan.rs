@@ -12,8 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::exploration::{Exploration, RunCoverage, Step};
 use super::past::Past;
-use crate::faults::fault_name;
-use crate::text::{commit, plural, prefixed};
+use crate::text::{commit, fault_name, plural, prefixed};
 
 pub const SCHEMA: u32 = 1;
 
@@ -82,7 +81,7 @@ impl PlanHeader {
     }
 
     /// The entries of the known failures that are about a kind of anomaly in a cell.
-    pub(crate) fn known<'a>(&'a self, cell: &Cell, kind: &str) -> impl Iterator<Item = &'a Known> {
+    pub fn known<'a>(&'a self, cell: &Cell, kind: &str) -> impl Iterator<Item = &'a Known> {
         self.known.iter().filter(move |known| covers(&known.kind, kind) && cell.is_meant_by(&known.cell))
     }
 
@@ -265,7 +264,7 @@ pub struct Night {
 
 impl Night {
     /// Its date, and after the separator its commit if that is known.
-    pub(crate) fn name(&self, separator: &str) -> String {
+    pub fn name(&self, separator: &str) -> String {
         format!("{}{}", self.date, prefixed(separator, commit(&self.commit)))
     }
 }
@@ -352,7 +351,7 @@ impl RunResult {
         self.kind.as_ref().or(self.kinds.first()).is_none_or(|first| first == kind)
     }
 
-    pub(crate) fn anomaly(&self, kind: &str) -> Option<&FirstAnomaly> {
+    pub fn anomaly(&self, kind: &str) -> Option<&FirstAnomaly> {
         self.anomalies.iter().find(|anomaly| anomaly.kind == kind)
     }
 
@@ -365,7 +364,7 @@ impl RunResult {
         own.or_else(|| Some(&self.anomaly(kind)?.title)).filter(|title| !title.is_empty())
     }
 
-    pub(crate) fn sentence_of(&self, kind: &str) -> String {
+    pub fn sentence_of(&self, kind: &str) -> String {
         match self.anomaly(kind) {
             _ if self.begins_with(kind) => self.reason.clone(),
             Some(anomaly) => anomaly.explanation.clone(),
@@ -374,13 +373,13 @@ impl RunResult {
     }
 
     /// When the run first had this kind. The time of the whole run may be that of another kind.
-    pub(crate) fn detected_s_of(&self, kind: &str) -> Option<f64> {
+    pub fn detected_s_of(&self, kind: &str) -> Option<f64> {
         let of_run = self.detected_s.filter(|_| self.kinds.len() <= 1);
         self.anomaly(kind).map_or(of_run, |anomaly| anomaly.detected_s)
     }
 
     /// Makes the result describe a kind that is not known, if it has one. Earlier versions did not.
-    pub(super) fn put_unknown_first(&mut self, is_known: &dyn Fn(&str) -> bool) {
+    pub fn put_unknown_first(&mut self, is_known: &dyn Fn(&str) -> bool) {
         self.anomalies.order_by_key(|anomaly| is_known(&anomaly.kind));
 
         let unknown = self.ordered_kinds().into_iter().find(|kind| !is_known(kind)).map(str::to_owned);

@@ -78,7 +78,7 @@ impl Build {
     }
 
     /// A build as a run recorded it, without options.
-    pub(crate) fn new(commit: &str, version: &str, digest: &Option<String>, executable: &str) -> Self {
+    pub fn new(commit: &str, version: &str, digest: &Option<String>, executable: &str) -> Self {
         Self {
             // A CI system that has not resolved the commit yet names the branch.
             commit: if commit == "HEAD" { String::new() } else { commit.to_owned() },

@@ -1,0 +1,70 @@
+//! What both the judge and reports read in a run directory: the verdict, traces, excused exits and messages.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use checker::Verdict;
+use checker::raft_trace::Trace;
+use history::{MissingFault, NodeId, RunEntry, RunEvent, RunPaths, open_input};
+use serde::{Deserialize, Serialize};
+use serde_json::{Number, Value};
+
+use crate::text::plural;
+
+/// Fields of messages whose numbers are no values of the system.
+const NUMBERS: [&str; 3] = ["msg_id", "in_reply_to", "code"];
+
+/// The content of `verdict.json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StoredVerdict {
+    #[serde(flatten)]
+    pub verdict: Verdict,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_faults: Vec<MissingFault>,
+}
+
+/// The traces of the nodes that wrote one.
+pub fn raft_traces(paths: &RunPaths, nodes: &[NodeId]) -> Vec<Trace> {
+    let trace = |node: &NodeId| {
+        let candidates = [paths.trace_compressed(node), paths.trace_plain(node)];
+        let path = candidates.into_iter().find(|path| path.exists())?;
+        Some(Trace {
+            node: node.clone(),
+            open: Box::new(move || open_input(&path).map_err(io::Error::other)),
+        })
+    };
+    nodes.iter().filter_map(trace).collect()
+}
+
+/// The node of each exit that `restart` excused.
+pub fn excused_nodes(entries: &[RunEntry]) -> impl Iterator<Item = &NodeId> {
+    entries.iter().filter_map(|entry| match &entry.event {
+        RunEvent::Exited { node, .. } => entry.excused_by.and(Some(node)),
+        _ => None,
+    })
+}
+
+/// Counts the exits that `restart` excused, if there are any: `1 exit of api2, 3 exits of worker1`.
+pub fn excused_exits(entries: &[RunEntry]) -> Option<String> {
+    let mut counts = BTreeMap::new();
+    for node in excused_nodes(entries) {
+        *counts.entry(node).or_insert(0) += 1;
+    }
+
+    let counts =
+        Vec::from_iter(counts.iter().map(|(node, count)| format!("{} of {node}", plural(*count, "exit"))));
+    (!counts.is_empty()).then(|| counts.join(", "))
+}
+
+/// Whether a value occurs in a message, or is the key of one of its objects.
+pub fn carries(content: &Value, subject: &str) -> bool {
+    match content {
+        Value::Object(fields) => fields.iter().any(|(name, value)| {
+            name == subject || !NUMBERS.contains(&name.as_str()) && carries(value, subject)
+        }),
+        Value::Array(values) => values.iter().any(|value| carries(value, subject)),
+        Value::String(text) => text == subject,
+        Value::Number(number) => subject.parse().is_ok_and(|subject: Number| subject == *number),
+        Value::Null | Value::Bool(_) => false,
+    }
+}
