@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use checker::{RunOutcome, Verdict};
 
-#[path = "../tests/campaigns/mod.rs"]
+#[path = "../tests/outputs/campaigns/mod.rs"]
 mod campaigns;
-#[path = "../tests/fixture/mod.rs"]
+#[path = "../tests/outputs/fixture/mod.rs"]
 mod fixture;
 
 fn main() {

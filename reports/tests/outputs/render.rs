@@ -2,11 +2,7 @@
 
 mod context;
 mod crashes;
-mod fixture;
 mod latency;
-mod markup;
-
-mod snapshot;
 
 use std::fs;
 

@@ -16,9 +16,6 @@ use reports::campaign::{annotations, headline, render, summarize};
 use crate::campaigns::campaign;
 use crate::snapshot::{assert_stored, lines_with};
 
-mod campaigns;
-mod snapshot;
-
 /// The summary and all files of a campaign whose results come from several places.
 fn report(runs: u32, places: &[Vec<u32>]) -> (Summary, reports::campaign::Files) {
     let (header, planned, results) = campaign(runs);

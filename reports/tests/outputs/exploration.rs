@@ -1,7 +1,5 @@
 //! The summary of a campaign that explores: its coverage, and one entry for each bug.
 
-mod campaigns;
-
 use checker::RunOutcome;
 use expect_test::expect;
 use formats::campaign::{
@@ -10,10 +8,12 @@ use formats::campaign::{
 };
 use reports::campaign::{Bug, extent, headline, limits, render, summarize};
 
+use crate::campaigns::campaign;
+
 /// Runs as `FAULTS VARIANT RESULT`. The result is `valid`, `low`, `doubt`, `-` for none, or kinds of anomalies. Only
 /// `pause`, which the user has named, and `kill` have an effect.
 fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
-    let (_, planned, results) = campaigns::campaign(1);
+    let (_, planned, results) = campaign(1);
     let aspect = |dimension, name: &str| Aspect {
         target: "kv".into(),
         dimension,

@@ -5,8 +5,8 @@ use std::fs;
 use checker::RunOutcome;
 use serde_json::json;
 
+use super::{TestRun, rendered, silenced};
 use crate::snapshot::lines_with;
-use crate::{TestRun, rendered, silenced};
 
 #[test]
 fn operations_that_never_completed_are_shown() {

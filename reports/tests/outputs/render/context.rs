@@ -8,7 +8,7 @@ use history::{Nanos, NodeId, RunEvent};
 use reports::merged::{Filter, LogFile, Period, Recording, Selection, Sources, write_lines};
 use serde_json::json;
 
-use crate::{TestRun, section};
+use super::{TestRun, section};
 
 fn wall_ms(run: &TestRun, second: u64) -> u64 {
     let (history, _) = history::read_history(&run.dir.history()).unwrap();

@@ -6,9 +6,10 @@ use checker::RunOutcome;
 use expect_test::expect;
 use serde_json::{Value, json};
 
+use super::TestRun;
 use crate::fixture::MALICIOUS;
+use crate::markup::{assert_escaped, assert_no_request, without_drawings};
 use crate::snapshot::{assert_stored, lines_with};
-use crate::{TestRun, assert_escaped, assert_no_request, without_drawings};
 
 /// The sweep of `crashes.json`, with those of its findings that fit the outcome.
 fn sweep(outcome: RunOutcome) -> TestRun {

@@ -1,0 +1,9 @@
+//! The outputs of `reports`, from generated run directories and campaigns.
+
+mod campaign;
+mod campaigns;
+mod exploration;
+mod fixture;
+mod markup;
+mod render;
+mod snapshot;
