@@ -8,7 +8,7 @@ use harness::plan::access::AccessArguments;
 use harness::plan::arguments::Arguments;
 use harness::plan::{Options, missing, target_of_file, typed};
 use harness::{files, print, spelling};
-use nemesis::doctor::Probe;
+use nemesis::doctor::{Probe, Purpose};
 use nemesis::{Kind, Nemesis};
 use targets::{Diagnosis, Executable, Target};
 
@@ -53,9 +53,9 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
             .iter()
             .any(|target| has_image(&**target) || target.parts().iter().any(|(_, part)| has_image(*part)));
     let is_needed = |probe: &Probe| {
-        probe.is_needed(None)
-            || has_images && probe.is_for_images()
-            || kinds.iter().any(|kind| probe.is_needed(Some(*kind)))
+        probe.purpose == Purpose::EveryRun
+            || has_images && probe.purpose == Purpose::Images
+            || kinds.iter().any(|kind| kind.needs_mechanism(probe.purpose))
     };
     let own = files::this_executable()?;
     let guardian = || {
@@ -68,7 +68,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let mut is_available = true;
     println!("mechanisms");
     for probe in probes.iter().filter(|probe| !is_named || is_needed(probe)) {
-        let detail = format!("{} ({})", probe.detail, probe.used_for);
+        let detail = format!("{} ({})", probe.detail, used_for(probe));
         row(probe.available, probe.mechanism, &detail, probe.remedy);
         is_available &= probe.available;
     }
@@ -99,6 +99,13 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         is_available &= show_plan(for_target(name), &faults, options != Arguments::default());
     }
     Ok(if is_named && !is_available { exit::INFRASTRUCTURE } else { exit::VALID })
+}
+
+/// What depends on a mechanism, with the faults that need it.
+fn used_for(probe: &Probe) -> String {
+    let faults = Kind::ALL.into_iter().filter(|kind| kind.needs_mechanism(probe.purpose));
+    let names = Vec::from_iter(faults.map(|kind| kind.to_string()));
+    format!("{}{}", probe.used_for, names.join(", "))
 }
 
 /// Shows the faults that `run` would apply and leave out. Returns whether that run could be valid.

@@ -21,7 +21,7 @@ use crate::activity::FaultActivity;
 use crate::guardian::{Container, OpenExecutable};
 use crate::process::procfs::Image;
 use crate::trigger::tap::Observation;
-use crate::{CustomFault, Hits, Links, Processes};
+use crate::{CustomFault, Links, Processes};
 
 /// Is called with the emptied data directory of a node that has no process.
 pub type Refill = Box<dyn FnOnce(&Path) -> io::Result<()> + Send>;
@@ -279,23 +279,12 @@ pub struct EventSink {
     pub(crate) clock: Clock,
     events: mpsc::Sender<RunEntry>,
     caveats: Arc<Mutex<Vec<Caveat>>>,
-    hits: Hits,
     activity: FaultActivity,
 }
 
 impl EventSink {
     pub fn new(clock: Clock, events: mpsc::Sender<RunEntry>) -> Self {
-        Self {
-            clock,
-            events,
-            caveats: Arc::default(),
-            hits: Hits::default(),
-            activity: FaultActivity::default(),
-        }
-    }
-
-    pub fn hits(&self) -> &Hits {
-        &self.hits
+        Self { clock, events, caveats: Arc::default(), activity: FaultActivity::default() }
     }
 
     pub fn activity(&self) -> &FaultActivity {

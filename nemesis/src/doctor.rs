@@ -1,4 +1,4 @@
-//! Tests which mechanisms of the nemesis work on this machine.
+//! Tests which mechanisms work on this machine.
 //!
 //! Each is tried in a temporary process or socket.
 
@@ -17,8 +17,7 @@ use tokio::sync::mpsc;
 
 use crate::clock::{Area, Movement, NodeClock, probe};
 use crate::disk::{Disk, Promises, cut_files};
-use crate::fault::{list, until};
-use crate::faults::description::Need;
+use crate::fault::until;
 use crate::guardian::{
     Account, Container, Guardian, GuardianError, GuardianEvent, Mounter, NodeSignal, OpenExecutable,
     SpawnCommand,
@@ -26,7 +25,7 @@ use crate::guardian::{
 use crate::links::netlink::SockDiag;
 use crate::links::{FaultId, Rule};
 use crate::process::procfs::{self, Identity, TaskCount};
-use crate::{Answer, EventSink, Kind, Link, Links, Processes};
+use crate::{Answer, EventSink, Link, Links, Processes};
 
 /// The time limit of each test.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -43,39 +42,40 @@ type ProbeResult = Result<String, Failure>;
 #[derive(Debug, Clone)]
 pub struct Probe {
     pub mechanism: &'static str,
-    pub used_for: String,
+    /// What depends on it, in words that a list of the faults that need it can follow.
+    pub used_for: &'static str,
     pub available: bool,
     /// What the test observed.
     pub detail: String,
     /// What to do when it does not work; empty when it does.
     pub remedy: &'static str,
-    /// The faults that need it; `None` when every run does.
-    needed_by: Option<fn(Kind) -> bool>,
+    pub purpose: Purpose,
+}
+
+/// What needs a mechanism.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    EveryRun,
+    Pauses,
+    Clocks,
+    Disks,
+    Switch,
+    /// Programs that refuse root. The other tests use user namespaces where they need them.
+    HidingRoot,
+    Images,
 }
 
 impl Probe {
-    /// Whether a run needs it for this kind of fault; with `None`, whether every run does.
-    pub fn is_needed(&self, kind: Option<Kind>) -> bool {
-        self.needed_by.is_none_or(|needs| kind.is_some_and(needs))
-    }
-
-    /// Whether it is what nodes from images need.
-    pub fn is_for_images(&self) -> bool {
-        self.mechanism == CONTAINERS.name
-    }
-
     /// Whether a program that refuses root can be started when shakedown runs as root.
     pub fn hides_root(&self) -> bool {
-        self.mechanism == USER_NAMESPACES.name && self.available
+        self.purpose == Purpose::HidingRoot && self.available
     }
 }
 
 struct Mechanism {
     name: &'static str,
-    /// What depends on it, beside the faults in `needed_by`.
     used_for: &'static str,
-    /// The faults that need it; `None` when every run does.
-    needed_by: Option<fn(Kind) -> bool>,
+    purpose: Purpose,
     remedy: &'static str,
 }
 
@@ -84,67 +84,72 @@ impl Mechanism {
         let available = result.is_ok();
         let remedy = if available { "" } else { self.remedy };
         let detail = result.unwrap_or_else(|reason| reason.to_string());
-        let faults = Kind::ALL.into_iter().filter(|kind| self.needed_by.is_some_and(|needs| needs(*kind)));
-        let used_for = format!("{}{}", self.used_for, list(faults));
-        Probe { mechanism: self.name, used_for, available, detail, remedy, needed_by: self.needed_by }
+        Probe {
+            mechanism: self.name,
+            used_for: self.used_for,
+            available,
+            detail,
+            remedy,
+            purpose: self.purpose,
+        }
     }
 }
 
 const KERNEL: Mechanism = Mechanism {
     name: "kernel",
     used_for: "every run needs Linux 5.11 or later",
-    needed_by: None,
+    purpose: Purpose::EveryRun,
     remedy: "use a newer kernel; a container has that of its host\n\
              if the kernel is new enough, allow close_range in the seccomp profile, or update the container runtime",
 };
 const GUARDIAN: Mechanism = Mechanism {
     name: "guardian",
     used_for: "every run: it starts nodes and ends them",
-    needed_by: None,
+    purpose: Purpose::EveryRun,
     remedy: "needs a suitable kernel, a readable /proc, and permission to fork; a sandbox may forbid prctl or pidfd_open",
 };
 const PAUSE: Mechanism = Mechanism {
     name: "pause",
     used_for: "",
-    needed_by: Some(|kind| kind.has(Need::Pausing)),
+    purpose: Purpose::Pauses,
     remedy: "/proc must show the processes of this user (mount option hidepid)",
 };
 const PARENT_DEATH: Mechanism = Mechanism {
     name: "parent-death signal",
     used_for: "every run: nodes do not survive a killed guardian",
-    needed_by: None,
+    purpose: Purpose::EveryRun,
     remedy: "a sandbox may forbid prctl; end leftover nodes by hand after a crash of the suite",
 };
 const LOOPBACK: Mechanism = Mechanism {
     name: "loopback",
     used_for: "every fault of links",
-    needed_by: None,
+    purpose: Purpose::EveryRun,
     remedy: "bring the interface lo up",
 };
 const SOCK_DIAG: Mechanism = Mechanism {
     name: "sock_diag",
     used_for: "every fault of links: finds the node behind a connection; the audit of connections; descriptor-limit",
-    needed_by: None,
+    purpose: Purpose::EveryRun,
     remedy: "needs NETLINK_SOCK_DIAG (module tcp_diag) and a readable /proc/PID/fd",
 };
 const CLOCK: Mechanism = Mechanism {
     name: "clock",
     used_for: "",
-    needed_by: Some(|kind| kind.clock().is_some()),
+    purpose: Purpose::Clocks,
     remedy: "needs x86-64 and ptrace of own children: set kernel.yama.ptrace_scope to 0 or 1; give a container \
              SYS_PTRACE, or a seccomp profile that allows ptrace",
 };
 const FUSE: Mechanism = Mechanism {
     name: "disks (FUSE)",
     used_for: "",
-    needed_by: Some(Kind::needs_disks),
+    purpose: Purpose::Disks,
     remedy: "make /dev/fuse readable and writable, and install fusermount3 (Debian: fuse3) or allow user namespaces\n\
              Docker: --device /dev/fuse --cap-add SYS_ADMIN --security-opt apparmor=unconfined",
 };
 const SWITCH: Mechanism = Mechanism {
     name: "network namespaces (switch)",
     used_for: "--net switch, and with it ",
-    needed_by: Some(Kind::needs_switch),
+    purpose: Purpose::Switch,
     remedy: "needs the kernel module veth, and root or unprivileged user namespaces \
              (kernel.unprivileged_userns_clone, user.max_user_namespaces, user.max_net_namespaces)\n\
              Ubuntu 24.04: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0\n\
@@ -153,8 +158,7 @@ const SWITCH: Mechanism = Mechanism {
 const USER_NAMESPACES: Mechanism = Mechanism {
     name: "user namespaces",
     used_for: "with root: servers that refuse root (postgres), which otherwise run as `nobody`; without root: the switch, and disks unless fusermount3 mounts them",
-    // The other tests use user namespaces where they need them.
-    needed_by: Some(|_| false),
+    purpose: Purpose::HidingRoot,
     remedy: "allow user namespaces (kernel.apparmor_restrict_unprivileged_userns, kernel.unprivileged_userns_clone, \
              user.max_user_namespaces), in a container with a seccomp profile that allows unshare; for servers that refuse root, \
              run shakedown as an ordinary user instead",
@@ -162,7 +166,7 @@ const USER_NAMESPACES: Mechanism = Mechanism {
 const CONTAINERS: Mechanism = Mechanism {
     name: "containers",
     used_for: "`image`, `compose` and --image",
-    needed_by: Some(|_| false),
+    purpose: Purpose::Images,
     remedy: "needs root or unprivileged user namespaces, and a /proc without hidden parts\n\
              Ubuntu 24.04: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0\n\
              Docker: --privileged, or --security-opt with seccomp=unconfined, apparmor=unconfined and systempaths=unconfined\n\

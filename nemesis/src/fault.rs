@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use crate::clock::probe::ProbeError;
 use crate::hits::Touched;
 use crate::links::FaultId;
 use crate::network::affected_links::nodes_of;
@@ -66,6 +67,15 @@ impl FaultError {
 
     pub(crate) fn links_are_cut() -> Self {
         Self::NotApplicable("other faults have cut all of its links meanwhile".to_owned())
+    }
+}
+
+impl From<ProbeError> for FaultError {
+    fn from(error: ProbeError) -> Self {
+        match error {
+            ProbeError::Process(error) => Self::Process(error),
+            ProbeError::Unexpected(detail) => Self::NotVerified(detail),
+        }
     }
 }
 

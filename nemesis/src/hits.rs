@@ -4,17 +4,15 @@
 //! has disturbed traffic of the system: a cut during which nothing was sent has tested nothing.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use history::{FaultScope, NodeId};
-use parking_lot::Mutex;
 
 use crate::links::LinkStats;
 use crate::network::traffic::{busy_links, group_name};
 use crate::{Cluster, Endpoint, Link, Links};
 
 /// The nodes and links that one fault has changed.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Touched {
     pub(crate) nodes: Vec<NodeId>,
     pub(crate) links: Vec<Link>,
@@ -53,13 +51,18 @@ fn disturbances(of: &LinkStats) -> usize {
 /// The name of a role or a link, and the number of faults of each kind that have hit it.
 pub type HitCounts = (String, BTreeMap<String, usize>);
 
-/// What the faults of a run have hit so far. Clones share it.
-#[derive(Debug, Clone, Default)]
-pub struct Hits(Arc<Mutex<Vec<(String, Touched)>>>);
+/// What the faults of a run have hit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Hits(Vec<(String, Touched)>);
 
 impl Hits {
-    pub(crate) fn add(&self, kind: String, touched: Touched) {
-        self.0.lock().push((kind, touched));
+    pub(crate) fn add(&mut self, kind: String, touched: Touched) {
+        self.0.push((kind, touched));
+    }
+
+    /// Adds the hits of another part of the schedule.
+    pub fn append(&mut self, later: Self) {
+        self.0.extend(later.0);
     }
 
     /// For each role; in a system without roles, for each node.
@@ -86,7 +89,7 @@ impl Hits {
 
     fn count(&self, has_hit: &dyn Fn(&Touched) -> bool) -> BTreeMap<String, usize> {
         let mut counts = BTreeMap::new();
-        for (kind, _) in self.0.lock().iter().filter(|(_, touched)| has_hit(touched)) {
+        for (kind, _) in self.0.iter().filter(|(_, touched)| has_hit(touched)) {
             *counts.entry(kind.clone()).or_default() += 1;
         }
         counts

@@ -83,7 +83,7 @@ async fn doctor_knows_which_mechanisms_a_fault_needs() {
         (Kind::BitFlip, &["disks (FUSE)"]),
         (Kind::Packet, &["network namespaces (switch)"]),
     ] {
-        let needed = probes.iter().filter(|probe| probe.is_needed(Some(kind)) && !probe.is_needed(None));
+        let needed = probes.iter().filter(|probe| kind.needs_mechanism(probe.purpose));
         assert_eq!(Vec::from_iter(needed.map(|probe| probe.mechanism)), expected, "{kind}");
     }
 }

@@ -296,7 +296,7 @@ impl Run<'_> {
         }
         let mut injected = stopped?;
         self.commands.iter().for_each(|commands| commands.all_healed());
-        let hits = self.report_hits();
+        let hits = self.report_hits(&injected.hits);
         let lasted = if ended.is_extended { ended.lasted } else { planned_part };
 
         let rest = async {

@@ -13,9 +13,8 @@ use super::ClockFile;
 use super::page::{Area, NodeClock, Reader};
 use super::skew::{Skew, Span};
 use super::system::{called_ns, shown_ns, true_ns};
-use crate::Processes;
-use crate::fault::{FaultError, list};
 use crate::guardian::ExitStatus;
+use crate::{ProcessError, Processes};
 
 /// Makes the guardian's executable a probe: the clock, and the pause between two readings in nanoseconds.
 const VARIABLE: &str = "SHAKEDOWN_CLOCK_CANARY";
@@ -26,6 +25,15 @@ const READINGS: [fn(libc::clockid_t) -> i64; 2] = [shown_ns, called_ns];
 /// The pause between two readings of a clock without a strobe.
 const PAUSE: Duration = Duration::from_millis(1);
 const LIMIT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ProbeError {
+    #[error(transparent)]
+    Process(#[from] ProcessError),
+    /// It has failed, or read another time than expected.
+    #[error("{0}")]
+    Unexpected(String),
+}
 
 /// Prints the time and exits, if this process was started as a probe.
 pub(crate) fn run_if_requested() {
@@ -88,7 +96,7 @@ pub(crate) async fn send(
     clock: &NodeClock,
     area: Area,
     skew: &Skew,
-) -> Result<String, FaultError> {
+) -> Result<String, ProbeError> {
     let output = clock.path.with_file_name(format!("{name}.log"));
     let pause = if skew.period_ns == 0 { PAUSE.as_nanos() } else { skew.period_ns.unsigned_abs().into() };
     let mut command = processes.guardian_again().await?;
@@ -98,7 +106,7 @@ pub(crate) async fn send(
     let printed = std::fs::read_to_string(&output).unwrap_or_default();
     // The recorded event or the error has its output.
     let _ = std::fs::remove_file(&output);
-    judge(&printed, status, area, skew).map_err(FaultError::NotVerified)
+    judge(&printed, status, area, skew).map_err(ProbeError::Unexpected)
 }
 
 fn judge(printed: &str, status: Option<ExitStatus>, area: Area, skew: &Skew) -> Result<String, String> {
@@ -111,7 +119,7 @@ fn judge(printed: &str, status: Option<ExitStatus>, area: Area, skew: &Skew) -> 
     }
     let mut off: Vec<String> = readings.iter().map(|reading| reading.off().to_string()).collect();
     off.dedup();
-    Ok(list(off))
+    Ok(off.join(", "))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ pub mod scenario;
 
 use crate::clock::wrong_clock;
 use crate::disk::{damage, disk_fault, wrong_page};
+use crate::doctor::Purpose;
 use crate::members::{membership, operation, wipe};
 use crate::network::{half_open, link_fault, lost_reply, message, partition};
 use crate::process::{kill, limit, pause, rolling_restart, starve};
@@ -155,6 +156,17 @@ impl Kind {
 
     pub fn needs_switch(self) -> bool {
         self.has(Need::Switch)
+    }
+
+    /// Whether it needs the mechanisms with this purpose, beyond those that every run needs.
+    pub fn needs_mechanism(self, purpose: Purpose) -> bool {
+        match purpose {
+            Purpose::Pauses => self.has(Need::Pausing),
+            Purpose::Clocks => self.clock().is_some(),
+            Purpose::Disks => self.needs_disks(),
+            Purpose::Switch => self.needs_switch(),
+            Purpose::EveryRun | Purpose::HidingRoot | Purpose::Images => false,
+        }
     }
 
     /// Whether it needs connections through proxies, which a switch does not offer.

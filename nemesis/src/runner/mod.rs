@@ -28,7 +28,7 @@ use tokio::time::{Instant, timeout_at};
 pub use self::cases::Cases;
 use self::waiting::Waiting;
 use crate::fault::{Action, Activity, Fault, FaultError, Request, Scope, Skip};
-use crate::hits::Touched;
+use crate::hits::{Hits, Touched};
 use crate::links::FaultId;
 use crate::links::audit::audit_until;
 use crate::network::traffic;
@@ -80,6 +80,7 @@ pub struct Summary {
     pub unhealed: Vec<String>,
     /// The number of faults of the schedule that were started.
     pub begun: usize,
+    pub hits: Hits,
 }
 
 /// A schedule; or the rest of one, for a load that lasts longer than planned.
@@ -105,7 +106,8 @@ pub fn run<'a>(
     let (injection, early_heal) = (Mutex::default(), watch::Sender::default());
     let cases = rules.cases.clone().unwrap_or_default();
     let waiting = Waiting::default();
-    let runner = Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal, waiting, cases });
+    let hits = parking_lot::Mutex::default();
+    let runner = Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal, waiting, cases, hits });
     // The box compiles all faults in this crate and not in every program that awaits the result.
     Box::pin(async move {
         runner.cluster.links().begin_load();
@@ -140,7 +142,10 @@ pub fn run<'a>(
         lives.join_all().await;
         drop(audits);
         audit.await.expect("invariant: an audit does not panic");
-        Summary { unhealed: heal_everything(&*runner.cluster, &runner.sink).await, begun }
+
+        let unhealed = heal_everything(&*runner.cluster, &runner.sink).await;
+        let hits = std::mem::take(&mut *runner.hits.lock());
+        Summary { unhealed, begun, hits }
     })
 }
 
@@ -155,6 +160,7 @@ struct Runner {
     early_heal: watch::Sender<()>,
     waiting: Waiting,
     cases: Cases,
+    hits: parking_lot::Mutex<Hits>,
 }
 
 impl Runner {
@@ -374,7 +380,7 @@ impl Record<'_> {
                 self.keep_active(&mut *fault, nodes, &mut leaders, until, early_heal.as_ref()).await;
 
                 let hit = fault.touched().unwrap_or(touched).disturbed_since(&counters, cluster.links());
-                self.runner.sink.hits().add(self.nemesis.without_aim().to_string(), hit);
+                self.runner.hits.lock().add(self.nemesis.without_aim().to_string(), hit);
             }
             Err(error) if error.is_lost_precondition() => {
                 self.held(caught.as_ref(), nodes).await;

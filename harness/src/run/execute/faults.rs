@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use history::ScheduledFault;
-use nemesis::Kind;
 use nemesis::runner::{self, Cases, Part, Rules};
+use nemesis::{Hits, Kind};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
@@ -28,6 +28,7 @@ pub(super) struct Injected {
     pub(super) schedule: Vec<ScheduledFault>,
     /// The errors of healing.
     pub(super) unhealed: Vec<String>,
+    pub(super) hits: Hits,
 }
 
 impl Run<'_> {
@@ -57,7 +58,8 @@ impl Run<'_> {
             let planned = Part { schedule: &plan.schedule, done: 0, elapsed: begin.elapsed() };
             let first =
                 runner::run(planned, cluster.clone(), sink.clone(), healing.clone(), rules.clone()).await;
-            let mut injected = Injected { schedule: plan.schedule.clone(), unhealed: first.unhealed };
+            let mut injected =
+                Injected { schedule: plan.schedule.clone(), unhealed: first.unhealed, hits: first.hits };
 
             let mut next_start = Instant::now();
             for number in 0.. {
@@ -87,6 +89,7 @@ impl Run<'_> {
                     runner::run(added, cluster.clone(), sink.clone(), healing.clone(), rules.clone()).await;
                 schedule.truncate(summary.begun);
                 injected.unhealed.extend(summary.unhealed);
+                injected.hits.append(summary.hits);
             }
             Ok(injected)
         });

@@ -63,7 +63,7 @@ impl Run<'_> {
     }
 
     /// What the faults have hit so far, if the run distinguishes its nodes at all. Prints what they have missed.
-    pub(super) fn report_hits(&self) -> Option<Hits> {
+    pub(super) fn report_hits(&self, hits: &nemesis::Hits) -> Option<Hits> {
         let faults = &self.plan.nemesis;
         let has_aims = faults.iter().any(|nemesis| nemesis.aim().is_some());
         if faults.is_empty() || self.cluster.roles.is_uniform() && !has_aims {
@@ -72,8 +72,8 @@ impl Run<'_> {
 
         let rows =
             |all: Vec<HitCounts>| all.into_iter().map(|(name, faults)| HitRow { name, faults }).collect();
-        let roles = rows(self.sink.hits().of_roles(&*self.cluster));
-        let links = rows(self.sink.hits().of_links(&*self.cluster));
+        let roles = rows(hits.of_roles(&*self.cluster));
+        let links = rows(hits.of_links(&*self.cluster));
         let hits = Hits { roles, links };
 
         if !has_aims && !hits.missed().is_empty() {

@@ -4,8 +4,6 @@ use std::fmt;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use crate::fault::list;
-
 /// What a link does to the bytes of all its connections. The default lets them pass.
 ///
 /// With a switch, packets are delayed, and held packets are dropped; the sender may retransmit them.
@@ -99,7 +97,7 @@ impl fmt::Display for Rule {
             share(noise.reordering, "reordered"),
             share(noise.corruption, "corrupted"),
         ];
-        let words = list(words.into_iter().flatten());
+        let words = Vec::from_iter(words.into_iter().flatten()).join(", ");
         f.write_str(if words.is_empty() { "open" } else { &words })
     }
 }
