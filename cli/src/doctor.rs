@@ -8,7 +8,7 @@ use harness::plan::access::AccessArguments;
 use harness::plan::arguments::Arguments;
 use harness::plan::{Options, missing, target_of_file, typed};
 use harness::{files, print, spelling};
-use nemesis::doctor::{Probe, Purpose};
+use machine::doctor::{Probe, Purpose};
 use nemesis::{Kind, Nemesis};
 use targets::{Diagnosis, Executable, Target};
 
@@ -64,7 +64,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         guardian
     };
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    let probes = runtime.block_on(nemesis::doctor::examine(&guardian));
+    let probes = runtime.block_on(machine::doctor::examine(&guardian));
     let mut is_available = true;
     println!("mechanisms");
     for probe in probes.iter().filter(|probe| !is_named || is_needed(probe)) {
@@ -77,7 +77,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     }
     let can_hide_root = !rustix::process::geteuid().is_root()
         || probes.iter().any(Probe::hides_root)
-        || nemesis::guardian::nobody::is_available();
+        || machine::guardian::nobody::is_available();
     let mut installed = Vec::new();
     for (position, target) in targets.iter().enumerate() {
         // An existing cluster needs no server on this machine.

@@ -189,8 +189,8 @@ fn perform(command: Command) -> anyhow::Result<u8> {
         Command::Completions(args) => completions::main(&args),
         Command::Selftest(args) => selftest::main(args),
         Command::Node(args) => node::main(*args),
-        Command::Guardian => nemesis::guardian::serve(),
-        Command::ClientProgram { command } => nemesis::guardian::supervise(&command[0], &command[1..])
+        Command::Guardian => machine::guardian::serve(),
+        Command::ClientProgram { command } => machine::guardian::supervise(&command[0], &command[1..])
             .with_context(|| format!("cannot execute `{}`", command[0].display())),
         Command::Liar(args) => liar::main(&args),
         Command::ManualPages { folder } => {

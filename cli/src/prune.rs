@@ -247,7 +247,7 @@ fn remove(run: &Stored) -> anyhow::Result<()> {
     }
 
     // The data of a finding keeps its modes, so a directory may be read-only.
-    match nemesis::disk::tree::remove(Path::new(&name)) {
+    match machine::disk::tree::remove(Path::new(&name)) {
         // Another process removes the same.
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(error).with_context(|| format!("cannot remove {}", Path::new(&name).display()))

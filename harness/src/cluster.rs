@@ -45,8 +45,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use history::{NodeId, Roles, RunPaths};
-use nemesis::links::{Latency, Messaging};
-use nemesis::{EventSink, KeyStep, Kind, Links, Processes, Upgrade, async_trait};
+use machine::EventSink;
+use machine::links::{Latency, Links, Messaging};
+use machine::process::{Processes, Upgrade};
+use nemesis::{KeyStep, Kind, async_trait};
 use parking_lot::Mutex;
 use rustix::process::Signal;
 use targets::access::Hosts;

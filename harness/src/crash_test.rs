@@ -126,7 +126,7 @@ pub(crate) fn sweep(
     crate::files::write(&paths.nemesis(), "")?;
 
     let result = shared.run_jobs(interrupted);
-    nemesis::disk::tree::remove(&paths.dir.join(JOBS_FOLDER))?;
+    machine::disk::tree::remove(&paths.dir.join(JOBS_FOLDER))?;
 
     let error = match result {
         Err(error) if error.is::<NotStarted>() && plan.with_usual_nodes().is_some() => return Err(error),

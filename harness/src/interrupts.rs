@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use nemesis::procfs;
+use machine::procfs;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 

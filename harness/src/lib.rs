@@ -1,5 +1,6 @@
 //! The command line turns into a plan, the plan into a cluster and a load, and the recorded files into a verdict and a report.
-//! Checkers are in `checker`, faults in `nemesis`, reports in `reports`. Start reading at `run/execute.rs`.
+//! Checkers are in `checker`, mechanisms in `machine`, faults in `nemesis`, reports in `reports`.
+//! Start reading at `run/execute.rs`.
 //!
 //! `run`, `crash_test` and `try_client` do not know each other. They share `load`, `cluster` and `recorder`, and `perform` leads the
 //! first two from a plan to a report. `check` reads histories without a run. `plan` and `judge` know none of these, nor each other:

@@ -21,7 +21,7 @@ use std::time::Duration;
 use anyhow::Context;
 use checker::coverage::is_same_refusal;
 use history::{Declined, Event, Nanos, NodeId, Process};
-use nemesis::OpenOperations;
+use machine::operations::OpenOperations;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };

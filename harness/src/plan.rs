@@ -46,13 +46,13 @@ use workloads::own::Definition;
 
 use self::about::Labels;
 use self::arguments::Arguments;
+pub use self::machine::guardian;
 use crate::shell::quoted;
 use crate::store::SweepOptions;
 use crate::{digest, spelling};
 pub use applicable::SHARED_SET;
 pub use extension::Missing;
 pub use faults::{events, parse_nemeses, separated};
-pub use machine::guardian;
 pub use named::{Named, is_target_file, target_of_file};
 pub use nodes::NodeCounts;
 pub use options::Options;

@@ -102,7 +102,8 @@ macro_rules! eprintln {
 mod tests {
     use anyhow::Error;
     use history::NodeId;
-    use nemesis::{ProcessError, guardian::GuardianError};
+    use machine::guardian::GuardianError;
+    use machine::process::ProcessError;
 
     use super::*;
 

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow, ensure};
 use history::Clock;
 use internal::text::count;
-use nemesis::EventSink;
+use machine::EventSink;
 use strum::VariantArray;
 use targets::{ClientFinding, Target};
 use tokio::sync::{mpsc, watch};

@@ -6,12 +6,12 @@ use std::fmt;
 use std::str::FromStr;
 
 use history::{NodeId, Role, Roles};
+use machine::links::{CLIENTS, Endpoint, Link};
 
+use crate::Cluster;
 use crate::fault::{Skip, list};
 use crate::selection::leader_of;
-use crate::{Cluster, Endpoint, Link};
 
-pub(crate) const CLIENTS: &str = "clients";
 const ALL: &str = "all";
 const LEADER: &str = "leader";
 const LEADER_SUFFIX: &str = ".leader";

@@ -1,60 +1,25 @@
-//! What faults need to know of a running cluster, and where they record their events.
+//! What faults need to know of a running cluster.
 //!
 //! Processes and links are the same for every system. What differs between systems (who leads, whether a node is up,
 //! how fast a failure is noticed) comes from the [`Cluster`] trait.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use history::{Caveat, Clock, Nanos, NodeId, Roles, RunEntry, RunEvent};
+use history::{NodeId, Roles};
 use internal::cluster::Reply;
-use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use machine::links::Links;
+use machine::process::{Processes, Upgrade};
+use machine::tap::Observation;
 
-use crate::activity::FaultActivity;
-use crate::guardian::{Container, OpenExecutable};
-use crate::process::procfs::Image;
-use crate::trigger::tap::Observation;
-use crate::{CustomFault, Links, Processes};
+use crate::CustomFault;
 
 /// Is called with the emptied data directory of a node that has no process.
 pub type Refill = Box<dyn FnOnce(&Path) -> io::Result<()> + Send>;
-
-/// Another executable for the nodes, which accepts the same arguments.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Upgrade {
-    pub from: OpenExecutable,
-    pub to: OpenExecutable,
-    /// The file of the new executable, by which `/proc` identifies it.
-    pub file: Image,
-    /// The path of the new executable, for messages.
-    pub path: PathBuf,
-    /// Its `argv[0]`, unless that is the name of an interpreter.
-    pub name: Option<String>,
-    /// The log messages of a node that refuses the downgrade to the old executable.
-    pub refusals: &'static [&'static str],
-    /// The other container of each node, if the builds are images.
-    pub containers: BTreeMap<NodeId, Container>,
-}
-
-impl Upgrade {
-    /// Whether the main process of a node runs the other build.
-    pub(crate) fn is_run_by(&self, node: &NodeId, pid: i32) -> io::Result<bool> {
-        match self.containers.get(node) {
-            Some(container) => {
-                let seen = format!("/proc/{pid}/root{}", Container::LABEL);
-                Ok(Image::of_file(seen.as_ref())? == Image::of_file(&container.label())?)
-            }
-            None => Ok(Image::of_process(pid)? == self.file),
-        }
-    }
-}
 
 /// An operation of an operator on a running system.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
@@ -110,9 +75,6 @@ pub(crate) async fn operate(cluster: &dyn Cluster, operation: &Operation, node: 
     cluster.links().tap().show(|| Observation::Asked(node));
     cluster.operate(operation, node).await
 }
-
-/// A boxed future, which is compiled in this crate and not in every program that awaits it.
-pub type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A running cluster. Faults use it as a trait object, so that each is compiled once and not for every cluster.
 #[async_trait]
@@ -270,50 +232,4 @@ pub trait Cluster: Send + Sync + 'static {
     /// # Errors
     /// The last observed state.
     async fn wait_ready(&self, node: &NodeId, limit: Duration) -> Result<(), String>;
-}
-
-/// The output of this crate: a bounded channel of run events with times of the run's clock. Clones share clock and
-/// channel.
-#[derive(Debug, Clone)]
-pub struct EventSink {
-    pub(crate) clock: Clock,
-    events: mpsc::Sender<RunEntry>,
-    caveats: Arc<Mutex<Vec<Caveat>>>,
-    activity: FaultActivity,
-}
-
-impl EventSink {
-    pub fn new(clock: Clock, events: mpsc::Sender<RunEntry>) -> Self {
-        Self { clock, events, caveats: Arc::default(), activity: FaultActivity::default() }
-    }
-
-    pub fn activity(&self) -> &FaultActivity {
-        &self.activity
-    }
-
-    /// Records something that limits the meaning of the run. Repetitions are dropped.
-    pub fn caveat(&self, caveat: Caveat) {
-        let mut caveats = self.caveats.lock();
-        if !caveats.contains(&caveat) {
-            caveats.push(caveat);
-        }
-    }
-
-    pub fn caveats(&self) -> Vec<Caveat> {
-        self.caveats.lock().clone()
-    }
-
-    pub fn now(&self) -> Nanos {
-        self.clock.now()
-    }
-
-    /// Sends an event, and waits while the channel is full. A closed channel is no error.
-    pub fn record(&self, event: RunEvent) -> Answer<'_, ()> {
-        self.record_entry(event.into())
-    }
-
-    pub fn record_entry(&self, entry: RunEntry) -> Answer<'_, ()> {
-        self.activity.observe(&entry.event);
-        Box::pin(async { _ = self.events.send(entry).await })
-    }
 }

@@ -6,26 +6,23 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::{FaultScope, NodeId};
+use machine::SeededRng;
+use machine::clock::probe::ProbeError;
+use machine::links::{FaultId, Link};
+use machine::process::ProcessError;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::clock::probe::ProbeError;
 use crate::hits::Touched;
-use crate::links::FaultId;
 use crate::network::affected_links::nodes_of;
-use crate::quorum;
-use crate::rng::SeededRng;
 use crate::schedule::Quorum;
-use crate::{Aim, Cluster, Event, Kind, Link, ProcessError, RequestError};
+use crate::{Aim, Cluster, Event, Kind, RequestError, quorum};
 
 /// The time limit for evidence that a fault is active.
 pub(crate) const EVIDENCE_LIMIT: Duration = Duration::from_secs(10);
 /// The time limit for evidence that a fault is healed.
 pub(crate) const HEAL_LIMIT: Duration = Duration::from_secs(15);
-/// The time limit for a restarted node to answer.
-pub(crate) const READY_LIMIT: Duration = Duration::from_secs(30);
-pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Why a fault could not be applied, verified or healed.
 #[derive(Debug, thiserror::Error)]
@@ -76,14 +73,6 @@ impl From<ProbeError> for FaultError {
             ProbeError::Process(error) => Self::Process(error),
             ProbeError::Unexpected(detail) => Self::NotVerified(detail),
         }
-    }
-}
-
-/// Ignores a node whose process has just exited by itself; the record of that exit tells whether it was a crash.
-pub(crate) fn unless_ended<T>(done: Result<T, ProcessError>) -> Result<Option<T>, ProcessError> {
-    match done {
-        Err(ProcessError::NotRunning(_)) => Ok(None),
-        done => done.map(Some),
     }
 }
 
@@ -314,43 +303,6 @@ impl Activity {
         let left = pause.min(*self.end.lock() - Instant::now());
         tokio::time::timeout(left, self.over.subscribe().wait_for(|over| *over)).await.is_err()
             && left == pause
-    }
-}
-
-/// The end of the time in which something is tried again.
-pub(crate) struct Deadline(Instant);
-
-impl Deadline {
-    pub(crate) fn after(limit: Duration) -> Self {
-        Self(Instant::now() + limit)
-    }
-
-    /// Waits for the next attempt; returns the error of the last one when the time is over.
-    pub(crate) async fn wait_or<E>(&self, error: E) -> Result<(), E> {
-        if Instant::now() >= self.0 {
-            return Err(error);
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        Ok(())
-    }
-}
-
-/// Polls a condition until it holds; returns `false` when the limit is over before.
-pub(crate) async fn until(limit: Duration, shows: impl Fn() -> bool) -> bool {
-    retry(limit, || std::future::ready(shows().then_some(()).ok_or(()))).await.is_ok()
-}
-
-/// Repeats an attempt until it succeeds; returns its last error when the limit is over.
-pub(crate) async fn retry<T, E, F>(limit: Duration, attempt: impl Fn() -> F) -> Result<T, E>
-where
-    F: Future<Output = Result<T, E>>,
-{
-    let deadline = Deadline::after(limit);
-    loop {
-        match attempt().await {
-            Err(error) => deadline.wait_or(error).await?,
-            done => return done,
-        }
     }
 }
 

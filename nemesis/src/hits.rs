@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 
 use history::{FaultScope, NodeId};
+use machine::links::{Endpoint, Link, LinkStats, Links};
+use machine::process::Disturbance;
 
-use crate::links::LinkStats;
+use crate::Cluster;
 use crate::network::traffic::{busy_links, group_name};
-use crate::{Cluster, Endpoint, Link, Links};
 
 /// The nodes and links that one fault has changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,6 +30,11 @@ impl Touched {
             }
             _ => Self::default(),
         }
+    }
+
+    pub(crate) fn disturbances(&self) -> impl Iterator<Item = Disturbance> {
+        let links = self.links.iter().cloned().map(Disturbance::Link);
+        self.nodes.iter().cloned().map(Disturbance::Node).chain(links)
     }
 
     /// Leaves out the links whose traffic was not disturbed since they had these counters.

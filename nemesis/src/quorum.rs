@@ -5,9 +5,9 @@
 //! leaves a doubt there is no quorum, because the verdict demands service of a system that has one.
 
 use history::{NodeId, Role, Roles};
+use machine::links::{Endpoint, Link, Rule};
 
-use crate::links::Rule;
-use crate::{Cluster, Endpoint, Link};
+use crate::Cluster;
 
 pub(crate) fn majority(nodes: usize) -> usize {
     nodes / 2 + 1

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use history::{FaultPhase, NodeId, RunEvent};
+use machine::EventSink;
+use machine::links::Link;
+use machine::process::{READY_LIMIT, Removal};
 
-use crate::fault::{FaultError, READY_LIMIT};
+use crate::fault::FaultError;
 use crate::members::Member;
 use crate::network::link_probes;
 use crate::process::restart::{bring_up, resume, start};
 use crate::process::start_order::{for_start, wait_for_earlier_roles};
-use crate::process::state::Removal;
-use crate::{Cluster, EventSink, Link, RequestError};
+use crate::{Cluster, RequestError};
 
 /// Opens every link, resumes every node and restarts those that do not run, whether a fault or a crash ended them, and
 /// verifies all of it. Then adds the members that their faults could not add again. Returns what could not be healed,

@@ -2,12 +2,13 @@
 //! n2`. Leaders and majorities are those of one role: the role of the aim, or else the main role.
 
 use history::NodeId;
+use machine::SeededRng;
+use machine::wait::retry;
 use tokio::sync::OwnedMutexGuard;
 
 use crate::aim::{Group, node_named};
-use crate::fault::{NODES_PREFIX, Request, Skip, retry};
+use crate::fault::{NODES_PREFIX, Request, Skip};
 use crate::quorum::{majority, minority, reaches_majority};
-use crate::rng::SeededRng;
 use crate::{Aim, Cluster};
 
 /// How long to wait for a leader when none is known.

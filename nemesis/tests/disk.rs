@@ -12,8 +12,9 @@ use std::process::Command;
 use common::cluster::{ROLE, TestHost, guardian_command, has_disks, has_role, own_program, role_command};
 use common::{eventually, n, within};
 use expect_test::expect;
-use nemesis::guardian::ExitStatus;
-use nemesis::{Disk, Promises, doctor};
+use machine::disk::{Disk, Promises};
+use machine::doctor;
+use machine::guardian::ExitStatus;
 use strum::VariantArray;
 
 /// What the writer writes to a file.
@@ -86,7 +87,7 @@ impl Scene {
     }
 
     /// Kills the node and fails the power of its disk; returns the losses.
-    async fn fail_power(&self, seed: u64) -> nemesis::disk::Loss {
+    async fn fail_power(&self, seed: u64) -> machine::disk::Loss {
         let processes = &self.host.processes;
         let identity = processes.kill_powerless(&n(1)).await.unwrap();
         within(processes.ended(&n(1), identity)).await.unwrap();

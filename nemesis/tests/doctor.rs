@@ -6,9 +6,9 @@ use std::process::Command;
 
 use common::cluster::{guardian_behind, guardian_command};
 use common::within;
+use machine::doctor::{Probe, examine};
+use machine::guardian::{Account, Guardian, SpawnCommand};
 use nemesis::Kind;
-use nemesis::doctor::{Probe, examine};
-use nemesis::guardian::{Account, Guardian, SpawnCommand};
 
 /// What the doctor finds of one mechanism.
 async fn probe(mechanism: &str, guardian: &(dyn Fn() -> Command + Sync)) -> Probe {

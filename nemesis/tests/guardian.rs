@@ -13,8 +13,8 @@ use common::cluster::{MARK, TestHost, has_role, role_command};
 use common::{eventually, n};
 use futures_util::FutureExt;
 use history::RunEvent;
-use nemesis::guardian::{ExitStatus, Guardian, Mounter, SpawnCommand};
-use nemesis::procfs::{self, Identity};
+use machine::guardian::{ExitStatus, Guardian, Mounter, SpawnCommand};
+use machine::procfs::{self, Identity};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 

@@ -9,8 +9,10 @@ use std::time::{Duration, Instant};
 
 use common::{FAULT, LIMIT, eventually, forth, n, within};
 use history::Framing;
-use nemesis::links::{ANY_PORT, LinkStats, Odds, ProbeEnds, ReplyProbe, Rule, Unattributed};
-use nemesis::{Endpoint, Link, Links, Registry};
+use machine::links::{
+    ANY_PORT, Endpoint, Link, LinkStats, Links, Odds, ProbeEnds, ReplyProbe, Rule, Unattributed,
+};
+use machine::process::Registry;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use common::cluster::{TestHost, has_disks, has_role, has_switch, role_command, serve_peers};
 use common::{FAULT, eventually, forth, n, within};
-use nemesis::links::{ANY_PORT, Noise, Rule, SeriesProbe};
-use nemesis::{Endpoint, Link, Links, Promises};
+use machine::disk::Promises;
+use machine::links::{ANY_PORT, Endpoint, Link, Links, Noise, Rule, SeriesProbe};
 use tokio::io::AsyncReadExt;
 
 const PORT: u16 = 20_010;
@@ -294,7 +294,7 @@ async fn killed_orchestrator_leaves_no_namespace() {
     let mut orchestrator = command.env("REPORT", &report).stdout(Stdio::null()).spawn().unwrap();
     eventually("the node runs", || report.exists() && !fs::read_to_string(&report).unwrap().is_empty()).await;
     let node = fs::read_to_string(&report).unwrap();
-    let guardian = nemesis::procfs::children(orchestrator.id().cast_signed())[0].to_string();
+    let guardian = machine::procfs::children(orchestrator.id().cast_signed())[0].to_string();
     let namespaces = held_namespaces(&guardian);
     assert!(namespaces.contains(&namespace(&node).unwrap()) && namespaces.len() >= 3);
     assert!(!namespaces.contains(&namespace("self").unwrap()));

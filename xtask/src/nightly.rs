@@ -116,12 +116,12 @@ fn compare_checkers(root: &Path, seed: u64) -> anyhow::Result<()> {
 }
 
 fn compare_disks(root: &Path, seed: u64) -> anyhow::Result<()> {
-    for test in crate::cargo::programs("nemesis", "test --package nemesis --lib --no-run")? {
+    for test in crate::cargo::programs("machine", "test --package machine --lib --no-run")? {
         let mut command = Command::new(test);
-        command.args(["--ignored", "kernel"]).current_dir(root.join("nemesis"));
+        command.args(["--ignored", "kernel"]).current_dir(root.join("machine"));
         ensure!(
             command.env("PROPTEST_RNG_SEED", seed.to_string()).status()?.success(),
-            "a simulated disk and the kernel disagree; `PROPTEST_RNG_SEED={seed} cargo test --release -p nemesis --lib -- \
+            "a simulated disk and the kernel disagree; `PROPTEST_RNG_SEED={seed} cargo test --release -p machine --lib -- \
              --ignored kernel` repeats it"
         );
     }

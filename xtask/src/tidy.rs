@@ -11,14 +11,15 @@ use anyhow::ensure;
 const LONG_FILE_LINES: usize = 600;
 
 /// Which crates of the workspace a crate may depend on. The arrows of ARCHITECTURE.md.
-const LAYERS: [(&str, &[&str]); 14] = [
+const LAYERS: [(&str, &[&str]); 15] = [
     ("internal", &[]),
     ("history", &["internal"]),
     ("images", &["internal"]),
     ("checker", &["internal", "history"]),
     ("workloads", &["internal", "history", "checker"]),
     ("targets", &["internal", "history", "images", "checker", "workloads"]),
-    ("nemesis", &["internal", "history"]),
+    ("machine", &["internal", "history"]),
+    ("nemesis", &["internal", "history", "machine"]),
     ("formats", &["internal", "history", "checker"]),
     ("reports", &["internal", "history", "checker", "formats"]),
     ("node", &[]),
@@ -32,6 +33,7 @@ const LAYERS: [(&str, &[&str]); 14] = [
             "checker",
             "workloads",
             "targets",
+            "machine",
             "nemesis",
             "formats",
             "reports",
@@ -46,6 +48,7 @@ const LAYERS: [(&str, &[&str]); 14] = [
             "checker",
             "workloads",
             "targets",
+            "machine",
             "nemesis",
             "formats",
             "reports",

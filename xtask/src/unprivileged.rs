@@ -11,7 +11,7 @@ use anyhow::{Context, ensure};
 /// An account that owns nothing (`nobody`).
 pub(crate) const ACCOUNT: u32 = 65_534;
 
-/// Runs the tests of the nemesis without privileges; as an ordinary user there is nothing to do.
+/// Runs the tests of `machine` and `nemesis` without privileges; as an ordinary user there is nothing to do.
 pub(crate) fn run() -> anyhow::Result<()> {
     if !rustix::process::geteuid().is_root() {
         println!("this account has no privileges: the tests have run without already");
@@ -19,9 +19,12 @@ pub(crate) fn run() -> anyhow::Result<()> {
     }
     let directory = tempfile::TempDir::with_prefix("shakedown-unprivileged-")?;
     std::os::unix::fs::chown(&directory, Some(ACCOUNT), Some(ACCOUNT))?;
-    // Alone the nemesis has dependencies with fewer features, which would be built for it.
-    let tests = crate::cargo::programs("nemesis", "test --package nemesis --package shakedown --no-run")?;
-    tests.iter().try_for_each(|test| run_test(test, directory.path()))?;
+    // Alone these crates have dependencies with fewer features, which would be built for them.
+    let build = "test --package machine --package nemesis --package shakedown --no-run";
+    for folder in ["machine", "nemesis"] {
+        let tests = crate::cargo::programs(folder, build)?;
+        tests.iter().try_for_each(|test| run_test(test, directory.path()))?;
+    }
     directory.close().context("cannot remove what the tests left")
 }
 

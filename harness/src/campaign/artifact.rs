@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use nemesis::disk::tree;
+use machine::disk::tree;
 
 use crate::files;
 

@@ -227,7 +227,7 @@ pub(crate) fn lacked_space(store: &Path) -> bool {
 pub fn clear(store: &Path) {
     for entry in files::entries(store) {
         // What cannot be removed does no harm: the next run has a directory of its own.
-        let _kept = nemesis::disk::tree::remove(&entry).or_else(|_| fs::remove_file(&entry));
+        let _kept = machine::disk::tree::remove(&entry).or_else(|_| fs::remove_file(&entry));
     }
 }
 

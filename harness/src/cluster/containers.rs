@@ -15,9 +15,9 @@ use std::sync::Arc;
 use anyhow::Context;
 use history::{NodeId, RunPaths};
 use images::{Image, MountSource};
-use nemesis::disk::tree;
-use nemesis::doctor::Root;
-use nemesis::guardian::{self, ContainerMount};
+use machine::disk::tree;
+use machine::doctor::Root;
+use machine::guardian::{self, ContainerMount};
 use parking_lot::Mutex;
 use targets::Container;
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use history::NodeId;
 use images::HealthCheck;
-use nemesis::procfs::{self, Identity};
+use machine::procfs::{self, Identity};
 use parking_lot::Mutex;
 use targets::{ContainerShell, Inside};
 use tokio::task::JoinSet;

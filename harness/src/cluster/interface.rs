@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 
 use history::{NodeId, Roles};
 use internal::cluster::Reply;
-use nemesis::{
-    Cluster, CustomFault, KeyStep, LeaderSource, Links, NodeStatus, Operation, Processes, Upgrade,
-    async_trait,
-};
+use machine::links::Links;
+use machine::process::{Processes, Upgrade};
+use nemesis::{Cluster, CustomFault, KeyStep, LeaderSource, NodeStatus, Operation, async_trait};
 use targets::{Membership, NodeProcess, Peer};
 use workloads::Request;
 

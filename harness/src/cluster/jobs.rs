@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::{Context, bail};
 use history::{Caveat, Nanos, NodeId};
-use nemesis::guardian::{ExitClass, ExitStatus, SpawnCommand, commands_host};
+use machine::guardian::{ExitClass, ExitStatus, SpawnCommand, commands_host};
 use targets::{Launch, Node, Situation};
 
 use super::network::NO_PORT;

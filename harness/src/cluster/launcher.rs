@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use history::{NodeId, RunPaths};
-use nemesis::guardian::{self, Account, NodeSignal, OpenExecutable, SpawnCommand};
-use nemesis::procfs::Image;
-use nemesis::{Disk, Processes, Upgrade};
+use machine::disk::Disk;
+use machine::guardian::{self, Account, NodeSignal, OpenExecutable, SpawnCommand};
+use machine::process::{Processes, Upgrade};
+use machine::procfs::Image;
 use parking_lot::Mutex;
 use targets::{Container, Launch, NodeCommand, Server, Start, StopSignal, Transport};
 

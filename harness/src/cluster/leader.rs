@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use history::{NodeId, Role, RunEntry, RunEvent};
-use nemesis::EventSink;
+use machine::EventSink;
 use targets::{Leadership, StatusFields};
 
 use super::RunCluster;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
-use nemesis::procfs::Identity;
+use machine::procfs::Identity;
 use targets::{LeaderLine, Leadership};
 
 use super::RunCluster;

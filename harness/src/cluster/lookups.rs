@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::NodeId;
-use nemesis::Links;
+use machine::links::Links;
 use targets::access::{Host, Hosts};
 use tokio::task::JoinSet;
 

@@ -17,8 +17,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use anyhow::{Context, bail};
 use history::NodeId;
 use internal::cluster::moved_port;
-use nemesis::Links;
-use nemesis::links::{ANY_PORT, Unattributed};
+use machine::links::{ANY_PORT, Links, Unattributed};
 use targets::access::{self, Hosts};
 use targets::{Node, Peering, Ports, Transport};
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use history::NodeId;
-use nemesis::links::ANY_PORT;
+use machine::links::ANY_PORT;
 use targets::{ClientOptions, Clients, Routes, Target};
 use tokio::net::TcpSocket;
 use workloads::{Client, Completion, Request, Transcript};

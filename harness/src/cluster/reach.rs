@@ -13,7 +13,11 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use history::{Caveat, NodeId, ScheduledFault};
-use nemesis::{Area, EventSink, Kind, Link, Nemesis, ServerLocation, scenario};
+use machine::EventSink;
+use machine::clock::Area;
+use machine::links::Link;
+use machine::process::ServerLocation;
+use nemesis::{Kind, Nemesis, scenario};
 
 use self::disks::Disks;
 pub(crate) use self::storage::OWN_ENTRIES;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
 use history::NodeId;
-use nemesis::guardian::{ExitStatus, SpawnCommand};
-use nemesis::procfs;
+use machine::guardian::{ExitStatus, SpawnCommand};
+use machine::procfs;
 use targets::search::located;
 use targets::{ProbeFailure, Readiness, Situation, Start};
 
@@ -115,7 +115,7 @@ impl RunCluster {
         let limit = deadline.saturating_duration_since(Instant::now());
         let _lock = self.init_lock.lock().await;
         // With a switch this is the host of the clients, which reaches every port of the nodes.
-        let host = NodeId(nemesis::Endpoint::Clients.to_string());
+        let host = NodeId(machine::links::Endpoint::Clients.to_string());
         let status = self.processes.execute(&host, command, limit).await?;
         let Some(ended) = failure_of_command(status, self.part_of(node).start_timeout()) else {
             return Ok(());

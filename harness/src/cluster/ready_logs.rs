@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use history::NodeId;
-use nemesis::procfs::Identity;
+use machine::procfs::Identity;
 use parking_lot::Mutex;
 
 use crate::logs;

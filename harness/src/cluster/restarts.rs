@@ -34,7 +34,7 @@ pub(crate) struct NodeStart {
 impl RunCluster {
     /// Kills all nodes, and the set-up commands and jobs that were given up.
     pub(crate) async fn end_all(&self) -> anyhow::Result<()> {
-        self.processes.end_command(&NodeId(nemesis::Endpoint::Clients.to_string())).await;
+        self.processes.end_command(&NodeId(machine::links::Endpoint::Clients.to_string())).await;
         for job in &self.jobs {
             self.processes.end_command(&job.id).await;
         }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::NodeId;
-use nemesis::guardian::ExitClass;
+use machine::guardian::ExitClass;
 
 use super::RunCluster;
 

@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use history::{Nanos, NodeId, Role};
-use nemesis::EventSink;
+use machine::EventSink;
 use targets::{StatusPoll, Terms};
 
 use super::RunCluster;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use history::Nanos;
 use internal::crash::Crash;
-use nemesis::disk::recording::Classes;
-use nemesis::procfs;
+use machine::disk::recording::Classes;
+use machine::procfs;
 
 use super::POLL_PERIOD;
 use super::job::Job;

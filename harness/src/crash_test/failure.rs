@@ -6,7 +6,7 @@ use std::time::Duration;
 use checker::Anomaly;
 use history::NodeId;
 use internal::text::shortened;
-use nemesis::disk::recording::without_numbers;
+use machine::disk::recording::without_numbers;
 
 const REFUSAL_KIND: &str = "torn-write-refusal";
 const ERROR_CHARS: usize = 300;

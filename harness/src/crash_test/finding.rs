@@ -8,7 +8,7 @@ use anyhow::Context;
 use formats::crash_test::{CrashFinding, Cut, Program, Standing};
 use history::{Event, HistoryWriter, Nanos, NodeId, RunPaths};
 use internal::crash::{FileOperation, Survival};
-use nemesis::disk::{UNSEEN_SYNCS, tree};
+use machine::disk::{UNSEEN_SYNCS, tree};
 
 use super::failure::Failure;
 use super::job::Job;

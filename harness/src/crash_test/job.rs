@@ -9,9 +9,9 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use history::{Caveat, Clock, RunEntry, RunPaths};
 use internal::crash::Crash;
-use nemesis::EventSink;
-use nemesis::disk::recording::TooLarge;
-use nemesis::disk::tree;
+use machine::EventSink;
+use machine::disk::recording::TooLarge;
+use machine::disk::tree;
 use tokio::sync::mpsc;
 
 use super::queue::Queue;

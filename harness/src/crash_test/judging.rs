@@ -5,7 +5,7 @@ use anyhow::bail;
 use checker::{Budget, CheckOutcome, CheckResult, RunOutcome, Verdict, run_health};
 use history::operation::Pairing;
 use history::{Caveat, Event, Nanos, NodeId, RunEntry, RunEvent};
-use nemesis::guardian::{ExitClass, ExitStatus};
+use machine::guardian::{ExitClass, ExitStatus};
 
 use super::failure::{Failure, Halt, Setback, Sign};
 use super::job::Job;

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use history::NodeId;
 use internal::crash::Crash;
-use nemesis::ProcessError;
-use nemesis::guardian::ExitClass;
+use machine::guardian::ExitClass;
+use machine::process::ProcessError;
 use tokio::time::{sleep, timeout};
 
 use super::failure::{Halt, Setback};

@@ -7,8 +7,8 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 
-use nemesis::disk::tree;
-use nemesis::procfs;
+use machine::disk::tree;
+use machine::procfs;
 
 use super::job::Job;
 

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use internal::lists::Order;
-use nemesis::disk::recording::{Class, Classes, CrashState};
+use machine::disk::recording::{Class, Classes, CrashState};
 use workloads::Rng;
 
 /// How often a point is drawn if the seed selects what its crash keeps.

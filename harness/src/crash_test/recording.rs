@@ -8,7 +8,7 @@ use checker::Counts;
 use formats::crash_test::{Standing, Step};
 use history::{Caveat, Event, EventKind, Nanos, RunEventWriter, RunPhase};
 use internal::text::count;
-use nemesis::disk::recording::{DiskRecorder, Recording, without_numbers};
+use machine::disk::recording::{DiskRecorder, Recording, without_numbers};
 
 use super::cut_history;
 use super::failure::Failure;

@@ -13,7 +13,7 @@ use aho_corasick::{AhoCorasick, MatchKind};
 use formats::crash_test::Program;
 use history::NodeId;
 use internal::text::LEAST_SECRET_CHARS;
-use nemesis::disk::tree;
+use machine::disk::tree;
 use targets::Start;
 
 use super::job::Job;

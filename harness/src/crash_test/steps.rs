@@ -10,7 +10,7 @@ use formats::crash_test::Step;
 use futures_util::future::join_all;
 use history::{Nanos, NodeId, Role};
 use internal::lists::Order;
-use nemesis::disk::recording::DiskRecorder;
+use machine::disk::recording::DiskRecorder;
 use nemesis::{Cluster, Operation};
 use tokio::time::sleep;
 

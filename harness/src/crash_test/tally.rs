@@ -6,7 +6,7 @@ use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
 use internal::crash::Crash;
 use internal::lists::Order;
 use internal::text::count;
-use nemesis::disk::recording::Class;
+use machine::disk::recording::Class;
 
 use crate::judge::crash_test::LEAST_STATES;
 

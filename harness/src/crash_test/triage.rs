@@ -3,7 +3,7 @@
 
 use formats::crash_test::Standing;
 use internal::crash::Crash;
-use nemesis::disk::recording::CrashState;
+use machine::disk::recording::CrashState;
 
 use super::POLL_PERIOD;
 use super::failure::Sign;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use history::{Event, Nanos, NodeId, Role, RunEvent};
 use internal::crash::Crash;
 use internal::lists::Order;
-use nemesis::disk::recording::CrashState;
+use machine::disk::recording::CrashState;
 
 use super::failure::{Failure, Setback, Sign};
 use super::job::Job;

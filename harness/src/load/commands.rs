@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use history::{Caveat, NodeId, Process};
-use nemesis::{EventSink, FaultPeriod};
+use machine::{EventSink, FaultPeriod};
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;

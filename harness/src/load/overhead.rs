@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use history::{Clock, Nanos, NodeId, RunInfo, RunPaths};
-use nemesis::OpenOperations;
+use machine::operations::OpenOperations;
 use serde_json::{Value, json};
 use targets::program::{ClientPrograms, ProgramCommand, greeting};
 use workloads::client::Pending;

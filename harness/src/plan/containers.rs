@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, ensure};
-use nemesis::doctor::{self, Root};
+use machine::doctor::{self, Root};
 use targets::{Container, Target};
 
 use super::machine::Mechanism;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::Context;
-use nemesis::doctor;
+use machine::doctor;
 use parking_lot::Mutex;
 
 use crate::files;

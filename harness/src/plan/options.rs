@@ -7,8 +7,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use nemesis::Promises;
-use nemesis::links::Distribution;
+use machine::disk::Promises;
+use machine::links::Distribution;
 use nemesis::schedule::{Interval, Quiet, Quorum};
 use serde::Serialize;
 use targets::maelstrom::topology::Topology;

@@ -7,8 +7,9 @@ use anyhow::{bail, ensure};
 use checker::{Claim, Expect};
 use clap::Arg;
 use internal::crash::Crash;
+use machine::disk::Promises;
 use nemesis::schedule::Quorum;
-use nemesis::{Kind, Nemesis, Promises};
+use nemesis::{Kind, Nemesis};
 use targets::{Node, Target};
 use workloads::{Feature, Workload};
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::{Caveat, Clock, Nanos, NodeId, RunEvent};
-use nemesis::guardian::{ExitClass, ExitStatus};
+use machine::guardian::{ExitClass, ExitStatus};
 use parking_lot::Mutex;
 
 const PERIOD: Duration = Duration::from_millis(50);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
-use nemesis::EventSink;
+use machine::EventSink;
 use nemesis::runner::Cases;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

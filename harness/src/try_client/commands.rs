@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nemesis::EventSink;
+use machine::EventSink;
 
 use super::output::Output;
 use crate::cluster::RunCluster;

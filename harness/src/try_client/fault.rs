@@ -5,8 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use nemesis::links::{FaultId, LinkStats, Rule};
-use nemesis::{Endpoint, Link, Links};
+use machine::links::{Endpoint, FaultId, Link, LinkStats, Links, Rule};
 use workloads::{Completion, Request};
 
 use super::observers::Effects;

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::ensure;
 use history::NodeId;
-use nemesis::Endpoint;
+use machine::links::Endpoint;
 
 use super::observers::Observers;
 use super::output::Output;

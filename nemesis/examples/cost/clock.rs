@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use history::NodeId;
-use nemesis::{Area, ClockFile, Movement, NodeClock, Reader};
+use machine::clock::{Area, ClockFile, Movement, NodeClock, Reader};
 
 /// The number of measurements of every kind of process.
 const ROUNDS: usize = 15;

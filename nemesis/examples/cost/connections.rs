@@ -7,7 +7,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
-use nemesis::{Links, Registry};
+use machine::links::Links;
+use machine::process::Registry;
 
 /// The number of measurements of every connection.
 const ROUNDS: usize = 7;

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use history::NodeId;
-use nemesis::{Disk, Promises};
+use machine::disk::{Disk, Promises};
 
 /// The number of measurements of every place.
 const ROUNDS: usize = 5;

@@ -14,8 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::{Clock, NodeId};
-use nemesis::guardian::SpawnCommand;
-use nemesis::{EventSink, Processes};
+use machine::EventSink;
+use machine::guardian::SpawnCommand;
+use machine::process::Processes;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;
 
@@ -30,7 +31,7 @@ fn main() -> Result {
         ["switch"] => runtime()?.block_on(connections::compare_switch())?,
         ["disk"] => runtime()?.block_on(disk::compare())?,
         ["clock"] => runtime()?.block_on(clock::compare())?,
-        ["guardian"] => nemesis::guardian::serve(),
+        ["guardian"] => machine::guardian::serve(),
         ["wait", _] => std::thread::sleep(LIMIT),
         ["answer", address] => connections::answer_all(&TcpListener::bind(address)?),
         ["ask", address] => connections::alternate("loopback of a node", "switch", address.parse()?)?,
@@ -60,7 +61,7 @@ async fn output(processes: &Processes, node: &NodeId, command: SpawnCommand) -> 
     let log = tempfile::NamedTempFile::new()?;
     let command = command.logged_to(log.path());
     match (processes.execute(node, command, LIMIT).await?, std::fs::read_to_string(&log)?) {
-        (Some(status), printed) if status.class() == nemesis::guardian::ExitClass::Orderly => Ok(printed),
+        (Some(status), printed) if status.class() == machine::guardian::ExitClass::Orderly => Ok(printed),
         (status, printed) => Err(format!("the measuring process ended with {status:?}: {printed}").into()),
     }
 }

@@ -16,17 +16,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use history::NodeId;
 use internal::text::count;
+use machine::SeededRng;
+use machine::clock::{Area, Movement, NodeClock, ReportPage, Skew, probe};
+use machine::wait::{POLL_INTERVAL, until};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep};
 
 use crate::Cluster;
-use crate::clock::{Area, Movement, NodeClock, ReportPage, Skew, probe};
 use crate::fault::{
-    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, POLL_INTERVAL, Request, Resolved, Scope, Skip, any_left,
-    list, until,
+    EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip, any_left, list,
 };
 use crate::faults::description::{Description, Need, resolve};
-use crate::rng::SeededRng;
 use crate::selection::Victims;
 
 pub(crate) const CLOCK: Description = Description {

@@ -18,18 +18,20 @@ use std::process::Command;
 
 use async_trait::async_trait;
 use history::NodeId;
+use machine::SeededRng;
+use machine::disk::Inodes;
+use machine::process::Place;
+use machine::procfs::Identity;
+use machine::wait::until;
 
+use crate::disk::probes;
 use crate::disk::wrong_page::WrongPage;
-use crate::disk::{Inodes, probes};
-use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip, until};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::data_directory;
 use crate::members::membership::all_are_whole;
 use crate::process::kill::End;
-use crate::process::procfs::Identity;
 use crate::process::restart::{bring_up, bring_up_tolerated};
-use crate::process::state::Place;
-use crate::rng::SeededRng;
 use crate::selection::Victims;
 use crate::{Cluster, Kind};
 

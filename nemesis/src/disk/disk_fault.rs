@@ -16,15 +16,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use history::NodeId;
 use internal::text::count;
+use machine::SeededRng;
+use machine::disk::{Disk, Failure, Files, Operation, PROBE_FILE};
+use machine::links::FaultId;
+use machine::process::Running;
+use machine::wait::Deadline;
 use regex_lite::Regex;
 
-use crate::disk::{Disk, Failure, Files, Operation, PROBE_FILE, probes};
-use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, list};
+use crate::disk::probes;
+use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, list};
 use crate::faults::description::{Argument, Description, Need, resolve};
-use crate::links::FaultId;
-use crate::process::Running;
 use crate::process::restart::{bring_up_all, bring_up_tolerated};
-use crate::rng::SeededRng;
 use crate::selection::Victims;
 use crate::{Cluster, Kind};
 

@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
+use machine::guardian::{ExitStatus, SpawnCommand};
 
 use crate::Cluster;
 use crate::fault::{EVIDENCE_LIMIT, FaultError};
-use crate::guardian::{ExitStatus, SpawnCommand};
 
 /// The number of probes so far, which makes their names unique.
 static SENT: AtomicU32 = AtomicU32::new(0);

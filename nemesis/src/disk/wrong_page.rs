@@ -22,14 +22,17 @@ use std::sync::Arc;
 
 use history::NodeId;
 use internal::text::count;
+use machine::disk::{Corruption, Disk, Failure, Form};
+use machine::links::FaultId;
+use machine::process::ProcessError;
+use machine::wait::Deadline;
 use regex_lite::Regex;
 
+use crate::Cluster;
 use crate::disk::damage::DAMAGE;
-use crate::disk::{Corruption, Disk, Failure, Form, probes};
-use crate::fault::{Deadline, EVIDENCE_LIMIT, FaultError, Request, Skip};
+use crate::disk::probes;
+use crate::fault::{EVIDENCE_LIMIT, FaultError, Request, Skip};
 use crate::faults::description::{Argument, Description, Need};
-use crate::links::FaultId;
-use crate::{Cluster, ProcessError};
 
 pub(crate) const BIT_FLIP: Description = Description {
     name: "bit-flip",

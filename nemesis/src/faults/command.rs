@@ -24,12 +24,12 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use history::NodeId;
 use internal::text::last_lines;
+use machine::guardian::{ExitStatus, SpawnCommand};
 
 use crate::Cluster;
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, words};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::faults::effects::{self, NodeWatch};
-use crate::guardian::{ExitStatus, SpawnCommand};
 use crate::selection::Victims;
 
 pub(crate) const COMMAND: Description = Description {

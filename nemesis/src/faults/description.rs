@@ -1,8 +1,11 @@
 //! The description of a fault.
 
+use machine::Answer;
+use machine::clock::Area;
+
+use crate::Cluster;
 use crate::fault::{Fault, Request, Resolved};
 use crate::quorum::{majority, minority};
-use crate::{Answer, Area, Cluster};
 
 /// Everything that is known of a fault before a run. Each fault defines one such constant in its own file.
 pub(crate) struct Description {

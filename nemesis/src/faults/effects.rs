@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use history::NodeId;
 use internal::text::{end_of, shortened};
+use machine::procfs::{Identity, TaskCount};
 use tokio::time::timeout;
 
 use crate::Cluster;
 use crate::fault::Activity;
-use crate::process::procfs::{Identity, TaskCount};
 
 /// The time limit for a connection that shows whether a node closes it.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);

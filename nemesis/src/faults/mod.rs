@@ -11,13 +11,15 @@ pub(crate) mod description;
 mod effects;
 pub mod scenario;
 
+use machine::clock::Area;
+use machine::doctor::Purpose;
+
 use crate::clock::wrong_clock;
 use crate::disk::{damage, disk_fault, wrong_page};
-use crate::doctor::Purpose;
 use crate::members::{membership, operation, wipe};
 use crate::network::{half_open, link_fault, lost_reply, message, partition};
 use crate::process::{kill, limit, pause, rolling_restart, starve};
-use crate::{Area, trigger};
+use crate::trigger;
 use description::{Argument, Description, Need, Removes};
 
 /// Defines [`Kind`] by lines `Variant => description`.

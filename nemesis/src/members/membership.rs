@@ -14,9 +14,10 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use machine::wait::retry;
 
 use crate::Cluster;
-use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list, retry};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::{Change, Member};
 use crate::quorum::{leaders, minority};

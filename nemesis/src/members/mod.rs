@@ -2,7 +2,7 @@
 //! The faults that change the members of a cluster, or ask it for an operation, are files beside this one.
 //!
 //! The caller holds the lock of the node from before [`Member::leave`] until after [`Member::rejoin`], so no other fault changes its
-//! process meanwhile. Other faults do not start a removed node ([`crate::Processes::is_away`]).
+//! process meanwhile. Other faults do not start a removed node ([`machine::process::Processes::is_away`]).
 //!
 //! A request without an answer may have been executed, or may be executed later. So the members are read before every
 //! request, by a linearizable read, and [`Member::rejoin`] first makes sure that the node is not a member: a late removal of
@@ -21,15 +21,16 @@ use std::time::Duration;
 use history::NodeId;
 use internal::cluster::Reply;
 use internal::text::count;
+use machine::disk::blocking;
+use machine::links::Link;
+use machine::process::{Place, ProcessError, READY_LIMIT};
+use machine::wait::{Deadline, POLL_INTERVAL, retry};
 
 use crate::cluster::operate;
-use crate::disk::blocking;
 use crate::fault::FaultError::{self, NotApplicable, NotVerified};
-use crate::fault::{Deadline, EVIDENCE_LIMIT, POLL_INTERVAL, READY_LIMIT, list, retry};
+use crate::fault::{EVIDENCE_LIMIT, list};
 use crate::process::restart::bring_up;
-use crate::process::state::Place;
-use crate::quorum;
-use crate::{Cluster, Link, Operation, ProcessError, RequestError};
+use crate::{Cluster, Operation, RequestError, quorum};
 use data_directory::Contents;
 
 /// How long the removal of a node may be refused, in election timeouts. No other fault starts meanwhile.

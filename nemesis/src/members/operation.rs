@@ -9,12 +9,13 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use machine::SeededRng;
+use machine::wait::{Deadline, retry};
 
 use crate::cluster::operate;
-use crate::fault::{Deadline, Fault, FaultError, Request, Resolved, Scope, Skip, retry};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::quorum::{leader_beside, members_beside};
-use crate::rng::SeededRng;
 use crate::selection::chosen;
 use crate::{Cluster, Kind, Operation};
 

@@ -24,18 +24,20 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use machine::links::Link;
+use machine::process::{Place, READY_LIMIT};
+use machine::wait::retry;
 
-use crate::fault::{Fault, FaultError, READY_LIMIT, Request, Resolved, Scope, Skip, retry};
+use crate::Cluster;
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::members::Member;
 use crate::members::data_directory::Contents;
 use crate::members::membership::{PATIENCE_UNITS, all_are_settled};
 use crate::process::kill::End;
 use crate::process::restart::bring_up;
-use crate::process::state::Place;
 use crate::quorum::{minority, peers_of};
 use crate::selection::Victims;
-use crate::{Cluster, Link};
 
 pub(crate) const WIPE: Description = Description {
     needs: &[Need::Other("nothing; safe where the target offers membership")],

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use history::{NodeId, Roles};
 use internal::lists::distinct;
+use machine::SeededRng;
+use machine::links::{Endpoint, FaultId, Link, LinkStats, Links, Rule};
 
+use crate::Cluster;
 use crate::aim::node_named;
 use crate::fault::{FaultError, LINKS_PREFIX, Request, Skip};
-use crate::links::{FaultId, LinkStats, Rule};
 use crate::network::link_probes;
-use crate::rng::SeededRng;
-use crate::{Cluster, Endpoint, Link, Links};
 
 #[derive(Debug)]
 pub(crate) struct AffectedLinks {

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use history::NodeId;
+use machine::links::{Endpoint, Link};
 
 use crate::quorum::{majority, minority};
-use crate::{Endpoint, Link};
 
 /// The links that a partition cuts.
 pub(crate) type Grudges = BTreeSet<Link>;
@@ -88,8 +88,9 @@ fn others(node: &NodeId, nodes: &[NodeId]) -> Vec<NodeId> {
 
 #[cfg(test)]
 mod tests {
+    use machine::SeededRng;
+
     use super::*;
-    use crate::rng::SeededRng;
 
     fn nodes(count: usize) -> Vec<NodeId> {
         (1..=count).map(NodeId::numbered).collect()

@@ -9,14 +9,15 @@
 
 use async_trait::async_trait;
 use internal::text::count;
+use machine::SeededRng;
+use machine::links::{Link, Rule};
+use machine::wait::Deadline;
 
-use crate::fault::{Deadline, EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip};
+use crate::Cluster;
+use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::links::Rule;
 use crate::network::affected_links::{AffectedLinks, by_selector, candidates};
 use crate::network::link_probes::{self, wait_while};
-use crate::rng::SeededRng;
-use crate::{Cluster, Link};
 
 pub(crate) const HALF_OPEN: Description = Description {
     needs: &[Need::Links, Need::PEER_ADDRESSES],

@@ -21,14 +21,14 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use machine::SeededRng;
+use machine::links::{Link, LinkStats, Rule};
 
 use crate::fault::{Activity, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope};
 use crate::faults::description::{Description, Need, resolve};
-use crate::links::{LinkStats, Rule};
 use crate::network::affected_links::AffectedLinks;
 use crate::network::link_probes::{self, Timed, take_at_least};
-use crate::rng::SeededRng;
-use crate::{Cluster, Kind, Link};
+use crate::{Cluster, Kind};
 
 pub(crate) const BANDWIDTH: Description = Description {
     needs: &[Need::Links, Need::PEER_ADDRESSES],

@@ -5,11 +5,11 @@ use std::iter::zip;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use machine::links::{Link, Links, ProbeEnds, SeriesProbe};
+use machine::wait::Deadline;
 use tokio::time::Instant;
 
-use crate::fault::{Deadline, EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, list};
-use crate::links::{ProbeEnds, SeriesProbe};
-use crate::{Link, Links};
+use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, list};
 
 /// The time after which a probe counts as stopped. On loopback a healthy link takes less than a millisecond. An
 /// overloaded machine can take longer: then a stopped probe is weaker evidence, but a held link is still held.
@@ -188,7 +188,8 @@ mod tests {
 
     #[tokio::test]
     async fn open_link_is_no_evidence_of_a_delay_or_a_reset() {
-        let (links, over) = (Links::new(crate::Registry::default()).unwrap(), ["n1→n2".parse().unwrap()]);
+        let (links, over) =
+            (Links::new(machine::process::Registry::default()).unwrap(), ["n1→n2".parse().unwrap()]);
         assert_eq!(all_pass(&links, &over).await.unwrap(), 1);
         let probes = connections(&links, &over).await;
         let reset = wait_while(&links, &probes, |_| true, "survived", &Deadline::after(Duration::ZERO)).await;
@@ -199,7 +200,7 @@ mod tests {
 
     #[tokio::test]
     async fn open_link_passes_although_every_probe_is_late() {
-        let links = Links::new(crate::Registry::default()).unwrap();
+        let links = Links::new(machine::process::Registry::default()).unwrap();
         let over = ["n1→n2".parse().unwrap()];
 
         // This takes the only thread between any two steps of a probe, as an overloaded machine does.

@@ -10,17 +10,18 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use machine::SeededRng;
+use machine::links::{Endpoint, Link, Links, ReplyProbe, Rule};
+use machine::wait::Deadline;
 use tokio::time::Instant;
 
 use crate::fault::{
-    Activity, Deadline, EVIDENCE_LIMIT, Fault, FaultError, LINKS_PREFIX, Request, Resolved, Scope, Skip,
+    Activity, EVIDENCE_LIMIT, Fault, FaultError, LINKS_PREFIX, Request, Resolved, Scope, Skip,
 };
 use crate::faults::description::{Description, resolve};
-use crate::links::{ReplyProbe, Rule};
 use crate::network::affected_links::{AffectedLinks, by_name};
 use crate::network::link_probes::open_ones;
-use crate::rng::SeededRng;
-use crate::{Aim, Cluster, Endpoint, Link, Links};
+use crate::{Aim, Cluster};
 
 pub(crate) const LOST_REPLY: Description = Description {
     selectors: &["all", "all", "one"],

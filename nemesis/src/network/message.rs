@@ -20,16 +20,16 @@ use std::iter::zip;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use machine::SeededRng;
+use machine::links::{Link, LinkStats, Links, Noise, Odds, Rule, SeriesProbe};
 use tokio::time::Instant;
 
 use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, HEAL_LIMIT, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Description, Need, resolve};
-use crate::links::{LinkStats, Noise, Odds, Rule, SeriesProbe};
 use crate::network::affected_links::AffectedLinks;
 use crate::network::link_fault::draw_latency;
 use crate::network::link_probes::{open_ones, send_series};
-use crate::rng::SeededRng;
-use crate::{Cluster, Kind, Link, Links};
+use crate::{Cluster, Kind};
 
 pub(crate) const MESSAGE: Description = Description {
     needs: &[Need::Links, Need::Framing],

@@ -1,6 +1,6 @@
-//! The network of the nodes, and its faults.
+//! Network faults.
 //!
-//! The mechanism is [`links`]: proxies or a switch, which obey rules. Each fault is a file here. `affected_links` chooses
+//! The mechanism is [`machine::links`]: proxies or a switch, which obey rules. Each fault is a file here. `affected_links` chooses
 //! links and counts what happened to them, `grudges` are the shapes of partitions, and `link_probes` are the evidence.
 
 pub(crate) mod affected_links;
@@ -8,7 +8,6 @@ pub(crate) mod grudges;
 pub(crate) mod half_open;
 pub(crate) mod link_fault;
 pub(crate) mod link_probes;
-pub mod links;
 pub(crate) mod lost_reply;
 pub(crate) mod message;
 pub(crate) mod partition;

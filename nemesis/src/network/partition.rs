@@ -14,16 +14,16 @@
 use async_trait::async_trait;
 use history::NodeId;
 use internal::text::count;
+use machine::SeededRng;
+use machine::links::{Link, Rule};
 
 use crate::fault::{Fault, FaultError, LINKS_PREFIX, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::links::Rule;
 use crate::network::affected_links::{AffectedLinks, by_name};
 use crate::network::grudges::{self, Grudges};
 use crate::network::link_probes;
 use crate::quorum::minority;
-use crate::rng::SeededRng;
-use crate::{Cluster, Kind, Link};
+use crate::{Cluster, Kind};
 
 pub(crate) const PARTITION: Description = Description {
     needs: &[Need::NETWORK],

@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 
 use history::Roles;
+use machine::SeededRng;
+use machine::links::{Endpoint, Link, Links};
 
 use crate::fault::Skip;
-use crate::links::LinkStats;
-use crate::rng::SeededRng;
-use crate::{Aim, Cluster, Endpoint, Kind, Link, Links};
+use crate::{Aim, Cluster, Kind};
 
 /// One in so many cuts of a busy link affects only one direction.
 const ONE_WAY_ONE_IN: usize = 3;
@@ -27,18 +27,6 @@ pub(crate) struct BusyLink {
 impl BusyLink {
     pub(crate) fn aim(&self) -> Aim {
         Aim::Links { from: self.from.clone(), to: self.to.clone(), and_back: !self.has_direction }
-    }
-}
-
-impl Links {
-    /// The links over which something was sent since the load began, also in vain.
-    pub fn busy(&self) -> Vec<Link> {
-        self.grown_under_load(|stats: &LinkStats| stats.bytes_in + stats.bytes_held + stats.waited)
-    }
-
-    /// The links whose requests were answered since the load began.
-    pub fn answered(&self) -> Vec<Link> {
-        self.grown_under_load(|stats| stats.replies)
     }
 }
 

@@ -4,7 +4,7 @@
 //! left. Healed: every node has a new process that answers. Paused nodes can be killed but not terminated, because they
 //! would not handle the signal. A process that does not exit in time after `SIGTERM` is killed, as by a service
 //! manager. Written data is kept, so this is a crash of a process, not of a machine. A power failure also loses the
-//! data that was written since the last fsync (see [`crate::disk`]); the processes are always killed before the disk
+//! data that was written since the last fsync (see [`machine::disk`]); the processes are always killed before the disk
 //! loses its data.
 //!
 //! A *crash loop* kills the nodes again after each start, before or soon after they are ready. This interrupts the steps
@@ -16,22 +16,22 @@ use async_trait::async_trait;
 use history::NodeId;
 use internal::lists::Order;
 use internal::text::count;
+use machine::SeededRng;
+use machine::disk::Loss;
+use machine::guardian::{ExitClass, ExitStatus};
+use machine::links::Link;
+use machine::process::{ProcessError, Running, unless_ended};
+use machine::procfs::Identity;
+use machine::wait::retry;
 
-use crate::disk::Loss;
-use crate::fault::{
-    Activity, Fault, FaultError, Request, Resolved, Scope, any_left, list, retry, unless_ended,
-};
+use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, any_left, list};
 use crate::faults::description::{Argument, Description, Need, Removes, resolve};
-use crate::guardian::{ExitClass, ExitStatus};
-use crate::process::Running;
 use crate::process::pause::interrupted_work;
-use crate::process::procfs::Identity;
 use crate::process::restart::{bring_up_all, start, start_all};
 use crate::process::start_order::{for_stop, may_start, wait_for_starting_roles};
 use crate::quorum::{leader_beside, majority, members_beside};
-use crate::rng::SeededRng;
 use crate::selection::Victims;
-use crate::{Cluster, Event, Kind, Link, ProcessError};
+use crate::{Cluster, Event, Kind};
 
 pub(crate) const KILL: Description = Description {
     argument: Argument::Pattern,

@@ -22,15 +22,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use history::NodeId;
+use machine::links::SockDiag;
+use machine::process::Running;
+use machine::procfs::{self, Identity};
+use machine::wait::until;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, Request, Resolved, Scope, list, until};
+use crate::fault::{EVIDENCE_LIMIT, Fault, FaultError, Request, Resolved, Scope, list};
 use crate::faults::description::{Description, Need, resolve};
-use crate::links::netlink::SockDiag;
-use crate::process::Running;
-use crate::process::procfs::{self, Identity};
 use crate::process::restart::bring_up_tolerated;
 use crate::selection::Victims;
 use crate::{Cluster, Kind};

@@ -7,12 +7,12 @@
 use async_trait::async_trait;
 use history::{NodeId, Role};
 use internal::text::count;
+use machine::process::{Running, unless_ended};
+use machine::procfs::TaskCount;
 
 use crate::Cluster;
-use crate::fault::{Fault, FaultError, Request, Resolved, Scope, any_left, list, unless_ended};
+use crate::fault::{Fault, FaultError, Request, Resolved, Scope, any_left, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::process::Running;
-use crate::process::procfs::TaskCount;
 use crate::process::restart::{all_stopped, resume};
 use crate::selection::Victims;
 
@@ -145,8 +145,9 @@ pub(super) fn interrupted_work(cluster: &dyn Cluster, stopped: &Running) -> Opti
 /// The bytes of clients that have arrived at some nodes so far.
 fn requested(cluster: &dyn Cluster, nodes: &[NodeId]) -> usize {
     let is_victim = |node: &NodeId| nodes.contains(node);
-    let is_request =
-        |link: &crate::Link| link.source.node().is_none() && link.destination.node().is_some_and(is_victim);
+    let is_request = |link: &machine::links::Link| {
+        link.source.node().is_none() && link.destination.node().is_some_and(is_victim)
+    };
     cluster.links().total(&is_request, |of| of.bytes_out)
 }
 

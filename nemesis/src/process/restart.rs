@@ -3,14 +3,16 @@
 //! Every function is idempotent: a running node that answers is left alone.
 
 use history::NodeId;
+use machine::guardian::GuardianError;
+use machine::process::{ProcessError, Processes, READY_LIMIT, unless_ended};
+use machine::procfs::{Identity, TaskCount};
+use machine::wait::until;
 use tokio::time::{Instant, sleep};
 
 use super::start_order::{for_start, wait_for_earlier_roles};
-use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, READY_LIMIT, list, unless_ended, until};
-use crate::guardian::GuardianError;
-use crate::process::procfs::{Identity, TaskCount};
+use crate::Cluster;
+use crate::fault::{EVIDENCE_LIMIT, FaultError, HEAL_LIMIT, list};
 use crate::quorum::lacks_others;
-use crate::{Cluster, ProcessError, Processes};
 
 /// Makes sure that nodes have processes that answer, and describes them. All of a role are started before the
 /// first is waited for, because a node may need the others to answer. Never waits for one lock while it
@@ -105,7 +107,7 @@ pub(crate) async fn start(cluster: &dyn Cluster, node: &NodeId) -> Result<Identi
         Some(running) => Ok(running),
         None if cluster.processes().is_away(node) => Err(ProcessError::NoMember(node.clone())),
         None => {
-            cluster.processes().modify(node, |state| state.is_restarting = true);
+            cluster.processes().set_restarting(node, true);
             cluster.processes().launch(node).await
         }
     }
@@ -157,7 +159,7 @@ async fn start_once(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, Fa
     if ready.is_err() && was_alone && !is_alone() {
         ready = wait().await;
     }
-    processes.modify(node, |state| state.is_restarting = ready.is_err());
+    processes.set_restarting(node, ready.is_err());
     if ready.is_ok() {
         processes.set_restarted(node);
     }

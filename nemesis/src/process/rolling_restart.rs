@@ -9,13 +9,13 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use machine::SeededRng;
+use machine::process::Upgrade;
 
-use crate::cluster::Upgrade;
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Description, Need, Removes, resolve};
 use crate::process::kill::End;
 use crate::process::restart::bring_up;
-use crate::rng::SeededRng;
 use crate::selection::Victims;
 use crate::{Cluster, Kind};
 

@@ -5,13 +5,13 @@
 
 use std::cmp::Reverse;
 
-use history::{NodeId, Roles};
+use history::NodeId;
 use internal::lists::Order;
+use machine::process::READY_LIMIT;
+use machine::wait::Deadline;
 
-use super::Processes;
-use crate::fault::{Deadline, READY_LIMIT, unless_ended};
+use crate::Cluster;
 use crate::quorum::reached_quorum;
-use crate::{Cluster, ProcessError};
 
 /// The nodes in the order of their roles.
 pub(crate) fn for_start(cluster: &dyn Cluster, nodes: &[NodeId]) -> Vec<NodeId> {
@@ -64,18 +64,5 @@ pub(crate) async fn wait_for_earlier_roles(cluster: &dyn Cluster, node: &NodeId)
         if !(was_blocked || is_blocked()) || deadline.wait_or(()).await.is_err() {
             return;
         }
-    }
-}
-
-impl Processes {
-    /// Prepares [`Self::shutdown`] of several roles: pauses all nodes, so that none reacts to the end of another.
-    pub async fn freeze(&self, roles: &Roles) -> Result<(), ProcessError> {
-        if roles.is_uniform() || self.guardian_died() {
-            return Ok(());
-        }
-        for (node, _) in self.running(&self.nodes()) {
-            unless_ended(self.pause(&node).await)?;
-        }
-        Ok(())
     }
 }

@@ -7,16 +7,18 @@ use std::mem;
 use std::time::Duration;
 
 use history::{NodeId, RunEvent};
+use machine::SeededRng;
+use machine::links::Endpoint;
+use machine::wait::POLL_INTERVAL;
 use tokio::time::Instant;
 
 use super::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
-use crate::fault::{LINKS_PREFIX, NODES_PREFIX, POLL_INTERVAL, Scope, Skip, list, words};
+use crate::fault::{LINKS_PREFIX, NODES_PREFIX, Scope, Skip, list, words};
 use crate::network::grudges;
 use crate::quorum::peers_of;
-use crate::rng::SeededRng;
 use crate::schedule::{DESTINATION, SOURCE};
 use crate::trigger::{Caught, Place, Powerless, Trap};
-use crate::{Endpoint, Event, Kind, Trigger};
+use crate::{Event, Kind, Trigger};
 
 /// How often the nodes are chosen again, in each election timeout.
 const CHOICES_PER_TIMEOUT: u32 = 2;

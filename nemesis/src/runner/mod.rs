@@ -26,20 +26,20 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 pub use self::cases::Cases;
+use machine::links::{FaultId, audit_until};
+use machine::process::Removal;
+use machine::{Answer, EventSink};
+
 use self::waiting::Waiting;
 use crate::fault::{Action, Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::hits::{Hits, Touched};
-use crate::links::FaultId;
-use crate::links::audit::audit_until;
 use crate::network::traffic;
-use crate::process::excuses::Disturbance;
 use crate::process::grace;
-use crate::process::state::Removal;
 use crate::quorum::{is_idle, is_undisturbed, leader_beside, leaders_near, quorum_is_left_after};
 use crate::recovery::heal_everything;
 use crate::schedule::{Quorum, Visit};
 use crate::trigger::Trap;
-use crate::{Aim, Answer, Cluster, Event, EventSink, Kind, Nemesis};
+use crate::{Aim, Cluster, Event, Kind, Nemesis};
 
 /// Faults are healed early after this time without a successful operation, in election timeouts.
 const SILENCE_TIMEOUTS: u32 = 3;
@@ -357,7 +357,7 @@ impl Record<'_> {
         }
 
         let early_heal = (!self.is_script()).then(|| self.runner.early_heal.subscribe());
-        cluster.processes().begin_disturbances(FaultId(self.index), Disturbance::all_of(&touched));
+        cluster.processes().begin_disturbances(FaultId(self.index), touched.disturbances());
         // Recorded before the fault is applied, so that the recorded time is never too short.
         self.record(FaultPhase::Injected, nodes, Some(scope.leaves_quorum), choice.clone(), scope.detail)
             .await;

@@ -20,12 +20,13 @@
 
 use std::collections::BTreeSet;
 
+use machine::SeededRng;
+
 use super::layout::{Drafted, DraftedStep, Priority};
 use super::{Setting, Visit, names_a_role, removed, stops_chosen};
 use crate::clock::wrong_clock::BACK;
 use crate::network::partition::ALL_CLIENTS;
 use crate::quorum::minority;
-use crate::rng::SeededRng;
 use crate::{Kind, Nemesis};
 
 // Ranges and lengths are in election timeouts.

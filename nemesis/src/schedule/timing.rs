@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::rng::SeededRng;
+use machine::SeededRng;
 
 /// The longest exponential interval, in multiples of its mean.
 const LONGEST_MEANS: f64 = 10.0;

@@ -12,10 +12,10 @@ use std::time::Duration;
 use history::{Roles, ScheduledFault};
 use internal::lists::Order;
 use internal::situations::PREFIX;
+use machine::SeededRng;
 
 use super::{ALL, may_lack_leader};
 use crate::Nemesis;
-use crate::rng::SeededRng;
 use crate::schedule::{Demands, Setting};
 
 /// The position of a run is its seed modulo this, so that a campaign can choose it and still draw its seeds.

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use history::NodeId;
+use machine::disk::Failures;
+use machine::links::Endpoint;
+use machine::operations::{OpenOperations, Operation};
+use machine::tap::{Burst, Observation};
 
-use super::operations::Operation;
-use super::tap::{Burst, Observation};
+use super::Event;
 use super::traffic::{Bulk, Calls, Hub};
-use super::{Event, OpenOperations};
-use crate::Endpoint;
-use crate::disk::Failures;
 
 /// What detectors have to know of the cluster.
 pub(super) struct Setting {
@@ -213,9 +213,9 @@ impl Drop for Unsaved {
 #[cfg(test)]
 mod tests {
     use history::Process;
+    use machine::links::Link;
 
     use super::*;
-    use crate::Link;
 
     /// A detector, the operations that it watches, a node, and the links of its answers and requests.
     fn scene(event: Event) -> (Detector, OpenOperations, NodeId, [Link; 2]) {

@@ -8,16 +8,14 @@
 //! That is fair to the system. A link holds only what the node has sent already, so an answer that arrives after the
 //! fault is a promise that was made before it. The wait ends within the time that a client waits for an answer.
 //!
-//! [`Event`] has the events. Links and disks show what happens to the `tap`, `detector` and `traffic` recognize the event,
-//! `trap` holds it, and `operations` knows what the clients do meanwhile.
+//! [`Event`] has the events. Links and disks show what happens to [`machine::tap`], `detector` and `traffic` recognize the event,
+//! `trap` holds it, and [`machine::operations`] knows what the clients do meanwhile.
 //! The runner lets a fault wait (`runner/catch.rs`).
 
 use strum::VariantArray;
 
 mod detector;
 mod hold;
-mod operations;
-pub(crate) mod tap;
 mod traffic;
 mod trap;
 
@@ -25,8 +23,6 @@ use std::fmt;
 use std::str::FromStr;
 
 pub(crate) use hold::HOLD;
-pub(crate) use operations::PausedClients;
-pub use operations::{OpenOperation, OpenOperations};
 pub(crate) use trap::{Caught, Place, Powerless, Trap};
 
 /// What a fault can wait for. [`Event::summary`] says when each one happens.

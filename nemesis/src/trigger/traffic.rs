@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
+use machine::tap::Burst;
 
 use super::detector::Setting;
-use super::tap::Burst;
 
 /// So many turns make two nodes partners. An election has fewer: a node asks for votes, perhaps twice, and is answered.
 const TURNS: usize = 6;
@@ -227,10 +227,13 @@ impl Bulk {
 
 #[cfg(test)]
 mod tests {
+    use machine::links::Link;
+    use machine::operations::OpenOperations;
+    use machine::tap::Observation;
+
     use super::*;
+    use crate::Event;
     use crate::trigger::detector::Detector;
-    use crate::trigger::tap::Observation;
-    use crate::{Event, Link, OpenOperations};
 
     /// Messages between nodes at times in milliseconds, and the nodes whose messages were events.
     struct Traffic {

@@ -10,18 +10,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use history::{NodeId, Process};
+use internal::text::count;
+use machine::disk::Failures;
+use machine::links::{Endpoint, FaultId, Links, Rule};
+use machine::operations::Operation;
+use machine::process::Processes;
+use machine::tap::{Burst, Observation};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::detector::{Detector, Setting, Unsaved};
-use super::operations::{Operation, ended_ok};
-use super::tap::{Burst, Observation};
 use super::{Event, Trigger};
-use crate::disk::Failures;
-use crate::links::{FaultId, Rule};
+use crate::Cluster;
 use crate::quorum::majority;
-use crate::{Cluster, Endpoint, Links, Processes};
 
 /// The rules of a trigger are separate from those of its fault, which may be about the same links.
 const OWN_RULES: u32 = 1 << 31;
@@ -297,13 +299,18 @@ impl fmt::Display for Caught {
     }
 }
 
+/// `2 writes ended ok`; `None` if none did.
+fn ended_ok(writes: usize) -> Option<String> {
+    (writes > 0).then(|| format!("{} ended ok", count(writes, "write")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn acknowledgement_has_an_effect_only_with_a_timely_fault_and_a_successful_write() {
-        let (operations, node) = (crate::OpenOperations::default(), NodeId::numbered(1));
+        let (operations, node) = (machine::operations::OpenOperations::default(), NodeId::numbered(1));
         operations.watch();
         for (event, was_in_time, succeeds, early, acknowledged, effect) in [
             ("acked", true, true, 0, 1, Some("1 write ended ok after it; own")),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nemesis::{Area, Movement, NodeClock};
+use machine::clock::{Area, Movement, NodeClock};
 use strum::VariantArray;
 
 use crate::common::{eventually, holds, n};

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use common::cluster::{ROLE, TestHost, guardian_behind, guardian_command, has_role, own_program};
 use common::{eventually, holds, n};
-use nemesis::guardian::{Account, SpawnCommand};
-use nemesis::{Area, Movement, NodeClock};
+use machine::clock::{Area, Movement, NodeClock};
+use machine::guardian::{Account, SpawnCommand};
 use reader::Round;
 use strum::VariantArray;
 
@@ -193,7 +193,7 @@ async fn script_without_a_server_is_a_normal_node() {
     eventually("it has a child", || watched.host.processes.tree(&n(1)).len() == 2).await;
     watched.host.processes.terminate(&n(1)).await.unwrap();
     let ended = watched.host.processes.ended(&n(1), identity).await.unwrap();
-    assert_eq!(ended.class(), nemesis::guardian::ExitClass::Orderly, "{ended}");
+    assert_eq!(ended.class(), machine::guardian::ExitClass::Orderly, "{ended}");
 }
 
 #[tokio::test]
@@ -309,7 +309,7 @@ async fn clocks_work_without_privileges() {
 
 #[tokio::test]
 async fn node_that_refuses_root_can_have_a_wrong_clock() {
-    if !nemesis::doctor::examine(&guardian_command).await.iter().any(|probe| probe.hides_root()) {
+    if !machine::doctor::examine(&guardian_command).await.iter().any(|probe| probe.hides_root()) {
         internal::skip::report("no user namespaces here");
         return;
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use nemesis::{Area, Movement};
+use machine::clock::{Area, Movement};
 
 use crate::common::cluster::TestHost;
 use crate::common::{eventually, n};

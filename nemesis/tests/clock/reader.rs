@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use nemesis::{Area, Skew, true_ns as kernel};
+use machine::clock::{Area, Skew, true_ns as kernel};
 
 /// A function that returns the time.
 #[derive(Clone, Copy)]

@@ -11,9 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::{Clock, NodeId, RunEntry, RunEvent};
-use nemesis::guardian::{GuardianError, SpawnCommand, serve};
-use nemesis::procfs::{Identity, TaskCount, identity};
-use nemesis::{Disk, EventSink, Processes, Promises, doctor};
+use machine::disk::{Disk, Promises};
+use machine::guardian::{GuardianError, SpawnCommand, serve};
+use machine::process::Processes;
+use machine::procfs::{Identity, TaskCount, identity};
+use machine::{EventSink, doctor};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 

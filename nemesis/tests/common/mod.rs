@@ -7,8 +7,7 @@ pub(crate) mod cluster;
 use std::time::Duration;
 
 use history::NodeId;
-use nemesis::Link;
-use nemesis::links::FaultId;
+use machine::links::{FaultId, Link};
 
 /// Longer than any step takes on an overloaded machine; a test that waits this long has failed.
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);

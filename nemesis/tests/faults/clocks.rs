@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use history::FaultPhase::*;
-use nemesis::{Area, Kind, Skew};
+use machine::clock::{Area, Skew};
+use nemesis::Kind;
 
 use crate::common::{eventually, n};
 use crate::scene::*;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use history::{FaultPhase, RunEvent};
-use nemesis::links::{ANY_PORT, Rule, Unattributed};
-use nemesis::{Endpoint, Kind, Link};
+use machine::links::{ANY_PORT, Endpoint, Link, Rule, Unattributed};
+use nemesis::Kind;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::common::{FAULT, eventually, forth, n, within};

@@ -25,7 +25,7 @@ use common::cluster::{has_role, serve_peers};
 use common::{n, within};
 use history::FaultPhase::*;
 use history::RunEvent;
-use nemesis::procfs::NODE_VARIABLE;
+use machine::procfs::NODE_VARIABLE;
 use nemesis::schedule::{self, Timing};
 use nemesis::{Kind, Nemesis, heal_everything};
 use scene::*;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use history::FaultPhase::*;
 use history::RunEvent;
-use nemesis::links::{FaultId, Rule};
+use machine::links::{FaultId, Rule};
 use nemesis::runner::Rules;
 use nemesis::schedule::Quorum::{AtMost, Never};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use history::FaultPhase::*;
 use history::RunEvent;
+use machine::procfs::{Image, identity};
 use nemesis::Kind;
-use nemesis::procfs::{Image, identity};
 
 use crate::common::cluster::{TestHost, own_program};
 use crate::common::{eventually, n, within};
@@ -197,7 +197,7 @@ async fn other_faults_leave_a_starved_node_alone() {
 
 #[tokio::test]
 async fn listener_that_does_not_descend_from_the_node_is_noticed() {
-    use nemesis::ServerLocation::{InNode, Outside};
+    use machine::process::ServerLocation::{InNode, Outside};
 
     let scene = Scene::new().await;
     assert_eq!(scene.processes.begin_load(&n(1), scene.upstreams[&n(1)]), InNode);

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use expect_test::expect_file;
 use history::FaultPhase::*;
-use nemesis::{Endpoint, Kind, Link, NodeStatus};
+use machine::links::{Endpoint, Link};
+use nemesis::{Kind, NodeStatus};
 
 use crate::common::{eventually, n, within};
 use crate::scene::*;

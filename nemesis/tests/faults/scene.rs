@@ -10,15 +10,13 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use history::FaultPhase::*;
 use history::{FaultPhase, Framing, NodeId, RunEvent, ScheduledFault};
-use nemesis::links::{ANY_PORT, LinkStats, Unattributed};
-use nemesis::procfs::{Identity, Image, TaskCount};
+use machine::links::{ANY_PORT, Endpoint, Link, LinkStats, Links, Unattributed};
+use machine::process::{Processes, Upgrade};
+use machine::procfs::{Identity, Image, TaskCount};
 use nemesis::runner::{Part, Rules, Summary, run};
 use nemesis::scenario::Scripts;
 use nemesis::schedule::{self, Setting, Timing};
-use nemesis::{
-    Cluster, CustomFault, Endpoint, Kind, Link, Links, Nemesis, NodeStatus, Operation, Processes,
-    RequestError, Upgrade,
-};
+use nemesis::{Cluster, CustomFault, Kind, Nemesis, NodeStatus, Operation, RequestError};
 use regex_lite::Regex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
@@ -302,7 +300,7 @@ impl Scene {
         }
         let scene = Self::not_started().await;
         for i in 1..=NODES {
-            scene.host.add_disk(&n(i), nemesis::Promises::Ordered);
+            scene.host.add_disk(&n(i), machine::disk::Promises::Ordered);
         }
         Some(scene.start().await)
     }
@@ -350,7 +348,7 @@ impl Scene {
             let peers: Vec<SocketAddr> =
                 proxies.iter().filter(|(peer, _)| *peer != node).map(|(_, proxy)| *proxy).collect();
             host.add_beating(node, upstreams[node], &peers).await;
-            let areas = [nemesis::Area::Wall, nemesis::Area::Monotonic];
+            let areas = [machine::clock::Area::Wall, machine::clock::Area::Monotonic];
             host.processes.give_clock(node, &host.path(&format!("{node}.clock")), &areas).unwrap();
         }
         Self::of(host, links, upstreams)

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use history::FaultPhase::*;
 use history::{NodeId, Process, RunEvent};
-use nemesis::OpenOperations;
-use nemesis::links::ANY_PORT;
+use machine::links::ANY_PORT;
+use machine::operations::OpenOperations;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 

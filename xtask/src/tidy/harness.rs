@@ -28,7 +28,7 @@ const UPPER_MODULES: [(&str, &[&str]); 13] = [
 const CLI: &str = "cli";
 
 /// The crates that start and control nodes, and the modules that may use them.
-const NODE_CRATES: [&str; 2] = ["nemesis", "targets"];
+const NODE_CRATES: [&str; 3] = ["machine", "nemesis", "targets"];
 const NODE_MODULES: [&str; 12] = [
     "interrupts",
     "plan",
@@ -180,6 +180,7 @@ mod tests {
             ("judge/a.rs", "use crate::check::Reading;", "judge may not use check"),
             ("plan/a.rs", "fn f() { print!(\"{}\", super::super::judge::A) }", "plan may not use judge"),
             ("store/mod.rs", "#[cfg(test)] mod tests; use super::plan;", "store may not use plan"),
+            ("judge.rs", "use machine::procfs;", "judge may not use the crate machine"),
             ("judge.rs", "use nemesis::Kind;", "judge may not use the crate nemesis"),
             ("judge/a.rs", "fn f() { reports::summary() }", "judge may not use the crate reports"),
             ("logs.rs", "fn f(a: targets::Node) {}", "logs may not use the crate targets"),

@@ -16,7 +16,7 @@ use harness::campaign::collect;
 use harness::store::{Record, read_json, write_json};
 use harness::{exit, files, interrupts, judge};
 use history::{RunPaths, read_history, read_run_events};
-use nemesis::procfs;
+use machine::procfs;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::{Case, Effort, Score, Scored};

@@ -10,7 +10,7 @@ use anyhow::Context;
 use history::assertions::{self, Entry, FORMAT, Gap, GapKind, Header, Kind, Report, Reporter, State};
 use history::{Caveat, RunPaths};
 use internal::text::{grouped, quoted, shortened};
-use nemesis::EventSink;
+use machine::EventSink;
 use parking_lot::Mutex;
 use serde::Serialize;
 use sha2::{Digest, Sha256};

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use nemesis::guardian;
+use machine::guardian;
 use targets::Container;
 
 use crate::digest;

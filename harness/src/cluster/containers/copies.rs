@@ -98,7 +98,7 @@ mod tests {
 
         copy(&source, &target, &[&source.join("store")]).unwrap();
 
-        let copied = nemesis::disk::tree::entries(&target).unwrap().into_keys();
+        let copied = machine::disk::tree::entries(&target).unwrap().into_keys();
         assert_eq!(Vec::from_iter(copied), ["a", "a/b.conf", "link"].map(PathBuf::from));
     }
 

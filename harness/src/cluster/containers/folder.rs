@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use nemesis::disk::tree;
+use machine::disk::tree;
 
 use crate::files;
 use crate::plan::containers::layers_folder;

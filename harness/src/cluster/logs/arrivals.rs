@@ -8,7 +8,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use history::{Nanos, RunPaths};
-use nemesis::KeptLog;
+use machine::process::KeptLog;
 use serde::{Deserialize, Serialize};
 
 use crate::files;

@@ -7,8 +7,8 @@ use std::fs::File;
 use std::io::{self, BufReader};
 
 use history::Nanos;
+use machine::process::KeptLog;
 use memchr::{memchr, memchr_iter, memrchr};
-use nemesis::KeptLog;
 
 use super::crash_lines::{self, CHILD_HINTS, PANICS};
 use super::sanitizer::{self, Report};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use history::{Caveat, Nanos, NodeId, RunEvent, RunPaths};
-use nemesis::{KeptLog, ProcessError, Processes};
+use machine::process::{KeptLog, ProcessError, Processes};
 use parking_lot::Mutex;
 use targets::Server;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use history::NodeId;
-use nemesis::ServerLocation;
+use machine::process::ServerLocation;
 use targets::CrashPolicy;
 
 use super::storage::{OWN_ENTRIES, Storage, changed_files, is_lock, names, relative};

@@ -10,8 +10,9 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use history::NodeId;
-use nemesis::disk::{FileUse, UNSEEN_SYNCS};
-use nemesis::{Kind, Nemesis, procfs};
+use machine::disk::{FileUse, UNSEEN_SYNCS};
+use machine::procfs;
+use nemesis::{Kind, Nemesis};
 use targets::Container;
 
 use super::Unreached;

@@ -2,7 +2,7 @@
 
 use history::NodeId;
 use images::MountSource;
-use nemesis::guardian;
+use machine::guardian;
 use targets::Container;
 
 use super::{REQUIRED_VARIABLE, Words};

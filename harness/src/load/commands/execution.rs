@@ -5,8 +5,9 @@ use std::sync::atomic::Ordering;
 
 use anyhow::{Context, anyhow};
 use history::{Event, EventKind, Nanos, NodeId, Process};
-use nemesis::guardian::ExitStatus;
-use nemesis::{FaultPeriod, RunningCommand};
+use machine::FaultPeriod;
+use machine::guardian::ExitStatus;
+use machine::process::RunningCommand;
 use serde_json::json;
 use workloads::Rng;
 

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use history::{EventKind, Nanos};
-use nemesis::FaultPeriod;
-use nemesis::guardian::ExitStatus;
+use machine::FaultPeriod;
+use machine::guardian::ExitStatus;
 use parking_lot::Mutex;
 use workloads::commands::{Commands, Step};
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use history::{Caveat, Clock, RunEntry, RunEvent, RunPaths, RunPhase};
-use nemesis::EventSink;
+use machine::EventSink;
 use tokio::sync::mpsc;
 
 use crate::judge::Unrecorded;

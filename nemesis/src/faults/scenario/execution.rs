@@ -7,27 +7,28 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use history::{NodeId, Role};
+use machine::SeededRng;
+use machine::links::{CLIENTS, Endpoint, FaultId, Link, Rule};
+use machine::operations::PausedClients;
+use machine::process::Disturbance;
+use machine::procfs::Identity;
+use machine::wait::POLL_INTERVAL;
 use tokio::sync::OwnedMutexGuard;
 
 use super::places::nodes_named;
 use super::script::{Line, LinkChange, MemberChange, ProcessChange, Span, Step, Ways};
-use crate::aim::CLIENTS;
 use crate::cluster::operate;
 use crate::fault::FaultError::{self, NotApplicable};
-use crate::fault::{Activity, Fault, POLL_INTERVAL, list, words};
+use crate::fault::{Activity, Fault, list, words};
 use crate::hits::Touched;
-use crate::links::{FaultId, Rule};
 use crate::members::Member;
 use crate::network::link_probes::{self, Timed};
 use crate::network::{grudges, lost_reply};
-use crate::process::excuses::{Disturbance, end_undone_disturbances};
 use crate::process::kill::End;
-use crate::process::procfs::Identity;
 use crate::process::restart::{all_stopped, bring_up, bring_up_all, resume, start, start_all};
 use crate::process::start_order::{for_start, for_stop, wait_for_starting_roles};
-use crate::rng::SeededRng;
-use crate::trigger::{PausedClients, Powerless, Trap};
-use crate::{Cluster, Endpoint, Link, Operation, Trigger};
+use crate::trigger::{Powerless, Trap};
+use crate::{Cluster, Operation, Trigger};
 
 /// How long to wait for the answer to a `try` request: one in so many parts of the election timeout.
 const TRY_SHARE: u32 = 4;
@@ -96,7 +97,7 @@ impl Execution<'_> {
         let step = &line.step;
         let roles = self.cluster.roles();
         let role = line.role(&roles).ok_or_else(|| NotApplicable("there is no such role".into()))?;
-        end_undone_disturbances(self.cluster, self.id);
+        self.cluster.processes().end_undone_disturbances(self.id, self.cluster.links());
 
         let held = self.state.held.take_if(|_| !step.is_instant()).filter(|_| step.changes());
         let Some(held) = held else { return self.act(step, role).await };

@@ -17,16 +17,16 @@ use std::collections::HashMap;
 
 use async_trait::async_trait;
 use history::{FaultScope, Roles, ScheduledFault};
+use machine::links::{Endpoint, FaultId, Link};
 use tokio::time::Instant;
 
 use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::hits::Touched;
-use crate::links::FaultId;
 use crate::network::affected_links::all_links;
 use crate::network::link_probes;
 use crate::quorum::{minority, reaches_majority};
-use crate::{Cluster, Endpoint, Kind, Link, Nemesis};
+use crate::{Cluster, Kind, Nemesis};
 use execution::{Execution, State};
 use script::{Line, LinkChange, Step};
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use history::{NodeId, Role, Roles};
+use machine::links::{CLIENTS, Link};
 
 use super::script::{Line, LinkChange, ProcessChange, Script, Step, Ways};
-use crate::aim::{CLIENTS, Group};
+use crate::aim::Group;
 use crate::network::grudges;
-use crate::{Cluster, Kind, LeaderSource, Link, quorum};
+use crate::{Cluster, Kind, LeaderSource, quorum};
 
 /// The name of a node or a role in a script.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -41,10 +41,10 @@ use std::slice::from_ref;
 use std::time::Duration;
 
 use ProcessChange::{Kill, Pause, Power, Term};
+use machine::links::CLIENTS;
 
 use super::places::Place;
 use super::syntax::{is_place, name, split_role, step};
-use crate::aim::CLIENTS;
 use crate::fault::list;
 use crate::network::link_probes::PROBE_WAIT;
 use crate::{KeyStep, Kind, Nemesis, Trigger};

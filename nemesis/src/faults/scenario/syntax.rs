@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use machine::links::CLIENTS;
+
 use super::script::{LinkChange, MemberChange, ProcessChange, Span, Step, Ways};
-use crate::aim::CLIENTS;
 use crate::schedule::length;
 use crate::{KeyStep, Kind, Nemesis};
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::select_ok;
 use history::{NodeId, Role};
+use machine::links::Link;
 use tokio::time::timeout;
 
 use super::{Execution, LinkChange, Observed, require};
@@ -16,7 +17,7 @@ use crate::cluster::operate;
 use crate::fault::FaultError::NotApplicable;
 use crate::network::grudges;
 use crate::quorum::{members_beside, reaches_majority};
-use crate::{FaultError, LeaderSource, Link, Operation};
+use crate::{FaultError, LeaderSource, Operation};
 
 /// The time for the election of a candidate, in election timeouts. After that its log is taken to be too old.
 const ELECTION_UNITS: f64 = 3.5;

@@ -1,0 +1,407 @@
+//! The state of the processes, as the guardian reports it, and the membership of their nodes.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use history::{Caveat, Nanos, NodeId, RunEntry, RunEvent};
+use internal::output;
+use tokio::sync::{Mutex, mpsc, watch};
+use tokio::time::Instant;
+
+use super::excuses::{Disturbance, Excuses};
+use super::grace::Grace;
+use super::logs::NodeLogs;
+use super::on_failure::OnFailure;
+use super::tolerated::Downgrade;
+use super::{ProcessError, Processes};
+use crate::EventSink;
+use crate::clock::NodeClock;
+use crate::disk::{Disk, UNSUPPORTED_CALLS, unsupported};
+use crate::guardian::{Container, ExitClass, ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
+use crate::process::{Registry, Upgrade};
+use crate::procfs::Identity;
+
+/// Log lines within this time before an exit are about its cause.
+const LAST_MESSAGE: Nanos = Nanos::from_millis(1000);
+
+#[derive(Debug, Default)]
+pub(super) struct NodeState {
+    pub(super) command: SpawnCommand,
+    pub(super) disk: Option<Arc<Disk>>,
+    pub(super) kept_logs: Option<Arc<NodeLogs>>,
+    pub(super) running: Option<Identity>,
+    /// Whether it ran before the run began, so that it has no process here.
+    pub(super) is_external: bool,
+    pub(super) paused: bool,
+    /// Whether `SIGKILL` was requested.
+    pub(super) kill_expected: bool,
+    /// Whether an orderly stop was requested.
+    pub(super) term_expected: bool,
+    pub(super) last_end: Option<(Identity, ExitStatus)>,
+    /// Set while exits and log messages are tolerated: the lengths of its logs at the start.
+    pub(super) tolerated: Option<[u64; 2]>,
+    /// The tolerated parts of its logs: file, begin and end.
+    pub(super) tolerated_logs: Vec<(PathBuf, Range<u64>)>,
+    /// Whether a fault has started it again, and it has not answered since.
+    pub(super) is_restarting: bool,
+    pub(super) starts: u32,
+    /// Held during a change of the process, so that a restart and a pause do not interfere.
+    pub(super) lock: Arc<Mutex<()>>,
+    /// The signal that stops it in order.
+    pub(super) stop: NodeSignal,
+    pub(super) clock: Option<Arc<NodeClock>>,
+    pub(super) place: Place,
+    data_losses: u32,
+    /// The fault that could not bring it back.
+    pub(super) removal: Option<Removal>,
+    pub(super) downgrade: Downgrade,
+    /// Set once it was upgraded.
+    pub(super) upgrade: Option<Upgrade>,
+    pub(super) upgraded_container: Option<Container>,
+    /// The status of its first exit that was not expected.
+    first_crash: Option<ExitStatus>,
+    /// Where its server listens for clients, if that identifies the server's processes.
+    pub(super) server_address: Option<SocketAddr>,
+    /// Those processes, when the last fault began that they need not survive.
+    pub(super) exposed_servers: Vec<Identity>,
+    pub(super) grace: Option<Grace>,
+    /// Set if it has that restart policy.
+    pub(super) on_failure: Option<OnFailure>,
+    /// The lengths of its logs when it was last started or found ready.
+    recent_output: [u64; 2],
+}
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    pub(super) nodes: BTreeMap<NodeId, NodeState>,
+    /// Commands that are not nodes, and their exit status.
+    pub(super) commands: HashMap<NodeId, Option<ExitStatus>>,
+    /// The run is over, and all nodes are killed.
+    pub(super) closing: bool,
+    pub(super) guardian_died: bool,
+    /// The number of tasks that wait for the end of a grace period.
+    pub(super) grace_watchers: usize,
+    pub(super) excuses: Excuses,
+}
+
+impl NodeState {
+    pub(super) fn logs(&self) -> [&Path; 2] {
+        [&self.command.stdout, &self.command.stderr]
+    }
+
+    pub(super) fn set_starting(&mut self) {
+        self.exposed_servers.clear();
+        self.recent_output = self.log_lengths();
+    }
+
+    pub(super) fn set_ready(&mut self) {
+        self.recent_output = self.log_lengths();
+        if let Some(disk) = &self.disk {
+            disk.usage.node_is_ready();
+        }
+    }
+
+    fn log_lengths(&self) -> [u64; 2] {
+        self.logs().map(|log| log.metadata().map_or(0, |metadata| metadata.len()))
+    }
+
+    fn reports_unsupported_call(&self) -> bool {
+        let mut logs = self.logs().into_iter().zip(self.recent_output);
+        self.disk.is_some() && logs.any(|(log, from)| unsupported::is_reported(log, from))
+    }
+
+    /// The exit status of a process, if it was the last one that exited.
+    pub(super) fn status_of(&self, process: Identity) -> Option<ExitStatus> {
+        self.last_end.filter(|(ended, _)| *ended == process).map(|(_, status)| status)
+    }
+}
+
+/// Records the events of the guardian before it applies them to the state, so that every reaction to a state follows
+/// its record.
+pub(super) async fn follow(
+    mut events: mpsc::Receiver<GuardianEvent>,
+    sink: EventSink,
+    state: watch::Sender<State>,
+    registry: Registry,
+) {
+    let modify = |node: &NodeId, change: &dyn Fn(&mut NodeState)| {
+        state.send_modify(|state| _ = state.nodes.get_mut(node).map(change));
+    };
+    while let Some(event) = events.recv().await {
+        match event {
+            GuardianEvent::Spawned(node, _) if !state.borrow().nodes.contains_key(&node) => {}
+            // A command, whose caller may have given up.
+            GuardianEvent::Exited(node, _, status) if !state.borrow().nodes.contains_key(&node) => {
+                state.send_modify(|state| _ = state.commands.get_mut(&node).map(|end| *end = Some(status)));
+            }
+            GuardianEvent::Spawned(node, identity) => {
+                registry.set_main(&node, Some(identity.pid));
+                let generation = state.borrow().nodes[&node].starts;
+                let (time, pid) = (sink.now(), identity.pid);
+                sink.record(RunEvent::Started { time, node: node.clone(), pid, generation }).await;
+                modify(&node, &|state| {
+                    (state.running, state.starts) = (Some(identity), generation + 1);
+                    (state.paused, state.kill_expected, state.term_expected) = (false, false, false);
+                    if let Some(policy) = &mut state.on_failure {
+                        policy.started();
+                    }
+                });
+            }
+            GuardianEvent::Exited(node, identity, status) => {
+                registry.set_main(&node, None);
+                let kept_logs = state.borrow().nodes[&node].kept_logs.clone();
+                if let Some(logs) = kept_logs {
+                    logs.after_exit();
+                }
+                for log in state.borrow().nodes[&node].logs() {
+                    // Without the mark, the whole log counts as the output of the process.
+                    _ = output::mark_exit(log);
+                }
+                record_exit(&sink, &state, &node, identity, status).await;
+            }
+            GuardianEvent::Died(detail) => {
+                sink.record(RunEvent::Infrastructure { time: sink.now(), detail }).await;
+                state.send_modify(|state| {
+                    state.guardian_died = true;
+                    state.nodes.values_mut().for_each(|node| (node.running, node.paused) = (None, false));
+                });
+            }
+        }
+    }
+}
+
+async fn record_exit(
+    sink: &EventSink,
+    state: &watch::Sender<State>,
+    node: &NodeId,
+    process: Identity,
+    status: ExitStatus,
+) {
+    let time = sink.now();
+    let refusal = state.borrow().nodes[node].refusal();
+    let is_expected = refusal.is_some() || state.borrow().expects(node, status);
+    let excused_by = if is_expected { None } else { state.borrow().excuse(sink, node, status) };
+    let licensed = is_expected || excused_by.is_some();
+
+    if !is_expected && state.borrow().nodes[node].reports_unsupported_call() {
+        let detail = format!("{node} exited with \"Operation not supported\": {UNSUPPORTED_CALLS}");
+        let time = time.saturating_sub(LAST_MESSAGE);
+        sink.caveat(Caveat::MachineFailure { time, node: Some(node.clone()), detail });
+    }
+
+    let exit =
+        RunEvent::Exited { time, node: node.clone(), pid: process.pid, status: status.to_string(), licensed };
+    let mut entry = RunEntry::from(exit);
+    entry.excused_by = excused_by;
+    sink.record_entry(entry).await;
+
+    state.send_modify(|State { nodes, excuses, .. }| {
+        let Some(state) = nodes.get_mut(node) else { return };
+        state.running = None;
+        state.paused = false;
+        state.last_end = Some((process, status));
+        state.first_crash = state.first_crash.or((!licensed).then_some(status));
+        if let Some(refusal) = refusal {
+            state.keep_newer(refusal);
+        }
+
+        if let Some(policy) = state.on_failure.as_mut().filter(|_| excused_by.is_some()) {
+            policy.failed();
+        }
+
+        // Such an exit can come late, and disturb other roles after its fault is healed.
+        let is_requested = state.kill_expected || state.term_expected;
+        let is_side_effect = excused_by.is_some() || licensed && !is_requested;
+        if let Some(fault) = excuses.recent_fault(node, Instant::now()).filter(|_| is_side_effect) {
+            excuses.begin(fault, Disturbance::Outage(node.clone()));
+        }
+    });
+}
+
+impl State {
+    /// The fault by which the restart policy of a node excuses an exit. If it does not, the verdict says why.
+    fn excuse(&self, sink: &EventSink, node: &NodeId, status: ExitStatus) -> Option<u32> {
+        // The roles are known from the start of the load on.
+        self.nodes[node].on_failure.and(self.excuses.roles.of(node))?;
+
+        let excuse = self.excuses.of_exit(node, status, Instant::now());
+        if let Err(why) = excuse {
+            sink.caveat(Caveat::Remark {
+                detail: format!("`restart` does not excuse an exit of {node}: {why}."),
+            });
+        }
+        excuse.ok()
+    }
+
+    /// Whether this exit was requested. After a request for `SIGKILL`, another status means that the process
+    /// crashed first.
+    pub(super) fn expects(&self, node: &NodeId, status: ExitStatus) -> bool {
+        let node = &self.nodes[node];
+        node.tolerated.is_some()
+            || ((self.closing || node.kill_expected) && status.class() == ExitClass::Killed)
+            || (node.term_expected && status.class() == ExitClass::Orderly)
+    }
+}
+
+/// The membership state of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Place {
+    /// A member with everything that it ever acknowledged.
+    #[default]
+    Settled,
+    /// Not a member: only the fault that removed it may start it.
+    Away,
+    /// A new member that may have no vote yet.
+    Joining,
+    /// A voting member whose data is damaged, or that has not caught up since it was deleted.
+    Returning,
+}
+
+/// A fault that could not bring back a removed node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Removal {
+    /// The position of the fault in the schedule.
+    pub fault: u32,
+    pub kind: String,
+}
+
+impl Processes {
+    /// Sets whether a node was started again, and has not answered since.
+    pub fn set_restarting(&self, node: &NodeId, is_restarting: bool) {
+        self.modify(node, |state| state.is_restarting = is_restarting);
+    }
+
+    /// Notes that a node answers after a restart.
+    pub fn set_restarted(&self, node: &NodeId) {
+        self.modify(node, |state| {
+            state.is_restarting = false;
+            state.set_ready();
+        });
+
+        let outage = Disturbance::Outage(node.clone());
+        self.state.send_modify(|state| state.excuses.end(Instant::now(), |_, hit| *hit == outage));
+    }
+
+    /// Whether a process of a node has exited unexpectedly.
+    pub fn has_crashed(&self, node: &NodeId) -> bool {
+        self.first_crash(node).is_some()
+    }
+
+    /// The status of the first such exit.
+    pub fn first_crash(&self, node: &NodeId) -> Option<ExitStatus> {
+        self.get(node, |state| state.first_crash).ok().flatten()
+    }
+
+    pub fn set_place(&self, node: &NodeId, place: Place) {
+        self.modify(node, |state| {
+            state.place = place;
+            // Nothing is left to do for the fault that removed it.
+            state.removal.take_if(|_| place == Place::Settled);
+        });
+    }
+
+    /// Sets the arguments of the next starts; the first is the name of the program.
+    pub fn set_arguments(&self, node: &NodeId, arguments: Vec<String>) {
+        self.modify(node, |state| state.command.arguments = arguments);
+    }
+
+    /// Sets the environment of the next starts.
+    pub fn set_environment(&self, node: &NodeId, environment: Vec<(String, String)>) {
+        self.modify(node, |state| {
+            state.command.environment = environment;
+            if state.clock.is_some() {
+                super::disable_leak_check(&mut state.command.environment);
+            }
+        });
+    }
+
+    /// Remembers that a fault could not bring back its nodes, which are those that are not settled.
+    pub fn postpone_return(&self, removal: &Removal) {
+        self.state.send_modify(|state| {
+            let unsettled = state.nodes.values_mut().filter(|node| node.place != Place::Settled);
+            unsettled.for_each(|node| node.removal = Some(removal.clone()));
+        });
+    }
+
+    /// The fault that could not bring back a node. It is returned once.
+    pub fn take_removal(&self, node: &NodeId) -> Option<Removal> {
+        let mut removal = None;
+        self.modify(node, |state| removal = state.removal.take());
+        removal
+    }
+
+    /// Sets whether a command of the user may kill a node, or stop it in order.
+    pub fn set_stoppable(&self, node: &NodeId, is_stoppable: bool) {
+        self.modify(node, |state| {
+            state.kill_expected = is_stoppable;
+            state.term_expected = is_stoppable;
+        });
+    }
+
+    /// Whether the last process of a node was asked to end.
+    pub fn is_exit_requested(&self, node: &NodeId) -> Result<bool, ProcessError> {
+        self.get(node, |state| state.kill_expected || state.term_expected)
+    }
+
+    /// Whether [`Self::shutdown`] has begun.
+    pub fn is_closing(&self) -> bool {
+        self.state.borrow().closing
+    }
+
+    /// A number that grows whenever a fault deletes the data of a node on purpose.
+    pub fn data_losses(&self, node: &NodeId) -> u32 {
+        self.get(node, |state| state.data_losses).unwrap_or_default()
+    }
+
+    pub fn count_data_loss(&self, node: &NodeId) {
+        self.modify(node, |state| state.data_losses += 1);
+    }
+
+    /// Whether a node is a voting member.
+    pub fn votes(&self, node: &NodeId) -> bool {
+        self.has_place(node, Place::Settled) || self.has_place(node, Place::Returning)
+    }
+
+    /// Whether a node is removed.
+    pub fn is_away(&self, node: &NodeId) -> bool {
+        self.has_place(node, Place::Away)
+    }
+
+    /// Whether a node is a member with everything that it ever acknowledged.
+    pub fn is_settled(&self, node: &NodeId) -> bool {
+        self.has_place(node, Place::Settled)
+    }
+
+    fn has_place(&self, node: &NodeId, place: Place) -> bool {
+        self.state.borrow().nodes.get(node).is_some_and(|state| state.place == place)
+    }
+
+    pub fn members(&self) -> Vec<NodeId> {
+        self.nodes().into_iter().filter(|node| !self.is_away(node)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::guardian::ExitStatus::{Code, Signal};
+
+    #[test]
+    fn only_the_requested_exit_is_expected() {
+        let exits = [Signal(9), Code(0), Signal(15), Signal(2), Signal(3), Code(143), Code(15), Signal(6)];
+        for (request, expected) in
+            [("nothing", 0..0), ("kill", 0..1), ("shutdown", 0..1), ("term", 1..6), ("any", 0..8)]
+        {
+            let (kill_expected, term_expected) = (request == "kill", request == "term");
+            let tolerated = (request == "any").then_some([0; 2]);
+            let node = NodeState { kill_expected, term_expected, tolerated, ..NodeState::default() };
+            let nodes = [(NodeId::numbered(1), node)].into();
+            let state = State { nodes, closing: request == "shutdown", ..State::default() };
+            let found = exits.into_iter().filter(|exit| state.expects(&NodeId::numbered(1), *exit));
+            assert_eq!(Vec::from_iter(found), exits[expected], "{request}");
+        }
+    }
+}
