@@ -1,10 +1,11 @@
 //! Faults of three real processes that send bytes to each other through attributed links.
 
 mod clocks;
-#[path = "../common/mod.rs"]
+#[path = "../../../machine/tests/common/mod.rs"]
 mod common;
 mod custom;
 mod disks;
+mod doctor;
 mod limits;
 mod lines;
 mod links;

@@ -8,7 +8,7 @@ use history::RunEvent;
 use machine::procfs::{Image, identity};
 use nemesis::Kind;
 
-use crate::common::cluster::{TestHost, own_program};
+use crate::common::cluster::own_program;
 use crate::common::{eventually, n, within};
 use crate::scene::*;
 
@@ -45,15 +45,6 @@ async fn phases_and_exits_are_recorded() {
         text += &format!("\n{name}\n{record}  exits: {:?}\n", exits(&events));
     }
     expect_test::expect_file!["snapshots/exits.txt"].assert_eq(&text);
-}
-
-#[tokio::test]
-async fn error_during_shutdown_is_a_crash() {
-    let mut host = TestHost::new();
-    host.start_shell(&n(1), "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done").await;
-    eventually("the node traps the signal", || host.output(&n(1)).contains("ready")).await;
-    host.processes.terminate(&n(1)).await.unwrap();
-    assert_eq!(host.exit().await, ("exit status 7".to_owned(), false));
 }
 
 #[tokio::test]

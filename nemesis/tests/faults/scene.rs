@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -22,12 +21,11 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
 use crate::common::cluster::{TestHost, has_disks, has_switch, role_arguments};
-use crate::common::{LIMIT, holds, n, within};
+use crate::common::{LIMIT, holds, n, own_address, within};
 pub(crate) use crate::rules::{KEEP_QUORUM, ON_TIME};
 use crate::{MESSAGE, PREAMBLE, READ};
 
 pub(crate) const NODES: usize = 3;
-static SCENES: AtomicU8 = AtomicU8::new(0);
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 /// The interval at which a node sends a byte to each peer.
 pub(crate) const BEAT: Duration = Duration::from_millis(5);
@@ -335,9 +333,7 @@ impl Scene {
         let links = Links::new(host.processes.registry().clone()).unwrap();
         let header_bytes = MESSAGE.len() - 1;
         links.set_framing(Framing { preamble_bytes: PREAMBLE.len(), header_bytes });
-        let scene = SCENES.fetch_add(1, Ordering::Relaxed);
-        let upstreams: BTreeMap<NodeId, SocketAddr> =
-            (1..=NODES).map(|i| (n(i), own_address(scene, i))).collect();
+        let upstreams: BTreeMap<NodeId, SocketAddr> = (1..=NODES).map(|i| (n(i), own_address())).collect();
         let mut proxies = BTreeMap::new();
         for (node, upstream) in &upstreams {
             let proxy =
@@ -473,13 +469,6 @@ pub(crate) const REFUSAL: &str = "older than its data";
 /// An executable shell script for the nemesis `command`.
 pub(crate) fn script(scene: &Scene, text: &str) -> String {
     format!("command:{}", scene.host.script("command.sh", text))
-}
-
-/// A unique address of a scene. Sockets without an explicit address use 127.0.0.1 and never get it.
-fn own_address(scene: u8, node: usize) -> SocketAddr {
-    let [_, _, high, low] = std::process::id().to_be_bytes();
-    let port = 20_000 + u16::from(scene) * 10 + u16::try_from(node).unwrap();
-    SocketAddr::from(([127, 128 | (high >> 1), low, 1 + (high & 1)], port))
 }
 
 pub(crate) fn fault(at: Duration, duration: Duration, kind: impl ToString, selector: &str) -> ScheduledFault {

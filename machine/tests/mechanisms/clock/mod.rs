@@ -1,7 +1,5 @@
 //! Simulated clocks, as programs in several languages see them.
 
-#[path = "../common/mod.rs"]
-mod common;
 mod deadlines;
 mod programs;
 mod reader;
@@ -14,12 +12,13 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::cluster::{ROLE, TestHost, guardian_behind, guardian_command, has_role, own_program};
-use common::{eventually, holds, n};
 use machine::clock::{Area, Movement, NodeClock};
 use machine::guardian::{Account, SpawnCommand};
 use reader::Round;
 use strum::VariantArray;
+
+use crate::common::cluster::{ROLE, TestHost, guardian_behind, guardian_command, has_role, own_program};
+use crate::common::{eventually, holds, n};
 
 const SECOND: i64 = 1_000_000_000;
 /// A file that stops a reader while it exists.
@@ -30,19 +29,19 @@ const JUMP: i64 = DAY;
 
 #[test]
 fn reader_process() {
-    if has_role("reader") && Path::new(QUIET).exists() {
+    if has_role("clock::reader") && Path::new(QUIET).exists() {
         print!("{QUIET}");
         std::io::stdout().flush().unwrap();
         std::thread::sleep(Duration::from_secs(3600));
     }
-    if has_role("reader") {
+    if has_role("clock::reader") {
         reader::read_for_ever();
     }
 }
 
 #[test]
 fn watcher_process() {
-    if has_role("watcher") {
+    if has_role("clock::watcher") {
         reader::watch_two_offsets([0, JUMP]);
     }
 }
@@ -103,7 +102,7 @@ impl Watched {
 
 #[tokio::test]
 async fn every_clock_function_returns_the_configured_time() {
-    let watched = Watched::role("reader").await;
+    let watched = Watched::role("clock::reader").await;
     for area in [Area::Wall, Area::Monotonic] {
         watched.reads(area).await;
         for movement in [
@@ -127,7 +126,7 @@ async fn every_clock_function_returns_the_configured_time() {
 
 #[tokio::test]
 async fn strobe_shows_both_times() {
-    let watched = Watched::role("reader").await;
+    let watched = Watched::role("clock::reader").await;
     let period = Duration::from_millis(20);
     let skew = watched.clock.change(Area::Wall, Movement::Strobe(DAY, period));
     let mut sides = [false; 2];
@@ -142,7 +141,7 @@ async fn strobe_shows_both_times() {
 /// jump. A mixture of the base of one drift and the rate of another would be wrong by half an hour.
 #[tokio::test]
 async fn clock_changes_are_atomic() {
-    let watched = Watched::role("watcher").await;
+    let watched = Watched::role("clock::watcher").await;
     eventually("it reads", || watched.log().contains("batch")).await;
     let clock = watched.clock.clone();
     let flips = tokio::task::spawn_blocking(move || {
@@ -163,7 +162,7 @@ async fn clock_changes_are_atomic() {
 
 /// The commands by which a shell becomes a reader.
 fn reader_command() -> String {
-    format!("export {ROLE}=reader; exec {} reader_process --exact --nocapture", own_program())
+    format!("export {ROLE}=clock::reader; exec {} clock::reader_process --exact --nocapture", own_program())
 }
 
 #[tokio::test]
@@ -220,7 +219,7 @@ async fn process_tree_with_a_traced_shell_can_be_paused() {
 /// The readings of the previous process do not count for a new one.
 #[tokio::test]
 async fn restarted_node_has_the_same_clock_and_must_read_it_again() {
-    let watched = Watched::role("reader").await;
+    let watched = Watched::role("clock::reader").await;
     watched.follows(Movement::Jump(-DAY)).await;
     watched.host.kill(&n(1)).await;
     fs::remove_file(watched.host.log(&n(1))).unwrap();
@@ -280,7 +279,7 @@ async fn unusable_clock_file_is_a_start_error() {
 async fn public_reader(host: &TestHost, mode: u32) -> SpawnCommand {
     fs::set_permissions(&host.directory, fs::Permissions::from_mode(mode)).unwrap();
     fs::copy(own_program(), host.path("reader")).unwrap();
-    host.role(&n(1), host.path("reader").to_str().unwrap(), "reader").await
+    host.role(&n(1), host.path("reader").to_str().unwrap(), "clock::reader").await
 }
 
 /// The account `nobody`.

@@ -1,19 +1,18 @@
 //! The router: programs exchange lines over their standard input and output, and it applies the rules of their links.
 
-mod common;
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use common::cluster::TestHost;
-use common::{FAULT, eventually, forth, n, within};
 use history::RunEvent;
 use machine::guardian::SpawnCommand;
 use machine::links::{Latency, Link, Links, Messaging, Odds, Rule, Service};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
+
+use crate::common::cluster::TestHost;
+use crate::common::{FAULT, eventually, forth, n, own_address, within};
 
 /// A probe takes less without a rule, and more with [`DELAY`].
 const WAIT: Duration = Duration::from_millis(100);
@@ -63,7 +62,7 @@ impl Scene {
         for node in &nodes {
             let command = host.command(node, "/bin/sh", &["sh", "-c", program, "program", &node.0]).await;
             host.processes.add(node.clone(), SpawnCommand { is_piped: true, ..command.unwrap() });
-            let port = free_port();
+            let port = own_address();
             links.listen_messages(port, node).await.unwrap();
             ports.push(port);
             host.processes.launch(node).await.unwrap();
@@ -103,10 +102,6 @@ impl Scene {
     async fn hears(&self, node: usize, word: &str) {
         eventually(word, || self.has_heard(node, word)).await;
     }
-}
-
-fn free_port() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

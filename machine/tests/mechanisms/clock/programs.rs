@@ -7,9 +7,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use machine::clock::{Area, Movement};
 
+use super::{DAY, SECOND, Watched};
 use crate::common::cluster::TestHost;
 use crate::common::{eventually, n};
-use crate::{DAY, SECOND, Watched};
 
 /// Prints its time of day by three functions, also in a child process.
 const C: &str = r#"

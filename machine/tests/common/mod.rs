@@ -1,9 +1,11 @@
-//! Shared functions of the integration tests, which wait for conditions with a time limit.
+//! Shared functions of the integration tests of `machine` and `nemesis`, which wait for conditions with a time limit.
 
 #![allow(dead_code, reason = "every test binary uses its own part")]
 
 pub(crate) mod cluster;
 
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use history::NodeId;
@@ -33,6 +35,15 @@ pub(crate) async fn holds(condition: impl Fn() -> bool) -> bool {
 /// Waits for a future that must complete.
 pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(LIMIT, future).await.expect("took too long")
+}
+
+/// An address that nothing else in any test uses. Sockets without an explicit address use 127.0.0.1 and never get it.
+pub(crate) fn own_address() -> SocketAddr {
+    static PORTS: AtomicU16 = AtomicU16::new(20_000);
+
+    let [_, _, high, low] = std::process::id().to_be_bytes();
+    let port = PORTS.fetch_add(1, Ordering::Relaxed);
+    SocketAddr::from(([127, 128 | (high >> 1), low, 1 + (high & 1)], port))
 }
 
 pub(crate) fn n(i: usize) -> NodeId {

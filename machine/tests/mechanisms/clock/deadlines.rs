@@ -5,9 +5,9 @@ use std::time::Duration;
 use machine::clock::{Area, Movement, NodeClock};
 use strum::VariantArray;
 
+use super::programs::{compiled, has};
+use super::{DAY, SECOND, Watched};
 use crate::common::{eventually, holds, n};
-use crate::programs::{compiled, has};
-use crate::{DAY, SECOND, Watched};
 
 const WAYS: [&str; 7] = ["condition", "sleep", "other-clock", "inheritance", "signal", "periodic", "timerfd"];
 const HOUR: i64 = 3_600 * SECOND;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::{Clock, NodeId, RunEntry, RunEvent};
+use internal::skip;
 use machine::disk::{Disk, Promises};
 use machine::guardian::{GuardianError, SpawnCommand, serve};
 use machine::process::Processes;
@@ -42,6 +43,23 @@ pub(crate) fn role_command(role: &str) -> Command {
     command
 }
 
+/// Whether the calling test has this process to itself. If not, runs it in one of its own, where it must pass.
+///
+/// Tests share the limits of their process. A child that one of them is starting holds the sockets of all open until it
+/// executes its program. And the end of any guardian kills all orphans, also those that a test wants to find.
+pub(crate) fn is_alone(test: &str) -> bool {
+    if has_role(test) {
+        // Otherwise its orphans would go to the process of the other tests.
+        rustix::process::set_child_subreaper(Some(rustix::process::getpid())).unwrap();
+        return true;
+    }
+
+    let output = Command::new(own_program()).args([test, "--exact"]).env(ROLE, test).output().unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("ok. 1 passed"), "{report}{}", String::from_utf8_lossy(&output.stderr));
+    false
+}
+
 pub(crate) fn guardian_command() -> Command {
     role_command(GUARDIAN)
 }
@@ -55,13 +73,13 @@ pub(crate) fn guardian_behind(mut launcher: Command) -> Command {
 /// Whether this machine supports simulated disks; prints a message if not.
 pub(crate) async fn has_disks() -> bool {
     let tried = doctor::disks(guardian_command()).await;
-    tried.inspect_err(|reason| println!("SKIPPED: no simulated disks here: {reason}")).is_ok()
+    tried.inspect_err(|reason| skip::report(&format!("no simulated disks here: {reason}"))).is_ok()
 }
 
 /// Whether this machine supports a switch; prints a message if not.
 pub(crate) async fn has_switch() -> bool {
     let tried = doctor::switch(guardian_command()).await;
-    tried.inspect_err(|reason| println!("SKIPPED: no network namespaces here: {reason}")).is_ok()
+    tried.inspect_err(|reason| skip::report(&format!("no network namespaces here: {reason}"))).is_ok()
 }
 
 /// A guardian must not have a second thread, and the test harness starts one before the first test.

@@ -1,7 +1,5 @@
 //! Simulated disks: they behave like a normal file system, and a power failure loses only unsaved data.
 
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -9,13 +7,17 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use common::cluster::{ROLE, TestHost, guardian_command, has_disks, has_role, own_program, role_command};
-use common::{eventually, n, within};
 use expect_test::expect;
+use internal::skip;
 use machine::disk::{Disk, Promises};
 use machine::doctor;
 use machine::guardian::ExitStatus;
 use strum::VariantArray;
+
+use crate::common::cluster::{
+    ROLE, TestHost, guardian_command, has_disks, has_role, is_alone, own_program, role_command,
+};
+use crate::common::{LIMIT, eventually, n, within};
 
 /// What the writer writes to a file.
 fn lines(name: &str) -> String {
@@ -25,7 +27,7 @@ fn lines(name: &str) -> String {
 /// The process of a node: writes files in several ways, reports that, and waits.
 #[test]
 fn writer_process() {
-    if !has_role("writer") {
+    if !has_role("disk::writer") {
         return;
     }
     let directory = Path::new("n1.data");
@@ -67,7 +69,7 @@ impl Scene {
 
     async fn with_writer() -> Option<Self> {
         let scene = Self::with_shell(Promises::Ordered, "").await?;
-        scene.host.processes.add(n(1), scene.host.role(&n(1), &own_program(), "writer").await);
+        scene.host.processes.add(n(1), scene.host.role(&n(1), &own_program(), "disk::writer").await);
         Some(scene)
     }
 
@@ -130,7 +132,7 @@ async fn disk_saves_again_after_a_power_failure() {
     scene.fail_power(1).await;
     let script = format!("echo probe > {0}; sync {0}", scene.mount_point.join("probe").display());
     let command = scene.host.command(&n(2), "/bin/sh", &["sh", "-c", &script]).await.unwrap();
-    let ended = scene.host.processes.execute(&n(2), command, common::LIMIT).await.unwrap();
+    let ended = scene.host.processes.execute(&n(2), command, LIMIT).await.unwrap();
     assert_eq!(ended, Some(ExitStatus::Code(0)));
 }
 
@@ -246,10 +248,18 @@ fn is_mounted(pid: &str, path: &Path) -> bool {
     fs::read_to_string(format!("/proc/{pid}/mountinfo")).unwrap().contains(&name)
 }
 
-/// A running node whose disk the helper has mounted; `None`, with a message, unless an ordinary user can do that.
+/// Whether an ordinary user can let the helper mount; prints a message if not.
+fn has_helper() -> bool {
+    let has_helper = !rustix::process::geteuid().is_root() && Path::new("/usr/bin/fusermount3").exists();
+    if !has_helper {
+        skip::report("fusermount3 is for ordinary users, where it is installed");
+    }
+    has_helper
+}
+
+/// A running node whose disk the helper has mounted; `None`, with a message, if that is not possible.
 async fn with_helper() -> Option<Scene> {
-    if rustix::process::geteuid().is_root() || !Path::new("/usr/bin/fusermount3").exists() {
-        println!("SKIPPED: fusermount3 is for ordinary users, where it is installed");
+    if !has_helper() {
         return None;
     }
     let scene = Scene::with_shell(Promises::Ordered, HELPED).await?;
@@ -284,7 +294,7 @@ async fn disk_that_the_helper_mounted_is_unmounted_when_the_guardian_is_killed()
 /// killed.
 #[tokio::test(flavor = "multi_thread")]
 async fn orchestrator_process() {
-    if has_role("orchestrator")
+    if has_role("disk::orchestrator")
         && let Some(scene) = with_helper().await
     {
         println!("\nmounted at {}", scene.mount_point.display());
@@ -292,38 +302,28 @@ async fn orchestrator_process() {
     }
 }
 
-/// Kills an orchestrator and inherits its guardian. It needs a process of its own: the guardians of other tests would
-/// treat the inherited one as an orphan when they exit, and kill it before it has unmounted anything.
 #[tokio::test]
-async fn heir_process() {
-    if !has_role("heir") {
+async fn disk_that_the_helper_mounted_is_unmounted_when_the_orchestrator_is_killed() {
+    let name = "disk::disk_that_the_helper_mounted_is_unmounted_when_the_orchestrator_is_killed";
+    if !has_helper() || !has_disks().await || !is_alone(name) {
         return;
     }
-    rustix::process::set_child_subreaper(Some(rustix::process::getpid())).unwrap();
-    let mut command = role_command("orchestrator");
+    let mut command = role_command("disk::orchestrator");
     let mut orchestrator = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(orchestrator.stdout.take().unwrap()).lines();
     let place =
         lines.map_while(Result::ok).find_map(|line| line.strip_prefix("mounted at ").map(PathBuf::from));
-    let Some(place) = place else {
-        return assert!(orchestrator.wait().unwrap().success(), "it is skipped, or ready, or it failed");
-    };
+    let place = place.expect("the orchestrator has mounted a disk");
     orchestrator.kill().unwrap();
     orchestrator.wait().unwrap();
     eventually("it is not mounted", || !is_mounted("self", &place)).await;
     fs::remove_dir_all(place.parent().unwrap()).unwrap();
 }
 
-#[test]
-fn disk_that_the_helper_mounted_is_unmounted_when_the_orchestrator_is_killed() {
-    let heir = role_command("heir").output().unwrap();
-    assert!(heir.status.success(), "{}", String::from_utf8_lossy(&heir.stderr));
-}
-
 /// Prints how disks are mounted in this environment.
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_process() {
-    if has_role("doctor") {
+    if has_role("disk::doctor") {
         println!("\ndisks: {:?}", doctor::disks(guardian_command()).await);
     }
 }
@@ -331,17 +331,17 @@ async fn doctor_process() {
 /// The kernel refuses user namespaces below a changed root, so an ordinary user there has none. The bind mount for this
 /// is private.
 const WITHOUT_NAMESPACES: &str = "mount --rbind / \"$0/root\" && \
-    exec chroot --userspec=65534:65534 --groups= \"$0/root\" \"$0/test\" doctor_process --exact --nocapture";
+    exec chroot --userspec=65534:65534 --groups= \"$0/root\" \"$0/test\" disk::doctor_process --exact --nocapture";
 
 #[tokio::test]
 async fn helper_mounts_where_namespaces_are_forbidden() {
     let is_root = rustix::process::geteuid().is_root();
     if !is_root || !Path::new("/usr/bin/fusermount3").exists() || !has_disks().await {
-        return println!("SKIPPED: it takes root to forbid namespaces, and fusermount3 to do without");
+        return skip::report("it takes root to forbid namespaces, and fusermount3 to do without");
     }
     let device = fs::metadata("/dev/fuse").unwrap().permissions();
     if device.mode() & 0o006 != 0o006 {
-        return println!("SKIPPED: /dev/fuse is for root alone here (chmod 666 /dev/fuse)");
+        return skip::report("/dev/fuse is for root alone here (chmod 666 /dev/fuse)");
     }
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
@@ -351,7 +351,7 @@ async fn helper_mounts_where_namespaces_are_forbidden() {
     fs::set_permissions(path.join("test"), fs::Permissions::from_mode(0o755)).unwrap();
     let arguments = ["--mount", "--propagation", "private", "sh", "-c", WITHOUT_NAMESPACES];
     let mut command = Command::new("unshare");
-    command.args(arguments).arg(path).env(ROLE, "doctor").env("TMPDIR", path);
+    command.args(arguments).arg(path).env(ROLE, "disk::doctor").env("TMPDIR", path);
     let output = command.output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(said.contains("mounted a disk by fusermount3"), "{output:?}");

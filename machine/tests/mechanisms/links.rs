@@ -1,13 +1,10 @@
 //! Links with real sockets: the effect of rules on bytes, on connections, and on their ends.
 
-mod common;
-
 use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use common::{FAULT, LIMIT, eventually, forth, n, within};
 use history::Framing;
 use machine::links::{
     ANY_PORT, Endpoint, Link, LinkStats, Links, Odds, ProbeEnds, ReplyProbe, Rule, Unattributed,
@@ -17,6 +14,9 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
+
+use crate::common::cluster::is_alone;
+use crate::common::{FAULT, LIMIT, eventually, forth, n, within};
 
 const PROBE_WAIT: Duration = Duration::from_millis(100);
 
@@ -151,6 +151,9 @@ async fn new_connection_is_established_only_after_heal() {
 
 #[tokio::test]
 async fn connection_abandoned_during_a_cut_is_never_established() {
+    if !is_alone("links::connection_abandoned_during_a_cut_is_never_established") {
+        return;
+    }
     let pair = Pair::new().await;
     pair.links.impose(FAULT, &forth(), Rule::HOLD);
     let mut impatient = pair.dial().await;
@@ -204,6 +207,9 @@ async fn close_does_not_cross_a_cut() {
 
 #[tokio::test]
 async fn dead_destination_resets_its_client() {
+    if !is_alone("links::dead_destination_resets_its_client") {
+        return;
+    }
     let Pair { links, server, address } = Pair::new().await;
     drop(server);
     let mut client = within(TcpStream::connect(address)).await.unwrap();
@@ -301,6 +307,9 @@ async fn probe_takes_its_size_divided_by_the_rate_unless_it_is_reset() {
 
 #[tokio::test]
 async fn dropped_links_close_listeners_and_connections() {
+    if !is_alone("links::dropped_links_close_listeners_and_connections") {
+        return;
+    }
     let (pair, mut client, _server) = Pair::connected().await;
     let address = pair.address;
     drop(pair);
@@ -310,6 +319,9 @@ async fn dropped_links_close_listeners_and_connections() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_closed_during_attribution_is_not_reported() {
+    if !is_alone("links::connection_closed_during_attribution_is_not_reported") {
+        return;
+    }
     let pair = Pair::attributed(Unattributed::IsRefused).await;
     // A closed connection is ignored, an open one is refused and reported; by then the first one has been handled.
     let closes = pair.dial().await;
@@ -322,6 +334,9 @@ async fn connection_closed_during_attribution_is_not_reported() {
 
 #[tokio::test]
 async fn connection_that_closes_at_once_arrives_unless_a_fault_could_concern_it() {
+    if !is_alone("links::connection_that_closes_at_once_arrives_unless_a_fault_could_concern_it") {
+        return;
+    }
     let pair = Pair::attributed(Unattributed::IsClient).await;
     // This blocks the only thread, so the proxy accepts after the close.
     let send = |bytes| std::net::TcpStream::connect(pair.address).unwrap().write_all(bytes).unwrap();
@@ -399,12 +414,7 @@ async fn long_series_has_a_result_whether_all_messages_arrive_or_none() {
 
 #[tokio::test]
 async fn relay_outlasts_a_lack_of_descriptors() {
-    // The limit applies to all threads, so the test needs a process of its own.
-    const ALONE: &str = "SHAKEDOWN_TEST_ALONE";
-    if std::env::var_os(ALONE).is_none() {
-        let mut test = std::process::Command::new(std::env::current_exe().unwrap());
-        let output = test.arg("relay_outlasts_a_lack_of_descriptors").env(ALONE, "1").output().unwrap();
-        assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "{output:?}");
+    if !is_alone("links::relay_outlasts_a_lack_of_descriptors") {
         return;
     }
     let pair = Pair::with(async |links, upstream| links.listen_past(ANY_PORT, upstream).await).await;

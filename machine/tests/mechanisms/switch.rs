@@ -1,19 +1,20 @@
 //! The switch: nodes in separate network namespaces are connected only by it, and it applies the rules to their
 //! packets.
 
-mod common;
-
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Stdio;
 use std::time::Duration;
 
-use common::cluster::{TestHost, has_disks, has_role, has_switch, role_command, serve_peers};
-use common::{FAULT, eventually, forth, n, within};
 use machine::disk::Promises;
 use machine::links::{ANY_PORT, Endpoint, Link, Links, Noise, Rule, SeriesProbe};
 use tokio::io::AsyncReadExt;
+
+use crate::common::cluster::{
+    TestHost, has_disks, has_role, has_switch, is_alone, role_command, serve_peers,
+};
+use crate::common::{FAULT, LIMIT, eventually, forth, n, within};
 
 const PORT: u16 = 20_010;
 const GREETING: &[u8; 6] = b"hello\n";
@@ -29,7 +30,7 @@ const DELAY: Duration = Duration::from_millis(200);
 /// blocks, and of damaged ones.
 #[test]
 fn talker_process() {
-    if has_role("talker") {
+    if has_role("switch::talker") {
         serve_peers(talk, hear);
     }
 }
@@ -75,7 +76,7 @@ impl Scene {
         let host = TestHost::new();
         let links = Links::switched(&host.processes, &[n(1), n(2)], 7).await.unwrap();
         for i in [1, 2] {
-            host.add_peer(&n(i), "talker", address(&links, i), &[address(&links, 3 - i)]).await;
+            host.add_peer(&n(i), "switch::talker", address(&links, i), &[address(&links, 3 - i)]).await;
         }
         Some(Self { host, links })
     }
@@ -183,7 +184,7 @@ async fn cut_stops_one_direction_until_it_is_lifted() {
         assert_eq!(probe(&scene.links, &forth().reversed()).await.lost, 0);
         assert_eq!(scene.links.probe(&forth(), WAIT).await.unwrap(), None);
         scene.links.lift(FAULT);
-        assert!(scene.links.probe(&forth(), common::LIMIT).await.unwrap().is_some());
+        assert!(scene.links.probe(&forth(), LIMIT).await.unwrap().is_some());
         scene.talks_on().await;
     }
     let stats = &scene.links.stats()[&forth()];
@@ -255,7 +256,7 @@ async fn disks_work_with_a_switch() {
 /// An orchestrator with a node at a switch. Its parent, a test, kills it.
 #[tokio::test(flavor = "multi_thread")]
 async fn orchestrator_process() {
-    if has_role("orchestrator") {
+    if has_role("switch::orchestrator") {
         let host = TestHost::new();
         let _links = Links::switched(&host.processes, &[n(1)], 0).await.unwrap();
         let identity = host.start_shell(&n(1), "sleep 7711 & (setsid sleep 7712 &) ; exec sleep 7713").await;
@@ -285,12 +286,12 @@ fn anybody_is_in(namespaces: &[String]) -> bool {
 
 #[tokio::test]
 async fn killed_orchestrator_leaves_no_namespace() {
-    if !has_switch().await {
+    if !has_switch().await || !is_alone("switch::killed_orchestrator_leaves_no_namespace") {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
     let report = directory.path().join("report");
-    let mut command = role_command("orchestrator");
+    let mut command = role_command("switch::orchestrator");
     let mut orchestrator = command.env("REPORT", &report).stdout(Stdio::null()).spawn().unwrap();
     eventually("the node runs", || report.exists() && !fs::read_to_string(&report).unwrap().is_empty()).await;
     let node = fs::read_to_string(&report).unwrap();

@@ -1,14 +1,12 @@
 //! The doctor on the machine that runs the tests, which supports all mechanisms.
 
-mod common;
-
 use std::process::Command;
 
-use common::cluster::{guardian_behind, guardian_command};
-use common::within;
 use machine::doctor::{Probe, examine};
 use machine::guardian::{Account, Guardian, SpawnCommand};
-use nemesis::Kind;
+
+use crate::common::cluster::{guardian_behind, guardian_command};
+use crate::common::{n, within};
 
 /// What the doctor finds of one mechanism.
 async fn probe(mechanism: &str, guardian: &(dyn Fn() -> Command + Sync)) -> Probe {
@@ -66,24 +64,7 @@ async fn root_refusing_server_without_user_namespaces_is_an_error_with_a_remedy(
     let executable = guardian.open("/bin/true".as_ref()).await.unwrap();
     let command = SpawnCommand::new(executable, vec!["true".into()]);
     let refuses_root = SpawnCommand { account: Some(Account::Disguised), ..command };
-    let refused = guardian.spawn(&common::n(1), refuses_root).await.unwrap_err().to_string();
+    let refused = guardian.spawn(&n(1), refuses_root).await.unwrap_err().to_string();
     assert!(refused.contains("run shakedown as an ordinary user, or allow user namespaces"), "{refused}");
     guardian.shutdown().await.unwrap();
-}
-
-#[tokio::test]
-async fn doctor_knows_which_mechanisms_a_fault_needs() {
-    let probes = within(examine(&|| Command::new("/bin/true"))).await;
-    for (kind, expected) in [
-        (Kind::Kill, &[][..]),
-        (Kind::Pause, &["pause"]),
-        (Kind::Clock, &["clock"]),
-        (Kind::ClockMonotonic, &["clock"]),
-        (Kind::Power, &["disks (FUSE)"]),
-        (Kind::BitFlip, &["disks (FUSE)"]),
-        (Kind::Packet, &["network namespaces (switch)"]),
-    ] {
-        let needed = probes.iter().filter(|probe| kind.needs_mechanism(probe.purpose));
-        assert_eq!(Vec::from_iter(needed.map(|probe| probe.mechanism)), expected, "{kind}");
-    }
 }

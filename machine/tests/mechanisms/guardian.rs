@@ -1,7 +1,5 @@
 //! The guardian with real processes: what it starts and reports, and that no process survives it.
 
-mod common;
-
 use std::error::Error;
 use std::ffi::OsStr;
 use std::fs;
@@ -9,14 +7,15 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::Stdio;
 use std::time::Duration;
 
-use common::cluster::{MARK, TestHost, has_role, role_command};
-use common::{eventually, n};
 use futures_util::FutureExt;
 use history::RunEvent;
 use machine::guardian::{ExitStatus, Guardian, Mounter, SpawnCommand};
 use machine::procfs::{self, Identity};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
+
+use crate::common::cluster::{MARK, TestHost, has_role, is_alone, role_command};
+use crate::common::{LIMIT, eventually, n};
 
 /// A shell with a child, a daemon that left its session and its environment, and a main process that replaced the shell.
 const MESSY: &str = "sleep 7711 & (env -i setsid sleep 7712 &) ; exec sleep 7713";
@@ -88,6 +87,15 @@ async fn server_behind_a_script_finishes_its_orderly_end() {
     host.processes.terminate(&n(1)).await.unwrap();
     assert_eq!(host.exit().await, ("signal 15".to_owned(), true));
     assert_eq!(fs::read_to_string(host.path("end")).unwrap(), "saved\n");
+}
+
+#[tokio::test]
+async fn error_during_shutdown_is_a_crash() {
+    let mut host = TestHost::new();
+    host.start_shell(&n(1), "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done").await;
+    eventually("the node traps the signal", || host.output(&n(1)).contains("ready")).await;
+    host.processes.terminate(&n(1)).await.unwrap();
+    assert_eq!(host.exit().await, ("exit status 7".to_owned(), false));
 }
 
 #[tokio::test]
@@ -178,7 +186,7 @@ async fn shutdown_ends_paused_nodes_as_expected_exits() {
 /// its guardian.
 #[tokio::test(flavor = "multi_thread")]
 async fn orchestrator_process() {
-    if !has_role("orchestrator") {
+    if !has_role("guardian::orchestrator") {
         return;
     }
     let mut host = TestHost::new();
@@ -222,13 +230,16 @@ fn moments() -> impl Iterator<Item = Duration> {
 }
 
 fn start_orchestrator(mark: &str, report: &std::path::Path) -> std::process::Child {
-    let mut command = role_command("orchestrator");
+    let mut command = role_command("guardian::orchestrator");
     command.env(MARK, mark).env(REPORT, report).stdout(Stdio::null());
     command.spawn().unwrap()
 }
 
 #[tokio::test]
 async fn killed_orchestrator_leaves_no_process() {
+    if !is_alone("guardian::killed_orchestrator_leaves_no_process") {
+        return;
+    }
     for moment in moments() {
         let mark = format!("orchestrator-{}-{moment:?}", std::process::id());
         let directory = tempfile::tempdir().unwrap();
@@ -301,6 +312,6 @@ for request in sys.stdin.buffer:
 async fn command_with_unused_pipes_reads_the_end_of_its_input() {
     let host = TestHost::new();
     let command = SpawnCommand { is_piped: true, ..host.command(&n(1), "/bin/cat", &["cat"]).await.unwrap() };
-    let status = host.processes.execute(&n(1), command, common::LIMIT).await.unwrap();
+    let status = host.processes.execute(&n(1), command, LIMIT).await.unwrap();
     assert_eq!(status, Some(ExitStatus::Code(0)));
 }
