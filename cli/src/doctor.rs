@@ -6,7 +6,7 @@ use anyhow::Context;
 use harness::exit::{self, usage};
 use harness::plan::access::AccessArguments;
 use harness::plan::arguments::Arguments;
-use harness::plan::{Options, missing, target_of_file, typed};
+use harness::plan::{Options, Plan, missing, target_of_file, typed};
 use harness::{files, print, spelling};
 use machine::doctor::{Probe, Purpose};
 use nemesis::{Kind, Nemesis};
@@ -23,6 +23,28 @@ pub(super) struct Args {
     /// Options of that run, as in `doctor redis -- --setting everysec`
     #[arg(last = true, requires = "names", value_name = "OPTION")]
     options: Vec<String>,
+}
+
+impl Args {
+    /// A mistake in them is shown with the plan, after the findings about the machine.
+    fn run_options(&self) -> anyhow::Result<Arguments> {
+        let access = Arguments::from(Options { access: self.access.clone(), ..Options::default() });
+        access.and(&Arguments::parse_options(&self.options)?)
+    }
+
+    fn run_of(&self, target: &str) -> anyhow::Result<Arguments> {
+        Ok(Arguments { target: Some(target.to_owned()), dry_run: true, ..self.run_options()? })
+    }
+
+    fn plan(&self, target: &str, faults: &[Nemesis]) -> anyhow::Result<Plan> {
+        let mut run = Arguments::of_faults(faults).and(&self.run_of(target)?)?;
+
+        let has_options = self.run_options()? != Arguments::default();
+        if !has_options && faults.iter().any(|fault| fault.kind().needs_switch()) {
+            run.options.net = Some("switch".parse().expect("invariant: it is a network"));
+        }
+        run.plan()
+    }
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
@@ -43,12 +65,8 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
             }
         }
     }
-    let access = Arguments::from(Options { access: args.access.clone(), ..Options::default() });
-    let options = access.and(&Arguments::parse_options(&args.options)?)?;
-    let for_target = |name: &String| Arguments { target: Some(name.clone()), ..options.clone() };
-
     let has_image = |target: &dyn Target| matches!(target.provider().executable(), Executable::Image(_));
-    let has_images = options.options.image.is_some()
+    let has_images = args.run_options().is_ok_and(|run| run.options.image.is_some())
         || targets
             .iter()
             .any(|target| has_image(&**target) || target.parts().iter().any(|(_, part)| has_image(*part)));
@@ -81,7 +99,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let mut installed = Vec::new();
     for (position, target) in targets.iter().enumerate() {
         // An existing cluster needs no server on this machine.
-        let chosen = target_names.get(position).and_then(|name| for_target(name).chosen_target().ok());
+        let chosen = target_names.get(position).and_then(|name| args.run_of(name).ok()?.chosen_target().ok());
         let found = look_for(chosen.as_deref().unwrap_or(&**target), can_hide_root);
         match &found {
             Ok(place) => row(true, target.name(), place, ""),
@@ -96,7 +114,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     }
     for name in installed {
         println!("faults of `run {name}`");
-        is_available &= show_plan(for_target(name), &faults, options != Arguments::default());
+        is_available &= show_plan(args.plan(name, &faults));
     }
     Ok(if is_named && !is_available { exit::INFRASTRUCTURE } else { exit::VALID })
 }
@@ -109,13 +127,7 @@ fn used_for(probe: &Probe) -> String {
 }
 
 /// Shows the faults that `run` would apply and leave out. Returns whether that run could be valid.
-fn show_plan(mut run: Arguments, faults: &[Nemesis], has_options: bool) -> bool {
-    run.dry_run = true;
-    if !has_options && faults.iter().any(|fault| fault.kind().needs_switch()) {
-        run.options.net = Some("switch".parse().expect("invariant: it is a network"));
-    }
-
-    let plan = Arguments::of_faults(faults).and(&run).and_then(|run| run.plan());
+fn show_plan(plan: anyhow::Result<Plan>) -> bool {
     let plan = match plan.and_then(|plan| missing::check(&plan).map(|()| plan)) {
         Ok(plan) => plan,
         Err(error) => {
