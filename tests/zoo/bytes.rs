@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::common::{assert_has, has};
 use crate::machine::{Machine, Rights};
 
-const RUN: &str = "run store.toml --vary values,key-names --time-limit 2s --extend 60s --rate 250 --seed 1";
+const RUN: &str = "run store.toml --vary values,key-names --time-limit 2s --extend 60s --rate 150 --seed 1";
 
 const TABLE: &str = r#"
 [client.http]
@@ -19,7 +19,6 @@ fn machine(switch: &str, keys: &str) -> Machine {
     let description = format!(
         "name = 'blobs'
          command = ['python3', '-S', 'blobs.py', '{{ip}}', '{{data}}'{switch}]
-         path = ['/usr/bin']
          port = 8001
          nodes = 1
          election_timeout = '200ms'
@@ -42,7 +41,7 @@ fn stored_limits(machine: &Machine) -> Value {
 fn refusals_set_the_limits_of_a_valid_run() {
     for client in [TABLE, PROGRAM] {
         let machine = machine("limited", client);
-        let text = machine.run(&[0], &format!("{RUN} --nemesis none --concurrency 3"));
+        let text = machine.run(0, &format!("{RUN} --nemesis none --concurrency 3"));
         assert_has(&text, &["values of up to 8,192 bytes", "refuses a value of 16,384 bytes"]);
 
         let limits = json!({
@@ -61,51 +60,23 @@ fn refusals_set_the_limits_of_a_valid_run() {
 }
 
 #[test]
-fn value_that_changes_without_faults_is_unknown_until_the_limit_is_stated() {
-    let run = format!("{RUN} --nemesis none");
-    let text = machine("truncates", TABLE).run(&[3], &run);
-    assert_has(&text, &["8,192 bytes were written and 4,096 read", "`value_bytes = 4096`"]);
-
-    machine("truncates", &format!("limits.value_bytes = 4096\n{TABLE}")).run(&[0], &run);
-}
-
-#[test]
 fn damage_at_a_restart_is_a_violation_of_the_stored_run_too() {
     let machine = machine("damages-replay", TABLE);
-    let text = machine.run(&[1], &format!("{RUN} --workload durability"));
+    let text = machine.run(1, &format!("{RUN} --workload durability"));
     assert_has(&text, &["wrong bytes", "differ from offset 4,096"]);
 
-    assert_has(&machine.run(&[1], "check store/latest"), &["wrong bytes"]);
+    assert_has(&machine.run(1, "check store/latest"), &["wrong bytes"]);
     assert_has(&machine.dir.read("store/latest/report.html"), &["differ from offset 4,096"]);
 }
 
 #[test]
 fn fail_fast_ends_the_load_at_wrong_bytes() {
     let machine = machine("damages-cache", &format!("limits.total_bytes = 1_000_000_000\n{TABLE}"));
-    let text = machine
-        .run(&[1], "run store.toml --vary values --nemesis none --time-limit 5m --rate 250 --fail-fast");
-    assert_has(&text, &["Violated", "from offset 4,096 to 4,096"]);
-}
-
-#[test]
-fn exhausted_quota_is_no_failed_recovery() {
-    let machine = machine("quota", &format!("limits.value_bytes = 4096\n{TABLE}"));
     let text = machine.run(
-        &[5],
-        "run store.toml --vary values --nemesis none --time-limit 3s --extend 60s --rate 250 --seed 1",
+        1,
+        "run store.toml --vary values --nemesis none --time-limit 5m --rate 250 --fail-fast --seed 1",
     );
-    assert_has(&text, &["quota of storage"]);
-}
-
-#[test]
-fn sweep_finds_a_record_that_is_torn_behind_its_first_page() {
-    if !has("disks (FUSE)") {
-        return;
-    }
-    let machine = machine("checks-one-page", &format!("limits.value_bytes = 16384\n{TABLE}"));
-    let sweep =
-        "crashes store.toml --vary values --workload durability --nemesis power --time-limit 1s --rate 100";
-    assert_has(&machine.run(&[1], &format!("{sweep} --budget 4m --fail-fast --seed 1")), &["wrong bytes"]);
+    assert_has(&text, &["Violated", "from offset 4,096 to 4,096"]);
 }
 
 #[test]
@@ -116,6 +87,42 @@ fn clients_and_workloads_without_such_data_are_refused() {
         ("liar --vary key-names", "sends only short keys"),
         ("raft --vary values --workload bank", "does not write single registers"),
     ] {
-        assert_has(&machine.run(&[2], &format!("run {arguments} --dry-run")), &[reason]);
+        assert_has(&machine.run(2, &format!("run {arguments} --dry-run")), &[reason]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn value_that_changes_without_faults_is_unknown_until_the_limit_is_stated() {
+        let run = format!("{RUN} --nemesis none");
+        let text = machine("truncates", TABLE).run(3, &run);
+        assert_has(&text, &["8,192 bytes were written and 4,096 read", "`value_bytes = 4096`"]);
+
+        machine("truncates", &format!("limits.value_bytes = 4096\n{TABLE}")).run(0, &run);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn exhausted_quota_is_no_failed_recovery() {
+        let machine = machine("quota", &format!("limits.value_bytes = 4096\n{TABLE}"));
+        let text = machine.run(
+            5,
+            "run store.toml --vary values --nemesis none --time-limit 3s --extend 60s --rate 250 --seed 1",
+        );
+        assert_has(&text, &["quota of storage"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn sweep_finds_a_record_that_is_torn_behind_its_first_page() {
+        if !has("disks (FUSE)") {
+            return;
+        }
+        let machine = machine("checks-one-page", &format!("limits.value_bytes = 16384\n{TABLE}"));
+        let sweep = "crashes store.toml --vary values --workload durability --nemesis power --time-limit 1s --rate 100";
+        assert_has(&machine.run(1, &format!("{sweep} --budget 4m --fail-fast --seed 1")), &["wrong bytes"]);
     }
 }

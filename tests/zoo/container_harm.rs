@@ -1,10 +1,8 @@
 //! A container changes no kernel setting of the machine, and leaves no secret in a run. The server is `contained.py`.
 
-use std::process::Command;
-
 use serde_json::json;
 
-use crate::common::{ROOT, assert_has, ended};
+use crate::common::assert_has;
 use crate::machine::{CLIENT, Machine, Rights};
 
 const RUN: &str = "run kv.toml --time-limit 1s --extend 90s --rate 200 --faults none --seed 1";
@@ -34,10 +32,7 @@ fn with_python() -> Option<Machine> {
     }
     let machine = Machine::with_empty_cache(Rights::Own);
     machine.dir.write("contained.py", include_str!("contained.py"));
-
-    let mut build = Command::new("python3");
-    build.args(["-B", &format!("{ROOT}/examples/images/build.py"), ".", "python"]);
-    ended(0, &build.current_dir(machine.dir.path()).output().unwrap());
+    machine.add_image("python", "python.tar");
     Some(machine)
 }
 
@@ -57,7 +52,7 @@ fn node_and_its_commands_cannot_change_the_kernel() {
     machine.dir.write("kv.toml", &format!("{keys}{CLIENT}"));
     machine.dir.write("ask.py", INSPECTION);
 
-    machine.run(&[0], RUN);
+    machine.run(0, RUN);
 
     for log in ["nodes/n1/stdout.log", "init.log"] {
         assert_has(
@@ -93,7 +88,7 @@ fn failed_run_has_no_password_of_a_compose_file_and_keeps_its_verdict() {
     machine.dir.write("compose.json", &project.to_string());
     machine.dir.write("token.txt", "made-up-first\nmade-up-last\n");
 
-    let printed = machine.run(&[1], RUN);
+    let printed = machine.run(1, RUN);
 
     let line = "app:[removed]@tcp(db:3306)/kv -Xmx1g -Ddb.password=[removed] --password=[removed] [removed]";
     assert_has(&machine.dir.read("store/latest/nodes/db1/stdout.log"), &[&format!("{line}\n[removed]\n")]);
@@ -101,5 +96,5 @@ fn failed_run_has_no_password_of_a_compose_file_and_keeps_its_verdict() {
     assert!(!printed.contains("made-up"), "{printed}");
     machine.dir.bash(0, "! find store -type f -exec zcat -f {} + | grep -a made-up");
 
-    assert_has(&machine.run(&[1], "check store/latest"), &["app:[removed]@tcp"]);
+    assert_has(&machine.run(1, "check store/latest"), &["app:[removed]@tcp"]);
 }

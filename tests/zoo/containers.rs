@@ -1,15 +1,12 @@
 //! What a node finds in its container, and what it can change outside. The server is `contained.py` in an image with Python.
 
-use std::process::Command;
-
 use history::RunEvent;
 use serde_json::{Value, json};
 
-use crate::common::{ROOT, assert_has, ended};
-use crate::machine::{CLIENT, Machine, Rights};
+use crate::common::assert_has;
+use crate::machine::{CLIENT, Machine, Rights, WITHOUT_FAULTS};
 
-const SHORT: &str = "--time-limit 5s --extend 90s --seed 1";
-const WITHOUT_FAULTS: &str = "--time-limit 1s --extend 90s --rate 200 --nemesis none --seed 1";
+const SHORT: &str = "--time-limit 3s --extend 90s --seed 1";
 
 const SERVER: &str = r#"
 image   = "python.tar"
@@ -25,10 +22,7 @@ fn with_python(rights: Rights) -> Option<Machine> {
     }
     let machine = Machine::with_empty_cache(rights);
     machine.dir.write("contained.py", include_str!("contained.py"));
-
-    let mut build = Command::new("python3");
-    build.args(["-B", &format!("{ROOT}/examples/images/build.py"), ".", "python"]);
-    ended(0, &build.current_dir(machine.dir.path()).output().unwrap());
+    machine.add_image("python", "python.tar");
     Some(machine)
 }
 
@@ -63,7 +57,7 @@ print("disks", len(set(line.split()[2] for line in open("/proc/self/mountinfo") 
     );
     describe(&machine, &keys);
 
-    machine.run(&[0], &format!("run kv.toml {SHORT} --rate 200 --nemesis power"));
+    machine.run(0, &format!("run kv.toml {SHORT} --rate 100 --vary bursts --nemesis power"));
 
     assert_has(
         &machine.dir.read("store/latest/init-kv.log"),
@@ -81,23 +75,7 @@ fn entrypoint_that_needs_a_second_account_gets_advice() {
         &machine,
         "image = 'python.tar'\nnodes = 1\nport = 80\ncommand = ['sh', '-ec', 'chown 999 /tmp; sleep 60']",
     );
-    assert_has(&machine.run(&[5], "run kv.toml"), &["Invalid argument", "in `user`"]);
-}
-
-#[test]
-fn image_is_copied_where_the_layers_would_be_on_an_overlay() {
-    let Some(machine) = with_python(Rights::Own) else { return };
-    describe(&machine, &format!("nodes = 1{SERVER}"));
-
-    let layers = crate::common::Folder::new();
-    let path = layers.path().display();
-    let inside = format!(
-        "mount -t tmpfs none {path} && mkdir {path}/{{lower,upper,work,home}} && \
-         mount -t overlay overlay -o lowerdir={path}/lower,upperdir={path}/upper,workdir={path}/work {path}/home && \
-         export XDG_DATA_HOME={path}/home && TMPDIR=$XDG_DATA_HOME $0 doctor kv.toml && $0 run kv.toml {WITHOUT_FAULTS}"
-    );
-    let text = machine.dir.bash(0, &format!("unshare --map-root-user --mount bash -c '{inside}' $0"));
-    assert_has(&text, &["entered a copy of an image", "VALID"]);
+    assert_has(&machine.run(5, "run kv.toml"), &["Invalid argument", "in `user`"]);
 }
 
 /// A server and a service that holds a template. Both have the volume `state`, in which the commands count their calls.
@@ -142,7 +120,7 @@ until python3 -c "import urllib.request as u; u.urlopen('http://db/k=1', timeout
 #[test]
 fn template_of_a_service_runs_and_no_source_or_secret_is_touched() {
     let Some(machine) = composed("") else { return };
-    machine.run(&[0], &format!("run kv.toml {SHORT} --rate 3 --nemesis kill,power"));
+    machine.run(0, &format!("run kv.toml {SHORT} --rate 3 --nemesis kill,power"));
     assert_eq!(machine.missing_faults(), [""; 0]);
 
     let starts = |name: &str| {
@@ -158,34 +136,6 @@ fn template_of_a_service_runs_and_no_source_or_secret_is_touched() {
 }
 
 #[test]
-fn server_that_writes_to_a_shared_volume_makes_disk_faults_missing() {
-    let Some(machine) = composed("/state/index/keys") else { return };
-    let text = machine.run(&[3], &format!("run kv.toml {SHORT} --rate 3 --nemesis power"));
-
-    assert_eq!(machine.missing_faults(), ["power"]);
-    assert!(!text.contains("/state/calls"), "{text}");
-    assert_has(&machine.dir.verdict().reason, &["role `db`", "the folder `/state/index`"]);
-}
-
-#[test]
-fn service_that_ends_during_the_load_has_crashed_only_if_it_is_meant_to_stay() {
-    let Some(machine) = composed("") else { return };
-    let mut project: Value = serde_json::from_str(&machine.dir.read("compose.json")).unwrap();
-    project["services"]["report"] = json!({
-        "image": "python.tar",
-        "command": ["sh", "-c", "until [ -e /state/calls ]; do sleep 0.1; done"],
-        "volumes": [{ "type": "volume", "source": "state", "target": "/state" }],
-    });
-    machine.dir.write("compose.json", &project.to_string());
-
-    let run = "run kv.toml --time-limit 3s --rate 3 --nemesis none";
-    assert_has(&machine.run(&[5], run), &["report1 exited with status 0", "`once = true`"]);
-
-    machine.dir.write("kv.toml", &format!("{}\nrole.report.once = false", machine.dir.read("kv.toml")));
-    assert_has(&machine.run(&[1], run), &["report1"]);
-}
-
-#[test]
 fn plain_program_finds_nodes_by_name_and_starts_beside_its_description() {
     if !Rights::User.are_available() {
         return;
@@ -196,8 +146,59 @@ fn plain_program_finds_nodes_by_name_and_starts_beside_its_description() {
     let description = machine.dir.read("store.toml").replace("'store.py'", "'-B', '-m', 'project'");
 
     machine.dir.write("store.toml", &description);
-    assert_has(&machine.run(&[5], "run store.toml --nodes 1"), &["workdir = \"{here}\""]);
+    assert_has(&machine.run(5, "run store.toml --nodes 1"), &["workdir = \"{here}\""]);
 
     machine.dir.write("store.toml", &format!("workdir = '{{here}}'\n{description}"));
-    machine.run(&[0], &format!("run store.toml --nodes 1 {WITHOUT_FAULTS}"));
+    machine.run(0, &format!("run store.toml --nodes 1 {WITHOUT_FAULTS}"));
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn image_is_copied_where_the_layers_would_be_on_an_overlay() {
+        let Some(machine) = with_python(Rights::Own) else { return };
+        describe(&machine, &format!("nodes = 1{SERVER}"));
+
+        let layers = crate::common::Folder::new();
+        let path = layers.path().display();
+        let inside = format!(
+            "mount -t tmpfs none {path} && mkdir {path}/{{lower,upper,work,home}} && \
+             mount -t overlay overlay -o lowerdir={path}/lower,upperdir={path}/upper,workdir={path}/work {path}/home && \
+             export XDG_DATA_HOME={path}/home && TMPDIR=$XDG_DATA_HOME $0 doctor kv.toml && $0 run kv.toml {WITHOUT_FAULTS}"
+        );
+        let text = machine.dir.bash(0, &format!("unshare --map-root-user --mount bash -c '{inside}' $0"));
+        assert_has(&text, &["entered a copy of an image", "VALID"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn server_that_writes_to_a_shared_volume_makes_disk_faults_missing() {
+        let Some(machine) = composed("/state/index/keys") else { return };
+        let text = machine.run(3, &format!("run kv.toml {SHORT} --rate 3 --nemesis power"));
+
+        assert_eq!(machine.missing_faults(), ["power"]);
+        assert!(!text.contains("/state/calls"), "{text}");
+        assert_has(&machine.dir.verdict().reason, &["role `db`", "the folder `/state/index`"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn service_that_ends_during_the_load_has_crashed_only_if_it_is_meant_to_stay() {
+        let Some(machine) = composed("") else { return };
+        let mut project: Value = serde_json::from_str(&machine.dir.read("compose.json")).unwrap();
+        project["services"]["report"] = json!({
+            "image": "python.tar",
+            "command": ["sh", "-c", "until [ -e /state/calls ]; do sleep 0.1; done"],
+            "volumes": [{ "type": "volume", "source": "state", "target": "/state" }],
+        });
+        machine.dir.write("compose.json", &project.to_string());
+
+        let run = "run kv.toml --time-limit 3s --rate 3 --nemesis none --seed 1";
+        assert_has(&machine.run(5, run), &["report1 exited with status 0", "`once = true`"]);
+
+        machine.dir.write("kv.toml", &format!("{}\nrole.report.once = false", machine.dir.read("kv.toml")));
+        assert_has(&machine.run(1, run), &["report1"]);
+    }
 }

@@ -69,7 +69,7 @@ impl Journal {
 
     #[track_caller]
     fn sweep(&self, code: i32, options: &str) -> Sweep {
-        self.0.run(&[code], &format!("{SWEEP} {options}"));
+        self.0.run(code, &format!("{SWEEP} {options}"));
         latest_sweep(&self.0.dir)
     }
 
@@ -130,12 +130,6 @@ fn correct_server_of_an_ordinary_user_survives_the_strictest_disk() {
 }
 
 #[test]
-fn write_that_fails_after_the_cut_may_be_in_the_state() {
-    let Some(journal) = Journal::new("rolls-back", &[]) else { return };
-    assert!(journal.passes(MORE_STATES).operations.fail > 0);
-}
-
-#[test]
 fn value_that_was_read_before_the_cut_must_survive() {
     let Some(journal) = Journal::new("dirty-read", &[]) else { return };
     assert_eq!(cut(&journal.violation("")).crash, Crash::Kill);
@@ -163,31 +157,6 @@ fn late_fsync_is_a_violation_only_with_power() {
 }
 
 #[test]
-fn unsynced_name_is_lost_only_on_a_strict_disk() {
-    let Some(journal) = Journal::new("no-directory-fsync", &[POWER, COMPACTION]) else { return };
-    assert!(journal.passes(FEW_STATES).crashes.iter().all(|row| !row.crash.is_strict()));
-    assert_eq!(journal.violation("--disk strict").anomaly.kind, "nonlinearizable");
-}
-
-#[test]
-fn mapped_data_is_tested_only_by_power_failures() {
-    let Some(journal) = Journal::new("mapped", &[]) else { return };
-    journal.refuses(3, &["`journal` through shared mappings", "--faults power"]);
-
-    let sweep = journal.passes(&format!("{FEW_STATES} --nemesis power"));
-    assert!(tried_crashes(&sweep).contains(&Crash::Kept));
-}
-
-#[test]
-fn file_beside_the_data_is_refused_unless_it_is_scratch() {
-    let Some(journal) = Journal::new("counter-beside mapped-counter", &[]) else { return };
-    journal.refuses(3, &["`counter` outside {data}", "`scratch`"]);
-
-    journal.describe(&["crashes.scratch = ['counter', 'data/counter']"]);
-    journal.passes(FEW_STATES);
-}
-
-#[test]
 fn unused_data_directory_is_not_valid() {
     let Some(journal) = Journal::new("data-beside", &[]) else { return };
     journal.refuses(3, &["`journal`", "{data}"]);
@@ -201,82 +170,6 @@ fn server_that_recovers_from_elsewhere_is_not_valid() {
 }
 
 #[test]
-fn files_of_a_set_up_command_count_as_saved() {
-    let Some(journal) = Journal::new("", &[POWER]) else { return };
-    let set_up = r#"[ -e "$2/format" ] || { echo 1 > "$2/format"; sync --file-system "$2"; }"#;
-    journal.build("server", set_up, "formatted");
-    journal.passes(FEW_STATES);
-}
-
-#[test]
-fn refusal_of_a_pid_file_counts_unless_the_pid_is_in_use() {
-    let Some(journal) = Journal::new("", &[]) else { return };
-    let lock = |pid: u32| format!("[ -s $2/lock.pid ] && exit 1; echo {pid} > $2/lock.pid; rm $2/lock.pid");
-
-    journal.build("server", &lock(std::process::id()), "");
-    assert_has(&journal.passes(MORE_STATES).remarks.concat(), &["pid file"]);
-
-    // Above `PID_MAX_LIMIT`.
-    journal.build("server", &lock(1 << 23), "");
-    assert_eq!(journal.violation("").anomaly.kind, "crash");
-}
-
-#[test]
-fn part_of_one_write_is_not_the_result_of_a_kill() {
-    let Some(journal) = Journal::new("blocks", &[POWER]) else { return };
-    let sweep = journal.sweep(1, MORE_STATES);
-
-    let weakest = sweep.findings.iter().map(|finding| cut(finding).crash).min();
-    assert_eq!(weakest, Some(Crash::Kept));
-}
-
-#[test]
-fn state_has_the_path_address_and_metadata_of_its_recording() {
-    let Some(journal) = Journal::new("identity", &[]) else { return };
-    journal.passes(MORE_STATES);
-}
-
-#[test]
-fn failure_of_the_first_start_is_a_violation_only_on_request() {
-    let Some(journal) = Journal::new("fragile-format", &[]) else { return };
-    let sweep = journal.sweep(0, FEW_STATES);
-    assert_eq!(Vec::from_iter(sweep.findings.iter().map(|finding| finding.standing)), [Standing::FirstStart]);
-    assert_has(&journal.0.dir.verdict().reason, &["--first-start"]);
-
-    assert_has(&journal.violation("--first-start").anomaly.explanation, &["unknown format"]);
-}
-
-#[test]
-fn init_runs_again_only_before_the_first_acknowledged_write() {
-    let init = "init = ['python3', 'create.py', 'http://{ip}:8001/create']";
-    let Some(journal) = Journal::new("table drops-table", &[init, COMPACTION]) else { return };
-    journal.0.dir.write("create.py", "import sys, urllib.request\nurllib.request.urlopen(sys.argv[1])");
-
-    // Without `init` the states of the first start would fail, and with it those of the compaction would pass.
-    let sweep = journal.sweep(1, FEW_STATES);
-    assert!(sweep.first_start_states > 0);
-    assert!(sweep.findings.iter().all(|finding| cut(finding).step == "operation `compact`"), "{sweep:?}");
-}
-
-#[test]
-fn refusal_of_a_torn_write_can_be_allowed() {
-    let Some(journal) = Journal::new("refuses-torn", &[POWER]) else { return };
-    assert_eq!(journal.violation("").anomaly.kind, "torn-write-refusal");
-
-    journal.describe(&[POWER, "crashes.allow_torn_write_refusal = true"]);
-    let finding = journal.sweep(0, FEW_STATES).findings.remove(0);
-    assert_eq!(finding.standing, Standing::Allowed);
-
-    let last_written = journal.kept_journal(&finding).iter().rposition(|byte| *byte != 0).unwrap();
-    assert_eq!((last_written + 1) % SECTOR_BYTES, 0);
-
-    // The allowance covers no other exit.
-    journal.build("server", "", "refuses-torn removes-first");
-    journal.describe(&[POWER, COMPACTION, "crashes.allow_torn_write_refusal = true"]);
-    assert_eq!(journal.violation("").anomaly.kind, "crash");
-}
-
-#[test]
 fn damage_that_shows_at_the_second_start_is_found() {
     let Some(journal) = Journal::new("keeps-torn", &[POWER]) else { return };
     let finding = journal.violation("");
@@ -284,12 +177,6 @@ fn damage_that_shows_at_the_second_start_is_found() {
     assert!(cut(&finding).crash.is_power_failure());
     assert_eq!(finding.second_crash, Some(Crash::Kill));
     assert!(finding.has_failing_data);
-}
-
-#[test]
-fn slow_recovery_gets_the_full_time_limit() {
-    let Some(journal) = Journal::new("slow-recovery", &[COMPACTION]) else { return };
-    journal.passes(FEW_STATES);
 }
 
 #[test]
@@ -307,23 +194,9 @@ fn replay_must_equal_the_real_directory() {
 }
 
 #[test]
-fn recording_has_a_size_limit() {
-    let Some(journal) = Journal::new("flood", &[COMPACTION]) else { return };
-    journal.refuses(5, &["exceeds its limit of 512 MiB", "--time-limit"]);
-}
-
-#[test]
-fn server_that_runs_once_per_machine_gets_one_job() {
-    let Some(journal) = Journal::new("single-instance", &[]) else { return };
-    let sweep = journal.passes("--jobs 2 --states 18");
-    assert_eq!(sweep.jobs, 1);
-    assert_has(&sweep.remarks.concat(), &["Only one job ran"]);
-}
-
-#[test]
 fn machine_without_fuse_is_refused_with_the_fix() {
     let Some(journal) = Journal::with_rights(Rights::Container, "", &[]) else { return };
-    assert_has(&journal.0.run(&[5], SWEEP), &["/dev/fuse", "shakedown doctor"]);
+    assert_has(&journal.0.run(5, SWEEP), &["/dev/fuse", "shakedown doctor"]);
 }
 
 #[test]
@@ -354,17 +227,6 @@ fn finding_is_reproduced_without_shakedown() {
 }
 
 #[test]
-fn rerun_records_a_repaired_build() {
-    let Some(journal) = Journal::new("removes-first", &[COMPACTION]) else { return };
-    assert_eq!(journal.sweep(1, FEW_STATES).findings.len(), 1);
-
-    journal.build("repaired", "", "");
-    journal.0.run(&[0], "rerun store/latest --binary ./repaired");
-    assert_eq!(journal.0.dir.verdict().outcome, RunOutcome::Valid);
-    assert_eq!(latest_sweep(&journal.0.dir).findings, []);
-}
-
-#[test]
 fn raft_cluster_survives_a_crash_of_all_nodes() {
     if has("disks (FUSE)") {
         let dir = Folder::in_memory();
@@ -377,12 +239,174 @@ fn raft_cluster_survives_a_crash_of_all_nodes() {
     }
 }
 
-#[test]
-#[cfg(feature = "mutants")]
-fn snapshot_that_is_stored_before_its_index_is_found() {
-    if has("disks (FUSE)") {
-        let dir = Folder::in_memory();
-        dir.run(1, &format!("crashes raft --mutant E12 --budget 10m --seed 1 {UNTIL_FOUND}"));
-        assert!(latest_sweep(&dir).findings[0].was_repeated);
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn write_that_fails_after_the_cut_may_be_in_the_state() {
+        let Some(journal) = Journal::new("rolls-back", &[]) else { return };
+        assert!(journal.passes(MORE_STATES).operations.fail > 0);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn unsynced_name_is_lost_only_on_a_strict_disk() {
+        let Some(journal) = Journal::new("no-directory-fsync", &[POWER, COMPACTION]) else { return };
+        assert!(journal.passes(FEW_STATES).crashes.iter().all(|row| !row.crash.is_strict()));
+        assert_eq!(journal.violation("--disk strict").anomaly.kind, "nonlinearizable");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn mapped_data_is_tested_only_by_power_failures() {
+        let Some(journal) = Journal::new("mapped", &[]) else { return };
+        journal.refuses(3, &["`journal` through shared mappings", "--faults power"]);
+
+        let sweep = journal.passes(&format!("{FEW_STATES} --nemesis power"));
+        assert!(tried_crashes(&sweep).contains(&Crash::Kept));
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn file_beside_the_data_is_refused_unless_it_is_scratch() {
+        let Some(journal) = Journal::new("counter-beside mapped-counter", &[]) else { return };
+        journal.refuses(3, &["`counter` outside {data}", "`scratch`"]);
+
+        journal.describe(&["crashes.scratch = ['counter', 'data/counter']"]);
+        journal.passes(FEW_STATES);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn files_of_a_set_up_command_count_as_saved() {
+        let Some(journal) = Journal::new("", &[POWER]) else { return };
+        let set_up = r#"[ -e "$2/format" ] || { echo 1 > "$2/format"; sync --file-system "$2"; }"#;
+        journal.build("server", set_up, "formatted");
+        journal.passes(FEW_STATES);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn refusal_of_a_pid_file_counts_unless_the_pid_is_in_use() {
+        let Some(journal) = Journal::new("", &[]) else { return };
+        let lock =
+            |pid: u32| format!("[ -s $2/lock.pid ] && exit 1; echo {pid} > $2/lock.pid; rm $2/lock.pid");
+
+        journal.build("server", &lock(std::process::id()), "");
+        assert_has(&journal.passes(MORE_STATES).remarks.concat(), &["pid file"]);
+
+        // Above `PID_MAX_LIMIT`.
+        journal.build("server", &lock(1 << 23), "");
+        assert_eq!(journal.violation("").anomaly.kind, "crash");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn part_of_one_write_is_not_the_result_of_a_kill() {
+        let Some(journal) = Journal::new("blocks", &[POWER]) else { return };
+        let sweep = journal.sweep(1, MORE_STATES);
+
+        let weakest = sweep.findings.iter().map(|finding| cut(finding).crash).min();
+        assert_eq!(weakest, Some(Crash::Kept));
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn state_has_the_path_address_and_metadata_of_its_recording() {
+        let Some(journal) = Journal::new("identity", &[]) else { return };
+        journal.passes(MORE_STATES);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn failure_of_the_first_start_is_a_violation_only_on_request() {
+        let Some(journal) = Journal::new("fragile-format", &[]) else { return };
+        let sweep = journal.sweep(0, FEW_STATES);
+        assert_eq!(
+            Vec::from_iter(sweep.findings.iter().map(|finding| finding.standing)),
+            [Standing::FirstStart]
+        );
+        assert_has(&journal.0.dir.verdict().reason, &["--first-start"]);
+
+        assert_has(&journal.violation("--first-start").anomaly.explanation, &["unknown format"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn init_runs_again_only_before_the_first_acknowledged_write() {
+        let init = "init = ['python3', '-S', 'create.py', 'http://{ip}:8001/create']";
+        let Some(journal) = Journal::new("table drops-table", &[init, COMPACTION]) else { return };
+        journal.0.dir.write("create.py", "import sys, urllib.request\nurllib.request.urlopen(sys.argv[1])");
+
+        // Without `init` the states of the first start would fail, and with it those of the compaction would pass.
+        let sweep = journal.sweep(1, FEW_STATES);
+        assert!(sweep.first_start_states > 0);
+        assert!(sweep.findings.iter().all(|finding| cut(finding).step == "operation `compact`"), "{sweep:?}");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn refusal_of_a_torn_write_can_be_allowed() {
+        let Some(journal) = Journal::new("refuses-torn", &[POWER]) else { return };
+        assert_eq!(journal.violation("").anomaly.kind, "torn-write-refusal");
+
+        journal.describe(&[POWER, "crashes.allow_torn_write_refusal = true"]);
+        let finding = journal.sweep(0, FEW_STATES).findings.remove(0);
+        assert_eq!(finding.standing, Standing::Allowed);
+
+        let last_written = journal.kept_journal(&finding).iter().rposition(|byte| *byte != 0).unwrap();
+        assert_eq!((last_written + 1) % SECTOR_BYTES, 0);
+
+        // The allowance covers no other exit.
+        journal.build("server", "", "refuses-torn removes-first");
+        journal.describe(&[POWER, COMPACTION, "crashes.allow_torn_write_refusal = true"]);
+        assert_eq!(journal.violation("").anomaly.kind, "crash");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn slow_recovery_gets_the_full_time_limit() {
+        let Some(journal) = Journal::new("slow-recovery", &[COMPACTION]) else { return };
+        journal.passes(FEW_STATES);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn recording_has_a_size_limit() {
+        let Some(journal) = Journal::new("flood", &[COMPACTION]) else { return };
+        journal.refuses(5, &["exceeds its limit of 512 MiB", "--time-limit"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn server_that_runs_once_per_machine_gets_one_job() {
+        let Some(journal) = Journal::new("single-instance", &[]) else { return };
+        let sweep = journal.passes("--jobs 2 --states 18");
+        assert_eq!(sweep.jobs, 1);
+        assert_has(&sweep.remarks.concat(), &["Only one job ran"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn rerun_records_a_repaired_build() {
+        let Some(journal) = Journal::new("removes-first", &[COMPACTION]) else { return };
+        assert_eq!(journal.sweep(1, FEW_STATES).findings.len(), 1);
+
+        journal.build("repaired", "", "");
+        journal.0.run(0, "rerun store/latest --binary ./repaired");
+        assert_eq!(journal.0.dir.verdict().outcome, RunOutcome::Valid);
+        assert_eq!(latest_sweep(&journal.0.dir).findings, []);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    #[cfg(feature = "mutants")]
+    fn snapshot_that_is_stored_before_its_index_is_found() {
+        if has("disks (FUSE)") {
+            let dir = Folder::in_memory();
+            dir.run(1, &format!("crashes raft --mutant E12 --budget 10m --seed 1 {UNTIL_FOUND}"));
+            assert!(latest_sweep(&dir).findings[0].was_repeated);
+        }
     }
 }

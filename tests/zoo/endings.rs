@@ -8,22 +8,11 @@ use rustix::process::Signal;
 use crate::common::{Folder, Running, assert_has, signal, wait_for};
 use crate::machine::{Machine, Rights};
 
-const RUN: &str = "run store.toml --time-limit 3s --extend 60s --rate 200 --seed 1";
-
-#[test]
-fn final_reads_of_a_silent_node_have_a_deadline_and_show_progress() {
-    let machine = Machine::new(Rights::Own, "--bug=hung-follower", "faults = []\nrequest_timeout = '2s'");
-    let text = machine.run(&[1], RUN);
-    assert_has(&text, &["Reading final reads through every node (", "unresponsive"]);
-
-    let history = machine.dir.history();
-    let attempts = history.operations.iter().filter(|read| read.is_final && read.error.is_some());
-    assert!(attempts.count() < 40, "each of two nodes is asked for 15 s, and not 40 times");
-}
+const RUN: &str = "run store.toml --time-limit 3s --extend 60s --rate 120 --seed 1";
 
 /// Interrupts a run when it shows that it waits for something.
 fn interrupt_at(machine: &Machine, line: &str, progress: &str) {
-    let mut run = Running(machine.dir.command(line).spawn().unwrap());
+    let mut run = Running(machine.shakedown(line).spawn().unwrap());
     let mut lines = BufReader::new(run.0.stderr.take().unwrap()).lines();
     assert!(lines.any(|line| line.unwrap().contains(progress)));
 
@@ -41,7 +30,7 @@ fn interrupt_at(machine: &Machine, line: &str, progress: &str) {
 #[test]
 fn interrupt_ends_the_wait_for_a_request() {
     let machine = Machine::new(Rights::Own, "--bug=hung-follower", "faults = []\nrequest_timeout = '1h'");
-    interrupt_at(&machine, "run store.toml --time-limit 1h --rate 200", "Running");
+    interrupt_at(&machine, "run store.toml --time-limit 1h --rate 120 --seed 1", "Running");
     interrupt_at(&machine, RUN, "waiting for the last requests");
 }
 
@@ -54,12 +43,10 @@ fn interrupt_ends_the_final_reads() {
 
 #[test]
 fn interrupt_ends_the_wait_for_a_restart() {
-    let machine = Machine::new(Rights::Own, "", "faults = ['kill']\nstart_timeout = '1h'");
-    let hang = "    node = Node(options)\n    time.sleep(3600 * node.was_restarted)\n";
-    machine.dir.write("store.py", &machine.dir.read("store.py").replace("    node = Node(options)\n", hang));
+    let machine = Machine::new(Rights::Own, "--bug=hung-restart", "faults = ['kill']\nstart_timeout = '1h'");
     interrupt_at(
         &machine,
-        "run store.toml --time-limit 3s --extend 0 --rate 200 --seed 1",
+        "run store.toml --time-limit 3s --extend 0 --rate 50 --seed 1",
         "all faults to end",
     );
 }
@@ -70,7 +57,7 @@ fn incomplete_final_reads_prove_neither_a_loss_nor_its_absence() {
     for workload in ["set", "queue", "message-queue", "log", "watch"] {
         dir.run(
             0,
-            &format!("run --nodes 1 --concurrency 6 --nemesis none --time-limit 1s --workload {workload}"),
+            &format!("run --nodes 1 --concurrency 6 --nemesis none --time-limit 1s --rate 200 --seed 1 --workload {workload}"),
         );
         let run = dir.latest();
 
@@ -108,4 +95,21 @@ fn check_of_the_user_does_not_judge_a_run_without_its_final_operations() {
 fn lines_up_to(text: &str, mark: &str, more: usize) -> String {
     let before = text.lines().position(|line| line.contains(mark)).unwrap();
     text.split_inclusive('\n').take(before + more).collect()
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn final_reads_of_a_silent_node_have_a_deadline_and_it_logs_its_stacks() {
+        let keys = "faults = []\nrequest_timeout = '2s'\nstack_signal = 'USR1'";
+        let machine = Machine::new(Rights::Own, "--bug=hung-follower", keys);
+        assert_has(&machine.run(1, RUN), &["Reading final reads through every node (", "unresponsive"]);
+        assert_has(&machine.dir.read("store/latest/nodes/n2/stderr.log"), &["most recent call first"]);
+
+        let history = machine.dir.history();
+        let attempts = history.operations.iter().filter(|read| read.is_final && read.error.is_some());
+        assert!(attempts.count() < 40, "each of two nodes is asked for 15 s, and not 40 times");
+    }
 }

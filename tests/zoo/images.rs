@@ -7,12 +7,11 @@ use std::process::Command;
 use checker::RunOutcome;
 use serde_json::Value;
 
-use crate::common::{ROOT, assert_has, ended, has_server, is_available};
-use crate::machine::{Machine, Rights};
+use crate::common::{ROOT, assert_has, has_server, is_available};
+use crate::machine::{Machine, Rights, WITHOUT_FAULTS};
 
-/// The load goes on after its time limit until it has covered its faults.
-const DENSE: &str = "--extend 90s --rate 100 --nemesis-interval fixed:1s --seed 1";
-const WITHOUT_FAULTS: &str = "--time-limit 2s --extend 90s --nemesis none --seed 1";
+/// The load goes on after its time limit until it has covered its faults. Bursts let the operations of a fast server overlap.
+const DENSE: &str = "--extend 90s --rate 100 --vary bursts --nemesis-interval fixed:1s --seed 1";
 const ALL_FAULTS: &str = "kill,pause,partition,power";
 /// A single node has no peer to be partitioned from.
 const NODE_FAULTS: &str = "kill,pause,power";
@@ -41,18 +40,8 @@ fn with_image(rights: Rights, server: &str) -> Option<Machine> {
         machine.dir.write(name, text);
     }
     std::fs::copy(format!("{ROOT}/targets/systems/redis/node.sh"), machine.dir.join("node.sh")).unwrap();
-    build(&machine, server, &format!("{server}.tar"));
+    machine.add_image(server, &format!("{server}.tar"));
     Some(machine)
-}
-
-/// Each file is another image, because its name is in the environment.
-fn build(machine: &Machine, server: &str, file: &str) {
-    let script = format!(
-        "import build; image = build.{server}(); image.env['FILE'] = '{file}'; image.save('{file}', '{server}:local')"
-    );
-    let mut python = Command::new("python3");
-    python.args(["-B", "-c", &script]).env("PYTHONPATH", format!("{ROOT}/examples/images"));
-    ended(0, &python.current_dir(machine.dir.path()).output().unwrap());
 }
 
 /// The digest that the newest run has recorded for an image.
@@ -71,132 +60,156 @@ fn assert_valid_with(machine: &Machine, faults: &str) {
     }
 }
 
-fn survives(server: &str, faults: &str, timing: &str) {
-    for rights in [Rights::Own, Rights::User] {
-        let Some(machine) = with_image(rights, server) else { continue };
-        machine.run(&[0], &format!("run {server}.toml {timing} --nemesis {faults}"));
-        assert_valid_with(&machine, faults);
-    }
+fn survives(rights: Rights, server: &str, faults: &str, timing: &str) {
+    let Some(machine) = with_image(rights, server) else { return };
+    machine.run(0, &format!("run {server}.toml {timing} --nemesis {faults}"));
+    assert_valid_with(&machine, faults);
 }
 
 #[test]
-fn etcd_is_valid_under_faults() {
-    survives("etcd", ALL_FAULTS, &format!("--time-limit 7s {DENSE}"));
-}
-
-#[test]
-fn redis_is_valid_under_faults() {
-    survives("redis", NODE_FAULTS, &format!("--time-limit 7s {DENSE}"));
-}
-
-#[test]
-fn postgres_is_valid_under_faults() {
-    // Its recovery takes seconds, so it would never serve between faults that are a second apart.
-    let timing = "--time-limit 15s --extend 90s --rate 100 --nemesis-interval fixed:5s --seed 1";
-    survives("postgres", NODE_FAULTS, timing);
-}
-
-#[test]
-fn etcd_without_fsync_loses_writes_at_power_failures() {
-    let Some(machine) = with_image(Rights::User, "etcd") else { return };
-    let run =
-        "run etcd.toml --setting no-fsync --time-limit 2m --nemesis-interval fixed:1s --fail-fast --seed 1";
-    machine.run(&[1], &format!("{run} --nemesis power@acked"));
-    assert_eq!(machine.dir.verdict().outcome, RunOutcome::Violation);
-}
-
-#[test]
-fn redis_ends_leases_early_when_its_clock_jumps() {
-    let Some(machine) = with_image(Rights::User, "redis") else { return };
-    let run = "run redis.toml --setting no-log --workload lease --time-limit 2m --fail-fast --seed 2";
-    let text = machine.run(&[1], &format!("{run} --nemesis clock --nemesis-interval fixed:2s"));
-    assert_has(&machine.dir.verdict().reason, &["lease"]);
-    assert!(!text.contains("crashed"), "{text}");
-}
-
-#[test]
-fn data_outside_volumes_makes_disk_faults_missing() {
-    let Some(machine) = with_image(Rights::User, "etcd") else { return };
-    machine.run(
-        &[3],
-        &format!("run etcd.toml --setting no-volume --nodes 1 --time-limit 3s {DENSE} --nemesis power"),
-    );
-    assert_eq!(machine.missing_faults(), ["power"]);
-    assert_has(&machine.dir.verdict().reason, &["/tmp/etcd"]);
-}
-
-#[test]
-fn built_in_and_shipped_targets_take_their_server_from_an_image() {
-    for server in ["etcd", "postgres", "redis"] {
-        let Some(machine) = with_image(Rights::User, server) else { continue };
-        machine.run(
-            &[0],
-            &format!("run {server} --image {server}.tar --nodes 1 --time-limit 3s {DENSE} --nemesis kill"),
-        );
-        assert_valid_with(&machine, "kill");
-        assert!(recorded_id(&machine, &format!("{server}.tar")).starts_with("sha256:"));
-    }
+fn redis_of_an_ordinary_user_is_valid_under_faults() {
+    survives(Rights::User, "redis", NODE_FAULTS, &format!("--time-limit 5s {DENSE}"));
 }
 
 #[test]
 fn image_without_the_server_is_refused() {
     let Some(machine) = with_image(Rights::Own, "redis") else { return };
-    assert_has(&machine.run(&[2], "run etcd --image redis.tar"), &["redis.tar", "etcd", "PATH"]);
+    assert_has(&machine.run(2, "run etcd --image redis.tar"), &["redis.tar", "etcd", "PATH"]);
 }
 
 #[test]
 fn rerun_uses_the_recorded_image_until_it_is_pruned() {
     let Some(machine) = with_image(Rights::User, "redis") else { return };
-    machine.run(&[0], &format!("run redis.toml {WITHOUT_FAULTS}"));
+    machine.run(0, &format!("run redis.toml {WITHOUT_FAULTS}"));
     let first = recorded_id(&machine, "redis.tar");
 
-    build(&machine, "redis", "newer.tar");
+    machine.add_image("redis", "newer.tar");
     std::fs::rename(machine.dir.join("newer.tar"), machine.dir.join("redis.tar")).unwrap();
-    machine.run(&[0], "rerun store/latest");
+    machine.run(0, "rerun store/latest");
     assert_eq!(recorded_id(&machine, "redis.tar"), first);
 
-    assert_has(&machine.run(&[0], "prune --older-than 1d"), &["cached: 1 image", "removed: 0 images"]);
-    assert_has(&machine.run(&[0], "prune --older-than 1ms --dry-run"), &["surplus: 1 image"]);
-    assert_has(&machine.run(&[0], "prune --older-than 1ms"), &["removed: 1 image"]);
+    assert_has(&machine.run(0, "prune --older-than 1d"), &["cached: 1 image", "removed: 0 images"]);
+    assert_has(&machine.run(0, "prune --older-than 1ms --dry-run"), &["surplus: 1 image"]);
+    assert_has(&machine.run(0, "prune --older-than 1ms"), &["removed: 1 image"]);
 
-    assert_has(&machine.run(&[0], "rerun store/latest"), &["the cache no longer has the image"]);
+    assert_has(&machine.run(0, "rerun store/latest"), &["the cache no longer has the image"]);
     assert_ne!(recorded_id(&machine, "redis.tar"), first);
-}
-
-#[test]
-fn upgrade_restarts_nodes_into_another_image() {
-    let Some(machine) = with_image(Rights::User, "etcd") else { return };
-    build(&machine, "etcd", "newer.tar");
-    machine.run(
-        &[0],
-        &format!("run etcd.toml --time-limit 8s {DENSE} --nemesis upgrade --upgrade-to newer.tar"),
-    );
-    assert_valid_with(&machine, "upgrade");
-}
-
-#[test]
-fn sweep_starts_the_image_from_crash_states() {
-    let Some(machine) = with_image(Rights::User, "redis") else { return };
-    machine.run(&[0], "crashes redis.toml --time-limit 500ms --budget 10m --seed 1 --jobs 1 --states 32");
-    assert_eq!(machine.dir.verdict().outcome, RunOutcome::Valid);
 }
 
 #[test]
 fn images_are_refused_without_namespaces() {
     let Some(machine) = with_image(Rights::Container, "redis") else { return };
-    assert_has(&machine.run(&[5], "run redis.toml"), &["images need namespaces", "a plain `command`"]);
+    assert_has(&machine.run(5, "run redis.toml"), &["images need namespaces", "a plain `command`"]);
     assert!(!machine.dir.join("store").exists(), "nothing was started");
 }
 
-#[test]
-fn archive_of_skopeo_with_zstd_layers_runs() {
-    if !is_available(Command::new("skopeo").output().is_ok(), "skopeo not found (install skopeo)") {
-        return;
-    }
-    let Some(machine) = with_image(Rights::Own, "redis") else { return };
+mod long {
+    use super::*;
 
-    let copy = "skopeo --insecure-policy copy --dest-compress-format zstd docker-archive:redis.tar oci-archive:oci.tar:7";
-    machine.dir.bash(0, &format!("timeout 5m {copy} && rm redis.tar"));
-    machine.run(&[0], &format!("run redis.toml --image oci.tar:7 {WITHOUT_FAULTS}"));
-    assert!(recorded_id(&machine, "oci.tar:7").starts_with("sha256:"));
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn etcd_is_valid_under_faults() {
+        for rights in [Rights::Own, Rights::User] {
+            survives(rights, "etcd", ALL_FAULTS, &format!("--time-limit 6s {DENSE}"));
+        }
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn redis_with_own_rights_is_valid_under_faults() {
+        survives(Rights::Own, "redis", NODE_FAULTS, &format!("--time-limit 5s {DENSE}"));
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn postgres_is_valid_under_faults() {
+        // Its recovery takes seconds, so it would never serve between faults that are a second apart.
+        let timing = "--time-limit 15s --extend 90s --rate 60 --vary bursts --concurrency 6 --nemesis-interval fixed:5s --seed 1";
+        for rights in [Rights::Own, Rights::User] {
+            survives(rights, "postgres", NODE_FAULTS, timing);
+        }
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn etcd_without_fsync_loses_writes_at_power_failures() {
+        let Some(machine) = with_image(Rights::User, "etcd") else { return };
+
+        // A single node can recover from its peers, but the run ends with a power failure of all nodes.
+        let run = "run etcd.toml --setting no-fsync --time-limit 3s --extend 5s --rate 100 --seed 1";
+        machine.run(1, &format!("{run} --nemesis power@acked"));
+        assert_eq!(machine.dir.verdict().outcome, RunOutcome::Violation);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn redis_ends_leases_early_when_its_clock_jumps() {
+        let Some(machine) = with_image(Rights::User, "redis") else { return };
+        let run = "run redis.toml --setting no-log --workload lease --time-limit 2m --fail-fast --seed 2";
+        let text = machine.run(1, &format!("{run} --nemesis clock --nemesis-interval fixed:2s"));
+        assert_has(&machine.dir.verdict().reason, &["lease"]);
+        assert!(!text.contains("crashed"), "{text}");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn data_outside_volumes_makes_disk_faults_missing() {
+        let Some(machine) = with_image(Rights::User, "etcd") else { return };
+        machine.run(
+            3,
+            &format!("run etcd.toml --setting no-volume --nodes 1 --time-limit 3s {DENSE} --nemesis power"),
+        );
+        assert_eq!(machine.missing_faults(), ["power"]);
+        assert_has(&machine.dir.verdict().reason, &["/tmp/etcd"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn built_in_and_shipped_targets_take_their_server_from_an_image() {
+        for server in ["etcd", "postgres", "redis"] {
+            let Some(machine) = with_image(Rights::User, server) else { continue };
+            machine.run(
+                0,
+                &format!(
+                    "run {server} --image {server}.tar --nodes 1 --time-limit 3s {DENSE} --nemesis kill"
+                ),
+            );
+            assert_valid_with(&machine, "kill");
+            assert!(recorded_id(&machine, &format!("{server}.tar")).starts_with("sha256:"));
+        }
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn upgrade_restarts_nodes_into_another_image() {
+        let Some(machine) = with_image(Rights::User, "etcd") else { return };
+        machine.add_image("etcd", "newer.tar");
+        machine.run(
+            0,
+            &format!("run etcd.toml --time-limit 5s {DENSE} --nemesis upgrade --upgrade-to newer.tar"),
+        );
+        assert_valid_with(&machine, "upgrade");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn sweep_starts_the_image_from_crash_states() {
+        let Some(machine) = with_image(Rights::User, "redis") else { return };
+        machine.run(0, "crashes redis.toml --time-limit 500ms --budget 10m --seed 1 --jobs 1 --states 32");
+        assert_eq!(machine.dir.verdict().outcome, RunOutcome::Valid);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn archive_of_skopeo_with_zstd_layers_runs() {
+        if !is_available(Command::new("skopeo").output().is_ok(), "skopeo not found (install skopeo)") {
+            return;
+        }
+        let Some(machine) = with_image(Rights::Own, "redis") else { return };
+
+        let copy = "skopeo --insecure-policy copy --dest-compress-format zstd docker-archive:redis.tar oci-archive:oci.tar:7";
+        machine.dir.bash(0, &format!("timeout 5m {copy} && rm redis.tar"));
+        machine.run(0, &format!("run redis.toml --image oci.tar:7 {WITHOUT_FAULTS}"));
+        assert!(recorded_id(&machine, "oci.tar:7").starts_with("sha256:"));
+    }
 }

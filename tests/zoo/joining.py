@@ -21,6 +21,8 @@ OPTIONS = dict(GIVEN)
 BUG = os.environ.get("BUG")
 SHARED = Path(Path("shared.conf").read_text())
 OWN = Path("cluster")
+# Lets reads and writes overlap also on an idle machine.
+DELAY_S = 0.04
 
 
 def save(path: Path, text: str) -> None:
@@ -116,6 +118,8 @@ class Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_GET(self) -> None:
+        if self.path.startswith("/kv/"):
+            time.sleep(DELAY_S)
         with self.mutex:
             response = self.node.respond(self.path.split("/")[1:])
         self.send_response_only(404 if response is None else 200)

@@ -23,6 +23,7 @@ MAPPED_BYTES = 8 << 20
 # More than the kernel sends to FUSE at once.
 BLOCK_BYTES = 3 << 19
 LATE_S = 0.02
+BATCH_S = 0.04
 # More than a sweep allows a start at first.
 SLOW_START_S = 3
 WARM_UP_S = 4
@@ -43,6 +44,7 @@ HABITS = {
     "data-beside": "keeps all files in its working directory",
     "bypass": "writes to the folder behind the simulated disk",
     "flood": "writes 600 MiB in a compaction",
+    "batches": "collects requests for a while, so that reads and writes overlap also on an idle machine",
     "warms-up": "accepts one write, and then none for a while",
     "sold-out": "refuses every write after a crash with the status 409",
     "aborts-worker": "ends a worker with SIGABRT at each start, as a manager does with a late one",
@@ -168,8 +170,8 @@ class Store:
         if os.path.exists("journal"):
             self.switches -= {"late-write", "late-fsync", "dirty-read"}
 
-        is_cold = "warms-up" in switches and not os.path.exists("journal")
-        self.warm_at = time.monotonic() + WARM_UP_S * is_cold
+        self.is_cold = "warms-up" in switches and not os.path.exists("journal")
+        self.warm_at = 0.0
 
         self.has_crashed = misbehave_after_crash(switches)
         self.check_files()
@@ -249,8 +251,10 @@ class Store:
             return 500
         if self.has_crashed and "sold-out" in self.switches:
             return 409
-        if self.writes and time.monotonic() < self.warm_at:
+        if time.monotonic() < self.warm_at:
             return 503
+        if self.is_cold and not self.writes:
+            self.warm_at = time.monotonic() + WARM_UP_S
 
         self.count_write()
         self.unwritten += record(key, value)
@@ -357,6 +361,8 @@ def serve(store: Store, ip: str) -> None:
             if store.is_late:
                 time.sleep(LATE_S)
                 store.commit()
+        if "batches" in store.switches:
+            time.sleep(BATCH_S)
     store.stop()
 
 

@@ -9,9 +9,8 @@ use crate::machine::{Machine, Rights};
 #[test]
 fn delay_and_stall_of_a_server_are_reported() {
     let machine = Machine::new(Rights::Own, "--delay=0.02 --stall=2", "request_timeout = '700ms'");
-    let run =
-        "run store.toml --nodes 1 --nemesis none --concurrency 4 --rate 100 --time-limit 6s --extend 90s";
-    assert_has(&machine.run(&[0], run), &["latency response time p50 "]);
+    let run = "run store.toml --nodes 1 --nemesis none --concurrency 4 --rate 100 --time-limit 6s --extend 90s --seed 1";
+    assert_has(&machine.run(0, run), &["latency response time p50 "]);
 
     let metrics: Value = serde_json::from_str(&machine.dir.read("store/latest/metrics.json")).unwrap();
     let figure = |path: &str| metrics.pointer(path).and_then(Value::as_f64).expect(path);
@@ -32,5 +31,5 @@ fn delay_and_stall_of_a_server_are_reported() {
     assert!(figure("/response_time/with_waiting/max_ms") >= least_ms, "{metrics}");
     assert!(figure("/availability/longest_outage_ms") >= least_ms, "{metrics}");
 
-    assert_has(&machine.run(&[0], "compare store/latest store/latest"), &["Latency is response time"]);
+    assert_has(&machine.run(0, "compare store/latest store/latest"), &["Latency is response time"]);
 }

@@ -1,21 +1,27 @@
 //! A folder with a description of `store.py`, in which commands run with the rights of some machine.
 
-use std::ffi::OsStr;
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
-use std::process::Command;
-use std::sync::LazyLock;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use serde_json::Value;
 
-use crate::common::{Folder, SHAKEDOWN, ended, has, is_available};
+use crate::common::{Folder, ROOT, SHAKEDOWN, ended, has, is_available};
 
 /// An account that owns nothing.
 const ACCOUNT: u32 = 65_534;
 
 /// A short load, which lasts longer on a busy machine.
-pub(crate) const RUN: &str = "run store.toml --time-limit 5s --extend 90s --rate 250 --seed 1";
+pub(crate) const RUN: &str = "run store.toml --time-limit 2s --extend 90s --rate 120 --seed 1";
+/// For tests that are about the start and the end of a run.
+pub(crate) const WITHOUT_FAULTS: &str = "--nemesis none --time-limit 500ms --extend 90s --rate 100 --seed 1";
+/// A run with faults goes on until enough reads and writes have overlapped. With slow responses a low rate is enough for
+/// that, also on an idle machine. `journal.py` has the switch `batches` for it.
+pub(crate) const SLOW_STORE: &str = "--delay=0.04";
 /// With this key, partitions work without namespaces.
 pub(crate) const PROXIES: &str = "peer_ports = [8002]";
 
@@ -24,6 +30,12 @@ pub(crate) const CLIENT: &str = r#"
 read  = { send = "GET /{key}", absent = 404 }
 write = { send = "GET /{key}={value}", fail = [307, 503] }
 "#;
+
+static HAS_SYSTEM_PYTHON: LazyLock<bool> = LazyLock::new(|| {
+    let is_recent = "import sys; sys.exit(sys.version_info < (3, 11))";
+    let output = Command::new("/usr/bin/python3").args(["-c", is_recent]).output();
+    output.is_ok_and(|output| output.status.success())
+});
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rights {
@@ -62,8 +74,7 @@ impl Rights {
     /// What root may use says nothing about another account: `/dev/fuse` has mode 600 on machines without udev.
     fn has(self, mechanism: &str) -> bool {
         static FINDINGS: LazyLock<String> = LazyLock::new(|| {
-            let machine = Machine::without_server(Rights::User);
-            let output = machine.command(machine.programs.join("shakedown")).arg("doctor").output().unwrap();
+            let output = Machine::without_server(Rights::User).shakedown("doctor").output().unwrap();
             String::from_utf8_lossy(&output.stdout).into_owned()
         });
 
@@ -76,22 +87,15 @@ impl Rights {
 
     /// Another account cannot reach a Python in the home of root.
     fn have_python(self) -> bool {
-        static IS_INSTALLED: LazyLock<bool> = LazyLock::new(|| {
-            let machine = Machine::without_server(Rights::User);
-            let is_recent = "import sys; sys.exit(sys.version_info < (3, 11))";
-            let output = machine.command("python3").args(["-c", is_recent]).output().unwrap();
-            output.status.success()
-        });
-
         let missing = "an ordinary user finds no Python 3.11 in /usr/bin (install python3)";
-        !self.is_other_account() || is_available(*IS_INSTALLED, missing)
+        !self.is_other_account() || is_available(*HAS_SYSTEM_PYTHON, missing)
     }
 }
 
 pub(crate) struct Machine {
     pub(crate) dir: Folder,
-    /// Has a copy of shakedown, because the folders above a checkout are often closed to other accounts.
-    programs: Folder,
+    /// Has a copy of shakedown for another account, to which the folders above a checkout are often closed.
+    programs: Option<Folder>,
     /// Replaces the user's folder of packages and unpacked images.
     data_home: Option<Folder>,
     rights: Rights,
@@ -100,11 +104,11 @@ pub(crate) struct Machine {
 impl Machine {
     /// `switches` are arguments of the store, and `keys` are added to its description.
     pub(crate) fn new(rights: Rights, switches: &str, keys: &str) -> Self {
-        let switches: String = switches.split_whitespace().map(|switch| format!(", '{switch}'")).collect();
+        let switches = list_entries(&format!("{SLOW_STORE} {switches}"));
         let client = if keys.contains("client") { "" } else { CLIENT };
         let description = format!(
             "name = 'zoo'
-             command = ['python3', 'store.py', '{{index}}', '{{ip}}', '{{peers}}', '--data={{data}}'{switches}]
+             command = ['python3', '-S', 'store.py', '{{index}}', '{{ip}}', '{{peers}}', '--data={{data}}'{switches}]
              port = 8001
              peers.each = '{{peer.ip}}'
              election_timeout = '300ms'
@@ -119,12 +123,11 @@ impl Machine {
 
     /// The same for a single node of `journal.py`, with the rights of the tests.
     pub(crate) fn with_journal(switches: &str, keys: &str) -> Self {
-        let switches: String = switches.split_whitespace().map(|switch| format!(", '{switch}'")).collect();
+        let switches = list_entries(switches);
         let client = if keys.contains("client") { "" } else { CLIENT };
         let description = format!(
             "name = 'zoo'
              command = ['python3', '-S', 'journal.py', '{{ip}}', '{{data}}'{switches}]
-             path = ['/usr/bin']
              port = 8001
              nodes = 1
              election_timeout = '300ms'
@@ -141,11 +144,7 @@ impl Machine {
         let dir = Folder::in_memory();
         dir.write("container.py", include_str!("container.py"));
 
-        let programs = Folder::new();
-        fs::set_permissions(programs.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        // A process that another test starts meanwhile would inherit a descriptor for writing, and the copy could
-        // not be executed.
-        assert!(Command::new("cp").arg(SHAKEDOWN).arg(programs.path()).status().unwrap().success());
+        let programs = rights.is_other_account().then(copy_of_shakedown);
         Self { dir, programs, data_home: None, rights }
     }
 
@@ -163,15 +162,29 @@ impl Machine {
         Self { data_home: Some(data_home), ..Self::without_server(rights) }
     }
 
-    /// A command that runs a program in the folder, with the rights of this machine.
-    fn command(&self, program: impl AsRef<OsStr>) -> Command {
+    /// Writes an image of `examples/images/build.py`. Each file is another image, because its name is in the environment.
+    pub(crate) fn add_image(&self, name: &str, file: &str) {
+        // Building an image costs more than a short run with it.
+        static BUILT: Mutex<BTreeMap<String, Vec<u8>>> = Mutex::new(BTreeMap::new());
+
+        let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
+        let archive = built.entry(format!("{name} {file}")).or_insert_with(|| build_image(name, file));
+        fs::write(self.dir.join(file), archive).unwrap();
+    }
+
+    /// A command line of shakedown that is not started yet. It has the rights of this machine, and pipes for its output.
+    pub(crate) fn shakedown(&self, line: &str) -> Command {
+        let program =
+            self.programs.as_ref().map_or(PathBuf::from(SHAKEDOWN), |folder| folder.join("shakedown"));
+
         let mut command = Command::new("env");
         if self.rights.is_confined() {
-            command.args(["python3", "container.py"]);
+            command.args(["python3", "-S", "container.py"]);
         }
-        command.arg(program).current_dir(self.dir.path());
+        command.arg(program).args(words(line)).current_dir(self.dir.path());
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
 
-        let mut path = std::env::var("PATH").unwrap();
+        let mut path = path_with_system_python();
         if self.rights.is_other_account() {
             chown(self.dir.path(), Some(ACCOUNT), Some(ACCOUNT)).unwrap();
             command.uid(ACCOUNT).gid(ACCOUNT);
@@ -186,15 +199,11 @@ impl Machine {
         command
     }
 
-    /// Runs shakedown, which must end with one of these codes. Returns what it printed.
+    /// Runs shakedown, which must end with this code. Returns what it printed.
     #[track_caller]
-    pub(crate) fn run(&self, codes: &[i32], line: &str) -> String {
-        let mut command = self.command(self.programs.join("shakedown"));
-        command.args(line.split_whitespace());
-
+    pub(crate) fn run(&self, code: i32, line: &str) -> String {
         println!("{:?} $ {line}", self.rights);
-        let output = command.output().unwrap();
-        ended(output.status.code().filter(|code| codes.contains(code)).unwrap_or(codes[0]), &output)
+        ended(code, &self.shakedown(line).output().unwrap())
     }
 
     /// The missing faults in `verdict.json` of the newest run. Its reason must name them too.
@@ -209,4 +218,49 @@ impl Machine {
         assert!(names.iter().all(|name| reason.contains(&format!("`{name}`"))), "{reason}");
         names
     }
+}
+
+/// More entries of a list in TOML.
+pub(crate) fn list_entries(switches: &str) -> String {
+    switches.split_whitespace().map(|switch| format!(", '{switch}'")).collect()
+}
+
+/// Splits a line at blanks that are not between single quotes.
+fn words(line: &str) -> Vec<String> {
+    let mut is_quoted = false;
+    let is_separator = |character: char| {
+        is_quoted ^= character == '\'';
+        character == ' ' && !is_quoted
+    };
+    line.split(is_separator).filter(|word| !word.is_empty()).map(|word| word.replace('\'', "")).collect()
+}
+
+/// The `python3` of a version manager is a script that takes several times as long as the start of a server. The key `path` of
+/// a description does not avoid it, because shakedown looks for the program of `command` in its own `PATH`.
+fn path_with_system_python() -> String {
+    let path = std::env::var("PATH").unwrap();
+    if *HAS_SYSTEM_PYTHON { format!("/usr/bin:{path}") } else { path }
+}
+
+fn copy_of_shakedown() -> Folder {
+    let folder = Folder::new();
+    fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
+
+    // A process that another test starts meanwhile would inherit a descriptor for writing, and the copy could
+    // not be executed.
+    assert!(Command::new("cp").arg(SHAKEDOWN).arg(folder.path()).status().unwrap().success());
+    folder
+}
+
+fn build_image(name: &str, file: &str) -> Vec<u8> {
+    let script = format!(
+        "import build; image = build.{name}(); image.env['FILE'] = '{file}'; image.save('{file}', '{name}:local')"
+    );
+    let folder = Folder::in_memory();
+
+    let mut python = Command::new("python3");
+    python.args(["-B", "-c", &script]).current_dir(folder.path());
+    python.env("PATH", path_with_system_python()).env("PYTHONPATH", format!("{ROOT}/examples/images"));
+    ended(0, &python.output().unwrap());
+    fs::read(folder.join(file)).unwrap()
 }

@@ -1,5 +1,8 @@
 //! Verdicts on servers unlike our own, with the rights that users have. The servers are `store.py`,
 //! `replica.py` for weaker claims, `blobs.py` for varied data, and `journal.py` for crash sweeps.
+//!
+//! The tests that always run have each mechanism and each kind of rights. Those in the modules `long` add the other
+//! combinations and the runs that wait for a time limit; `cargo xtask ci` runs them.
 
 #[path = "../common/mod.rs"]
 mod common;

@@ -1,7 +1,7 @@
 //! A verdict depends on the server alone: not on how it is started, nor on the command that judges it.
 //!
-//! The tests that always run cover each pair of a server, a start and a mode. `cargo xtask nightly` runs the ignored
-//! ones too, which have the remaining combinations.
+//! The tests that always run have each server in one mode. With the long ones they cover each pair of a server, a start and a
+//! mode. `cargo xtask nightly` runs the remaining combinations.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,8 +10,8 @@ use std::process::Stdio;
 
 use checker::RunOutcome;
 
-use crate::common::{Running, assert_has, wait_for};
-use crate::machine::{CLIENT, Machine, Rights};
+use crate::common::{Running, assert_has, said, wait_for};
+use crate::machine::{CLIENT, Machine, Rights, SLOW_STORE, list_entries};
 
 const JOURNAL: &str = "
     command = [START 'python3', '-S', 'journal.py', '{ip}', '{data}' SWITCHES]
@@ -19,7 +19,7 @@ const JOURNAL: &str = "
     ready = 'log: serving'
     forbidden_log = ['ERROR', 'Traceback']";
 const STORE: &str = "
-    command = [START 'python3', 'store.py', '{index}', '{ip}', '{peers}', '--data={data}' SWITCHES]
+    command = [START 'python3', '-S', 'store.py', '{index}', '{ip}', '{peers}', '--data={data}' SWITCHES]
     peers.each = '{peer.ip}'
     start_timeout = '30s'";
 
@@ -35,6 +35,8 @@ const OWN_WORKLOAD: &str = r#"
 struct Server {
     description: &'static str,
     switches: &'static str,
+    /// The switch that lets reads and writes overlap. It would only slow a sweep down.
+    slow: &'static str,
     has_own_workload: bool,
     /// A part of the output that shows its bug.
     bug: Option<&'static str>,
@@ -42,11 +44,11 @@ struct Server {
 
 impl Server {
     const fn journal(switches: &'static str, bug: Option<&'static str>) -> Self {
-        Self { description: JOURNAL, switches, has_own_workload: false, bug }
+        Self { description: JOURNAL, switches, slow: "batches", has_own_workload: false, bug }
     }
 
     const fn store(switches: &'static str, bug: Option<&'static str>) -> Self {
-        Self { description: STORE, ..Self::journal(switches, bug) }
+        Self { description: STORE, slow: SLOW_STORE, ..Self::journal(switches, bug) }
     }
 
     const fn with_own_workload(self) -> Self {
@@ -79,23 +81,28 @@ enum Mode {
 const STARTS: [Start; 3] = [Start::Direct, Start::Script, Start::Manager];
 const MODES: [Mode; 4] = [Mode::Run, Mode::Crashes, Mode::FailFast, Mode::Killed];
 
-/// The start with which a server and a mode are always tested.
+/// The mode in which a server is always tested.
+fn usual_mode(server: usize) -> Mode {
+    MODES[server % MODES.len()]
+}
+
+/// The start with which a server is tested in a mode.
 fn usual_start(server: usize, mode: Mode) -> Start {
     STARTS[(server + mode as usize) % STARTS.len()]
 }
 
-fn machine(server: Server, start: Start) -> Machine {
+fn machine(server: Server, start: Start, mode: Mode) -> Machine {
     let start = match start {
         Start::Direct => "",
         Start::Script => "'bash', 'start.sh',",
         Start::Manager => "'python3', '-S', 'manager.py',",
     };
-    let switches: String = server.switches.split_whitespace().map(|switch| format!(", '{switch}'")).collect();
+    let slow = if mode == Mode::Crashes { "" } else { server.slow };
+    let switches = list_entries(&format!("{slow} {}", server.switches));
     let keys = server.description.replace("START", start).replace("SWITCHES", &switches);
     let workload = if server.has_own_workload { OWN_WORKLOAD } else { "" };
     let description = format!(
         "name = 'zoo'
-         path = ['/usr/bin']
          port = 8001
          election_timeout = '300ms'
          faults = ['kill']{keys}{CLIENT}{workload}"
@@ -112,7 +119,7 @@ fn machine(server: Server, start: Start) -> Machine {
 
 /// Kills a run after a restart, when the next fault has begun or a node has crashed, and returns its directory.
 fn kill_run(machine: &Machine) -> PathBuf {
-    let mut command = machine.dir.command("run zoo.toml --time-limit 10m --rate 200 --seed 1");
+    let mut command = machine.shakedown("run zoo.toml --time-limit 10m --rate 50 --seed 1");
     let _killed = Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
 
     wait_for("the second fault", || {
@@ -123,69 +130,87 @@ fn kill_run(machine: &Machine) -> PathBuf {
     })
 }
 
+/// A killed run is never valid. With a bug there are two exit codes, because the kill may come before the bug has shown.
+fn check_killed_run(machine: &Machine, bug: Option<&str>) {
+    let check = format!("check {}", kill_run(machine).display());
+    let output = machine.shakedown(&check).output().unwrap();
+
+    match (output.status.code(), bug) {
+        (Some(3), _) => {}
+        (Some(1), Some(bug)) => assert_has(&said(&output), &[bug]),
+        _ => panic!("{}", said(&output)),
+    }
+}
+
 fn test(server: Server, start: Start, mode: Mode) {
     if mode == Mode::Crashes && !Rights::Own.are_available_with_disks() {
         return;
     }
     println!("{server:?}, {start:?}, {mode:?}");
-    let machine = machine(server, start);
+    let machine = machine(server, start, mode);
     let bug = server.visible_bug(mode);
 
     // A load that lacks coverage is extended, and that of a broken server always does.
-    let extension = if bug.is_some() { "10s" } else { "90s" };
-    let run = format!("run zoo.toml --time-limit 5s --extend {extension} --rate 250 --seed 1");
+    let extension = if bug.is_some() { "5s" } else { "90s" };
+    let run = format!("run zoo.toml --time-limit 2s --extend {extension} --rate 100 --seed 1");
     let sweep = "crashes zoo.toml --time-limit 500ms --budget 10m --seed 1 --jobs 1 --states 18 --fail-fast";
     let line = match mode {
         Mode::Run => run,
         Mode::FailFast => format!("{run} --fail-fast"),
         Mode::Crashes => sweep.to_owned(),
-        Mode::Killed => {
-            let check = format!("check {}", kill_run(&machine).display());
-            machine.run(if bug.is_some() { &[3, 1] } else { &[3] }, &check);
-            return;
-        }
+        Mode::Killed => return check_killed_run(&machine, bug),
     };
 
-    let output = machine.run(&[i32::from(bug.is_some())], &line);
+    let output = machine.run(i32::from(bug.is_some()), &line);
     assert_has(&output, bug.as_slice());
     let expected = if bug.is_some() { RunOutcome::Violation } else { RunOutcome::Valid };
     assert_eq!(machine.dir.verdict().outcome, expected);
 
     if mode != Mode::Crashes {
-        assert_has(&machine.run(&[i32::from(bug.is_some())], "check store/latest"), bug.as_slice());
+        assert_has(&machine.run(i32::from(bug.is_some()), "check store/latest"), bug.as_slice());
     }
 }
 
-/// One test for each server and mode, so that they run in parallel and fail one by one.
+/// Tests for each server, so that they run in parallel and fail one by one.
 macro_rules! matrix {
     ($($name:ident: $server:expr,)*) => {
         const NAMES: &[&str] = &[$(stringify!($name)),*];
         $(mod $name {
             use super::*;
 
-            fn usual(mode: Mode) -> Start {
-                usual_start(NAMES.iter().position(|name| *name == stringify!($name)).unwrap(), mode)
+            fn number() -> usize {
+                NAMES.iter().position(|name| *name == stringify!($name)).unwrap()
             }
 
-            matrix!($server; run Run, crashes Crashes, fail_fast FailFast, killed Killed);
+            #[test]
+            fn in_one_mode() {
+                let mode = usual_mode(number());
+                test($server, usual_start(number(), mode), mode);
+            }
+
+            mod long {
+                use super::*;
+
+                #[test]
+                #[ignore = "part of `cargo xtask ci`"]
+                fn other_modes() {
+                    for mode in MODES.into_iter().filter(|mode| *mode != usual_mode(number())) {
+                        test($server, usual_start(number(), mode), mode);
+                    }
+                }
+            }
 
             #[test]
             #[ignore = "part of `cargo xtask nightly`"]
             fn other_starts() {
                 for mode in MODES {
-                    for start in STARTS.into_iter().filter(|start| *start != usual(mode)) {
+                    for start in STARTS.into_iter().filter(|start| *start != usual_start(number(), mode)) {
                         test($server, start, mode);
                     }
                 }
             }
         })*
     };
-    ($server:expr; $($test:ident $mode:ident),*) => {$(
-        #[test]
-        fn $test() {
-            test($server, usual(Mode::$mode), Mode::$mode);
-        }
-    )*};
 }
 
 matrix! {

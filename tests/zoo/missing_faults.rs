@@ -19,17 +19,17 @@ fn typed_fault_is_refused_before_anything_starts() {
         (2, "campaign --target raft,./store.toml --nemesis kill,partition"),
         (5, "campaign --target raft --nemesis kill,power"),
     ] {
-        assert_has(&machine.run(&[code], line), &["this machine", "shakedown doctor", "--accept-missing"]);
+        assert_has(&machine.run(code, line), &["this machine", "shakedown doctor", "--accept-missing"]);
     }
     assert!(!machine.dir.join("store").exists() && !machine.dir.join("campaigns").exists());
 
-    assert_has(&machine.run(&[0], "campaign plan --nemesis power"), &["the plan cannot run here"]);
+    assert_has(&machine.run(0, "campaign plan --nemesis power"), &["the plan cannot run here"]);
 }
 
 #[test]
 fn default_fault_that_is_left_out_is_named_in_every_file() {
     let Some(machine) = container("") else { return };
-    machine.run(&[0], "run --nodes 3 --workload register --time-limit 5s --extend 90s");
+    machine.run(0, "run --nodes 3 --workload register --time-limit 3s --extend 90s --seed 1");
     assert_eq!(machine.missing_faults(), ["power@acked"]);
 
     let reason = machine.dir.verdict().reason;
@@ -48,7 +48,7 @@ fn cluster_without_network_faults_is_unknown_also_when_it_is_checked_or_run_agai
     let Some(machine) = container("") else { return };
     for line in [RUN, "check store/latest", "rerun store/latest"] {
         assert_has(
-            &machine.run(&[3], line),
+            &machine.run(3, line),
             &["without `partition`", "peer_ports", "--accept-missing partition"],
         );
     }
@@ -75,7 +75,7 @@ fn doctor_judges_the_plan_of_the_run() {
         ("faults = []", "", 0, "without faults"),
     ] {
         let Some(machine) = container(keys) else { return };
-        assert_has(&machine.run(&[code], &format!("doctor store.toml {arguments}")), &[fragment]);
+        assert_has(&machine.run(code, &format!("doctor store.toml {arguments}")), &[fragment]);
     }
 }
 
@@ -83,26 +83,34 @@ fn doctor_judges_the_plan_of_the_run() {
 fn shipped_system_can_be_valid_unless_no_fault_is_left() {
     if has_server("redis-server", "redis-server") {
         let Some(machine) = container("") else { return };
-        assert_has(&machine.run(&[0], "doctor redis"), &["yes  kill", "no   power"]);
-        assert_has(&machine.run(&[5], "doctor redis -- --setting everysec"), &["at best unknown"]);
+        assert_has(&machine.run(0, "doctor redis"), &["yes  kill", "no   power"]);
+        assert_has(&machine.run(5, "doctor redis -- --setting everysec"), &["at best unknown"]);
     }
 }
 
-#[test]
-fn campaign_begins_with_the_faults_that_it_lacks() {
-    let options = "options = ['--rate', '250', '--extend', '90s']";
-    let Some(machine) = container(&format!("faults = ['kill', 'partition']\n{options}")) else { return };
-    for (out, arguments, code) in [("accepted", "--accept-missing partition", 0), ("all", "--nemesis all", 3)]
-    {
-        let text = machine
-            .run(&[code], &format!("campaign --target ./store.toml --time-limit 3s --out {out} {arguments}"));
-        assert_has(&text, &["1 passed", "Tested without `partition`"]);
+mod long {
+    use super::*;
 
-        let read = |file: &str| machine.dir.read(&format!("{out}/{file}"));
-        let top_of_summary: String = read("summary.md").lines().take(3).collect();
-        let top_of_page = read("index.html").split("</header>").next().unwrap().to_owned();
-        for text in [top_of_summary, top_of_page, read("junit.xml"), read("summary.json")] {
-            assert_has(&text, &["partition", "allow user namespaces"]);
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn campaign_begins_with_the_faults_that_it_lacks() {
+        let options = "options = ['--rate', '120', '--extend', '90s']";
+        let Some(machine) = container(&format!("faults = ['kill', 'partition']\n{options}")) else { return };
+        for (out, arguments, code) in
+            [("accepted", "--accept-missing partition", 0), ("all", "--nemesis all", 3)]
+        {
+            let text = machine.run(
+                code,
+                &format!("campaign --target ./store.toml --time-limit 2s --seed 1 --out {out} {arguments}"),
+            );
+            assert_has(&text, &["1 passed", "Tested without `partition`"]);
+
+            let read = |file: &str| machine.dir.read(&format!("{out}/{file}"));
+            let top_of_summary: String = read("summary.md").lines().take(3).collect();
+            let top_of_page = read("index.html").split("</header>").next().unwrap().to_owned();
+            for text in [top_of_summary, top_of_page, read("junit.xml"), read("summary.json")] {
+                assert_has(&text, &["partition", "allow user namespaces"]);
+            }
         }
     }
 }

@@ -79,6 +79,7 @@ class Node:
             while True:
                 path = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
                 status, body = await self.respond(path[1:])
+                await asyncio.sleep(self.options.delay)
                 writer.write(f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
 
 
@@ -89,6 +90,7 @@ async def main() -> None:
     parser.add_argument("peers")
     parser.add_argument("--data", required=True)
     parser.add_argument("--writes", choices=["forward", "error"], default="forward", help="what replicas do")
+    parser.add_argument("--delay", type=float, default=0, help="seconds before every response")
     parser.add_argument("--bug", choices=BUGS, default="none", help=str(BUGS))
     options = parser.parse_args()
 

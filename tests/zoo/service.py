@@ -15,6 +15,8 @@ from typing import NoReturn
 
 ROLE, IP, DB_IP, *SWITCHES = sys.argv[1:]
 PORT = 8000
+# Lets reads and writes overlap also on an idle machine.
+DELAY_S = 0.04
 DATA = Path(os.environ.get("DATA", "."))
 # The working directory of a node outlives its processes.
 MARK = Path("mark")
@@ -34,6 +36,7 @@ def ask_database(method: str, path: str, body: bytes = b"") -> tuple[int, bytes]
 
 
 def store(method: str, path: str, body: bytes) -> tuple[int, bytes]:
+    time.sleep(DELAY_S)
     file = DATA / path.replace("/", "_")
     with LOCK:
         if method == "PUT":

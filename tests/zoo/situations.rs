@@ -11,32 +11,16 @@ const FAILOVER: &str = "write keys; wait leader as L; kill L; wait new leader as
 
 fn steps_of(machine: &Machine, script: &str) -> String {
     machine.dir.write("a.scenario", script);
-    machine.run(&[0], "run store.toml --nemesis scenario:a.scenario --time-limit 4s --extend 90s --rate 100");
+    machine.run(
+        0,
+        "run store.toml --nemesis scenario:a.scenario --time-limit 2s --extend 90s --rate 100 --seed 1",
+    );
 
     let detail = |event| match event {
         RunEvent::Fault { detail, .. } => Some(detail + "\n"),
         _ => None,
     };
     machine.dir.events().into_iter().filter_map(detail).collect()
-}
-
-#[test]
-fn container_reaches_the_situations_that_need_no_leader() {
-    if !Rights::Container.are_available_with_disks() {
-        return;
-    }
-    let machine = Machine::new(Rights::Container, "", PROXIES);
-    let cases = "--situations 75 --min-cases 1";
-    machine.run(&[0], &format!("run store.toml --time-limit 20s {cases} --extend 90s --rate 150 --seed 1"));
-
-    let metrics: Value = serde_json::from_str(&machine.dir.read("store/latest/metrics.json")).unwrap();
-    let rows = metrics["situations"].as_array().unwrap();
-    let detail = "the system reports no leader (see `[status]`), and writes do not show one";
-    assert_eq!(rows[0]["not_reached"]["detail"], detail);
-    assert!(rows.iter().any(|row| row["not_reached"].is_null()), "{rows:?}");
-
-    let without_leader = rows.iter().filter(|row| row["not_reached"]["detail"] == detail);
-    assert!(without_leader.clone().all(|row| row["completed"] == 0), "{rows:?}");
 }
 
 #[test]
@@ -58,7 +42,7 @@ fn log_shows_the_leader_behind_a_gateway() {
     let keys = format!(
         "{CLIENT}
          [role.api]
-         command = ['python3', 'front.py', '{{ip}}', '{{kv.ip}}', '{{kv.port}}']
+         command = ['python3', '-S', 'front.py', '{{ip}}', '{{kv.ip}}', '{{kv.port}}']
          port    = 8000
          after   = ['kv']
 
@@ -67,10 +51,34 @@ fn log_shows_the_leader_behind_a_gateway() {
          {PROXIES}
          status.leader_log = 'became leader'"
     );
-    let machine = Machine::new(Rights::Own, "--announce", &keys);
+    let machine = Machine::new(Rights::Own, "--announce=yes", &keys);
     machine.dir.write("front.py", include_str!("front.py"));
 
     let script = "write keys; wait leader of kv as L; pick follower of kv as F; \
                   slow L -> F by 10ms; change keys at L; ask F";
     assert_has(&steps_of(&machine, script), &["change keys at L: api1 served", "ask F: api1 served"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn container_reaches_the_situations_that_need_no_leader() {
+        if !Rights::Container.are_available_with_disks() {
+            return;
+        }
+        let machine = Machine::new(Rights::Container, "", PROXIES);
+        let cases = "--situations 75 --min-cases 1";
+        machine.run(0, &format!("run store.toml --time-limit 20s {cases} --extend 90s --rate 80 --seed 1"));
+
+        let metrics: Value = serde_json::from_str(&machine.dir.read("store/latest/metrics.json")).unwrap();
+        let rows = metrics["situations"].as_array().unwrap();
+        let detail = "the system reports no leader (see `[status]`), and writes do not show one";
+        assert_eq!(rows[0]["not_reached"]["detail"], detail);
+        assert!(rows.iter().any(|row| row["not_reached"].is_null()), "{rows:?}");
+
+        let without_leader = rows.iter().filter(|row| row["not_reached"]["detail"] == detail);
+        assert!(without_leader.clone().all(|row| row["completed"] == 0), "{rows:?}");
+    }
 }

@@ -1,34 +1,50 @@
 """A replicated key-value store with switches for the habits and bugs of other people's servers.
 
+Usage: store.py INDEX IP PEERS --data=FOLDER [--OPTION=VALUE...]
+
 Registers are linearizable by the algorithm of Attiya, Bar-Noy and Dolev (1995): every operation asks a majority
 for the newest version, and then stores a version on a majority. So safety does not depend on the leader, which only
 decides who serves clients. It is the node with the lowest number that was heard from lately.
+
+Tests start it hundreds of times, so it does without `asyncio` and `argparse`, which load slowly.
 """
 
-import argparse
-import asyncio
 import contextlib
 import faulthandler
 import json
 import os
-import random
 import signal
-import subprocess
+import socket
 import sys
 import time
-from pathlib import Path
+from collections.abc import Callable
+from queue import Empty, SimpleQueue
+from threading import Lock, Thread
 
 CLIENT_PORT = 8001
 PEER_PORT = 8002
-HEARTBEAT_S = 0.05
+HEARTBEAT_S = 0.08
 SILENCE_S = 0.25
 TIMEOUT_S = 0.5
 STALL_AT_REQUEST = 40
+FOREVER_S = 3600
 
 # A counter, a random number that separates concurrent writers, and the value.
 Version = tuple[int, int, str]
 ABSENT: Version = (0, 0, "")
 
+# Each option with its default.
+OPTIONS = {
+    "--data": ".",
+    "--followers": "serve",  # or `refuse`, or `redirect`
+    "--responses": "status",  # or `always-200`
+    "--start": "direct",  # or `supervised`
+    "--log": "",  # a file that every start empties
+    "--announce": "no",  # or `yes`: prints a line when the node begins to lead
+    "--delay": "0",  # seconds before every response
+    "--stall": "0",  # seconds without any response, once
+    "--bug": "none",
+}
 BUGS = {
     "none": "correct",
     "amnesia": "does not read its journal after a restart",
@@ -38,118 +54,168 @@ BUGS = {
     "error-line": "logs an error, but only before its first restart",
     "broken-follower": "as a follower, returns only errors after a restart",
     "hung-follower": "as a follower, stops responding to clients after some requests, or a restart",
+    "hung-restart": "never listens after a restart",
     "stores-nothing": "acknowledges writes, and never returns a value",
     "slow-replay": "finds no key for the first reads after a restart",
 }
 
 
+def spawn(function: Callable[..., object], *arguments: object) -> None:
+    Thread(target=function, args=arguments, daemon=True).start()
+
+
+def accept(listener: socket.socket, serve: Callable[[socket.socket], None]) -> None:
+    def until_closed(connection: socket.socket) -> None:
+        with connection, contextlib.suppress(OSError, EOFError):
+            serve(connection)
+
+    while True:
+        spawn(until_closed, listener.accept()[0])
+
+
+def receive(connection: socket.socket, end: bytes) -> bytes:
+    """The other side sends nothing more until it has a response."""
+    message = b""
+    while not message.endswith(end):
+        if not (part := connection.recv(65536)):
+            raise EOFError
+        message += part
+    return message
+
+
+class Peer:
+    """The connection to another node. It has one open request at a time, and sends heartbeats while there is none."""
+
+    def __init__(self, ip: str) -> None:
+        self.ip = ip
+        self.connection: socket.socket | None = None
+        self.heard = 0.0
+        # A deadline, a message, and where to put the response.
+        self.requests: SimpleQueue[tuple[float, bytes, SimpleQueue[Version | None]]] = SimpleQueue()
+
+    def is_live(self) -> bool:
+        return time.monotonic() - self.heard < SILENCE_S
+
+    def exchange(self, message: bytes) -> Version | None:
+        try:
+            if not self.connection:
+                self.connection = socket.socket()
+                self.connection.settimeout(TIMEOUT_S)
+                self.connection.connect((self.ip, PEER_PORT))
+            self.connection.sendall(message)
+            newest: Version = tuple(json.loads(receive(self.connection, b"\n")))
+        except (OSError, EOFError):
+            if self.connection:
+                self.connection.close()
+            self.connection = None
+            return None
+
+        self.heard = time.monotonic()
+        return newest
+
+    def work(self) -> None:
+        while True:
+            try:
+                deadline, message, responses = self.requests.get(timeout=HEARTBEAT_S)
+            except Empty:
+                self.exchange(encode("", ABSENT))
+            else:
+                responses.put(self.exchange(message) if time.monotonic() < deadline else None)
+
+
+def encode(key: str, version: Version) -> bytes:
+    return json.dumps([key, version]).encode() + b"\n"
+
+
 class Node:
-    def __init__(self, options: argparse.Namespace) -> None:
+    def __init__(self, index: int, ips: list[str], options: dict[str, str]) -> None:
+        self.index = index
         self.options = options
-        self.bug: str = options.bug
-        self.peers: dict[int, str] = dict(enumerate(options.peers.split(","), 1))
-        self.idle: dict[int, list[tuple[asyncio.StreamReader, asyncio.StreamWriter]]] = {}
-        self.heard: dict[int, float] = {}
+        self.bug = options["--bug"]
+        self.peers = {number: Peer(ip) for number, ip in enumerate(ips, 1) if number != index}
         self.is_alone = False
         self.requests = 0
         self.stalled_until = 0.0
 
-        path = Path(options.data) / "journal"
-        self.was_restarted = path.exists()
+        # For the versions and the journal.
+        self.lock = Lock()
+        self.path = f"{options['--data']}/journal"
+        self.was_restarted = os.path.exists(self.path)
         self.versions: dict[str, Version] = {}
         if self.was_restarted and self.bug != "amnesia":
-            self.replay(path)
-        self.journal = path.open("ab", buffering=0)
+            self.replay()
+        self.journal = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
 
-    def replay(self, path: Path) -> None:
-        for line in path.read_bytes().splitlines():
-            # A power failure may tear the last record.
-            with contextlib.suppress(ValueError):
-                key, version = json.loads(line)
-                self.versions[key] = tuple(version)
+    def replay(self) -> None:
+        with open(self.path, "rb") as journal:
+            for line in journal:
+                # A power failure may tear the last record.
+                with contextlib.suppress(ValueError):
+                    key, version = json.loads(line)
+                    self.versions[key] = tuple(version)
 
     def compact(self) -> None:
-        path = Path(self.options.data) / "journal.new"
-        self.journal = path.open("wb", buffering=0)
-        self.journal.write("\n".join(map(json.dumps, self.versions.items())).encode())
-        os.fsync(self.journal.fileno())
-        path.replace(path.with_suffix(""))
+        with self.lock:
+            os.close(self.journal)
+            self.journal = os.open(f"{self.path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+            os.write(self.journal, "\n".join(map(json.dumps, self.versions.items())).encode())
+            os.fsync(self.journal)
+            os.rename(f"{self.path}.new", self.path)
 
     def store(self, key: str, version: Version) -> Version:
         """Keeps a version if it is newer than the present one, and returns the newer of the two."""
-        if version > self.versions.get(key, ABSENT):
-            self.journal.write(b"\n" + json.dumps([key, version]).encode())
-            if self.bug != "no-fsync":
-                os.fsync(self.journal.fileno())
-            self.versions[key] = version
-        return self.versions.get(key, ABSENT)
+        with self.lock:
+            if version > self.versions.get(key, ABSENT):
+                os.write(self.journal, b"\n" + json.dumps([key, version]).encode())
+                if self.bug != "no-fsync":
+                    os.fsync(self.journal)
+                self.versions[key] = version
+            return self.versions.get(key, ABSENT)
 
-    async def serve_peer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with contextlib.closing(writer), contextlib.suppress(OSError, EOFError):
-            while True:
-                key, version = json.loads(await reader.readuntil())
-                writer.write(json.dumps(self.store(key, tuple(version))).encode() + b"\n")
-
-    async def store_on(self, peer: int, key: str, version: Version) -> Version | None:
-        if peer == self.options.index:
-            return self.store(key, version)
-
-        idle = self.idle.setdefault(peer, [])
-        with contextlib.suppress(OSError, EOFError), contextlib.ExitStack() as on_error:
-            async with asyncio.timeout(TIMEOUT_S):
-                reader, writer = idle.pop() if idle else await asyncio.open_connection(self.peers[peer], PEER_PORT)
-                on_error.callback(writer.close)
-                writer.write(json.dumps([key, version]).encode() + b"\n")
-                newest: Version = tuple(json.loads(await reader.readuntil()))
-
-            on_error.pop_all()
-            idle.append((reader, writer))
-            self.heard[peer] = time.monotonic()
-            return newest
-
-        # The other connections to this peer are probably broken too.
-        while idle:
-            idle.pop()[1].close()
-        return None
-
-    async def store_on_majority(self, key: str, version: Version) -> Version:
-        versions = []
-        for response in asyncio.as_completed([self.store_on(peer, key, version) for peer in self.peers]):
-            if newest := await response:
-                versions.append(newest)
-            if 2 * len(versions) > len(self.peers):
-                return max(versions)
-        raise TimeoutError
-
-    async def send_heartbeats(self, peer: int) -> None:
+    def serve_peer(self, connection: socket.socket) -> None:
         while True:
-            await self.store_on(peer, "", ABSENT)
-            await asyncio.sleep(HEARTBEAT_S)
+            key, version = json.loads(receive(connection, b"\n"))
+            connection.sendall(json.dumps(self.store(key, tuple(version))).encode() + b"\n")
 
-    def live_peers(self) -> list[int]:
-        return [peer for peer, heard in self.heard.items() if time.monotonic() - heard < SILENCE_S]
+    def store_on_majority(self, key: str, version: Version) -> list[Version]:
+        """Returns the newest version of each node of the majority."""
+        responses: SimpleQueue[Version | None] = SimpleQueue()
+        request = (time.monotonic() + TIMEOUT_S, encode(key, version), responses)
+        for peer in self.peers.values():
+            peer.requests.put(request)
+
+        versions = [self.store(key, version)]
+        unanswered = len(self.peers)
+        while 2 * len(versions) <= len(self.peers) + 1:
+            if not unanswered:
+                raise TimeoutError
+            unanswered -= 1
+            if newest := responses.get():
+                versions.append(newest)
+        return versions
 
     def leader(self) -> int:
-        return int(min([self.options.index, *self.live_peers()]))
+        return min([self.index, *(number for number, peer in self.peers.items() if peer.is_live())])
 
-    async def watch(self) -> None:
+    def watch(self) -> None:
         offset = time.time() - time.monotonic()
         leads = False
         while True:
-            led, leads = leads, self.leader() == self.options.index
-            if self.options.announce and leads and not led:
+            led, leads = leads, self.leader() == self.index
+            if self.options["--announce"] == "yes" and leads and not led:
                 print("became leader", flush=True)
 
             has_jumped = abs(time.time() - time.monotonic() - offset) > 1
+            has_lost_peer = any(peer.heard and not peer.is_live() for peer in self.peers.values())
             self.is_alone |= self.bug == "wall-clock" and has_jumped
-            self.is_alone |= self.bug == "split-brain" and len(self.live_peers()) < len(self.heard)
-            await asyncio.sleep(HEARTBEAT_S)
+            self.is_alone |= self.bug == "split-brain" and has_lost_peer
+            time.sleep(HEARTBEAT_S)
 
-    async def respond(self, key: str, value: str) -> tuple[int, str]:
+    def respond(self, key: str, value: str) -> tuple[int, str]:
         """Writes a value, or reads if it is empty."""
         self.requests += 1
         leader = self.leader()
-        is_follower = leader != self.options.index
+        is_follower = leader != self.index
 
         if key == "compact":
             self.compact()
@@ -159,86 +225,79 @@ class Node:
         if self.bug == "slow-replay" and self.was_restarted and self.requests < 30:
             return (500, "replaying") if value else (404, "")
         if self.bug == "hung-follower" and is_follower and (self.requests > 20 or self.was_restarted):
-            await asyncio.sleep(3600)
+            time.sleep(FOREVER_S)
         if self.bug == "broken-follower" and is_follower and self.was_restarted:
             return 503, "cannot open the store"
 
-        if is_follower and self.options.followers == "refuse":
+        if is_follower and self.options["--followers"] == "refuse":
             return 503, f"not the leader for {key}; try n{leader}"
-        if is_follower and self.options.followers == "redirect":
-            return 307, f"http://{self.peers[leader]}:{CLIENT_PORT}/{key}"
+        if is_follower and self.options["--followers"] == "redirect":
+            return 307, f"http://{self.peers[leader].ip}:{CLIENT_PORT}/{key}"
 
         try:
-            version = await self.store_on_majority(key, ABSENT)
+            versions = self.store_on_majority(key, ABSENT)
+            version = max(versions)
             if value:
-                version = (version[0] + 1, random.getrandbits(60), value)
-            await self.store_on_majority(key, version)
+                version = (version[0] + 1, int.from_bytes(os.urandom(7)), value)
+            if version != min(versions):
+                self.store_on_majority(key, version)
         except TimeoutError:
             return 504, "no majority"
         return (404 if version == ABSENT else 200), version[2]
 
-    async def delay_response(self) -> None:
-        if self.options.stall and not self.stalled_until and self.requests >= STALL_AT_REQUEST:
-            self.stalled_until = time.monotonic() + self.options.stall
+    def delay_response(self) -> None:
+        if not self.stalled_until and self.requests >= STALL_AT_REQUEST:
+            self.stalled_until = time.monotonic() + float(self.options["--stall"])
+        time.sleep(float(self.options["--delay"]) + max(0, self.stalled_until - time.monotonic()))
 
-        if delay := self.options.delay + max(0, self.stalled_until - time.monotonic()):
-            await asyncio.sleep(delay)
+    def serve_client(self, connection: socket.socket) -> None:
+        while True:
+            path = receive(connection, b"\r\n\r\n").split()[1].decode()
+            key, _, value = path[1:].partition("=")
+            status, body = self.respond(key, value)
+            self.delay_response()
 
-    async def serve_client(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with contextlib.closing(writer), contextlib.suppress(OSError, EOFError):
-            while True:
-                path = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
-                key, _, value = path[1:].partition("=")
-                status, body = await self.respond(key, value)
-                await self.delay_response()
-
-                if self.options.responses == "always-200":
-                    # As Go prints a struct: with all fields, also those that mean nothing.
-                    found = status == 200
-                    body = json.dumps({"found": found, "value": body * found, "error": body * (not found)})
-                    status = 200
-                writer.write(f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+            if self.options["--responses"] == "always-200":
+                # As Go prints a struct: with all fields, also those that mean nothing.
+                found = status == 200
+                body = json.dumps({"found": found, "value": body * found, "error": body * (not found)})
+                status = 200
+            connection.sendall(f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
 
 
-async def serve(options: argparse.Namespace) -> None:
-    node = Node(options)
-    if options.log != "none":
+def serve(node: Node, ip: str) -> None:
+    if log := node.options["--log"]:
         has_error = node.bug == "error-line" and not node.was_restarted
-        Path(options.log).write_text("ERROR wrong checksum\n" if has_error else "started\n")
+        with open(log, "w") as file:
+            file.write("ERROR wrong checksum\n" if has_error else "started\n")
+    if node.bug == "hung-restart" and node.was_restarted:
+        time.sleep(FOREVER_S)
 
-    await asyncio.start_server(node.serve_peer, options.ip, PEER_PORT)
-    await asyncio.start_server(node.serve_client, options.ip, CLIENT_PORT)
-    await asyncio.gather(node.watch(), *map(node.send_heartbeats, node.peers))
+    spawn(accept, socket.create_server((ip, PEER_PORT)), node.serve_peer)
+    for peer in node.peers.values():
+        spawn(peer.work)
+    spawn(accept, socket.create_server((ip, CLIENT_PORT)), node.serve_client)
+    node.watch()
 
 
 def supervise() -> None:
-    server = subprocess.Popen([sys.executable, *sys.argv, "--start=direct"])
-    while server.poll() is None:
+    server = os.posix_spawn(sys.executable, [sys.executable, "-S", *sys.argv, "--start=direct"], os.environ)
+    while os.waitpid(server, os.WNOHANG) == (0, 0):
         # It reads the clock itself, which must not count as evidence of a clock fault.
         time.sleep(HEARTBEAT_S - time.time() % HEARTBEAT_S)
     sys.exit(1)
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("index", type=int)
-    parser.add_argument("ip")
-    parser.add_argument("peers")
-    parser.add_argument("--data", required=True)
-    parser.add_argument("--followers", choices=["serve", "refuse", "redirect"], default="serve")
-    parser.add_argument("--responses", choices=["status", "always-200"], default="status")
-    parser.add_argument("--start", choices=["direct", "supervised"], default="direct")
-    parser.add_argument("--log", default="none", help="a file that every start empties")
-    parser.add_argument("--announce", action="store_true", help="prints a line when the node begins to lead")
-    parser.add_argument("--delay", type=float, default=0, help="seconds before every response")
-    parser.add_argument("--stall", type=float, default=0, help="seconds without any response, once")
-    parser.add_argument("--bug", choices=BUGS, default="none", help=str(BUGS))
-    options = parser.parse_args()
+    index, ip, peers, *switches = sys.argv[1:]
+    options = OPTIONS | {name: value for name, value in (switch.split("=") for switch in switches)}
+    if options.keys() != OPTIONS.keys() or options["--bug"] not in BUGS:
+        sys.exit(f"error: unknown switches in {switches}")
 
-    if options.start == "supervised":
+    if options["--start"] == "supervised":
         supervise()
     faulthandler.register(signal.SIGUSR1)
-    asyncio.run(serve(options))
+    serve(Node(int(index), peers.split(","), options), ip)
 
 
 if __name__ == "__main__":

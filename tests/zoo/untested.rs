@@ -6,15 +6,15 @@ use crate::machine::{Machine, RUN, Rights};
 #[test]
 fn sessions_outlive_the_restart_of_their_node() {
     let machine = Machine::new(Rights::Own, "", "faults = ['kill']");
-    let run = format!("{RUN} --workload sessions");
-    machine.run(&[0], &run);
-    machine.run(&[0], &format!("{run} --node-arg=--bug=slow-replay --expect violation:monotonic-reads"));
+    let run = "run store.toml --workload sessions --time-limit 4s --extend 90s --rate 150 --seed 1";
+    machine.run(0, run);
+    machine.run(0, &format!("{run} --node-arg=--bug=slow-replay --expect violation:monotonic-reads"));
 }
 
 #[test]
 fn store_that_never_returns_a_value_is_not_valid() {
     let machine = Machine::new(Rights::Own, "--bug=stores-nothing", "faults = []\nclaim = 'monotonic-reads'");
-    let text = machine.run(&[3], "run store.toml --time-limit 2s --extend 0 --rate 200");
+    let text = machine.run(3, "run store.toml --time-limit 500ms --extend 90s --rate 100 --seed 1");
     assert_has(&text, &["returned a written value"]);
 }
 
@@ -22,22 +22,32 @@ fn store_that_never_returns_a_value_is_not_valid() {
 fn fault_whose_event_never_comes_is_named() {
     if Rights::Own.are_available_with_disks() {
         let machine = Machine::new(Rights::Own, "", "faults = ['pause', 'kill@names']");
-        assert_has(&machine.run(&[0], RUN), &["`kill@names` never took effect"]);
+        assert_has(&machine.run(0, RUN), &["`kill@names` never took effect"]);
     }
 }
 
-#[test]
-fn run_in_which_no_file_is_replaced_says_so() {
-    if !Rights::Own.are_available_with_disks() {
-        return;
-    }
-    let machine = Machine::new(Rights::Own, "", "operations.compact = 'GET /compact'");
-    let run = "run store.toml --nodes 1 --time-limit 8s --extend 90s --rate 250 --seed 1";
+mod long {
+    use super::*;
 
-    // With and without simulated disks.
-    for faults in ["kill", "power", "kill,operation:compact", "power,operation:compact"] {
-        machine.run(&[0], &format!("{run} --nemesis {faults},pause"));
-        let reason = machine.dir.verdict().reason;
-        assert_eq!(reason.contains("No node renamed or removed"), !faults.contains("compact"), "{reason}");
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn run_in_which_no_file_is_replaced_says_so() {
+        if !Rights::Own.are_available_with_disks() {
+            return;
+        }
+        let machine = Machine::new(Rights::Own, "", "operations.compact = 'GET /compact'");
+        // A load of less than 25 election timeouts gets no such remark.
+        let run = "run store.toml --nodes 1 --time-limit 8s --extend 90s --rate 70 --seed 1";
+
+        // With and without simulated disks.
+        for faults in ["kill", "power", "kill,operation:compact", "power,operation:compact"] {
+            machine.run(0, &format!("{run} --nemesis {faults},pause"));
+            let reason = machine.dir.verdict().reason;
+            assert_eq!(
+                reason.contains("No node renamed or removed"),
+                !faults.contains("compact"),
+                "{reason}"
+            );
+        }
     }
 }

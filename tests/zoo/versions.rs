@@ -2,12 +2,12 @@
 
 use crate::machine::{Machine, Rights};
 
-pub(crate) const RUN: &str = "run store.toml --nemesis none --time-limit 2s --extend 60s --rate 400 --seed 1";
+pub(crate) const RUN: &str = "run store.toml --nemesis none --time-limit 2s --extend 60s --rate 200 --seed 1";
 
 pub(crate) fn machine(rule: &str, version: &str) -> Machine {
     let description = format!(
         "name = 'zoo'
-         command = ['python3', 'versioned.py', '{{ip}}', '{rule}']
+         command = ['python3', '-S', 'versioned.py', '{{ip}}', '{rule}']
          port = 8001
          nodes = 1
 
@@ -25,14 +25,14 @@ pub(crate) fn machine(rule: &str, version: &str) -> Machine {
 
 #[test]
 fn server_that_needs_the_exact_version_is_valid() {
-    machine("exact", "{version}").run(&[0], &format!("{RUN} --concurrency 9 --vary bursts"));
+    machine("exact", "{version}").run(0, &format!("{RUN} --concurrency 9 --vary bursts"));
 }
 
 #[test]
 fn server_that_needs_a_higher_version_is_valid_unless_it_ignores_it() {
     let machine = machine("above", "{version.next}");
-    let run = format!("{RUN} --concurrency 9 --vary bursts");
+    machine.run(0, &format!("{RUN} --concurrency 9 --vary bursts"));
 
-    machine.run(&[0], &run);
-    machine.run(&[0], &format!("{run} --node-arg=ignores-version --expect violation"));
+    let until_found = "run store.toml --nemesis none --time-limit 5m --fail-fast --rate 400 --seed 1";
+    machine.run(1, &format!("{until_found} --concurrency 9 --vary bursts --node-arg=ignores-version"));
 }
