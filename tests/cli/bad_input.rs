@@ -1,6 +1,6 @@
 //! Bad input: clear messages with the next step, the right exit code, and no loss of recorded data.
 
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpListener;
 
 use expect_test::expect;
@@ -67,16 +67,19 @@ const HISTORY: &str = r#"{"shakedown_history":1,"claim":"linearizable","workload
 {"index":3,"time":40,"type":"ok","process":1,"node":"n2","f":"read","key":"k1"}
 "#;
 
+/// The exit code of a check of the first bytes of [`HISTORY`]. The violation needs the last line, which counts even without its
+/// line feed. Without that line no operation has observed a value.
+fn code_of_beginning(bytes: usize) -> i32 {
+    if bytes >= HISTORY.trim_end().len() { 1 } else { 3 }
+}
+
 #[test]
 fn torn_history_is_checked_up_to_its_last_complete_line() {
     let dir = Folder::new();
     for end in 0..=HISTORY.len() {
         let (kept, lost) = HISTORY.split_at(end);
         std::fs::write(dir.join("torn.jsonl"), kept).unwrap();
-        // A complete line counts even without its line feed.
-        let lines = kept.matches('\n').count() + usize::from(lost.starts_with('\n'));
-        // The violation needs the last line. Without it no operation has observed a value.
-        let text = dir.run([3, 3, 3, 3, 3, 1][lines], "check torn.jsonl --workload register");
+        let text = dir.run(code_of_beginning(end), "check torn.jsonl --workload register");
         let is_torn = end > 0 && !kept.ends_with('\n') && !lost.starts_with('\n');
         assert_eq!(stderr(&text).contains("checked on the whole lines"), is_torn, "at byte {end}: {text}");
     }
@@ -90,7 +93,10 @@ fn torn_compressed_history_is_checked() {
     let bytes = gzip.finish().unwrap();
     for end in 0..bytes.len() {
         std::fs::write(dir.join("torn.jsonl.gz"), &bytes[..end]).unwrap();
-        let text = dir.run_any(&[0, 1, 3], "check torn.jsonl.gz --workload register");
+        let mut readable = Vec::new();
+        let _torn = flate2::read::GzDecoder::new(&bytes[..end]).read_to_end(&mut readable);
+
+        let text = dir.run(code_of_beginning(readable.len()), "check torn.jsonl.gz --workload register");
         assert!(end == 0 || stderr(&text).contains("checked on the whole lines"), "at byte {end}: {text}");
     }
     // Without only its last byte the file has all lines.

@@ -202,7 +202,9 @@ fn errors_say_what_to_do_next() {
         (all, &["put", "k", "1", "--expect-absent", "--expect", "2"], 2, "cannot be used with"),
     ];
     for (at, arguments, code, hint) in cases {
-        assert_has(&ctl(at, code, &[&["--timeout", "1s"], arguments].concat()), &[hint]);
+        // A wrong request is refused at once, but the other cases last until their timeout.
+        let timeout = if code == 2 { "30s" } else { "2s" };
+        assert_has(&ctl(at, code, &[&["--timeout", timeout], arguments].concat()), &[hint]);
     }
     assert_has(&ctl(&[&followers[..1], &unused].concat(), 0, &["status"]), &["follower", "does not answer"]);
 }

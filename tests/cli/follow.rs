@@ -97,8 +97,9 @@ fn interrupt_prints_the_verdict_of_the_present_file() {
 fn run_with_fail_fast_ends_at_the_first_violation() {
     let dir = Folder::new();
     // Local reads are sometimes stale even without faults.
-    let line = "run --read-consistency local --nemesis none --time-limit 10m --seed 1 --fail-fast --expect violation";
-    dir.run(0, line);
+    let load =
+        "--nodes 3 --workload register --read-consistency local --nemesis none --time-limit 10m --seed 1";
+    dir.run(0, &format!("run {load} --fail-fast --expect violation"));
     assert_eq!(dir.verdict().outcome, RunOutcome::Violation);
     let events = dir.events();
     let ended = events.iter().filter(|event| matches!(event, RunEvent::FailedFast { .. })).count();

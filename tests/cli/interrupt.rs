@@ -29,7 +29,8 @@ fn partial(dir: &Path) -> Option<PathBuf> {
 #[test]
 fn interrupt_ends_the_load_even_if_stderr_is_closed_and_the_report_can_be_rewritten() {
     let dir = Folder::new();
-    let mut run = start(&dir, "");
+    // So few operations are never enough for a valid run.
+    let mut run = start(&dir, "--rate 0.1");
     wait_for("the load", || {
         let events = fs::read_to_string(RunPaths::new(partial(dir.path())?).nemesis()).ok()?;
         events.contains(r#""name":"load""#).then_some(())
@@ -38,8 +39,7 @@ fn interrupt_ends_the_load_even_if_stderr_is_closed_and_the_report_can_be_rewrit
     assert!(running.contains("is still running"), "{running}");
     // `shakedown run 2>&1 | tee log`: the interrupt of a terminal ends `tee` first.
     drop((run.0.stdout.take(), run.0.stderr.take()));
-    let code = interrupted(run);
-    assert!(matches!(code, Some(0 | 3)), "{code:?}");
+    assert_eq!(interrupted(run), Some(3));
     let paths = dir.latest();
     let events = dir.events();
     assert!(events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. })));
@@ -68,9 +68,10 @@ fn undecided_run_of_an_interrupted_campaign_has_no_result() {
     let dir = Folder::new();
     dir.save("server", &["#!/bin/sh", &format!("touch {:?}", dir.join("started")), "exec sleep 3600"]);
     dir.save("campaign.toml", &["[[cells]]", "nemesis = 'none'", "options.binary = './server'"]);
-    let campaign = Running(dir.command("campaign --config campaign.toml --out night").spawn().unwrap());
+    let campaign =
+        Running(dir.command("campaign --config campaign.toml --seed 1 --out night").spawn().unwrap());
     wait_for("the node", || dir.join("started").exists().then_some(()));
-    interrupted(campaign);
+    assert_eq!(interrupted(campaign), Some(5));
     let summary: Summary = serde_json::from_str(&dir.read("night/summary.json")).unwrap();
     assert_eq!(summary.count(Status::NotRun), 1, "{summary:?}");
 }

@@ -34,7 +34,7 @@ fn upgrade_build_of_a_run_with_upgrades_is_replaced() {
 #[test]
 fn search_says_when_it_tried_nothing_smaller() {
     let dir = Folder::in_memory();
-    let load = "--nodes 1 --nemesis none --time-limit 1s --extend 0";
+    let load = "--nodes 1 --nemesis none --time-limit 10m --fail-fast";
     let lies = "--node-arg=--lie=lost-update --node-arg=--one-in=20";
     dir.run(1, &format!("run liar --workload counter {load} {lies}"));
 

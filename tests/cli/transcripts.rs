@@ -23,10 +23,8 @@ fn commands_print_what_the_transcripts_contain() {
     paths.sort();
     for path in paths {
         let expected = std::fs::read_to_string(&path).unwrap();
-        let found: String = std::thread::scope(|scope| {
-            let cases: Vec<_> = cases(&expected).map(|case| scope.spawn(|| repeat(case))).collect();
-            cases.into_iter().map(|case| case.join().unwrap()).collect()
-        });
+        // One case at a time: dozens of processes at once would starve the servers of other tests.
+        let found: String = cases(&expected).map(repeat).collect();
         expect_test::expect_file![path].assert_eq(&found);
     }
 }
@@ -91,15 +89,15 @@ fn printed(dir: &Folder, command: &str) -> String {
 impl Folder {
     /// Writes a file, with its operations in the format that its name says.
     pub(crate) fn save(&self, name: &str, lines: &[&str]) {
-        let (mut text, mut place) = (String::new(), 0);
+        let (mut text, mut place, mut written) = (String::new(), 0, 0);
         for line in lines {
-            match line.strip_prefix('~') {
-                Some(operation) => {
-                    text += &events(name, place, text.lines().count(), operation);
-                    place += 1;
-                }
-                None => writeln!(text, "{line}").unwrap(),
-            }
+            let more = match line.strip_prefix('~') {
+                Some(operation) => events(name, place, written, operation),
+                None => format!("{line}\n"),
+            };
+            place += usize::from(line.starts_with('~'));
+            written += more.lines().count();
+            text += &more;
         }
         self.write(name, text.strip_suffix("\\\n").unwrap_or(&text));
     }

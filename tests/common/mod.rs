@@ -2,6 +2,7 @@
 
 #![allow(dead_code, reason = "every test program uses its own part")]
 
+use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -105,6 +106,25 @@ fn poll<T>(limit: Duration, mut get: impl FnMut() -> Option<T>) -> Option<T> {
     }
 }
 
+/// The search path of commands. Runs start Python hundreds of times, and the script that a version manager such as pyenv puts
+/// before it takes longer than Python itself, so the folder of the real program comes first.
+pub(crate) fn search_path() -> &'static OsString {
+    static PATH: LazyLock<OsString> = LazyLock::new(|| {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let mut folders = Vec::from_iter(std::env::split_paths(&path));
+
+        let asked =
+            Command::new("python3").args(["-c", "import sys; print(sys.executable, end='')"]).output();
+        let python = asked.map(|output| PathBuf::from(String::from_utf8_lossy(&output.stdout).into_owned()));
+        let found = folders.iter().position(|folder| folder.join("python3").is_file());
+        if let (Some(real), Some(at)) = (python.as_deref().ok().and_then(Path::parent), found) {
+            folders.insert(at, real.to_owned());
+        }
+        std::env::join_paths(folders).unwrap()
+    });
+    &PATH
+}
+
 /// More than the runs of a test write.
 const RUN_BYTES: u64 = 2 << 30;
 
@@ -158,49 +178,58 @@ impl Folder {
     /// The same for a command that must end with this code; see [`ended`].
     #[track_caller]
     pub(crate) fn run(&self, code: i32, line: &str) -> String {
-        self.run_any(&[code], line)
-    }
-
-    /// The same for a command that may end with any of these codes.
-    #[track_caller]
-    pub(crate) fn run_any(&self, codes: &[i32], line: &str) -> String {
         println!("$ {line}");
-        let output = self.output(line);
-        ended(output.status.code().filter(|code| codes.contains(code)).unwrap_or(codes[0]), &output)
+        ended(code, &self.output(line))
     }
 
     /// The same for a line of bash, in which `$0` is shakedown.
     #[track_caller]
     pub(crate) fn bash(&self, code: i32, line: &str) -> String {
-        let output = Command::new("bash").args(["-c", line, SHAKEDOWN]).current_dir(&self.0).output();
-        ended(code, &output.unwrap())
+        let mut bash = Command::new("bash");
+        bash.args(["-c", line, SHAKEDOWN]).current_dir(&self.0).env("PATH", search_path());
+        ended(code, &bash.output().unwrap())
     }
 
     /// A command that is not started yet, with pipes for its output.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(SHAKEDOWN);
-        command.args(line.split_whitespace()).current_dir(&self.0);
+        command.args(line.split_whitespace()).current_dir(&self.0).env("PATH", search_path());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 
-    /// The verdict of a run that must be valid, or must find a violation.
+    /// The verdict of a run that must have this outcome, and the exit code that belongs to it.
     #[track_caller]
     pub(crate) fn judged(&self, outcome: RunOutcome, line: &str) -> Verdict {
-        // A setting may expect its violation.
-        let text = self.run_any(if outcome == RunOutcome::Violation { &[1, 0] } else { &[0] }, line);
+        let code = match outcome {
+            RunOutcome::Valid => 0,
+            RunOutcome::Violation => 1,
+            RunOutcome::Unknown => 3,
+            RunOutcome::Infrastructure => 5,
+        };
+        let text = self.run(code, line);
         let verdict = self.verdict();
         assert_eq!(verdict.outcome, outcome, "{text}");
         verdict
     }
 
-    /// Repeats the newest run with another time limit and these faults. It must end with one of the codes.
-    pub(crate) fn rerun_with(&self, codes: &[i32], time_limit_ms: u64, schedule: &[ScheduledFault]) {
+    /// Changes `run.json` of the newest run.
+    pub(crate) fn edit_run(&self, change: impl FnOnce(&mut serde_json::Value)) {
+        let mut run = serde_json::from_str(&self.read("store/latest/run.json")).unwrap();
+        change(&mut run);
+        self.write("store/latest/run.json", &run.to_string());
+    }
+
+    /// Repeats the newest run with another time limit and these faults. It must end with this code.
+    #[track_caller]
+    pub(crate) fn rerun_with(&self, code: i32, time_limit_ms: u64, schedule: &[ScheduledFault]) {
         let first = self.latest();
-        let mut run: serde_json::Value = serde_json::from_str(&self.read("store/latest/run.json")).unwrap();
-        (run["time_limit_ms"], run["schedule"]) = (time_limit_ms.into(), serde_json::json!(schedule));
-        fs::write(first.run(), run.to_string()).unwrap();
-        let text = self.run_any(codes, "rerun store/latest");
+        self.edit_run(|run| {
+            run["time_limit_ms"] = time_limit_ms.into();
+            run["schedule"] = serde_json::json!(schedule);
+        });
+
+        let text = self.run(code, "rerun store/latest");
         assert_ne!(first.dir, self.latest().dir, "{text}");
     }
 

@@ -62,15 +62,6 @@ fn lost_reply_late_in_a_connection_shows_a_harmful_retry() {
 }
 
 #[test]
-fn faults_without_aims_visit_every_role_and_every_link_with_traffic() {
-    let dir = system("once", &["pause", "lost-reply"]);
-    dir.run(0, &format!("{RUN} --time-limit 8s"));
-
-    let all = ["store: pause", "front: pause", "clients -> front: lost-reply", "front -> store: lost-reply"];
-    assert_eq!(hits(&dir), all);
-}
-
-#[test]
 fn fault_hits_only_its_node_and_one_that_hits_nothing_is_not_valid() {
     let dir = system("once", &["kill n2", "partition front1 <-> front2"]);
     dir.run(3, &format!("{RUN} --time-limit 3s --extend 0"));
@@ -90,7 +81,7 @@ fn fault_hits_only_its_node_and_one_that_hits_nothing_is_not_valid() {
 #[test]
 fn scenario_names_roles_and_nodes() {
     let dir = system("once", &[]);
-    let run = format!("{RUN} --time-limit 6s --nemesis scenario:./a");
+    let run = format!("{RUN} --time-limit 3s --nemesis scenario:./a");
     dir.write("a", "pause n1\ncut front -> db");
     assert_has(&dir.run(2, &run), &["./a:2: `cut front -> db`: `db` is not a role or a node"]);
 
@@ -102,4 +93,19 @@ fn scenario_names_roles_and_nodes() {
         ["store: ", "front: ./a", "clients -> front: ", "front -> store: ./a"]
             .map(|row| row.replace("./a", "scenario:./a"))
     );
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn faults_without_aims_visit_every_role_and_every_link_with_traffic() {
+        let dir = system("once", &["pause", "lost-reply"]);
+        dir.run(0, &format!("{RUN} --time-limit 8s"));
+
+        let all =
+            ["store: pause", "front: pause", "clients -> front: lost-reply", "front -> store: lost-reply"];
+        assert_eq!(hits(&dir), all);
+    }
 }

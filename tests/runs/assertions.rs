@@ -87,8 +87,10 @@ fn commands_that_run_at_once_report_through_the_folder() {
     "#;
     dir.write("test.sh", &format!("#!/bin/sh{REPORT}{test}"));
 
-    let verdict =
-        dir.judged(RunOutcome::Valid, "run files.toml --test ./test.sh --concurrency 3 --time-limit 1s");
+    let verdict = dir.judged(
+        RunOutcome::Valid,
+        "run files.toml --test ./test.sh --concurrency 3 --rate 6 --time-limit 1s",
+    );
     assert_has(&verdict.reason, &["1 `always` assertion (\"never evaluated\")"]);
     assert_eq!(dir.read("store/latest/assertions.jsonl").lines().count(), 3, "repetitions are not stored");
 
@@ -112,7 +114,7 @@ fn campaign_sums_what_was_reached_and_tolerates_only_the_known_assertion() {
     let cells = "time-limit = '1s'\nseeds = 2\ncells = [{ target = './files.toml' }]";
     dir.write("campaign.toml", &format!("{cells}\nknown = [{known}]\n"));
 
-    let text = dir.run(1, "campaign --config campaign.toml --out night");
+    let text = dir.run(1, "campaign --config campaign.toml --date 2027-01-01 --out night");
     assert_has(&text, &["assertion-failed:new-bug, assertion-failed:old-bug (known)"]);
 
     let summary: Summary = serde_json::from_str(&dir.read("night/summary.json")).unwrap();

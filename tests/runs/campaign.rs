@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use formats::campaign::{RunResult, Status, Summary};
 
-use crate::common::{Folder, Running, assert_has, said, wait_for};
+use crate::common::{Folder, Running, assert_has, wait_for};
 use crate::logs::server_after;
 
 /// Two cells: one that is correct, and one that violates.
@@ -20,6 +20,7 @@ known = [{ issue = "none", cell = "broken/counter", kind = "nonlinearizable", un
 target = "liar"
 workload = "counter"
 nemesis = "none"
+options = { rate = 50, extend = "60s" }
 
 [[cells]]
 target = "liar"
@@ -27,7 +28,7 @@ label = "broken"
 workload = "counter"
 nemesis = "none"
 # A lost update needs operations that overlap, so a second may have none.
-time-limit = "30s"
+time-limit = "2m"
 options = { node-arg = ["--lie=lost-update", "--one-in=5"], rate = 500, fail-fast = true }
 "#;
 
@@ -79,9 +80,9 @@ fn killed_campaign_goes_on_and_every_run_has_one_result() {
 #[test]
 fn merged_shards_give_the_page_of_one_directory_and_a_missing_one_is_not_run() {
     let dir = planned("2027-01-01");
-    dir.run_any(&[0, 1], "campaign run plan.jsonl --shard 1/2");
-    dir.run_any(&[0, 1], "campaign run plan.jsonl --shard 2/2");
-    // The known failure has expired.
+    // The known failure has expired, and each shard has a run of it.
+    dir.run(1, "campaign run plan.jsonl --shard 1/2");
+    dir.run(1, "campaign run plan.jsonl --shard 2/2");
     dir.run(1, "campaign merge shard-1 shard-2");
     dir.run(1, "campaign merge shard-2 shard-1 shard-2 --out again");
     for file in ["index.html", "junit.xml", "summary.json", "summary.md"] {
@@ -98,12 +99,12 @@ fn merged_shards_give_the_page_of_one_directory_and_a_missing_one_is_not_run() {
     dir.run(1, "campaign merge merged");
     assert_eq!(summary(&dir, "merged"), all, "a report has a plan, but is no campaign without results");
     // One shard is lost.
-    dir.output("campaign merge shard-1 --out half");
+    dir.run(1, "campaign merge shard-1 --out half");
     assert_eq!(summary(&dir, "half").count(Status::NotRun), 3);
 
-    dir.run_any(&[0, 1], "compare half merged --limit new-failures=0");
+    dir.run(0, "compare half merged --limit new-failures=0");
 
-    dir.run(0, "campaign plan --config campaign.toml --seed 7 --out other/plan.jsonl");
+    dir.run(0, "campaign plan --config campaign.toml --seed 7 --date 2027-01-02 --out other/plan.jsonl");
     assert_has(&dir.run(2, "campaign merge shard-1 other"), &["different plans"]);
     assert_has(&dir.run(2, "campaign merge shard-1 --out other"), &["has another campaign"]);
     assert_has(&dir.run(3, "compare merged other --limit new-failures=0"), &["no run of the later one"]);
@@ -120,51 +121,17 @@ fn merged_shards_give_the_page_of_one_directory_and_a_missing_one_is_not_run() {
 const NIGHTS: &str = r#"
 name = "nights"
 seeds = 2
-time-limit = "2s"
+time-limit = "1s"
 
 [[cells]]
 target = "sync.toml"
 workload = "register"
 nemesis = "none"
+options = { nodes = 1, rate = 50, concurrency = 2, extend = "60s" }
 "#;
-/// The options of the description, which apply to every run.
-const OPTIONS: &str = "options = [\"--extend\", \"60s\"]\n\n[client.http]";
 const SERVER: &str = include_str!("../../examples/python-kv/mykv.py");
-/// What makes the store wait for copies, and what the bug makes of it.
-const BUG: (&str, &str) = ("self.is_sync = options.copies == \"sync\"", "self.is_sync = False");
-/// Makes the copies late, so that every run with the bug has stale reads.
-const LATE: (&str, &str) = ("        start = int(self", "        time.sleep(0.3)\n        start = int(self");
-
-#[test]
-fn bug_is_new_then_fixed_then_back_and_a_build_that_cannot_start_says_why() {
-    let dir = Folder::in_memory();
-    let system = include_str!("../../examples/python-kv/sync.toml").replace("[client.http]", OPTIONS);
-    // On a busy machine the version may not come in time, and then the build is unknown.
-    assert!(system.contains("\nversion = "));
-    dir.write("sync.toml", &system.replace("\nversion = ", "\n# version = "));
-    dir.write("campaign.toml", NIGHTS);
-    let night = |date: &str, server: &str| {
-        dir.write("mykv.py", server);
-        // Without the commit, which is the same for all nights if a CI job runs this test.
-        let options = format!("--date {date} --out {date} --previous last --about commit=");
-        let output = dir.output(&format!("campaign --config campaign.toml {options}"));
-        dir.write("last", &dir.read(&format!("{date}/summary.json")));
-        (said(&output), dir.read(&format!("{date}/index.html")))
-    };
-    assert!(SERVER.contains(BUG.0) && SERVER.contains(LATE.0));
-    let broken = SERVER.replace(BUG.0, BUG.1).replace(LATE.0, LATE.1);
-    let (text, page) = night("2026-12-20", &broken);
-    assert!(text.contains("2 runs: 2 failed") && !page.contains(">new<"), "{text}");
-    let (text, page) = night("2026-12-21", SERVER);
-    assert!(text.contains("1 fixed since 2026-12-20") && page.contains("id=\"fixed\""), "{text}");
-    let (text, page) = night("2026-12-22", &broken);
-    assert!(text.contains("1 new, 0 ongoing, 0 fixed since 2026-12-21"), "{text}");
-    assert!(page.contains("counted as fixed since 2026-12-21"), "{page}");
-    let crashing = SERVER.replace("def main() -> None:", "def main() -> None:\n    raise KeyError('owner')");
-    let (text, page) = night("2026-12-23", &crashing);
-    assert!(text.contains("exit Some(5)") && page.contains("Node did not start"), "{text}");
-    assert_has(&page.replace("&#x27;", "&#39;"), &["KeyError: &#39;owner&#39;", "on 2026-12-22: started."]);
-}
+/// How the store responds to a read, and what the bug makes of it: no key has a value.
+const BUG: (&str, &str) = ("*self.node.read(self.path)", "404, b\"\"");
 
 #[test]
 fn expected_violation_that_does_not_come_is_not_called_a_violation() {
@@ -173,7 +140,7 @@ fn expected_violation_that_does_not_come_is_not_called_a_violation() {
     let campaign =
         correct.replace("seeds = 3", "seeds = 1").replace("broken/", "liar/") + "\nexpect = \"violation\"\n";
     dir.write("campaign.toml", &campaign);
-    let text = dir.run(1, "campaign --config campaign.toml");
+    let text = dir.run(1, "campaign --config campaign.toml --date 2027-01-01");
     assert_has(&text, &["Missed liar/counter", "expected violation, but found none"]);
 }
 
@@ -191,10 +158,51 @@ fn socket_fits_into_the_data_directory_and_lines_about_runs_are_escaped() {
     let cell = r#"cells = [{ target = "kv.toml", nemesis = "none", label = "a\u001b[2J\n::error::b" }]"#;
     dir.write("campaign.toml", cell);
 
-    let text = dir.run(5, &format!("campaign --config campaign.toml --out {}", "long".repeat(20)));
+    let text =
+        dir.run(5, &format!("campaign --config campaign.toml --date 2027-01-01 --out {}", "long".repeat(20)));
     assert_has(&text, &[r"Failed a\u{1b}[2J\n::error::b/"]);
 
     let (_, data) = text.split_once("bound in ").expect(&text);
     let (link, _) = data.split_once("/nodes/").unwrap();
     assert!(fs::symlink_metadata(link).is_err(), "{link} is left over");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn bug_is_new_then_fixed_then_back_and_a_build_that_cannot_start_says_why() {
+        let dir = Folder::in_memory();
+        let system = include_str!("../../examples/python-kv/sync.toml");
+        // On a busy machine the version may not come in time, and then the build is unknown.
+        assert!(system.contains("\nversion = "));
+        dir.write("sync.toml", &system.replace("\nversion = ", "\n# version = "));
+        dir.write("campaign.toml", NIGHTS);
+        let night = |code, date: &str, server: &str| {
+            dir.write("mykv.py", server);
+            // Without the commit, which is the same for all nights if a CI job runs this test.
+            let options = format!("--date {date} --out {date} --previous last --about commit=");
+            let text = dir.run(code, &format!("campaign --config campaign.toml {options}"));
+            dir.write("last", &dir.read(&format!("{date}/summary.json")));
+            (text, dir.read(&format!("{date}/index.html")))
+        };
+        assert!(SERVER.contains(BUG.0));
+        let broken = SERVER.replace(BUG.0, BUG.1);
+        let (text, page) = night(1, "2026-12-20", &broken);
+        assert!(text.contains("2 runs: 2 failed") && !page.contains(">new<"), "{text}");
+        let (text, page) = night(0, "2026-12-21", SERVER);
+        assert!(text.contains("1 fixed since 2026-12-20") && page.contains("id=\"fixed\""), "{text}");
+        let (text, page) = night(1, "2026-12-22", &broken);
+        assert!(text.contains("1 new, 0 ongoing, 0 fixed since 2026-12-21"), "{text}");
+        assert!(page.contains("counted as fixed since 2026-12-21"), "{page}");
+        let crashing =
+            SERVER.replace("def main() -> None:", "def main() -> None:\n    raise KeyError('owner')");
+        let (text, page) = night(5, "2026-12-23", &crashing);
+        assert!(page.contains("Node did not start"), "{text}");
+        assert_has(
+            &page.replace("&#x27;", "&#39;"),
+            &["KeyError: &#39;owner&#39;", "on 2026-12-22: started."],
+        );
+    }
 }

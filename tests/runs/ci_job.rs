@@ -14,7 +14,8 @@ const ARCHIVE: &str = "it's $(touch hacked).tar.gz";
 
 fn repository(service: &str) -> Folder {
     let dir = Folder::in_memory();
-    dir.write("kv.toml", tutorial::file("kv.toml"));
+    let light_load = r#"options = ["--rate", "100", "--concurrency", "4", "#;
+    dir.write("kv.toml", &tutorial::file("kv.toml").replace("options = [", light_load));
     dir.write("release/shakedown", &format!("#!/bin/sh\nexec '{SHAKEDOWN}' \"$@\"\n"));
 
     let sum = dir.bash(0, "tar -czf a release && sha256sum a");
@@ -40,7 +41,7 @@ fn job(dir: &Folder, file: &str, campaign: &str, day: u32, code: i32) -> String 
         GITHUB => format!("export GITHUB_ACTIONS=true GITHUB_STEP_SUMMARY=summary GITHUB_SHA=c{day}"),
         _ => format!("unset GITHUB_ACTIONS GITHUB_STEP_SUMMARY; export GITLAB_CI=true CI_COMMIT_SHA=c{day}"),
     };
-    let campaign = format!("{campaign} --date 2027-01-0{day} --time-limit 5s --jobs 3");
+    let campaign = format!("{campaign} --date 2027-01-0{day} --time-limit 2s --jobs 3");
 
     // `allow` would change the machine.
     let steps =
@@ -53,33 +54,6 @@ fn job(dir: &Folder, file: &str, campaign: &str, day: u32, code: i32) -> String 
 
 fn fixed_store() -> String {
     tutorial::file("kv.py").replace("os.fsync(", "self.log.flush(); os.fsync(")
-}
-
-#[test]
-fn nights_report_a_new_failure_and_its_fix_across_a_broken_build() {
-    let dir = repository("github");
-    let night = |day, code| job(&dir, GITHUB, "nightly --seeds 3", day, code);
-
-    // An exploration would use its two hours.
-    let script = dir.read("ci/shakedown.sh");
-    assert_has(&script, &["nightly) campaign --explore --budget 2h"]);
-    dir.write("ci/shakedown.sh", &script.replace("--explore ", ""));
-
-    dir.write("source.py", &fixed_store());
-    assert_eq!(night(1, 0).matches("3 passed").count(), 1);
-    assert!(!dir.join("hacked").exists());
-
-    // The program is in the cache.
-    fs::remove_file(dir.join(ARCHIVE)).unwrap();
-    dir.write("source.py", &fixed_store().replace("\"a+b\"", "\"w+b\""));
-    assert_has(&night(2, 1), &["1 new, 0 ongoing, 0 fixed since 2027-01-01"]);
-    assert_has(&dir.read("shakedown-out/report/junit.xml"), &["[[ATTACHMENT|shakedown-out/report/runs/"]);
-
-    fs::remove_file(dir.join("source.py")).unwrap();
-    assert_has(&night(3, 1), &["did not start"]);
-
-    dir.write("source.py", &fixed_store());
-    assert_has(&night(4, 0), &["0 new, 0 ongoing, 1 fixed"]);
 }
 
 #[test]
@@ -155,4 +129,36 @@ fn job_that_could_not_work_is_refused() {
         &dir.bash(2, "mkdir .git sub && cd sub && $0 new kv --ci github"),
         &["root of the repository"],
     );
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn nights_report_a_new_failure_and_its_fix_across_a_broken_build() {
+        let dir = repository("github");
+        let night = |day, code| job(&dir, GITHUB, "nightly --seeds 3", day, code);
+
+        // An exploration would use its two hours.
+        let script = dir.read("ci/shakedown.sh");
+        assert_has(&script, &["nightly) campaign --explore --budget 2h"]);
+        dir.write("ci/shakedown.sh", &script.replace("--explore ", ""));
+
+        dir.write("source.py", &fixed_store());
+        assert_eq!(night(1, 0).matches("3 passed").count(), 1);
+        assert!(!dir.join("hacked").exists());
+
+        // The program is in the cache.
+        fs::remove_file(dir.join(ARCHIVE)).unwrap();
+        dir.write("source.py", &fixed_store().replace("\"a+b\"", "\"w+b\""));
+        assert_has(&night(2, 1), &["1 new, 0 ongoing, 0 fixed since 2027-01-01"]);
+        assert_has(&dir.read("shakedown-out/report/junit.xml"), &["[[ATTACHMENT|shakedown-out/report/runs/"]);
+
+        fs::remove_file(dir.join("source.py")).unwrap();
+        assert_has(&night(3, 1), &["did not start"]);
+
+        dir.write("source.py", &fixed_store());
+        assert_has(&night(4, 0), &["0 new, 0 ongoing, 1 fixed"]);
+    }
 }

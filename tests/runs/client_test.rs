@@ -230,8 +230,6 @@ fn functions_that_the_description_lacks_are_named_in_new_runs_only() {
     dir.run(0, "run system.toml --nodes 1 --nemesis none --time-limit 1s --rate 100");
     assert_has(&dir.verdict().reason, &["not tested: `cas`, `create`, `delete`."]);
 
-    let mut record: serde_json::Value = serde_json::from_str(&dir.read("store/latest/run.json")).unwrap();
-    record.as_object_mut().unwrap().remove("evidence").unwrap();
-    dir.write("store/latest/run.json", &record.to_string());
+    dir.edit_run(|run| _ = run.as_object_mut().unwrap().remove("evidence").unwrap());
     assert!(!dir.run(0, "check store/latest --json").contains("not tested"));
 }

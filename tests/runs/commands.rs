@@ -4,7 +4,7 @@ mod templates;
 
 use std::path::Path;
 
-use checker::{RunOutcome, Verdict};
+use checker::RunOutcome;
 use history::{Operation, Outcome};
 
 use crate::common::{Folder, assert_has, has, has_server};
@@ -16,6 +16,8 @@ command = ["python3", "server.py", "{ip}", "{data}", "{value.mode}"]
 port = 8001
 values.mode = "keeps"
 election_timeout = "200ms"
+# Without a rate, the commands would use a whole core.
+options = ["--rate", "20"]
 settings.forgets = { about = "", values.mode = "forgets" }
 "#;
 
@@ -59,15 +61,6 @@ fn executions(dir: &Folder) -> Vec<Operation> {
     dir.history().operations.iter().collect()
 }
 
-/// The verdict of a run that ends with this outcome, which need not be valid or a violation.
-#[track_caller]
-fn ended_as(dir: &Folder, outcome: RunOutcome, line: &str) -> Verdict {
-    let text = crate::common::said(&dir.output(line));
-    let verdict = dir.verdict();
-    assert_eq!(verdict.outcome, outcome, "{text}");
-    verdict
-}
-
 #[test]
 fn failures_of_an_ordinary_test_at_faults_judge_nothing() {
     let dir = system("[workload.suite]\nsetup = ['./ask', 'count']\nrun = ['./add']\nfinal = ['./verify']");
@@ -107,17 +100,6 @@ fn final_command_finds_lost_data_and_the_run_can_be_repeated() {
 }
 
 #[test]
-fn ordinary_test_that_keeps_failing_after_the_heal_is_a_violation() {
-    let dir = system("");
-    dir.write("script", "#!/bin/sh\n./add && ./verify");
-    let line = format!("run counter.toml --test ./script --setting forgets {KILLS}");
-    assert_has(
-        &dir.judged(RunOutcome::Violation, &line).reason,
-        &["`run` ended with", "No fault was active during it"],
-    );
-}
-
-#[test]
 fn test_for_faults_fails_during_one_unless_it_could_not_tell() {
     let dir = with_script("./ask add || exit 75", "expects_faults = true");
     let verdict = dir.judged(RunOutcome::Violation, &format!("run counter.toml {KILLS} --fail-fast"));
@@ -145,7 +127,7 @@ fn test_that_cannot_judge_the_system_ends_the_run_as_infrastructure() {
         ),
     ] {
         let dir = system(&format!("[workload.suite]\n{keys}"));
-        let verdict = ended_as(&dir, RunOutcome::Infrastructure, &format!("run counter.toml {KILLS}"));
+        let verdict = dir.judged(RunOutcome::Infrastructure, &format!("run counter.toml {KILLS}"));
         assert_has(&verdict.reason, &[reason]);
         assert_eq!(verdict.faults[0].injected, 0, "{keys}");
     }
@@ -155,7 +137,7 @@ fn test_that_cannot_judge_the_system_ends_the_run_as_infrastructure() {
 fn command_that_hangs_is_killed_with_its_children_and_is_no_success() {
     let script = "./ask add\n(setsid sleep 600 & echo $! >> children)\nsleep 600";
     let dir = with_script(script, "expects_faults = true\ntimeout = '4s'");
-    let verdict = ended_as(&dir, RunOutcome::Unknown, &format!("run counter.toml {NO_FAULTS}"));
+    let verdict = dir.judged(RunOutcome::Unknown, &format!("run counter.toml {NO_FAULTS}"));
 
     assert_has(&verdict.reason, &["killed after 4s", "raise --test-timeout", "at the end of the load"]);
     assert_eq!(verdict.operations.ok, 0);
@@ -167,7 +149,7 @@ fn faults_that_meet_no_working_command_test_nothing() {
     let dir = with_script("", "expects_faults = true");
     dir.write("script", "#!/bin/bash\nexec 3<>/dev/tcp/${SHAKEDOWN_ADDRESSES/://} && sleep 3");
     let line = "run counter.toml --time-limit 2s --extend 0 --nemesis pause --seed 1";
-    assert_has(&ended_as(&dir, RunOutcome::Unknown, line).reason, &["no fault with an effect"]);
+    assert_has(&dir.judged(RunOutcome::Unknown, line).reason, &["no fault with an effect"]);
 }
 
 #[test]
@@ -190,7 +172,7 @@ fn commands_get_addresses_and_seeds_and_their_output_loses_its_secrets() {
         system("[workload.suite]\nrun = ['./script', '{env.TOKEN}', '{ip}:{port}', '{addresses}', '{seed}']");
     let checks = r#"[ "$2" = "$3" ] && [ "$3" = "$SHAKEDOWN_ADDRESSES" ] && [ "$4" = "$SHAKEDOWN_SEED" ]"#;
     dir.write("script", &format!("#!/bin/sh\n./ask add && seq 100000 && echo \"<b>$1\" >&2 && {checks}"));
-    dir.bash(0, &format!("TOKEN=swordfish-123 $0 run counter.toml {NO_FAULTS} --concurrency 2"));
+    dir.bash(0, &format!("TOKEN=swordfish-123 $0 run counter.toml {NO_FAULTS} --extend 60s --concurrency 2"));
 
     let all = executions(&dir);
     let output = all[0].output.as_str().unwrap();
@@ -270,19 +252,42 @@ fn what_does_not_go_with_commands_is_refused() {
     }
 }
 
-#[test]
-fn tools_of_built_in_targets_find_their_servers() {
-    let dir = Folder::in_memory();
-    if has_server("postgres", "postgresql") {
-        let test =
-            r#"psql "$DATABASE_URL" -c "drop schema public cascade" && psql -c "create schema public""#;
-        dir.bash(0, &format!("PGHOSTADDR=127.0.0.1 $0 run postgres --test '{test}' {NO_FAULTS}"));
-    }
-    if has_server("etcd", "etcd-server") {
-        dir.write(
-            "put",
-            "#!/bin/bash\nurl=${ETCDCTL_ENDPOINTS##*//}\nexec 3<>/dev/tcp/${url%:*}/${url#*:}\n",
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn ordinary_test_that_keeps_failing_after_the_heal_is_a_violation() {
+        let dir = system("");
+        dir.write("script", "#!/bin/sh\n./add && ./verify");
+        let line = format!("run counter.toml --test ./script --setting forgets {KILLS}");
+        assert_has(
+            &dir.judged(RunOutcome::Violation, &line).reason,
+            &["`run` ended with", "No fault was active during it"],
         );
-        dir.bash(0, &format!("$0 campaign --target etcd --nodes 3 --test ./put {NO_FAULTS}"));
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn tools_of_built_in_targets_find_their_servers() {
+        let dir = Folder::in_memory();
+        if has_server("postgres", "postgresql") {
+            let test =
+                r#"psql "$DATABASE_URL" -c "drop schema public cascade" && psql -c "create schema public""#;
+            dir.bash(
+                0,
+                &format!("PGHOSTADDR=127.0.0.1 $0 run postgres --test '{test}' {NO_FAULTS} --extend 60s"),
+            );
+        }
+        if has_server("etcd", "etcd-server") {
+            dir.write(
+                "put",
+                "#!/bin/bash\nurl=${ETCDCTL_ENDPOINTS##*//}\nexec 3<>/dev/tcp/${url%:*}/${url#*:}\n",
+            );
+            dir.bash(
+                0,
+                &format!("$0 campaign --target etcd --date 2027-01-01 --nodes 1 --test ./put {NO_FAULTS}"),
+            );
+        }
     }
 }

@@ -10,7 +10,7 @@ use crate::common::Folder;
 #[test]
 fn elections_and_returns_of_raft_are_seen_on_the_links() {
     let dir = Folder::in_memory();
-    dir.run_any(&[0, 3], "run --nodes 3 --workload register --nemesis kill --time-limit 2s --extend 0");
+    dir.run(0, "run --nodes 3 --workload register --nemesis kill --time-limit 2s --seed 1");
     let fault = |kind: &str, selector: &str, at, duration| {
         let (at, duration) = (Nanos::from_millis(at), Nanos::from_millis(duration));
         ScheduledFault { at, duration, kind: kind.into(), selector: selector.into(), seed: 1 }
@@ -19,7 +19,7 @@ fn elections_and_returns_of_raft_are_seen_on_the_links() {
     let mut schedule = events.map(|event| fault(&format!("hold@{event}"), "all", 500, 60_000)).to_vec();
     schedule.extend((0..5).map(|round| fault("kill", "leader", 1000 + 1500 * round, 1000)));
 
-    dir.rerun_with(&[0, 3], 8500, &schedule);
+    dir.rerun_with(0, 8500, &schedule);
     let recorded = dir.events();
     let held = recorded.iter().filter_map(|event| match event {
         RunEvent::Held { on, .. } => Some(on.as_str()),

@@ -55,7 +55,7 @@ fn new_kinds_come_first_everywhere_and_copied_entries_tolerate_them() {
     dir.write("files.toml", SYSTEM);
     let campaign = |code, out: &str, known: String| {
         dir.write("campaign.toml", &format!("{CELLS}{known}"));
-        dir.run(code, &format!("campaign --config campaign.toml --out {out}"))
+        dir.run(code, &format!("campaign --config campaign.toml --date 2027-01-01 --out {out}"))
     };
     let as_list = |more: &str| format!("known = [\n{more}{{ {} }}]", OLD_BUG.join(", "));
 

@@ -79,27 +79,6 @@ const CORRECT_SECONDS: f64 = 3.0;
 /// Most anomalies show in this first part of the same load, and then the rest is not needed.
 const FIRST_SECONDS: f64 = 5.0;
 
-#[test]
-fn anomalies_are_detected_by_the_workloads_that_cover_them() {
-    let seeds = std::env::var("SHAKEDOWN_LIE_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(1);
-    let cases = Mutex::new(DETECTIONS.iter().flat_map(|row| (1..=seeds).map(move |seed| (row, seed))));
-    let missed = Mutex::new(Vec::new());
-    std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(|| {
-                let next = || cases.lock().unwrap().next();
-                while let Some((row, seed)) = next() {
-                    let miss = undetected(row, seed, FIRST_SECONDS)
-                        .and_then(|_| undetected(row, seed, LOAD_SECONDS));
-                    missed.lock().unwrap().extend(miss);
-                }
-            });
-        }
-    });
-    let missed = missed.into_inner().unwrap();
-    assert!(missed.is_empty(), "{}", missed.join("\n"));
-}
-
 /// A description of the verdict, if it does not have the expected anomaly.
 fn undetected((name, anomaly, expected): &Detection, seed: u64, seconds: f64) -> Option<String> {
     let workload = workloads::find(name).unwrap();
@@ -264,5 +243,32 @@ impl Clients {
                 failures += u32::from(!completion.is_ok());
             }
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn anomalies_are_detected_by_the_workloads_that_cover_them() {
+        let seeds =
+            std::env::var("SHAKEDOWN_LIE_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(1);
+        let cases = Mutex::new(DETECTIONS.iter().flat_map(|row| (1..=seeds).map(move |seed| (row, seed))));
+        let missed = Mutex::new(Vec::new());
+        std::thread::scope(|scope| {
+            for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+                scope.spawn(|| {
+                    let next = || cases.lock().unwrap().next();
+                    while let Some((row, seed)) = next() {
+                        let miss = undetected(row, seed, FIRST_SECONDS)
+                            .and_then(|_| undetected(row, seed, LOAD_SECONDS));
+                        missed.lock().unwrap().extend(miss);
+                    }
+                });
+            }
+        });
+        let missed = missed.into_inner().unwrap();
+        assert!(missed.is_empty(), "{}", missed.join("\n"));
     }
 }

@@ -96,7 +96,7 @@ fn pattern_without_a_file_is_named() {
 fn line_without_a_timestamp_is_placed_where_it_arrived() {
     let script = r#"echo early; (await_load; sleep 1; echo late | tee own.log) &"#;
     let dir = server_after(script, "logs = ['{dir}/own.log']");
-    dir.run_any(&[0, 3], &format!("{RUN} --nemesis none"));
+    dir.run(0, "run kv.toml --time-limit 3s --rate 20 --nemesis none");
 
     let load = history::RunPhase::Load.began(&dir.events()).unwrap().as_secs_f64();
     let text = dir.run(0, &format!("logs store/latest --from {load}s"));

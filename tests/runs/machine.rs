@@ -50,14 +50,12 @@ fn campaign_stops_at_a_full_disk_and_continues_with_space() {
     // The working directory is small/night/runs/CELL/RUN/nodes/n1.
     let script = "small=../../../../../..; mkdir $small/once && fallocate -l 30M $small/other";
     let dir = server_after(script, "");
-    let cell =
-        "{ target = 'kv.toml', nemesis = 'none', time-limit = '1s', options = { extend = 0, rate = 2 } }";
+    let cell = "{ target = 'kv.toml', nemesis = 'none', time-limit = '1s', options = { extend = '60s', rate = 20 } }";
     dir.write("campaign.toml", &format!("cells = [{cell}]"));
 
     let campaign =
         "$0 campaign --config campaign.toml --seeds 2 --date 2027-01-01 --jobs 1 --out small/night";
-    let Some(text) =
-        with_disk(&dir, "size=40m", 0, &format!("{campaign}; rm small/other; {campaign} || [ $? = 3 ]"))
+    let Some(text) = with_disk(&dir, "size=40m", 0, &format!("{campaign}; rm small/other; {campaign}"))
     else {
         return;
     };

@@ -1,6 +1,6 @@
 //! Programs that speak Maelstrom's protocol: correct ones are valid, and the first sentence says what is wrong with others.
 
-use checker::RunOutcome::{self, Valid, Violation};
+use checker::RunOutcome::{self, Infrastructure, Valid, Violation};
 
 use crate::common::{Folder, assert_has};
 
@@ -94,12 +94,13 @@ fn mistakes_are_explained_with_their_line() {
         (print("print('got it', flush=True)"), "n0 printed a line that is not a message"),
         (ECHO.replace(r#", in_reply_to=body["msg_id"]"#, ""), "answered without `in_reply_to`"),
         (ECHO.replace(r#"message["src"], "#, r#""n7", "#), "sent a message to `n7`, which does not exist"),
-        (print("if 'echo' in line: raise KeyError('neighbours')"), "KeyError: 'neighbours'"),
     ] {
-        let dir = folder_with(&program);
-        let text = dir.run_any(&[1, 3, 5], &format!("{RUN} --workload echo --nodes 1"));
-        assert!(dir.verdict().outcome != Valid && dir.verdict().reason.contains(words), "{text}");
+        assert_has(&run(Violation, &program, "--workload echo --nodes 1"), &[words]);
     }
+
+    // The first request comes before the load.
+    let crashing = print("if 'echo' in line: raise KeyError('neighbours')");
+    assert_has(&run(Infrastructure, &crashing, "--workload echo --nodes 1"), &["KeyError: 'neighbours'"]);
 }
 
 /// Another isolation level than that of the workload changes only what transactions are checked for.
@@ -114,15 +115,6 @@ fn failed_request_violates_total_availability_at_any_isolation_level() {
     let reason = run(Violation, &program, &format!("{options} --availability total"));
     assert!(reason.starts_with("`txn` [[") && reason.contains("(via n0) failed at "), "{reason}");
     assert!(reason.contains(": error 13: busy. "), "{reason}");
-}
-
-/// As on an overloaded machine, the messages need longer than the time after which nothing more is expected.
-#[test]
-fn messages_that_still_arrive_are_not_lost() {
-    let slowly = r#"answer["messages"] = seen[: int(len(seen) * (time.time() - start) / 17)]"#;
-    let program = ALONE.replace(r#"answer["messages"] = seen"#, slowly);
-    let program = program.replace("import json, sys", "import json, sys, time\nstart = time.time()");
-    run(Valid, &program, "--workload broadcast --nodes 1");
 }
 
 #[test]
@@ -140,26 +132,24 @@ fn late_messages_of_a_log_and_long_identifiers_are_correct() {
     run(Valid, &program, "--workload kafka --nodes 1 --rate 200 --availability total");
 }
 
-/// One node is a correct system. Two that do not talk are none, and the first sentence names what shows it.
-#[test]
-fn nodes_that_do_not_talk_are_a_violation_of_every_workload() {
-    for (workload, words) in [
-        ("unique-ids", "was issued twice"),
-        ("broadcast", "is missing on n"),
-        ("g-counter", "but the acknowledged additions make"),
-        ("lin-kv", "Key k"),
-        ("kafka", "has two messages at offset"),
-        ("txn-rw-register", "An update of key r"),
-    ] {
-        let own = if workload == "g-counter" { "counter" } else { "other" };
-        let options = format!("--workload {workload} --rate 200 --node-arg={own}");
-        run(Valid, ALONE, &format!("{options} --nodes 1"));
+/// Two nodes that do not talk are no correct system, and the first sentence names what shows it.
+#[track_caller]
+fn assert_two_nodes_violate(workload: &str, words: &str) {
+    let own = if workload == "g-counter" { "counter" } else { "other" };
+    let dir = folder_with(ALONE);
+    let text =
+        dir.run(1, &format!("{RUN} --workload {workload} --rate 200 --node-arg={own} --nodes 2 --verbose"));
 
-        let dir = folder_with(ALONE);
-        let text = dir.run(1, &format!("{RUN} {options} --nodes 2 --verbose"));
-        assert_has(&dir.verdict().reason, &[words]);
-        assert_has(&text, &[&format!("--workload {workload} --faults")]);
-        assert_eq!(text.contains("broadcasts never reached every node."), workload == "broadcast", "{text}");
+    assert_has(&dir.verdict().reason, &[words]);
+    assert_has(&text, &[&format!("--workload {workload} --faults")]);
+    assert_eq!(text.contains("broadcasts never reached every node."), workload == "broadcast", "{text}");
+}
+
+#[test]
+fn registers_are_correct_on_one_node_but_not_on_two_that_do_not_talk() {
+    for (workload, words) in [("lin-kv", "Key k"), ("txn-rw-register", "An update of key r")] {
+        run(Valid, ALONE, &format!("--workload {workload} --rate 200 --nodes 1"));
+        assert_two_nodes_violate(workload, words);
     }
 }
 
@@ -216,4 +206,28 @@ fn service_responds_to_the_client_whose_request_a_node_passes_on() {
     let passes_on = r#"print(json.dumps(dict(message, dest="lin-kv")), flush=True); continue"#;
     let program = with_case(r#""read" | "write" | "cas""#, passes_on);
     run(Valid, &program, "--workload lin-kv --nodes 2 --rate 100");
+}
+
+mod long {
+    use super::*;
+
+    /// As on an overloaded machine, the messages need longer than the time after which nothing more is expected.
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn messages_that_still_arrive_are_not_lost() {
+        let slowly = r#"answer["messages"] = seen[: int(len(seen) * (time.time() - start) / 17)]"#;
+        let program = ALONE.replace(r#"answer["messages"] = seen"#, slowly);
+        let program = program.replace("import json, sys", "import json, sys, time\nstart = time.time()");
+        run(Valid, &program, "--workload broadcast --nodes 1");
+    }
+
+    /// Other tests of this file have the valid run of one node for each of these workloads.
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn nodes_that_do_not_talk_are_a_violation_of_every_other_workload() {
+        assert_two_nodes_violate("unique-ids", "was issued twice");
+        assert_two_nodes_violate("broadcast", "is missing on n");
+        assert_two_nodes_violate("g-counter", "but the acknowledged additions make");
+        assert_two_nodes_violate("kafka", "has two messages at offset");
+    }
 }

@@ -1,4 +1,7 @@
 //! Whole runs with real servers, short. The full-length ones are `cargo xtask acceptance`.
+//!
+//! Each mechanism has a test that always runs. The modules named `long` have the further and the expensive ones, which
+//! `cargo xtask ci` runs. A load has no higher rate and no more nodes than its test needs.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -20,6 +23,7 @@ mod logs;
 mod machine;
 mod maelstrom;
 mod main_job;
+mod orphans;
 mod own_workload;
 mod postgres;
 mod reach;

@@ -10,7 +10,7 @@ use crate::common::{Folder, assert_has, has_server, stdout};
 #[test]
 fn raft_is_valid_under_faults_and_the_files_agree() {
     let dir = Folder::in_memory();
-    let recorded = dir.judged(RunOutcome::Valid, "run --time-limit 10s --seed 1");
+    let recorded = dir.judged(RunOutcome::Valid, "run --time-limit 10s --rate 300 --seed 1");
     // On a busy machine the event of a fault may come too late. Such faults have tests of their own.
     let mut timed = recorded.faults.iter().filter(|fault| !fault.kind.contains('@'));
     assert!(timed.all(|fault| fault.evidenced > 0), "{:?}", recorded.faults);
@@ -38,7 +38,7 @@ fn raft_is_valid_under_faults_and_the_files_agree() {
 fn transactions_of_raft_are_strict_serializable() {
     let dir = Folder::in_memory();
     for (workload, check) in [("list-append", "strict-serializable"), ("bank", "bank")] {
-        let load = "--nodes 3 --time-limit 3s --nemesis none";
+        let load = "--nodes 3 --time-limit 2s --nemesis none --seed 1";
         dir.run(0, &format!("run --workload {workload} {load}"));
         let recorded = dir.verdict();
         assert!(recorded.checks.iter().any(|row| row.name == check), "{:?}", recorded.checks);
@@ -49,7 +49,7 @@ fn transactions_of_raft_are_strict_serializable() {
 fn raft_is_valid_during_membership_changes() {
     let dir = Folder::in_memory();
     for workload in ["log", "membership", "agreement"] {
-        let load = "--nodes 3 --time-limit 8s --seed 1 --nemesis membership,kill";
+        let load = "--nodes 3 --time-limit 5s --seed 1 --nemesis membership,kill";
         dir.run(0, &format!("run --workload {workload} {load}"));
     }
 }
@@ -57,7 +57,7 @@ fn raft_is_valid_during_membership_changes() {
 #[test]
 fn impossible_availability_limits_are_violated_with_measured_times() {
     let dir = Folder::in_memory();
-    let load = "--nodes 3 --nemesis kill --time-limit 5s --seed 1";
+    let load = "--nodes 3 --nemesis kill --time-limit 3s --rate 200 --seed 1";
     dir.run(1, &format!("run --workload availability --availability 0s/0s {load}"));
     let anomaly = &dir.verdict().anomalies[0];
     assert!(["unavailable", "slow-recovery"].contains(&anomaly.kind.as_str()), "{anomaly:?}");
@@ -94,32 +94,12 @@ fn appends(history: &History) -> BTreeMap<i64, String> {
     appends
 }
 
-/// Clients that wait for a paused node, or that write, are slower than the others.
-#[test]
-fn fast_and_slow_clients_use_the_same_keys() {
-    let dir = Folder::in_memory();
-    let load = "--nodes 3 --rate 0 --nemesis pause --time-limit 6s --extend 0 --seed 1";
-    dir.run_any(&[0, 3], &format!("run --workload list-append {load}"));
-    let history = dir.history();
-    let load = history.operations.iter().filter(|operation| !operation.is_final);
-    let keys = load.map(|operation| operation.input[0][1].as_str().unwrap()[1..].parse::<u64>().unwrap());
-    // The odd ones are short-lived, and have a window of their own.
-    let keys: Vec<u64> = keys.filter(|key| key % 2 == 0).map(|key| key / 2).collect();
-    let (mut foremost, mut behind) = (0, 0);
-    for key in &keys {
-        foremost = foremost.max(*key);
-        // Ten keys are active at a time, and a client may be one behind.
-        behind += usize::from(foremost - key > 11);
-    }
-    assert!(behind * 20 < keys.len(), "{behind} of {}", keys.len());
-}
-
 #[test]
 fn resolved_rerun_injects_faults_into_the_same_nodes() {
     let dir = Folder::in_memory();
-    dir.run_any(&[0, 3], "run --nemesis kill --nodes 3 --time-limit 6s --seed 4");
+    dir.run(0, "run --nemesis kill --nodes 3 --workload set --time-limit 3s --seed 4");
     let planned = dir.info();
-    dir.run_any(&[0, 3], &format!("rerun {} --resolved", dir.latest().dir.display()));
+    dir.run(0, &format!("rerun {} --resolved", dir.latest().dir.display()));
     let carried_out = dir.info();
     assert_ne!(planned.plan_id, carried_out.plan_id);
     let (restart, faults) = carried_out.schedule.split_last().unwrap();
@@ -135,14 +115,9 @@ fn resolved_rerun_injects_faults_into_the_same_nodes() {
 }
 
 #[test]
-fn raft_set_is_valid_under_faults() {
-    Folder::in_memory().run(0, "run --workload set --time-limit 8s --seed 2 --nodes 3");
-}
-
-#[test]
 fn raft_with_local_reads_has_stale_reads() {
     let dir = Folder::in_memory();
-    let load = "--workload register --time-limit 8s --seed 3 --nodes 3";
+    let load = "--workload register --nemesis partition --time-limit 2m --fail-fast --seed 3 --nodes 3";
     dir.run(1, &format!("run {load} --read-consistency local"));
     let anomaly = &dir.verdict().anomalies[0];
     assert_eq!(anomaly.kind, "nonlinearizable");
@@ -151,24 +126,57 @@ fn raft_with_local_reads_has_stale_reads() {
     assert!(anomaly.operations.iter().all(|index| report.contains(&format!(">{index}<"))), "{anomaly:?}");
 }
 
-#[test]
-fn etcd_has_stale_reads_only_with_serializable_reads() {
-    if !has_server("etcd", "etcd-server") {
-        return;
-    }
-    let dir = Folder::in_memory();
-    dir.run(0, "run etcd --time-limit 12s --seed 1 --nodes 3");
-    let local = "--workload register --read-consistency local --expect violation:nonlinearizable";
-    dir.run(0, &format!("run etcd --time-limit 10s --seed 1 --nodes 3 {local}"));
-    assert_eq!(dir.verdict().outcome, RunOutcome::Violation);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn watches_of_etcd_are_complete_although_nodes_are_killed() {
-    if !has_server("etcd", "etcd-server") {
-        return;
+    /// Clients that wait for a paused node, or that write, are slower than the others.
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn fast_and_slow_clients_use_the_same_keys() {
+        let dir = Folder::in_memory();
+        let load = "--nodes 3 --rate 0 --nemesis pause --time-limit 4s --seed 1";
+        dir.run(0, &format!("run --workload list-append {load}"));
+        let history = dir.history();
+        let load = history.operations.iter().filter(|operation| !operation.is_final);
+        let keys = load.map(|operation| operation.input[0][1].as_str().unwrap()[1..].parse::<u64>().unwrap());
+        // The odd ones are short-lived, and have a window of their own.
+        let keys: Vec<u64> = keys.filter(|key| key % 2 == 0).map(|key| key / 2).collect();
+        let (mut foremost, mut behind) = (0, 0);
+        for key in &keys {
+            foremost = foremost.max(*key);
+            // Ten keys are active at a time, and a client may be one behind.
+            behind += usize::from(foremost - key > 11);
+        }
+        assert!(behind * 20 < keys.len(), "{behind} of {}", keys.len());
     }
-    let dir = Folder::in_memory();
-    let load = "--workload watch --time-limit 8s --seed 1 --nodes 3";
-    dir.run(0, &format!("run etcd --nemesis kill {load}"));
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn raft_set_is_valid_under_faults() {
+        Folder::in_memory().run(0, "run --workload set --time-limit 8s --seed 2 --nodes 3");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn etcd_has_stale_reads_only_with_serializable_reads() {
+        if !has_server("etcd", "etcd-server") {
+            return;
+        }
+        let dir = Folder::in_memory();
+        dir.run(0, "run etcd --time-limit 12s --rate 200 --seed 1 --nodes 3");
+        let local = "--workload register --read-consistency local --expect violation:nonlinearizable";
+        dir.run(0, &format!("run etcd --time-limit 2m --fail-fast --seed 1 --nodes 3 {local}"));
+        assert_eq!(dir.verdict().outcome, RunOutcome::Violation);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn watches_of_etcd_are_complete_although_nodes_are_killed() {
+        if !has_server("etcd", "etcd-server") {
+            return;
+        }
+        let dir = Folder::in_memory();
+        let load = "--workload watch --rate 200 --time-limit 5s --seed 1 --nodes 3";
+        dir.run(0, &format!("run etcd --nemesis kill {load}"));
+    }
 }

@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 use checker::RunOutcome::{self, Valid, Violation};
 use checker::Verdict;
 
-use crate::common::{Folder, has, has_server, said};
+use crate::common::{Folder, assert_has, has, has_server, stdout};
 
-/// The load time in which every anomaly below occurs many times.
-const LOAD: &str = "3s";
+/// The load in which every anomaly below occurs many times.
+const LOAD: &str = "--time-limit 3s";
+/// The same for an anomaly that the run itself reports.
+const LOAD_UNTIL_VIOLATION: &str = "--time-limit 2m --fail-fast";
 /// The load time for a fault and the recovery from it.
 const LOAD_WITH_FAULTS: &str = "4s";
 
@@ -20,14 +22,15 @@ fn folder() -> Option<Folder> {
 
 /// Runs a workload at an isolation level without faults. It must have this outcome.
 fn run(dir: &Folder, outcome: RunOutcome, level: &str, workload: &str) -> Verdict {
-    let options = format!("--isolation {level} --nemesis none --time-limit {LOAD} --node-arg=--fsync=off");
+    let load = if outcome == Violation { LOAD_UNTIL_VIOLATION } else { LOAD };
+    let options = format!("--isolation {level} --nemesis none {load} --node-arg=--fsync=off");
     dir.judged(outcome, &format!("run postgres --seed 1 --workload {workload} {options}"))
 }
 
 /// Runs with some options under kills, and with others under power failures. Both must have this outcome.
 fn run_under_faults(outcome: RunOutcome, kill: &str, power: &str) {
     let Some(dir) = folder() else { return };
-    let run = format!("run postgres --seed 1 --time-limit {LOAD_WITH_FAULTS}");
+    let run = format!("run postgres --seed 1 --time-limit {LOAD_WITH_FAULTS} --rate 100 --concurrency 5");
     dir.judged(outcome, &format!("{run} --nemesis kill {kill}"));
     if has("disks (FUSE)") {
         dir.judged(outcome, &format!("{run} --nemesis power {power}"));
@@ -36,56 +39,64 @@ fn run_under_faults(outcome: RunOutcome, kill: &str, power: &str) {
 
 /// The anomalies of the last run, checked for a stronger consistency model than its level promises.
 fn anomalies(dir: &Folder, claim: &str) -> BTreeSet<String> {
-    let output = dir.output(&format!("check store/latest --consistency {claim} --json"));
-    let judged: Verdict = serde_json::from_slice(&output.stdout).expect("a verdict");
-    assert_ne!(judged.outcome, RunOutcome::Unknown, "{}", said(&output));
+    let text = dir.run(1, &format!("check store/latest --consistency {claim} --json"));
+    let judged: Verdict = serde_json::from_str(&stdout(&text)).expect("a verdict");
     judged.anomalies.into_iter().map(|anomaly| anomaly.kind).collect()
-}
-
-#[test]
-fn read_committed_loses_updates() {
-    let Some(dir) = folder() else { return };
-    run(&dir, Valid, "read-committed", "list-append");
-    let found = anomalies(&dir, "serializable");
-    assert!(found.contains("lost-update"), "{found:?}");
-    for (workload, anomaly) in [("counter", "nonlinearizable"), ("bank", "wrong-total")] {
-        let verdict = run(&dir, Violation, "read-committed", workload);
-        assert!(verdict.anomalies.iter().any(|found| found.kind == anomaly), "{:?}", verdict.anomalies);
-    }
-}
-
-#[test]
-fn repeatable_read_has_write_skew_and_no_lost_updates() {
-    let Some(dir) = folder() else { return };
-    run(&dir, Valid, "repeatable-read", "list-append");
-    assert_eq!(anomalies(&dir, "serializable"), BTreeSet::from(["G2-item".to_owned()]));
-    for workload in ["counter", "bank"] {
-        run(&dir, Valid, "repeatable-read", workload);
-    }
-}
-
-#[test]
-fn serializable_shows_no_anomaly() {
-    let Some(dir) = folder() else { return };
-    for workload in ["list-append", "counter", "bank"] {
-        run(&dir, Valid, "serializable", workload);
-    }
 }
 
 #[test]
 fn default_run_says_that_it_has_no_transactions() {
     let Some(dir) = folder() else { return };
-    let output = dir.output("run postgres --nemesis none --time-limit 1s");
-    assert!(said(&output).contains("`mixed` leaves out transactions"), "{}", said(&output));
+    let text = dir.run(0, "run postgres --nemesis none --time-limit 1s --rate 100 --concurrency 5");
+    assert_has(&text, &["`mixed` leaves out transactions"]);
 }
 
-#[test]
-fn acknowledged_writes_survive_a_kill_and_a_power_failure() {
-    run_under_faults(Valid, "--workload list-append", "--workload set");
-}
+mod long {
+    use super::*;
 
-#[test]
-fn acknowledged_writes_are_lost_with_asynchronous_commit() {
-    let without = |setting: &str| format!("--workload set --node-arg=--{setting}=off");
-    run_under_faults(Violation, &without("synchronous_commit"), &without("fsync"));
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn read_committed_loses_updates() {
+        let Some(dir) = folder() else { return };
+        run(&dir, Valid, "read-committed", "list-append");
+        let found = anomalies(&dir, "serializable");
+        assert!(found.contains("lost-update"), "{found:?}");
+        for (workload, anomaly) in [("counter", "nonlinearizable"), ("bank", "wrong-total")] {
+            let verdict = run(&dir, Violation, "read-committed", workload);
+            assert!(verdict.anomalies.iter().any(|found| found.kind == anomaly), "{:?}", verdict.anomalies);
+        }
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn repeatable_read_has_write_skew_and_no_lost_updates() {
+        let Some(dir) = folder() else { return };
+        run(&dir, Valid, "repeatable-read", "list-append");
+        assert_eq!(anomalies(&dir, "serializable"), BTreeSet::from(["G2-item".to_owned()]));
+        for workload in ["counter", "bank"] {
+            run(&dir, Valid, "repeatable-read", workload);
+        }
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn serializable_shows_no_anomaly() {
+        let Some(dir) = folder() else { return };
+        for workload in ["list-append", "counter", "bank"] {
+            run(&dir, Valid, "serializable", workload);
+        }
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn acknowledged_writes_are_lost_with_asynchronous_commit() {
+        let without = |setting: &str| format!("--workload set --node-arg=--{setting}=off --fail-fast");
+        run_under_faults(Violation, &without("synchronous_commit"), &without("fsync"));
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn acknowledged_writes_survive_a_kill_and_a_power_failure() {
+        run_under_faults(Valid, "--workload list-append", "--workload set");
+    }
 }

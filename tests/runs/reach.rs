@@ -92,24 +92,10 @@ fn clock_does_not_count_if_a_process_beside_the_server_lacks_it() {
 }
 
 #[test]
-fn rename_without_an_fsync_of_its_directory_is_lost_and_the_limit_is_named() {
-    if !has(DISKS) {
-        return;
-    }
-    let lost = reason(1, "renames", "--nemesis power@acked --extend 60s");
-    assert_has(&lost, &["undid changes of `wal.log`", "`syncfs`"]);
-
-    let dir = server("renames");
-    let output =
-        dir.run(1, "crashes elusive.toml --workload set --nemesis power --time-limit 1s --fail-fast");
-    assert_has(&output.split_whitespace().collect::<Vec<_>>().join(" "), &["loses unsynced data and"]);
-}
-
-#[test]
 fn slow_death_after_a_memory_limit_is_not_a_crash() {
     for switches in ["dies-slowly", "dies-slowly supervised no-respawn"] {
         let dir = server(switches);
-        dir.run_any(&[0, 3], &format!("{RUN} --nemesis memory-limit --extend 0"));
+        dir.run(0, &format!("{RUN} --nemesis memory-limit"));
         let is_restart = |event: &RunEvent| matches!(event, RunEvent::Started { generation: 1, .. });
         assert!(dir.events().iter().any(is_restart), "{switches}");
     }
@@ -122,5 +108,24 @@ fn partition_does_not_count_if_nodes_share_a_file() {
         dir.write("elusive.toml", &dir.read("elusive.toml").replace("nodes = 1", "nodes = 2"));
         dir.run(3, &format!("{RUN} --nemesis partition --extend 0"));
         assert_has(&dir.verdict().reason, &["`partition`", "sent each other nothing"]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn rename_without_an_fsync_of_its_directory_is_lost_and_the_limit_is_named() {
+        if !has(DISKS) {
+            return;
+        }
+        let lost = reason(1, "renames", "--nemesis power@acked --extend 60s");
+        assert_has(&lost, &["undid changes of `wal.log`", "`syncfs`"]);
+
+        let dir = server("renames");
+        let output =
+            dir.run(1, "crashes elusive.toml --workload set --nemesis power --time-limit 1s --fail-fast");
+        assert_has(&output.split_whitespace().collect::<Vec<_>>().join(" "), &["loses unsynced data and"]);
     }
 }

@@ -5,7 +5,7 @@ use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
 
 use crate::common::{Folder, assert_has, has_server};
 
-const RUN: &str = "run store.toml --workload register --nemesis none";
+const RUN: &str = "run store.toml --workload register --nemesis none --rate 100 --seed 1";
 
 /// A folder with the example with synchronous copies, after some replacements in its server and its description `store.toml`.
 fn store(server: &[(&str, &str)], description: &[(&str, &str)]) -> Folder {
@@ -33,7 +33,7 @@ fn store_with_index(is_stuck: bool) -> Folder {
         ("if start == len(self.log.lines):", "if start == len(self.log.lines) and not self.is_stuck():"),
         (
             "    def wait_for_majority(self)",
-            "    def is_stuck(self) -> bool:\n        return STUCK and self.id == 3 and len(self.log.lines) > 20\n\n    \
+            "    def is_stuck(self) -> bool:\n        return STUCK and self.id == 3 and len(self.log.lines) > 5\n\n    \
              def wait_for_majority(self)",
         ),
         ("self.is_primary = options.id == 1", "self.id, self.is_primary = options.id, options.id == 1"),
@@ -60,18 +60,9 @@ fn replicas(dir: &Folder) -> Vec<(String, u64)> {
 }
 
 #[test]
-fn node_that_never_catches_up_is_a_violation() {
-    let dir = store_with_index(true);
-    dir.run(1, &format!("{RUN} --time-limit 2s"));
-    let anomalies = dir.verdict().anomalies;
-    assert_eq!(anomalies.iter().map(|anomaly| anomaly.kind.as_str()).collect::<Vec<_>>(), ["replica-stuck"]);
-    assert!(anomalies[0].explanation.contains("Node n3 does not catch up"), "{anomalies:?}");
-}
-
-#[test]
 fn run_does_not_wait_for_nodes_that_have_caught_up() {
     let dir = store_with_index(false);
-    dir.run(0, &format!("{RUN} --time-limit 2s"));
+    dir.run(0, &format!("{RUN} --time-limit 1s"));
     let replicas = replicas(&dir);
     let nodes: Vec<&str> = replicas.iter().map(|(node, _)| node.as_str()).collect();
     assert_eq!(nodes, ["n1", "n1", "n2", "n3"], "the leader comes first, and no node is asked twice");
@@ -85,13 +76,14 @@ fn clock_fault_that_lasts_longer_than_the_load_is_healed() {
     let (_, status) = description.split_once("[status]").unwrap();
     let silent = [("ready   = \"http://{ip}:8001/health\"\n", ""), ("[status]", ""), (status, "")];
     let dir = store(&[], &silent);
+    dir.run(0, "run store.toml --workload register --nemesis clock --rate 200 --time-limit 2s --seed 1");
+
     // The effect of a fault is recorded when it ends, so the second run uses all of its extension.
-    let load = "--workload=register --nemesis=clock --rate=200 --time-limit=3s --extend 10s";
-    dir.run_any(&[0, 3], &format!("run store.toml {load}"));
+    dir.edit_run(|run| run["extend_ms"] = 6000.into());
     let (at, duration) = (Nanos::from_millis(500), Nanos::from_millis(3_600_000));
     let fault = ScheduledFault { at, duration, kind: "clock".into(), selector: "all".into(), seed: 1 };
 
-    dir.rerun_with(&[0], 3000, &[fault]);
+    dir.rerun_with(0, 2000, &[fault]);
     assert_eq!(dir.verdict().outcome, RunOutcome::Valid);
     let events = dir.events();
     let is_healed = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Healed, .. });
@@ -114,9 +106,9 @@ fn crash_ends_the_load_of_a_run_with_fail_fast() {
 
 #[test]
 fn stale_read_that_the_claim_allows_does_not_end_the_load() {
-    let claim = "claim = \"monotonic-reads\"\nnodes   = 3";
+    let claim = "claim = \"monotonic-reads\"\nnodes   = 1";
     let dir = store(&[("*self.node.read(self.path)", "404, b\"\"")], &[("nodes   = 3", claim)]);
-    let text = dir.run(3, &format!("{RUN} --time-limit 5s --fail-fast"));
+    let text = dir.run(3, &format!("{RUN} --time-limit 3s --fail-fast"));
     assert_has(&text, &["No `read` returned a written value"]);
     assert!(!has_failed_fast(&dir), "{text}");
 }
@@ -146,21 +138,39 @@ fn load_without_extension_ends_in_time_with_advice() {
     assert!(reason.ends_with("Use a longer --time-limit."), "{reason}");
 }
 
-#[test]
-fn new_member_that_exits_and_then_hangs_is_added_once_more() {
-    if !has_server("etcd", "etcd-server") {
-        return;
-    }
-    // What etcd does when it has taken the identity of the removed member.
-    let server = r#"#!/bin/sh
-        for word; do case $word in --data-dir=*) data=${word#*=};; esac; done
-        [ ! -e "$data/wrong-identity" ] || exec sleep 600
-        case $* in *state=existing*) mkdir "FOLDER/once" 2>/dev/null && exec touch "$data/wrong-identity";; esac
-        exec etcd "$@""#;
+mod long {
+    use super::*;
 
-    let dir = Folder::in_memory();
-    dir.write("server", &server.replace("FOLDER", dir.path().to_str().unwrap()));
-    let load = "--nemesis membership --workload register --time-limit 8s --seed 1";
-    dir.run(0, &format!("run etcd --nodes 3 --binary {} {load}", dir.join("server").display()));
-    assert_has(&dir.read("store/latest/nemesis.jsonl"), &["it was added twice"]);
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn node_that_never_catches_up_is_a_violation() {
+        let dir = store_with_index(true);
+        dir.run(1, &format!("{RUN} --time-limit 2s"));
+        let anomalies = dir.verdict().anomalies;
+        assert_eq!(
+            anomalies.iter().map(|anomaly| anomaly.kind.as_str()).collect::<Vec<_>>(),
+            ["replica-stuck"]
+        );
+        assert!(anomalies[0].explanation.contains("Node n3 does not catch up"), "{anomalies:?}");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn new_member_that_exits_and_then_hangs_is_added_once_more() {
+        if !has_server("etcd", "etcd-server") {
+            return;
+        }
+        // What etcd does when it has taken the identity of the removed member.
+        let server = r#"#!/bin/sh
+            for word; do case $word in --data-dir=*) data=${word#*=};; esac; done
+            [ ! -e "$data/wrong-identity" ] || exec sleep 600
+            case $* in *state=existing*) mkdir "FOLDER/once" 2>/dev/null && exec touch "$data/wrong-identity";; esac
+            exec etcd "$@""#;
+
+        let dir = Folder::in_memory();
+        dir.write("server", &server.replace("FOLDER", dir.path().to_str().unwrap()));
+        let load = "--nemesis membership --workload register --rate 200 --time-limit 8s --seed 1";
+        dir.run(0, &format!("run etcd --nodes 3 --binary {} {load}", dir.join("server").display()));
+        assert_has(&dir.read("store/latest/nemesis.jsonl"), &["it was added twice"]);
+    }
 }

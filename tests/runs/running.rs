@@ -7,15 +7,18 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::time::Duration;
 
 use checker::RunOutcome;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::common::{Folder, ROOT, Running, SHAKEDOWN, assert_has, ended, signal, wait_for};
+use crate::common::{Folder, ROOT, Running, SHAKEDOWN, assert_has, ended, search_path, signal, wait_for};
 
 /// The ports of the nodes for clients.
 const PORTS: [u16; 3] = [8001, 8002, 8003];
+/// The time between two writes of another program that uses the cluster.
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// A loopback address whose port is free.
 fn free_host(port: u16) -> String {
@@ -48,6 +51,7 @@ impl Cluster {
         let mut command = Command::new(program);
         let folder = self.folder.path();
         command.current_dir(folder).env("TMPDIR", folder).env("CLUSTER_DATA", folder.join("data"));
+        command.env("PATH", search_path());
         command.env("STORE", Path::new(ROOT).join("examples/python-kv/mykv.py"));
         command
     }
@@ -100,6 +104,7 @@ fn use_for_something_else(cluster: &Cluster, is_over: &AtomicBool) -> Vec<String
         if is_over.load(Ordering::Relaxed) {
             break;
         }
+        std::thread::sleep(PAUSE);
     }
     wrong
 }
@@ -109,7 +114,7 @@ fn cluster_is_tested_twice_while_another_program_uses_it() {
     let cluster = Cluster::start();
     wait_for("the cluster", || cluster.ask("PUT", "theirs", "0").filter(|(status, _)| *status == 204));
     let is_over = AtomicBool::new(false);
-    let first = "run staging.toml --seed 7 --time-limit 5s --extend 60s --nemesis restart";
+    let first = "run staging.toml --seed 7 --time-limit 3s --rate 100 --extend 60s --nemesis restart";
     let description = cluster.folder.read("staging.toml");
     let (outputs, wrong) = std::thread::scope(|scope| {
         let other = scope.spawn(|| use_for_something_else(&cluster, &is_over));
@@ -149,7 +154,7 @@ fn command_that_fails_is_no_violation() {
     let cluster = Cluster::start();
     let description = cluster.folder.read("staging.toml");
     cluster.folder.write("staging.toml", &description.replace("./node.sh", "false"));
-    ended(5, &cluster.shakedown("run staging.toml --time-limit 2s --extend 0"));
+    ended(5, &cluster.shakedown("run staging.toml --time-limit 2s --rate 20 --extend 0 --seed 1"));
     let verdict = cluster.folder.verdict();
     assert_eq!(verdict.outcome, RunOutcome::Infrastructure);
     assert!(verdict.reason.contains("false: exit status: 1"), "{}", verdict.reason);
@@ -182,12 +187,14 @@ fn runs_on_the_same_cluster_take_turns() {
     signal(&trial.0, Signal::INT);
     assert_eq!(trial.0.wait().unwrap().code(), Some(130));
 
-    let cell = "target = 'staging.toml'\nnemesis = 'none'\noptions = { extend = 0, rate = 20 }";
+    let cell = "target = 'staging.toml'\nnemesis = 'none'\noptions = { extend = '60s', rate = 20 }";
     dir.write("campaign.toml", &format!("seeds = 2\ntime-limit = '1s'\n[[cells]]\n{cell}"));
-    let mut campaign =
-        start("campaign --config campaign.toml --jobs 2 --out night", "Waiting for another run");
+    let mut campaign = start(
+        "campaign --config campaign.toml --date 2027-01-01 --jobs 2 --out night",
+        "Waiting for another run",
+    );
     drop(first);
-    campaign.0.wait().unwrap();
+    assert_eq!(campaign.0.wait().unwrap().code(), Some(0));
 
     let started = |line| serde_json::from_str::<Value>(line).unwrap()["started_ms"].as_u64().unwrap();
     let results = dir.read("night/results.jsonl");

@@ -30,7 +30,7 @@ fn node_that_missed_a_change_is_asked_about_it() {
     );
 
     // No worker uses this key.
-    let options = "--read-consistency local --keys k1000000000 --time-limit 20s --extend 0 --fail-fast";
+    let options = "--read-consistency local --keys k1000000000 --time-limit 2m --extend 0 --fail-fast";
     let verdict =
         dir.judged(RunOutcome::Violation, &format!("{RUN} --nemesis scenario:stale.scenario {options}"));
     assert_has(&verdict.reason, &["k1000000000"]);
@@ -44,7 +44,7 @@ fn script_chooses_the_leader() {
         format!("write keys; transfer to n1; elect n2; ask n2; heal links; transfer to n3; {inject}");
     dir.write("leaders.scenario", &script);
 
-    dir.run(0, &format!("{RUN} --nemesis scenario:leaders.scenario --time-limit 7s --extend 90s"));
+    dir.run(0, &format!("{RUN} --nemesis scenario:leaders.scenario --time-limit 4s --extend 90s"));
     assert_has(&steps(&dir), &["elect n2: n2 leads", "ask n2: n2 served", "to n3: n3 leads", inject]);
 }
 
@@ -75,37 +75,6 @@ fn paused_clients_send_nothing_while_the_script_reads_and_writes() {
 }
 
 #[test]
-fn cases_overlap_with_nothing_are_reported_and_are_repeated() {
-    let dir = Folder::in_memory();
-    let said =
-        dir.run(0, &format!("{RUN} --nemesis kill,partition --situations 70 --time-limit 14s --extend 90s"));
-    assert_has(&said, &["of 15 kinds of generated scenarios", "4 need other faults"]);
-    assert_has(&dir.read("store/latest/report.html"), &["<strong>needs other faults</strong>"]);
-
-    let mut active = Vec::new();
-    let mut completed = 0;
-    for event in dir.events() {
-        let RunEvent::Fault { fault, kind, phase, .. } = event else { continue };
-        match phase {
-            FaultPhase::Injected => active.push((fault, is_case(&kind))),
-            FaultPhase::Healed => active.retain(|(other, _)| *other != fault),
-            FaultPhase::Effect if is_case(&kind) => completed += 1,
-            _ => {}
-        }
-        assert!(active.len() < 2 || active.iter().all(|(_, is_case)| !is_case), "{active:?}");
-    }
-
-    let metrics: Value = serde_json::from_str(&dir.read("store/latest/metrics.json")).unwrap();
-    let rows = metrics["situations"].as_array().unwrap();
-    assert!(completed > 0, "{}", steps(&dir));
-    assert_eq!(rows.iter().map(|row| row["completed"].as_u64().unwrap()).sum::<u64>(), completed);
-
-    let first = cases(&dir);
-    dir.run(0, "rerun store/latest");
-    assert_eq!(cases(&dir), first);
-}
-
-#[test]
 fn load_goes_on_until_enough_cases_are_completed_and_a_rerun_repeats_them() {
     let dir = Folder::in_memory();
     let run = |dir: &Folder| serde_json::from_str::<Value>(&dir.read("store/latest/run.json")).unwrap();
@@ -117,9 +86,7 @@ fn load_goes_on_until_enough_cases_are_completed_and_a_rerun_repeats_them() {
     let first = begun(&dir);
 
     // The same cases, even if nothing else asks for them.
-    let mut record = run(&dir);
-    record["min_cases"] = 0.into();
-    dir.write("store/latest/run.json", &record.to_string());
+    dir.edit_run(|run| run["min_cases"] = 0.into());
     dir.run(0, "rerun store/latest");
     assert_eq!(begun(&dir), first);
 }
@@ -131,4 +98,40 @@ fn option_that_yields_no_case_is_named_by_the_verdict() {
 
     assert_has(&said, &["Warning `--situations 50` yields no generated scenario"]);
     assert_has(&dir.verdict().reason, &["yields no generated scenario"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn cases_overlap_with_nothing_are_reported_and_are_repeated() {
+        let dir = Folder::in_memory();
+        let said = dir
+            .run(0, &format!("{RUN} --nemesis kill,partition --situations 70 --time-limit 14s --extend 90s"));
+        assert_has(&said, &["of 15 kinds of generated scenarios", "4 need other faults"]);
+        assert_has(&dir.read("store/latest/report.html"), &["<strong>needs other faults</strong>"]);
+
+        let mut active = Vec::new();
+        let mut completed = 0;
+        for event in dir.events() {
+            let RunEvent::Fault { fault, kind, phase, .. } = event else { continue };
+            match phase {
+                FaultPhase::Injected => active.push((fault, is_case(&kind))),
+                FaultPhase::Healed => active.retain(|(other, _)| *other != fault),
+                FaultPhase::Effect if is_case(&kind) => completed += 1,
+                _ => {}
+            }
+            assert!(active.len() < 2 || active.iter().all(|(_, is_case)| !is_case), "{active:?}");
+        }
+
+        let metrics: Value = serde_json::from_str(&dir.read("store/latest/metrics.json")).unwrap();
+        let rows = metrics["situations"].as_array().unwrap();
+        assert!(completed > 0, "{}", steps(&dir));
+        assert_eq!(rows.iter().map(|row| row["completed"].as_u64().unwrap()).sum::<u64>(), completed);
+
+        let first = cases(&dir);
+        dir.run(0, "rerun store/latest");
+        assert_eq!(cases(&dir), first);
+    }
 }

@@ -66,7 +66,7 @@ fn redis_passes_and_neither_password_nor_address_is_stored() {
 
     let cell = "target = 'redis'\nworkload = 'set'\noptions = { extend = '120s', rate = 200 }";
     site.folder.write("night.toml", &format!("time-limit = '1s'\n[[cells]]\n{cell}"));
-    site.shell(&format!("{shakedown} campaign --config night.toml {at} --out night"));
+    site.shell(&format!("{shakedown} campaign --date 2027-01-01 --config night.toml {at} --out night"));
     let typed = format!("$0 campaign --target redis --at redis://:$PASSWORD@localhost:{plain}");
     assert_has(&ended(2, &site.output(&typed)), &["a URL cannot have a password"]);
 
@@ -109,43 +109,6 @@ fn each_mistake_in_tls_or_login_is_refused_with_its_cause() {
     site.assert_not_stored("store", &[]);
 }
 
-#[test]
-fn etcd_passes_with_a_user_who_may_use_only_the_prefix() {
-    let Some(mut site) = site_with("etcd", "etcd-server") else { return };
-    let [port, plain, peer] = [(); 3].map(|()| free_port());
-    let urls = format!("https://{LOOPBACK}:{port},http://{LOOPBACK}:{plain}");
-    let peer = format!("http://{LOOPBACK}:{peer}");
-    let line = format!(
-        "etcd --listen-client-urls {urls} --advertise-client-urls {urls} --listen-peer-urls {peer} \
-         --initial-advertise-peer-urls {peer} --initial-cluster default={peer} --bcrypt-cost 4 \
-         --cert-file server.pem --key-file server.key"
-    );
-    site.serve((LOOPBACK, port), &line);
-    site.shell(&format!("python3 $FILES/etcd_admin.py {plain} prepare"));
-
-    let at = format!("etcd --at https://app:{{env.PASSWORD}}@localhost:{port}");
-    for workload in ["set", "watch"] {
-        site.shell(&format!("$0 run {at} {CA} --workload {workload} {SHORT}"));
-    }
-
-    for (arguments, cause) in [
-        (format!("{at} --tls-ca other.pem"), "not signed by a trusted CA"),
-        (format!("etcd --at https://app:wrong@localhost:{port} {CA}"), "authentication failed"),
-        (format!("etcd --at https://localhost:{port} {CA}"), "the login was refused"),
-        (format!("etcd --at https://localhost:{plain} {CA}"), "does not use TLS"),
-        (format!("etcd --at http://localhost:{port}"), "expects TLS"),
-    ] {
-        site.assert_refused(&arguments, cause);
-    }
-    for fault in ["operation:compact", "membership", "transfer", "kill"] {
-        let refused = site.output(&format!("$0 run {at} {CA} --nemesis {fault}"));
-        assert_has(&ended(2, &refused), &["does not control"]);
-    }
-
-    site.assert_not_stored("store", &[]);
-    assert_only_foreign(&site.shell(&format!("python3 $FILES/etcd_admin.py {plain} keys")), &["set/7"]);
-}
-
 /// Starts PostgreSQL with a table of others. Returns its port, and the command for SQL.
 fn postgres(site: &mut Site) -> (u16, String) {
     let port = free_port();
@@ -179,37 +142,6 @@ fn postgres(site: &mut Site) -> (u16, String) {
 }
 
 #[test]
-fn postgres_passes_in_a_schema_of_the_run() {
-    let Some(mut site) = site_with("postgres", "postgresql") else { return };
-    let (port, sql) = postgres(&mut site);
-    let at = format!("postgres --at postgres://app:$PASSWORD@localhost:{port}/postgres");
-
-    // The certificate is self-signed.
-    let trusted = format!("{at}'?sslmode=verify-full&sslrootcert=other.pem'");
-    site.shell(&format!("$0 run {trusted} --workload list-append {SHORT}"));
-    assert_has(&site.shell(&format!("$0 doctor {trusted}")), &["the run is without faults"]);
-    site.shell("SHAKEDOWN_PASSWORD=$PASSWORD $0 rerun store/latest");
-
-    for (arguments, cause) in [
-        (format!("{at} {CA}"), "certificate is not trusted"),
-        (format!("{trusted} --tls-server-name else.test"), "is for another name"),
-        (trusted.replace("$PASSWORD", "wrong"), "password authentication failed"),
-        (trusted.replace(":$PASSWORD", ""), "password missing"),
-        (at, "without TLS"),
-    ] {
-        site.assert_refused(&arguments, cause);
-    }
-
-    site.assert_not_stored("store", &[]);
-    assert_eq!(site.shell(&format!("{sql} 'table objects'")), "k0|77|\n");
-    let schemas = "select left(schemaname, 10) from pg_tables where tableowner = 'app' group by schemaname";
-    assert_eq!(site.shell(&format!("{sql} \"{schemas}\"")), "shakedown_\n".repeat(2));
-
-    site.shell(&format!("{sql} 'revoke create on database postgres from app'"));
-    site.assert_refused(&trusted, "permission denied");
-}
-
-#[test]
 fn raft_needs_no_certificates_and_refuses_workloads_beyond_the_prefix() {
     let Some(mut site) = site_with("python3", "python3") else { return };
     let port = free_port();
@@ -232,7 +164,7 @@ fn host_and_sni_keep_the_name_under_faults_of_the_clients_links() {
 
     let keys = format!("name = 'kv'\nnodes = ['localhost:{port}']\nelection_timeout = '200ms'");
     site.folder.write("kv.toml", &format!("{keys}\ntls.ca = 'ca.pem'{STORE}"));
-    let load = "--time-limit 6s --extend 120s --rate 200";
+    let load = "--time-limit 4s --extend 120s --rate 100 --seed 1";
     site.shell(&format!("$0 run kv.toml --nemesis partition,latency,reset,lost-reply {load}"));
 
     let faults = site.folder.verdict().faults;
@@ -310,7 +242,83 @@ fn name_is_followed_to_its_new_address() {
     site.folder.write("kv.toml", &description);
 
     // With `reset`, the proxy has to follow too.
-    let run = format!("{with_hosts} $0 run kv.toml --nemesis move,reset --time-limit 3s --extend 120s");
+    let run =
+        format!("{with_hosts} $0 run kv.toml --nemesis move,reset --time-limit 3s --extend 120s --seed 1");
     assert_has(&ended(2, &site.output(&run)), &["add --yes"]);
     site.shell(&format!("{run} --yes"));
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn etcd_passes_with_a_user_who_may_use_only_the_prefix() {
+        let Some(mut site) = site_with("etcd", "etcd-server") else { return };
+        let [port, plain, peer] = [(); 3].map(|()| free_port());
+        let urls = format!("https://{LOOPBACK}:{port},http://{LOOPBACK}:{plain}");
+        let peer = format!("http://{LOOPBACK}:{peer}");
+        let line = format!(
+            "etcd --listen-client-urls {urls} --advertise-client-urls {urls} --listen-peer-urls {peer} \
+             --initial-advertise-peer-urls {peer} --initial-cluster default={peer} --bcrypt-cost 4 \
+             --cert-file server.pem --key-file server.key"
+        );
+        site.serve((LOOPBACK, port), &line);
+        site.shell(&format!("python3 $FILES/etcd_admin.py {plain} prepare"));
+
+        let at = format!("etcd --at https://app:{{env.PASSWORD}}@localhost:{port}");
+        for workload in ["set", "watch"] {
+            site.shell(&format!("$0 run {at} {CA} --workload {workload} {SHORT}"));
+        }
+
+        for (arguments, cause) in [
+            (format!("{at} --tls-ca other.pem"), "not signed by a trusted CA"),
+            (format!("etcd --at https://app:wrong@localhost:{port} {CA}"), "authentication failed"),
+            (format!("etcd --at https://localhost:{port} {CA}"), "the login was refused"),
+            (format!("etcd --at https://localhost:{plain} {CA}"), "does not use TLS"),
+            (format!("etcd --at http://localhost:{port}"), "expects TLS"),
+        ] {
+            site.assert_refused(&arguments, cause);
+        }
+        for fault in ["operation:compact", "membership", "transfer", "kill"] {
+            let refused = site.output(&format!("$0 run {at} {CA} --nemesis {fault}"));
+            assert_has(&ended(2, &refused), &["does not control"]);
+        }
+
+        site.assert_not_stored("store", &[]);
+        assert_only_foreign(&site.shell(&format!("python3 $FILES/etcd_admin.py {plain} keys")), &["set/7"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn postgres_passes_in_a_schema_of_the_run() {
+        let Some(mut site) = site_with("postgres", "postgresql") else { return };
+        let (port, sql) = postgres(&mut site);
+        let at = format!("postgres --at postgres://app:$PASSWORD@localhost:{port}/postgres");
+
+        // The certificate is self-signed.
+        let trusted = format!("{at}'?sslmode=verify-full&sslrootcert=other.pem'");
+        site.shell(&format!("$0 run {trusted} --workload list-append {SHORT}"));
+        assert_has(&site.shell(&format!("$0 doctor {trusted}")), &["the run is without faults"]);
+        site.shell("SHAKEDOWN_PASSWORD=$PASSWORD $0 rerun store/latest");
+
+        for (arguments, cause) in [
+            (format!("{at} {CA}"), "certificate is not trusted"),
+            (format!("{trusted} --tls-server-name else.test"), "is for another name"),
+            (trusted.replace("$PASSWORD", "wrong"), "password authentication failed"),
+            (trusted.replace(":$PASSWORD", ""), "password missing"),
+            (at, "without TLS"),
+        ] {
+            site.assert_refused(&arguments, cause);
+        }
+
+        site.assert_not_stored("store", &[]);
+        assert_eq!(site.shell(&format!("{sql} 'table objects'")), "k0|77|\n");
+        let schemas =
+            "select left(schemaname, 10) from pg_tables where tableowner = 'app' group by schemaname";
+        assert_eq!(site.shell(&format!("{sql} \"{schemas}\"")), "shakedown_\n".repeat(2));
+
+        site.shell(&format!("{sql} 'revoke create on database postgres from app'"));
+        site.assert_refused(&trusted, "permission denied");
+    }
 }

@@ -15,41 +15,46 @@ fn side(diff: &str, other_sign: char) -> String {
     diff.split_inclusive('\n').filter(|line| !line.starts_with(other_sign)).map(|line| &line[1..]).collect()
 }
 
-#[test]
-fn tutorial_leads_from_a_violation_to_a_passed_campaign() {
-    let dir = Folder::in_memory();
-    let mut printed = String::new();
+mod long {
+    use super::*;
 
-    for block in PAGE.split("```").skip(1).step_by(2) {
-        let (language, text) = block.split_once('\n').unwrap();
-        match language {
-            "python" | "toml" => {
-                let name = text.lines().next().unwrap().strip_prefix("# ").expect("the name of the file");
-                dir.write(name, text);
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn tutorial_leads_from_a_violation_to_a_passed_campaign() {
+        let dir = Folder::in_memory();
+        let mut printed = String::new();
+
+        for block in PAGE.split("```").skip(1).step_by(2) {
+            let (language, text) = block.split_once('\n').unwrap();
+            match language {
+                "python" | "toml" => {
+                    let name = text.lines().next().unwrap().strip_prefix("# ").expect("the name of the file");
+                    dir.write(name, text);
+                }
+                "diff" => {
+                    let fixed = dir.read("kv.py").replace(side(text, '+').as_str(), &side(text, '-'));
+                    dir.write("kv.py", &fixed);
+                }
+                "sh" => {
+                    let code = i32::from(text.contains("# exits with 1"));
+                    let script = format!("set -eo pipefail; PATH=$(dirname \"$0\"):$PATH; {text}");
+                    printed.push_str(&dir.bash(code, &script));
+                }
+                // Sample output and the address of the archive have no language.
+                _ => assert_eq!(language, ""),
             }
-            "diff" => {
-                let fixed = dir.read("kv.py").replace(side(text, '+').as_str(), &side(text, '-'));
-                dir.write("kv.py", &fixed);
-            }
-            "sh" => {
-                let code = i32::from(text.contains("# exits with 1"));
-                let script = format!("set -eo pipefail; PATH=$(dirname \"$0\"):$PATH; {text}");
-                printed.push_str(&dir.bash(code, &script));
-            }
-            // Sample output and the address of the archive have no language.
-            _ => assert_eq!(language, ""),
         }
-    }
 
-    let quoted = [
-        "no bug in the client was found",
-        "VIOLATION: ",
-        "(nonlinearizable)",
-        "[A1 contradiction]",
-        "satisfy every check",
-        "2 runs: 2 passed",
-        ".github/workflows/shakedown.yml",
-    ];
-    assert_has(PAGE, &quoted);
-    assert_has(&printed, &quoted);
+        let quoted = [
+            "no bug in the client was found",
+            "VIOLATION: ",
+            "(nonlinearizable)",
+            "[A1 contradiction]",
+            "satisfy every check",
+            "2 runs: 2 passed",
+            ".github/workflows/shakedown.yml",
+        ];
+        assert_has(PAGE, &quoted);
+        assert_has(&printed, &quoted);
+    }
 }

@@ -31,7 +31,7 @@ const SERIAL: [&str; 4] = ["--seed", "1", "--jobs", "1"];
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     Acceptance::build(root)?.carry_out(Acceptance::everything)?;
     // `kill -9` of orchestrator and guardian at 50 moments each.
-    let test = ["test", "--release", "--package", "shakedown", "--test", "orphans"];
+    let test = ["test", "--release", "--package", "shakedown", "--test", "runs", "orphans::"];
     crate::process::execute(crate::cargo::command().args(test).env("SHAKEDOWN_KILLS", "50"))
 }
 

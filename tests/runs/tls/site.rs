@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use rustix::process::Signal;
 
-use crate::common::{Folder, ROOT, SHAKEDOWN, assert_has, ended, signal, stdout, wait_for};
+use crate::common::{Folder, ROOT, SHAKEDOWN, assert_has, ended, search_path, signal, stdout, wait_for};
 
 /// With characters that URLs have to escape.
 pub(super) const PASSWORD: &str = "s3cr3t/p@ss";
@@ -32,7 +32,7 @@ impl Site {
         let mut command = Command::new("bash");
         command.args(["-ec", line, SHAKEDOWN]).current_dir(self.folder.path());
         command.env("PASSWORD", PASSWORD).env("FILES", Path::new(ROOT).join("tests/runs/tls"));
-        command.env("SSL_CERT_FILE", "missing").env("SSL_CERT_DIR", "missing");
+        command.env("SSL_CERT_FILE", "missing").env("SSL_CERT_DIR", "missing").env("PATH", search_path());
         command
     }
 

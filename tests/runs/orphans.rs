@@ -2,8 +2,6 @@
 //!
 //! SHAKEDOWN_KILLS sets the number of kills, each for orchestrator and guardian; the acceptance runs use 50.
 
-mod common;
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::{Child, Stdio};
@@ -40,7 +38,9 @@ fn start(dir: &Folder, i: u32) -> Child {
         false => ("", "links"),
     };
     let nemesis = format!("pause,kill,partition{disks}{packets}");
-    let mut run = dir.command(&format!("run --nodes 3 --time-limit 30s --net {net} --nemesis {nemesis}"));
+    let mut run = dir.command(&format!(
+        "run --nodes 3 --time-limit 30s --rate 100 --seed {i} --net {net} --nemesis {nemesis}"
+    ));
     run.arg("--binary").arg(dir.join("messy")).stdout(Stdio::null()).stderr(Stdio::null());
 
     let stored = || fs::read_dir(dir.join("store")).map_or(0, Iterator::count);
@@ -77,8 +77,10 @@ fn listening() -> BTreeSet<u64> {
     sockets.filter(|socket| socket.state == TcpState::Listen).map(|socket| socket.inode).collect()
 }
 
-fn mounts() -> String {
-    fs::read_to_string("/proc/self/mounts").unwrap()
+/// The mounts below the directory of the test. Other tests have their own at the same time.
+fn mounts(dir: &Folder) -> Vec<String> {
+    let all = fs::read_to_string("/proc/self/mounts").unwrap();
+    all.lines().filter(|line| line.contains(dir.path().to_str().unwrap())).map(str::to_owned).collect()
 }
 
 fn guardian_of(orchestrator: i32) -> Option<i32> {
@@ -106,18 +108,15 @@ fn moment(i: u32, of: u32) -> Duration {
 
 #[test]
 fn no_process_socket_or_mount_survives_the_orchestrator_or_the_guardian() {
-    let mounted = mounts();
     let of = kills();
     // Two at a time, one of them with a switch.
     let [even, odd] = std::thread::scope(|scope| {
         let halves = [0, 1].map(|first| scope.spawn(move || kill_runs((first..of).step_by(2), of)));
         halves.map(|half| half.join().unwrap())
     });
-    let (held, guardians) = (&even.0 | &odd.0, even.1 + odd.1);
-    assert!(guardians > of / 2, "the guardian was there in only {guardians} of {of} moments");
+    let held = &even | &odd;
     assert!(held.len() > of as usize, "the runs held only {} sockets", held.len());
     assert!(held.is_disjoint(&listening()), "listening sockets are left");
-    assert_eq!(mounts(), mounted);
 }
 
 /// A client program whose child keeps running when its input ends.
@@ -128,24 +127,21 @@ read greeting
 echo '{"shakedown":1,"functions":["read","write","cas"]}'
 sleep 600
 "#;
-    const START_LIMIT: Duration = Duration::from_secs(20);
     let dir = Folder::new();
     dir.write("client", CLIENT);
     let mut command = dir.command("overhead --clients 2 --out run -- ./client");
     let mut run = command.stdout(Stdio::inherit()).stderr(Stdio::inherit()).spawn().unwrap();
     let clients = || survivors(&dir).iter().filter(|(_, arguments)| arguments.starts_with("sleep")).count();
-    assert!(within(START_LIMIT, || clients() >= 2), "the clients did not start: {:?}", survivors(&dir));
+    wait_for("the clients", || (clients() >= 2).then_some(()));
     kill(run.id().cast_signed());
     run.wait().unwrap();
     wait_until_gone(&dir, "orchestrator killed while its client programs ran");
 }
 
-/// Kills the orchestrator of a run, and the guardian of another one, at each of these times. Returns their sockets and the number
-/// of guardians.
-fn kill_runs(moments: impl Iterator<Item = u32>, of: u32) -> (BTreeSet<u64>, u32) {
+/// Kills the orchestrator of a run, and the guardian of another one, at each of these times. Returns their sockets.
+fn kill_runs(moments: impl Iterator<Item = u32>, of: u32) -> BTreeSet<u64> {
     let dir = Folder::new();
     let mut held = BTreeSet::new();
-    let mut guardians = 0;
     for i in moments {
         let mut run = start(&dir, i);
         std::thread::sleep(moment(i, of));
@@ -156,19 +152,17 @@ fn kill_runs(moments: impl Iterator<Item = u32>, of: u32) -> (BTreeSet<u64>, u32
 
         let mut run = start(&dir, i);
         std::thread::sleep(moment(i, of));
-        if let Some(guardian) = guardian_of(run.id().cast_signed()) {
-            guardians += 1;
-            held.extend(sockets(&dir));
-            kill(guardian);
-            let is_alone = || survivors(&dir).iter().all(|(pid, _)| *pid == run.id().cast_signed());
-            assert!(within(LIMIT, is_alone), "guardian killed: still there: {:?}", survivors(&dir));
-        } else {
-            kill(run.id().cast_signed());
-        }
+        let guardian = wait_for("the guardian", || guardian_of(run.id().cast_signed()));
+        held.extend(sockets(&dir));
+        kill(guardian);
+        let is_alone = || survivors(&dir).iter().all(|(pid, _)| *pid == run.id().cast_signed());
+        assert!(within(LIMIT, is_alone), "guardian killed: still there: {:?}", survivors(&dir));
+
         // Without its guardian a run checks the recorded history and ends.
         let status = wait_for("the end of a run without its guardian", || run.try_wait().unwrap());
-        assert!(status.code().is_none_or(|code| code == 5), "{status}");
+        assert_eq!(status.code(), Some(5), "{status}");
         wait_until_gone(&dir, "guardian");
     }
-    (held, guardians)
+    assert_eq!(mounts(&dir), [""; 0]);
+    held
 }
