@@ -1,6 +1,7 @@
-//! House rules that a compiler does not check: layers, module documentation, long files, unfinished marks,
-//! broken links.
+//! House rules that a compiler does not check: layers, equal features, module documentation, long files,
+//! unfinished marks, broken links.
 
+mod features;
 mod harness;
 
 use std::path::{Path, PathBuf};
@@ -76,7 +77,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         complaints.extend(layer(root, name, allowed)?);
     }
     let mut files = Vec::new();
-    for name in LAYERS.iter().map(|(name, _)| *name).chain(["src", "tests", "bench"]) {
+    for name in LAYERS.iter().map(|(name, _)| *name).chain(["src", "tests", "bench", "workspace-hack"]) {
         collect(&root.join(name), "rs", &mut files)?;
     }
     for file in &files {
@@ -86,6 +87,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
     }
 
     complaints.extend(harness::check(root, &files)?);
+    complaints.extend(features::check(&LAYERS.map(|(name, _)| name))?);
 
     let pages = pages(root)?;
     complaints.extend(crate::links::broken(root, &pages)?);
