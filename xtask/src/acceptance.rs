@@ -96,7 +96,7 @@ impl Acceptance {
     /// The jobs that continuous integration has time for: what changes often break.
     pub(crate) fn sample(&self) -> anyhow::Result<Vec<Job<'_>>> {
         Ok(vec![
-            Box::new(|| detection::sample(crate::files::root(), &self.mutants, &self.store())),
+            Box::new(|| detection::fixed(&self.mutants, &self.store())),
             Box::new(|| self.main_runs()),
             Box::new(|| systems::sample(crate::files::root(), &self.shakedown, &self.store())),
             self.campaign("workloads"),

@@ -15,23 +15,23 @@ const TOOL_LIMIT: Duration = Duration::from_secs(300);
 
 /// How a command ended, and what it printed.
 #[derive(Debug)]
-pub(crate) struct Output {
-    pub(crate) status: ExitStatus,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
+pub struct Output {
+    pub status: ExitStatus,
+    pub stdout: String,
+    pub stderr: String,
     /// Whether [`watched`] killed it.
-    pub(crate) is_stopped: bool,
+    pub is_stopped: bool,
 }
 
 /// Runs a tool, and returns what it prints. Its failure is an error.
-pub(crate) fn printed(command: &mut Command) -> anyhow::Result<String> {
+pub fn printed(command: &mut Command) -> anyhow::Result<String> {
     let Output { status, stdout, stderr, .. } = output(command, TOOL_LIMIT)?;
     ensure!(status.success(), "{command:?} failed:\n{stdout}{stderr}");
     Ok(stdout)
 }
 
 /// Runs a command to its end. One that still runs after the limit is killed, and is an error with what it had printed.
-pub(crate) fn output(command: &mut Command, limit: Duration) -> anyhow::Result<Output> {
+pub fn output(command: &mut Command, limit: Duration) -> anyhow::Result<Output> {
     let (end, seconds) = (Instant::now() + limit, limit.as_secs());
     let output = watched(command, PERIOD, &mut |_| Instant::now() >= end)?;
     let Output { stdout, stderr, is_stopped, .. } = &output;
@@ -40,7 +40,7 @@ pub(crate) fn output(command: &mut Command, limit: Duration) -> anyhow::Result<O
 }
 
 /// Runs a command to its end, or kills it when it `must_stop`, which gets the process id in every period.
-pub(crate) fn watched(
+pub fn watched(
     command: &mut Command,
     period: Duration,
     must_stop: &mut dyn FnMut(u32) -> bool,

@@ -10,19 +10,19 @@ use crate::files::root;
 use crate::process::execute;
 
 /// Cargo in the root of the workspace.
-pub(crate) fn command() -> Command {
+pub fn command() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
     command
 }
 
 /// Runs Cargo with arguments that have no blanks in them.
-pub(crate) fn run(arguments: &str) -> anyhow::Result<()> {
+pub fn run(arguments: &str) -> anyhow::Result<()> {
     execute(command().args(arguments.split(' ')).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
 /// Builds with cargo and returns the programs of the package in a folder, which are anywhere: with `test` those of tests.
-pub(crate) fn programs(folder: &str, arguments: &str) -> anyhow::Result<Vec<PathBuf>> {
+pub fn programs(folder: &str, arguments: &str) -> anyhow::Result<Vec<PathBuf>> {
     let manifest = root().join(folder).join("Cargo.toml");
     let mut command = command();
     command.args(arguments.split(' ')).args(["--release", "--message-format=json-render-diagnostics"]);
@@ -43,11 +43,11 @@ pub(crate) fn programs(folder: &str, arguments: &str) -> anyhow::Result<Vec<Path
 }
 
 /// Builds shakedown, and copies it to a folder where another build does not overwrite it.
-pub(crate) fn build(work: &Path) -> anyhow::Result<PathBuf> {
+pub fn build(work: &Path) -> anyhow::Result<PathBuf> {
     build_as(work, "shakedown", "")
 }
 
-pub(crate) fn build_with_mutants(work: &Path) -> anyhow::Result<PathBuf> {
+pub fn build_with_mutants(work: &Path) -> anyhow::Result<PathBuf> {
     build_as(work, "shakedown-mutants", " --features mutants")
 }
 

@@ -2,13 +2,20 @@
 //!
 //! Real runs wait more than they compute, so the lints run at the same time, with a low priority.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::thread;
 
 use crate::acceptance::Acceptance;
-use crate::bench::{checker, node};
+use crate::process::execute;
 use crate::steps::step;
 use crate::{cargo, examples, jobs, systems, tidy};
+
+/// What the names of the tests contain that the command of the README ignores, and that this task runs.
+pub(crate) const LONG_TESTS: &str = "::long::";
+
+/// With the features of the README's command, so that nothing is compiled again.
+const BUILD_TESTS: &str = "test --package shakedown --features mutants --no-run";
 
 /// As in `nice(1)`: far below that of servers.
 const LOW_PRIORITY: i32 = 12;
@@ -16,7 +23,6 @@ const LOW_PRIORITY: i32 = 12;
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     step("format", || cargo::run("fmt --all --check"))?;
     step("tidy", || tidy::check(root).and_then(|()| systems::check_page(root)))?;
-    let acceptance = step("programs of the acceptance runs", || Acceptance::build(root))?;
 
     thread::scope(|scope| {
         let other = scope.spawn(|| {
@@ -24,28 +30,42 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
             rustix::process::nice(LOW_PRIORITY)?;
             lints(root)
         });
-        let runs = step("acceptance", || acceptance.carry_out(Acceptance::sample));
+        let runs = real_runs(root);
         runs.and(other.join().expect("a step panicked"))
     })
+}
+
+fn real_runs(root: &Path) -> anyhow::Result<()> {
+    // Cargo locks its folder while it builds, so everything is built here before Clippy begins.
+    let acceptance = step("programs of the acceptance runs", || Acceptance::build(root))?;
+    let tests = step("programs of the long tests", || cargo::programs("", BUILD_TESTS))?;
+
+    step("long tests", || run_long_tests(root, &tests))?;
+    step("acceptance", || acceptance.carry_out(Acceptance::sample))
+}
+
+fn run_long_tests(root: &Path, programs: &[PathBuf]) -> anyhow::Result<()> {
+    for program in programs {
+        execute(Command::new(program).args(["--ignored", LONG_TESTS]).current_dir(root))?;
+    }
+    Ok(())
 }
 
 fn lints(root: &Path) -> anyhow::Result<()> {
     step("programs in Python", || examples::check_python(root))?;
     step("job script and GitLab job", || jobs::check_script_and_gitlab(root))?;
-    if checker::go_version().is_some() {
+    if examples::has_go() {
         step("GitHub jobs", || jobs::check_github(root))?;
-        step("Go program of the benchmarks", || checker::test_go(root))?;
         step("examples in Go", || examples::check_go(root))?;
     } else {
-        println!("== skipped: the programs in Go and actionlint, because there is no Go on this machine");
+        println!("== skipped: the examples in Go and actionlint, because there is no Go on this machine");
     }
-    step("load generator of the benchmarks", node::lint_generator)?;
 
     // In the profile of the tests, the macros and build scripts of all dependencies are already built.
     let clippy = |features| {
         cargo::run(&format!("clippy --release --workspace --all-targets{features} -- -D warnings"))
     };
-    step("clippy", || clippy(" --features mutants"))?;
+    step("clippy", || clippy(" --all-features"))?;
     step("clippy without mutants", || clippy(""))?;
     step("documentation", || cargo::run("doc --release --workspace --no-deps --document-private-items"))
 }

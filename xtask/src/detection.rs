@@ -1,4 +1,4 @@
-//! A sample of the mutants that the default run detected with every seed: others each day, and with new seeds.
+//! Checks that runs with the default faults still detect mutants: the same few in continuous integration, and others each night.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +8,9 @@ use serde::Deserialize;
 
 use crate::campaigns;
 
-/// The number of mutants in a sample.
+/// In `bench/detection.json`, each of these was detected with all 13 seeds, and within 25 seconds.
+const FIXED: [&str; 3] = ["B7", "B14", "D8"];
+/// The number of mutants of a day.
 const MUTANTS: usize = 6;
 /// With how many seeds a mutant must have been detected.
 const SEEDS: usize = 10;
@@ -30,27 +32,50 @@ struct Scored {
     outcome: String,
 }
 
-/// A campaign of default runs detects the mutants of the day. A run may miss one by chance, but not several in a row.
-pub(crate) fn sample(root: &Path, with_mutants: &Path, work: &Path) -> anyhow::Result<()> {
+/// One run for each of a few mutants, with one seed. It ends at the violation, and its long limit is for a busy machine.
+pub(crate) fn fixed(with_mutants: &Path, work: &Path) -> anyhow::Result<()> {
+    let settings = "time-limit = '3m'\noptions.fail-fast = true\n";
+    let missed = missed(with_mutants, FIXED.map(str::to_owned).into(), settings, 1, work)?;
+    ensure!(missed.is_empty(), "not detected: the mutants {}", missed.join(", "));
+    Ok(())
+}
+
+/// Default runs detect the mutants of the day, with its seeds. A run may miss one by chance, but not several in a row.
+pub(crate) fn of_day(root: &Path, work: &Path, day: u64) -> anyhow::Result<()> {
     let file = root.join("bench/detection.json");
-    let day = crate::time::day();
-    let mut missed = of_day(crate::files::read_json(&file)?, day);
-    ensure!(!missed.is_empty(), "{}: no mutant was detected with {SEEDS} seeds", file.display());
-    let block =
-        |id: &String| format!("[[cells]]\nlabel = '{id}'\nexpect = 'violation'\noptions.mutant = '{id}'\n");
-    for seed in day * ATTEMPTS..(day + 1) * ATTEMPTS {
-        let (plan, seed) = (missed.iter().map(block).collect::<String>(), seed.to_string());
-        let rows =
-            campaigns::rows_of_text(with_mutants, &plan, &["--jobs=1", "--seed", &seed], &work.join(&seed))?;
-        missed.retain(|id| !rows.iter().any(|row| row.label() == id && row.has_passed()));
-        if missed.is_empty() {
+    let mut mutants = choose(crate::files::read_json(&file)?, day);
+    ensure!(!mutants.is_empty(), "{}: no mutant was detected with {SEEDS} seeds", file.display());
+
+    let with_mutants = crate::cargo::build_with_mutants(work)?;
+    for attempt in 0..ATTEMPTS {
+        let seed = day.wrapping_mul(ATTEMPTS).wrapping_add(attempt);
+        mutants = missed(&with_mutants, mutants, "", seed, &work.join(format!("mutants-{seed}")))?;
+        if mutants.is_empty() {
             return Ok(());
         }
     }
-    bail!("missed with {ATTEMPTS} seeds in a row: the mutants {}", missed.join(", "))
+    bail!("missed with {ATTEMPTS} seeds in a row: the mutants {}", mutants.join(", "))
 }
 
-fn of_day(score: Score, day: u64) -> Vec<String> {
+/// Runs each mutant once, with further keys of its combination. Returns those that showed no violation.
+fn missed(
+    with_mutants: &Path,
+    mut mutants: Vec<String>,
+    settings: &str,
+    seed: u64,
+    work: &Path,
+) -> anyhow::Result<Vec<String>> {
+    let block = |id: &String| {
+        format!("[[cells]]\nlabel = '{id}'\nexpect = 'violation'\n{settings}options.mutant = '{id}'\n")
+    };
+    let plan: String = mutants.iter().map(block).collect();
+    let rows = campaigns::rows_of_text(with_mutants, &plan, &["--jobs=1", &format!("--seed={seed}")], work)?;
+
+    mutants.retain(|id| !rows.iter().any(|row| row.label() == id && row.has_passed()));
+    Ok(mutants)
+}
+
+fn choose(score: Score, day: u64) -> Vec<String> {
     let mut results: BTreeMap<String, Vec<bool>> = BTreeMap::new();
     // A random run is a default run without some of its faults.
     let is_default = |run: &Scored| run.target.is_none() && ["default", "random"].contains(&&*run.effort);
@@ -60,7 +85,7 @@ fn of_day(score: Score, day: u64) -> Vec<String> {
     }
     results.retain(|_, detected| detected.len() >= SEEDS && detected.iter().all(|&detected| detected));
     let reliable: Vec<String> = results.into_keys().collect();
-    let first = usize::try_from(day).unwrap_or_default() * MUTANTS;
+    let first = usize::try_from(day).unwrap_or_default() % reliable.len().max(1) * MUTANTS;
     (first..first + MUTANTS.min(reliable.len())).map(|i| reliable[i % reliable.len()].clone()).collect()
 }
 
@@ -81,13 +106,13 @@ mod tests {
             let missed = (0..=SEEDS).map(|seed| run("B1", if seed == 3 { "valid" } else { "violation" }));
             reliable.chain(missed).chain([run("B2", "violation")]).collect()
         };
-        let days: Vec<_> = (20_000..20_004).map(|day| of_day(Score { runs: runs() }, day)).collect();
+        let days: Vec<_> = (20_000..20_004).map(|day| choose(Score { runs: runs() }, day)).collect();
         assert!(days.iter().all(|sample| sample.len() == MUTANTS));
         let mut all: Vec<&str> = days.iter().flatten().map(String::as_str).collect();
         all.sort_unstable();
         all.dedup();
         assert_eq!(all.len(), 20);
         assert!(all.iter().all(|mutant| mutant.starts_with('A')));
-        assert!(of_day(Score { runs: Vec::new() }, 7).is_empty());
+        assert!(choose(Score { runs: Vec::new() }, 7).is_empty());
     }
 }

@@ -14,7 +14,6 @@ const PYTHON: [&str; 6] =
     ["bench/images", "examples", "tests/clients", "tests/runs/tls", "tests/zoo", "xtask/src/reference"];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
-const MISTAKES: &str = "bench/mistakes";
 
 /// Validates all descriptions and campaigns against their schemas, and lints and type-checks the programs in Python.
 pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
@@ -38,20 +37,19 @@ pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+pub(crate) fn has_go() -> bool {
+    bounded::printed(Command::new("go").arg("version")).is_ok()
+}
+
 /// Checks the format of the programs in Go, and lints the examples. The program of dqlite needs a library for that.
-/// The server with mistakes is linted and tested.
 pub(crate) fn check_go(root: &Path) -> anyhow::Result<()> {
     let difference = bounded::printed(
-        Command::new("gofmt").args(["-d", "examples", SYSTEMS, MISTAKES]).current_dir(root),
+        Command::new("gofmt").args(["-d", "examples", SYSTEMS, "bench/mistakes"]).current_dir(root),
     )?;
     ensure!(difference.is_empty(), "gofmt -d:\n{difference}");
 
     for module in entries(&root.join("examples"))?.iter().filter(|folder| folder.join("go.mod").exists()) {
         execute(Command::new("go").args(["vet", "./..."]).current_dir(module))?;
-    }
-
-    for task in ["vet", "test"] {
-        execute(Command::new("go").args([task, "./..."]).current_dir(root.join(MISTAKES)))?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! What takes longer than continuous integration may: the tests without mutants, without privileges and on an unprepared
-//! machine, the whole matrix of the zoo, the tests of the load generator, a million random histories for each comparison of a
+//! machine, the whole matrix of the zoo, the tests of the benchmarks, a million random histories for each comparison of a
 //! checker with an oracle, the simulated disks beside real file systems, larger scopes of the model checker, all acceptance runs,
-//! all systems, runs of servers without a bug, documented bugs of released servers,
+//! all systems, the mutants of the day, runs of servers without a bug, documented bugs of released servers,
 //! a campaign on Slurm, every scenario, and then pairs of a workload and a fault on our Raft
 //! server until the time is used up. The seed draws their order, and is the day unless it is given, so every night has other pairs.
 
@@ -11,9 +11,12 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
+use crate::ci::LONG_TESTS;
 use crate::steps::step;
 use crate::time::minutes;
-use crate::{acceptance, bench, bugs, campaigns, cargo, slurm, systems, unprepared, unprivileged};
+use crate::{
+    acceptance, benchmarks, bugs, campaigns, cargo, detection, slurm, systems, unprepared, unprivileged,
+};
 
 /// How many random histories each comparison has.
 const HISTORIES: &str = "1000000";
@@ -43,9 +46,9 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     step("tests without privileges", unprivileged::run)?;
     step("an unprepared machine", || unprepared::run(&unprepared::Options { account: None }))?;
     step("the rest of the matrix of servers, starts and modes", || {
-        cargo::run("test --workspace --release --test zoo -- --ignored")
+        cargo::run(&format!("test --workspace --release --test zoo -- --ignored --skip {LONG_TESTS}"))
     })?;
-    step("load generator of the benchmarks", bench::node::test_generator)?;
+    step("programs of the benchmarks", || benchmarks::test(root))?;
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("simulated disks and real file systems", || compare_disks(root, seed))?;
     step("larger scopes of the model checker", || {
@@ -57,6 +60,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     })?;
     let work = root.join("target/nightly");
     let shakedown = crate::cargo::build(&work)?;
+    step("mutants of the day", || detection::of_day(root, &work, seed))?;
     step("default runs of safe servers", || test_safe_servers(root, &work))?;
     step("known bugs", || {
         bugs::run(root, &bugs::Options { names: Vec::new(), seed, binary: Some(shakedown.clone()) })

@@ -57,7 +57,7 @@ const LAYERS: [(&str, &[&str]); 15] = [
             "liar",
         ],
     ),
-    ("xtask", &["internal", "history", "checker"]),
+    ("xtask", &["checker"]),
 ];
 
 /// Crates that may not know a runtime or a network.

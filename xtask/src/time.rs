@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Parses `10` or `10m`.
-pub(crate) fn minutes(text: &str) -> Result<Duration, String> {
+pub fn minutes(text: &str) -> Result<Duration, String> {
     let number = text.strip_suffix('m').unwrap_or(text).parse().ok().filter(|minutes| *minutes > 0);
     number
         .map(|minutes: u32| Duration::from_secs(60) * minutes)
@@ -11,6 +11,6 @@ pub(crate) fn minutes(text: &str) -> Result<Duration, String> {
 }
 
 /// The number of this day since 1970.
-pub(crate) fn day() -> u64 {
+pub fn day() -> u64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / (24 * 60 * 60)
 }

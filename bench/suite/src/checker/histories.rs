@@ -151,7 +151,7 @@ impl Subject {
         let (program, first) = generator.split_first().context("--generator needs a command")?;
         let mut command = Command::new(program);
         command.args(first).args(["--model", &self.model, "--seed", SEED]).args(options(&self.name));
-        let output = crate::bench::output(command.arg("--out").arg(&self.path), |_| {});
+        let output = crate::output(command.arg("--out").arg(&self.path), |_| {});
         output.map(drop).with_context(|| format!("cannot generate {}", self.name))
     }
 

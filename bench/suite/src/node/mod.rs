@@ -22,13 +22,12 @@ use serde_json::{Value, json};
 
 use super::report::Report;
 use super::work_folder;
-use crate::bench::report::Bound::{AtLeast, AtMost};
-use crate::bench::system::{growth, memory};
-use crate::time::minutes;
+use crate::report::Bound::{AtLeast, AtMost};
+use crate::system::{growth, memory};
 use cluster::{ETCD, KEYS, VALUE_BYTES};
+use xtask::time::minutes;
 
 pub(super) use cluster::{Cluster, Program, SHAKEDOWN, build_generator};
-pub(crate) use cluster::{lint_generator, test_generator};
 
 /// The word after which this program measures, in a session of its own.
 pub(crate) const SESSION: &str = "bench-node-session";
@@ -61,8 +60,8 @@ pub(crate) struct Arguments {
 /// Measures in a session of its own: the scheduler shares processor time between sessions before it does between processes, so
 /// that the load of whoever called would otherwise count as ours.
 pub(crate) fn run() -> anyhow::Result<()> {
-    // The same arguments, after `bench node`.
-    crate::process::execute(Command::new(env::current_exe()?).arg(SESSION).args(env::args_os().skip(3)))
+    // The same arguments, after `node`.
+    xtask::process::execute(Command::new(env::current_exe()?).arg(SESSION).args(env::args_os().skip(2)))
 }
 
 /// Becomes the leader of a session, then measures. It ends with the process that called it.
@@ -79,7 +78,7 @@ pub(crate) fn session(root: &Path, arguments: &Arguments) -> anyhow::Result<()> 
     // Durability costs nothing in memory, so figures from there would be about nothing.
     let is_in_memory = rustix::fs::statfs(&work)?.f_type == TMPFS_MAGIC;
     ensure!(!is_in_memory, "{} is in memory: the nodes have to be on a disk", work.display());
-    let ours = Program { system: &SHAKEDOWN, path: crate::cargo::build(&bench)? };
+    let ours = Program { system: &SHAKEDOWN, path: xtask::cargo::build(&bench)? };
     build_generator()?;
     let (rounds, measure_ms) = if arguments.quick { (1, 500) } else { (3, 3000) };
     let rounds = arguments.rounds.map_or(rounds, NonZeroUsize::get);

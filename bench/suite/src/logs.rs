@@ -65,7 +65,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
     let shakedown = match &arguments.binary {
         Some(binary) => binary.canonicalize()?,
-        None => crate::cargo::build(&work)?,
+        None => xtask::cargo::build(&work)?,
     };
     let method = format!(
         "User and system time that a log of {} MB adds to a run, including the node that prints it.",
@@ -75,7 +75,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
 
     let folder = work.join("logs");
     let log = folder.join("lines");
-    crate::files::empty_folder(&folder)?;
+    xtask::files::empty_folder(&folder)?;
     for case in &CASES {
         fs::write(&log, case.line.repeat(LOG_BYTES / case.line.len()))?;
         for _ in 0..ROUNDS {
@@ -96,7 +96,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
 
 fn run_seconds(shakedown: &Path, folder: &Path, case: &Case, log: &Path) -> anyhow::Result<f64> {
     let Case { keys, script, .. } = case;
-    let server = crate::files::root().join("examples/python-kv/mykv.py");
+    let server = xtask::files::root().join("examples/python-kv/mykv.py");
     let serve = format!("exec python3 {server:?} --id 1 --listen $2 --peers $2 --data \"$1\" --copies sync");
     // A file that the command names would be hashed as a part of the build.
     fs::write(folder.join("node.sh"), format!("set -- \"$@\" {log:?}\n{script}\n{serve}\n"))?;
@@ -112,7 +112,7 @@ fn run_seconds(shakedown: &Path, folder: &Path, case: &Case, log: &Path) -> anyh
         write = {{ send = 'PUT /kv/{{key}}', body = '{{value}}' }}"
     );
     fs::write(folder.join("kv.toml"), description)?;
-    crate::files::empty_folder(&folder.join("store"))?;
+    xtask::files::empty_folder(&folder.join("store"))?;
 
     let mut run = Command::new(shakedown);
     run.args("run kv.toml --nemesis none --time-limit 1s --extend 0 --rate 20 --seed 1".split(' '));

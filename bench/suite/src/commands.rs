@@ -38,7 +38,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
     let shakedown = match &arguments.binary {
         Some(binary) => binary.canonicalize()?,
-        None => crate::cargo::build(&work)?,
+        None => xtask::cargo::build(&work)?,
     };
     let method = format!(
         "`shakedown {RUN} --time-limit 10s` with a test that makes one connection and prints 1 kB. CPU time is that \
@@ -48,7 +48,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
 
     let script = work.join("connect");
     std::fs::write(&script, SCRIPT)?;
-    crate::process::execute(Command::new("chmod").arg("+x").arg(&script))?;
+    xtask::process::execute(Command::new("chmod").arg("+x").arg(&script))?;
     let test = format!("{RUN} --test {}", script.display());
     let store = work.join("commands");
 

@@ -75,7 +75,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let peer = find(&arguments.peer)?;
     let shakedown = match &arguments.binary {
         Some(binary) => find(binary)?,
-        None => crate::cargo::build(&work)?,
+        None => xtask::cargo::build(&work)?,
     };
 
     let method = format!(
@@ -113,7 +113,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
 }
 
 pub(super) fn measure(shakedown: &Path, line: &str, store: &Path) -> anyhow::Result<Cost> {
-    crate::files::empty_folder(store)?;
+    xtask::files::empty_folder(store)?;
     let log = store.join("output.log");
     let output = File::create(&log)?;
 
@@ -131,7 +131,7 @@ pub(super) fn measure(shakedown: &Path, line: &str, store: &Path) -> anyhow::Res
     // A run that is `unknown` for its coverage has done the same work.
     ensure!(matches!(status.code(), Some(0 | 3)), "{command:?}: {status}; see {}", log.display());
 
-    let Verdict { operations } = crate::files::read_json(&store.join("latest/verdict.json"))?;
+    let Verdict { operations } = xtask::files::read_json(&store.join("latest/verdict.json"))?;
     std::fs::remove_dir_all(store)?;
     Ok(Cost { operations: operations.ok + operations.fail + operations.info, seconds })
 }

@@ -39,7 +39,7 @@ const BARE: &str = "a bare loop";
 
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let shakedown = crate::cargo::build(&work)?;
+    let shakedown = xtask::cargo::build(&work)?;
     let method = "Generator, clients and recorder of a run, on a system that answers at once.";
     let mut report = Report::new("recorder", "What a run can record", method);
     for _ in 0..arguments.rounds.get() {
@@ -129,7 +129,7 @@ const CLIENTS: [(&str, &str); 2] = [("10", "compiled_share"), ("50", "compiled_s
 
 pub(crate) fn run_clients(root: &Path) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let shakedown = crate::cargo::build(&work)?;
+    let shakedown = xtask::cargo::build(&work)?;
     let own = env::current_exe()?.display().to_string();
     let python = root.join("tests/clients/ready.py").display().to_string();
     let programs: [(&str, &[&str]); 4] = [

@@ -25,7 +25,7 @@ pub(crate) fn machine(root: &Path) -> String {
 
 /// The first line that a command prints, if it exists and succeeds.
 pub(crate) fn version(command: &mut Command) -> Option<String> {
-    Some(crate::bounded::printed(command).ok()?.lines().next()?.trim().to_owned())
+    Some(xtask::bounded::printed(command).ok()?.lines().next()?.trim().to_owned())
 }
 
 /// Memory of a process in bytes: `rssanon` without pages of files, `vmrss` with them, `vmhwm` the peak of that.

@@ -11,8 +11,8 @@ use anyhow::{Context, ensure};
 
 use super::report::{Bound, Report};
 use super::{output, system, work_folder};
-use crate::bounded::watched;
-use crate::process::execute;
+use xtask::bounded::watched;
+use xtask::process::execute;
 
 const UNPACKING_ROUNDS: usize = 5;
 const START_ROUNDS: usize = 9;
@@ -57,7 +57,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
     let shakedown = match &arguments.binary {
         Some(binary) => binary.canonicalize()?,
-        None => crate::cargo::build(&work)?,
+        None => xtask::cargo::build(&work)?,
     };
     let bench = Bench { shakedown, folder: tempfile::tempdir_in(&work)? };
 

@@ -15,9 +15,9 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::SERVER;
-use crate::bench::output;
-use crate::bench::system::version;
-use crate::cargo;
+use crate::output;
+use crate::system::version;
+use xtask::cargo;
 
 /// All nodes have the same ports, and loopback addresses of their own.
 const CLIENT_PORT: u16 = 2379;
@@ -139,7 +139,7 @@ impl Cluster {
             "leader": leader,
             "space": { "keys": KEYS, "value_bytes": VALUE_BYTES },
         });
-        let mut command = Command::new(crate::files::root().join(GENERATOR));
+        let mut command = Command::new(xtask::files::root().join(GENERATOR));
         command.arg(job.to_string());
         command
     }
@@ -147,7 +147,7 @@ impl Cluster {
     fn spawn(&self, node: u8) -> anyhow::Result<Process> {
         let mut command = Command::new(env::current_exe()?);
         command.arg(SERVER).arg(&self.program.path).args(self.arguments(node));
-        crate::process::spawn(&mut command, &self.log_of(node)).map(Process)
+        xtask::process::spawn(&mut command, &self.log_of(node)).map(Process)
     }
 
     fn arguments(&self, node: u8) -> Vec<String> {
@@ -229,16 +229,6 @@ impl Drop for Process {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
-}
-
-pub(crate) fn lint_generator() -> anyhow::Result<()> {
-    cargo::run(&format!("fmt --check {MANIFEST}"))?;
-    cargo::run(&format!("clippy {MANIFEST} {TARGET} --all-targets -- -D warnings"))
-}
-
-/// Tests the load generator, which takes longer to compile than to lint.
-pub(crate) fn test_generator() -> anyhow::Result<()> {
-    cargo::run(&format!("test {MANIFEST} {TARGET} --quiet"))
 }
 
 /// Builds the load generator, which every [`Cluster`] needs.

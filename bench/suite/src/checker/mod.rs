@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 use super::report::{Bound, Report, median};
 use super::system::{memory, version};
 use super::work_folder;
-use crate::bounded::watched;
 use histories::Subject;
+use xtask::bounded::watched;
 
 /// What either checker may spend on one history: time without reading, and resident memory of the process.
 const LIMITS: Budget = Budget { time: Duration::from_secs(60), memory_bytes: 8 << 30, progress: None };
@@ -81,13 +81,13 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let mut subjects = histories::selected(arguments, &work)?;
     if arguments.ratios {
         // Most of the hour goes to histories on which Porcupine reaches a limit.
-        let whole: Report = crate::files::read_json(&root.join("bench/checker.json"))?;
+        let whole: Report = xtask::files::read_json(&root.join("bench/checker.json"))?;
         subjects.retain(|subject| whole.median(HISTORIES, &subject.name, "ratio: check").is_finite());
     }
 
     let generator: Vec<String> = match &arguments.generator {
         Some(command) => command.split_whitespace().map(str::to_owned).collect(),
-        None => vec![crate::cargo::build(&work)?.display().to_string(), "generate".to_owned()],
+        None => vec![xtask::cargo::build(&work)?.display().to_string(), "generate".to_owned()],
     };
     let mut programs = vec![(env::current_exe()?, vec![CHILD])];
     let peer = match go_version() {
@@ -331,7 +331,7 @@ fn check(path: &Path, model: &str, budget: &Budget) -> anyhow::Result<Answer> {
 }
 
 /// The Go compiler of this machine, if there is one.
-pub(crate) fn go_version() -> Option<String> {
+fn go_version() -> Option<String> {
     version(Command::new("go").arg("version"))
 }
 
@@ -339,13 +339,9 @@ pub(crate) fn go_version() -> Option<String> {
 /// not there yet.
 fn build_porcupine(root: &Path, work: &Path) -> anyhow::Result<(PathBuf, String)> {
     let program = work.join("porcupine");
-    crate::process::execute(go(root, "build").arg("-o").arg(&program).arg("."))?;
+    xtask::process::execute(go(root, "build").arg("-o").arg(&program).arg("."))?;
     let version = version(go(root, "list").args(["-m", "github.com/anishathalye/porcupine"]));
     Ok((program, version.context("bench/porcupine/go.mod does not name a version")?))
-}
-
-pub(crate) fn test_go(root: &Path) -> anyhow::Result<()> {
-    ["vet", "test"].iter().try_for_each(|verb| crate::process::execute(go(root, verb).arg("./...")))
 }
 
 fn go(root: &Path, verb: &str) -> Command {

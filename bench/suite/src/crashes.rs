@@ -52,7 +52,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
     let shakedown = match &arguments.binary {
         Some(binary) => binary.canonicalize()?,
-        None => crate::cargo::build_with_mutants(&work)?,
+        None => xtask::cargo::build_with_mutants(&work)?,
     };
     let runner = Runner { shakedown, store: work.join("crashes") };
 
@@ -65,7 +65,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
 
     for target in TARGETS {
         let (_, seconds) = runner.run(&format!("crashes {target} --seed 1"))?;
-        let sweep: Sweep = crate::files::read_json(&runner.store.join("latest/crashes.json"))?;
+        let sweep: Sweep = xtask::files::read_json(&runner.store.join("latest/crashes.json"))?;
 
         let states: f64 = sweep.crashes.iter().map(|row| row.states).sum();
         let rate = 1000.0 * states / sweep.elapsed_ms;
@@ -106,7 +106,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
 impl Runner {
     /// Returns whether there was a violation, and the CPU time in seconds.
     fn run(&self, line: &str) -> anyhow::Result<(bool, f64)> {
-        crate::files::empty_folder(&self.store)?;
+        xtask::files::empty_folder(&self.store)?;
         let before = processor_time_of_children()?;
         let output =
             Command::new(&self.shakedown).args(line.split(' ')).arg("--out").arg(&self.store).output()?;

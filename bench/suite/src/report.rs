@@ -77,9 +77,9 @@ impl Report {
     /// A report of the command that this process was called with.
     pub(crate) fn new(name: &str, title: &str, method: &str) -> Self {
         let words: Vec<String> = env::args().skip(1).collect();
-        let machine = system::machine(crate::files::root());
+        let machine = system::machine(xtask::files::root());
         println!("{machine}\n{method}");
-        let command = format!("cargo xtask {}", words.join(" ").replace(node::SESSION, "bench node"));
+        let command = format!("cargo xtask bench {}", words.join(" ").replace(node::SESSION, "node"));
         let [name, title, method] = [name, title, method].map(str::to_owned);
         Self { name, title, command, machine, method, goals: Vec::new(), figures: Vec::new() }
     }
@@ -264,7 +264,7 @@ mod tests {
     /// With `UPDATE_EXPECT=1` it writes the pages again.
     #[test]
     fn pages_show_the_figures_of_their_json_files() {
-        let root = crate::files::root();
+        let root = xtask::files::root();
         for (name, ..) in index::BENCHMARKS {
             if !root.join(format!("bench/{name}.json")).exists() {
                 continue;

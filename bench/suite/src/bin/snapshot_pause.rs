@@ -1,5 +1,5 @@
 //! Measures the longest pause of a node while it makes snapshots of a large state, lists it, or receives it:
-//! `cargo run --release -p node --example snapshot_pause`.
+//! `cargo run --release -p benchmarks --features enabled --bin snapshot-pause`.
 //!
 //! One node gets a million keys. Then writers change some of them, so that snapshots are made all the time,
 //! while a client requests the status in a loop. The task that answers these requests also sends heartbeats,

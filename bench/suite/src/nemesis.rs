@@ -31,13 +31,13 @@ const ROUNDS: usize = 15;
 
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let path = crate::cargo::build(&work)?;
+    let path = xtask::cargo::build(&work)?;
     let method = format!(
         "The start is the time from the first process to the first acknowledged write of {NODES} nodes of the Raft server. An election \
          takes 150 to 300 ms of it, at random."
     );
     let mut report = Report::new("nemesis", "What fault injection costs", &method);
-    let programs = crate::cargo::programs("nemesis", "build --package nemesis --example cost")?;
+    let programs = xtask::cargo::programs("nemesis", "build --package nemesis --example cost")?;
     for (mechanism, table) in MECHANISMS {
         report.add_lines(table, &output(Command::new(&programs[0]).arg(mechanism), |_| {})?)?;
     }
