@@ -20,6 +20,7 @@
 use history::{History, Nanos, NodeId, Operation, Outcome, Process};
 use serde_json::{Value, json};
 
+mod histories;
 mod rules;
 
 const COLUMN_NS: u64 = 100_000_000;

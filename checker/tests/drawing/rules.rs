@@ -16,7 +16,8 @@ fn assert_verdicts(check: &str, cases: &str) {
             picture += &format!("\np{process}@n1|{:column$}{row}", "");
             column += row.len() - usize::from(part.ends_with('~'));
         }
-        let findings = crate::judge(&super::parse(&(picture + "\n---\n")), &Budget::default()).unwrap();
+        let findings =
+            super::histories::judge(&super::parse(&(picture + "\n---\n")), &Budget::default()).unwrap();
         let kinds = Vec::from_iter(findings.iter().flat_map(|one| &one.anomalies).map(|one| &*one.kind));
         let outcome = if findings[0].result.outcome == CheckOutcome::Valid { "valid" } else { "unknown" };
         let found = if kinds.is_empty() { outcome } else { &kinds.join(", ") };

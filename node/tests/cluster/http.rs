@@ -10,7 +10,7 @@ use std::path::Path;
 
 use expect_test::expect_file;
 
-use crate::harness::{Cluster, Response};
+use super::harness::{Cluster, Response};
 
 /// Longer bodies are cut.
 const MAX_BODY_CHARS: usize = 250;

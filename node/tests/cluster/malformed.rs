@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Duration, timeout};
 
-use crate::harness::{Cluster, start_error};
+use super::harness::{Cluster, start_error};
 
 const CASES: usize = 200;
 /// How long to wait for a response or the end of the connection.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, MANY, any_port};
+use super::harness::{Cluster, MANY, any_port};
 
 async fn request(cluster: &Cluster, path: &str, body: &Value) -> (u16, Value) {
     let leader = cluster.leader().await;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, eventually};
+use super::harness::{Cluster, eventually};
 
 /// The samples of `GET /metrics`, after checking the Prometheus format.
 async fn metrics(cluster: &Cluster, position: usize) -> BTreeMap<String, f64> {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use tokio::sync::watch;
 
-use crate::harness::{Cluster, eventually, request};
+use super::harness::{Cluster, eventually, request};
 
 #[tokio::test]
 async fn stopping_leader_transfers_its_leadership() {

@@ -5,7 +5,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::harness::{Cluster, TIMEOUT};
+use super::harness::{Cluster, TIMEOUT};
 
 struct Watch {
     stream: BufReader<TcpStream>,

@@ -35,7 +35,7 @@
 
 use std::path::Path;
 
-use crate::world::World;
+use super::world::World;
 
 /// The scenario with its expected effects replaced by the actual ones.
 fn replay(text: &str) -> String {

@@ -7,9 +7,9 @@ use node::raft::{
     Committed, Config, Effects, Input, Jitter, Limits, Membership, Message, Millis, RequestId, RoleName,
 };
 
-use crate::describe;
-use crate::host::{Host, Storage, id, number_of};
-use crate::safety::{ASSERTIONS, Safety};
+use super::describe;
+use super::host::{Host, Storage, id, number_of};
+use super::safety::{ASSERTIONS, Safety};
 
 const TICK_MS: usize = 10;
 const JITTER_STEP: u16 = 0x2000;

@@ -11,9 +11,9 @@ use node::raft::{
     Payload, RoleName, Round, Term,
 };
 
-use crate::describe;
-use crate::host::{Host, Storage, id};
-use crate::safety::Safety;
+use crate::core::describe;
+use crate::core::host::{Host, Storage, id};
+use crate::core::safety::Safety;
 
 const ELECTION_MS: u64 = 150;
 const TICK_MS: u64 = 10;

@@ -1,6 +1,6 @@
 //! Golden tests: each drawing in `tests/histories` ends with the verdict and the explanation that its check must return.
 //!
-//! `UPDATE_EXPECT=1 cargo test -p checker --test histories drawn` rewrites the expected output; review the difference before you commit it.
+//! `UPDATE_EXPECT=1 cargo test --release -p checker --test integration drawn` rewrites the expected output; review the difference before you commit it.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use checker::{
     long_fork, membership, message_queue, pn_counter, protected_set, session_guarantees, set_full,
     stale_reads, total_queue, unique_ids, watch, write_skew,
 };
-use drawing::Drawing;
+
 use history::History;
 
-mod drawing;
+use crate::drawing::{self, Drawing};
 
 #[test]
 fn drawn_histories_get_the_expected_verdict_and_explanation() {
@@ -67,7 +67,10 @@ fn drawings() -> Vec<PathBuf> {
     paths
 }
 
-fn judge(Drawing { check, history, .. }: &Drawing, budget: &Budget) -> Result<Vec<Finding>, CheckError> {
+pub(super) fn judge(
+    Drawing { check, history, .. }: &Drawing,
+    budget: &Budget,
+) -> Result<Vec<Finding>, CheckError> {
     let finding = match check.as_str() {
         "sessions" => return session_guarantees(history, budget),
         "insert-order" => insert_order(history, budget),
