@@ -1,6 +1,6 @@
 //! `cargo xtask bench nemesis`: what the nemesis costs the nodes while nothing is wrong, beside the same without it.
 //!
-//! The example `cost` of the crate `nemesis` measures the mechanisms, and prints figures. How much later a cluster starts is measured
+//! The program `cost` measures the mechanisms, and prints figures. How much later a cluster starts is measured
 //! here: the same five nodes of the Raft server, started by hand and by runs, in turns.
 
 use std::path::Path;
@@ -37,7 +37,8 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
          takes 150 to 300 ms of it, at random."
     );
     let mut report = Report::new("nemesis", "What fault injection costs", &method);
-    let programs = xtask::cargo::programs("nemesis", "build --package nemesis --example cost")?;
+    let programs =
+        xtask::cargo::programs("bench/suite", "build --package benchmarks --features enabled --bin cost")?;
     for (mechanism, table) in MECHANISMS {
         report.add_lines(table, &output(Command::new(&programs[0]).arg(mechanism), |_| {})?)?;
     }

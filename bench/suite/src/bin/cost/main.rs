@@ -1,4 +1,4 @@
-//! What a mechanism costs the nodes: `cargo run --release -p nemesis --example cost -- link|switch|disk|clock`.
+//! What a mechanism costs the nodes: `cargo run --release -p benchmarks --features enabled --bin cost -- link|switch|disk|clock`.
 //!
 //! Prints figures for `cargo xtask bench nemesis`: row, column, value, unit. The guardian and the nodes are this program in other
 //! roles.
