@@ -19,10 +19,8 @@ pub(crate) fn run() -> anyhow::Result<()> {
     }
     let directory = tempfile::TempDir::with_prefix("shakedown-unprivileged-")?;
     std::os::unix::fs::chown(&directory, Some(ACCOUNT), Some(ACCOUNT))?;
-    // Alone these crates have dependencies with fewer features, which would be built for them.
-    let build = "test --package machine --package nemesis --package shakedown --no-run";
     for folder in ["machine", "nemesis"] {
-        let tests = crate::cargo::programs(folder, build)?;
+        let tests = crate::cargo::programs(folder, &format!("test --package {folder} --no-run"))?;
         tests.iter().try_for_each(|test| run_test(test, directory.path()))?;
     }
     directory.close().context("cannot remove what the tests left")
