@@ -18,6 +18,8 @@ mod not_recovered;
 mod observed;
 mod roles;
 mod terms;
+#[cfg(test)]
+mod tests;
 pub(crate) mod untested;
 
 use std::path::Path;

@@ -1,0 +1,164 @@
+//! The rules of the verdict, on generated run directories. Each test changes one fact of a valid run.
+//!
+//! That real runs record these facts is tested in `tests/`.
+
+mod facts;
+
+use checker::RunOutcome::{self, Infrastructure, Unknown, Valid, Violation};
+use serde_json::{Value, json};
+
+use self::facts::{Facts, ms};
+
+#[track_caller]
+fn assert_verdict(facts: Facts, outcome: RunOutcome, fragment: &str) {
+    let verdict = facts.verdict();
+    assert_eq!(verdict.outcome, outcome, "{}", verdict.reason);
+    assert!(verdict.reason.contains(fragment), "{}", verdict.reason);
+}
+
+fn exit_of_n2(status: &str, is_expected: bool) -> Value {
+    json!({"event": "exited", "time": ms(1700), "node": "n2", "pid": 1, "status": status, "licensed": is_expected})
+}
+
+fn missing_partition(is_required: bool) -> Value {
+    json!({"kind": "missing-fault", "fault": "partition", "cause": "forbidden", "fix": "allow it", "required": is_required})
+}
+
+fn machine_failure(time: u64, node: Option<&str>) -> Value {
+    json!({"kind": "machine-failure", "time": ms(time), "node": node, "detail": "No memory."})
+}
+
+#[test]
+fn unchanged_run_is_valid_and_names_its_checks() {
+    assert_verdict(
+        Facts::valid(),
+        Valid,
+        "satisfy every check (linearizable, crash, forbidden-log, recovery).",
+    );
+}
+
+#[test]
+fn stale_read_is_a_violation() {
+    assert_verdict(Facts::valid().with_stale_read(), Violation, "returned 1, which was out of date");
+}
+
+#[test]
+fn exit_is_a_crash_unless_it_was_expected() {
+    assert_verdict(Facts::valid().with_event(exit_of_n2("signal 11", false)), Violation, "n2 crashed");
+    assert_verdict(Facts::valid().with_event(exit_of_n2("signal 9", true)), Valid, "crash");
+}
+
+#[test]
+fn failure_of_the_machine_excuses_only_later_crashes_of_its_nodes() {
+    let crashed = || Facts::valid().with_event(exit_of_n2("signal 11", false));
+
+    assert_verdict(crashed().with_caveat(machine_failure(1600, None)), Infrastructure, "No memory.");
+    assert_verdict(crashed().with_caveat(machine_failure(1800, None)), Violation, "n2 crashed");
+    assert_verdict(crashed().with_caveat(machine_failure(1600, Some("n1"))), Violation, "n2 crashed");
+}
+
+#[test]
+fn failure_of_the_machine_does_not_excuse_a_stale_read() {
+    let facts = Facts::valid().with_stale_read().with_caveat(machine_failure(600, None));
+    assert_verdict(facts, Violation, "out of date");
+}
+
+#[test]
+fn missing_fault_is_always_named_and_prevents_valid_if_it_is_required() {
+    let lacking = |is_required| Facts::valid().with_caveat(missing_partition(is_required));
+
+    assert_verdict(lacking(false), Valid, "but without `partition` (forbidden; allow it)");
+    assert_verdict(lacking(true), Unknown, "--accept-missing partition");
+    assert_verdict(lacking(true).with_stale_read(), Violation, "tested without `partition`");
+}
+
+#[test]
+fn something_untested_prevents_valid_and_a_remark_does_not() {
+    let with = |kind| Facts::valid().with_caveat(json!({"kind": kind, "detail": "A fact."}));
+
+    assert_verdict(with("untested"), Unknown, "A fact.");
+    assert_verdict(with("remark"), Valid, "A fact.");
+}
+
+#[test]
+fn fault_without_an_effect_is_not_tested() {
+    assert_verdict(
+        Facts::valid().without_events("phase", "effect"),
+        Unknown,
+        "0 `kill` faults had an effect",
+    );
+}
+
+#[test]
+fn function_that_the_client_lacks_is_named() {
+    let facts = Facts::valid().with_entry("evidence", json!({"unsent": ["delete"]}));
+    assert_verdict(facts, Valid, "not tested: `delete`");
+}
+
+#[test]
+fn final_reads_must_be_conclusive_and_reach_every_node() {
+    let inconclusive = Facts::valid().with_caveat(json!({"kind": "final-reads-inconclusive"}));
+    assert_verdict(inconclusive, Unknown, "not every final read was answered through n1, n2, n3.");
+
+    let mut without_n3 = Facts::valid();
+    without_n3.history.retain(|line| line["node"] != "n3");
+    assert_verdict(without_n3, Unknown, "not every final read was answered through n3.");
+}
+
+#[test]
+fn recovery_must_be_seen() {
+    let unseen = || Facts::valid().without_events("event", "recovered");
+    assert_verdict(unseen(), Unknown, "has not reached its end");
+
+    let failure = json!({"event": "not-recovered", "time": ms(2150), "limit": ms(15_000)});
+    assert_verdict(unseen().with_event(failure), Violation, "did not recover");
+}
+
+#[test]
+fn silent_member_is_a_violation() {
+    let silence = json!({"kind": "unresponsive", "time": ms(2290), "node": "n2", "limit": ms(15_000), "error": "timeout"});
+    assert_verdict(Facts::valid().with_caveat(silence), Violation, "n2 is running but does not respond");
+}
+
+#[test]
+fn required_failover_needs_another_leader() {
+    let required = || Facts::valid().with_entry("needs_failover", true.into());
+    assert_verdict(required(), Unknown, "No failover happened");
+
+    let election = json!({"event": "leader", "time": ms(700), "node": "n2", "term": 2});
+    assert_verdict(required().with_event(election), Valid, "satisfy every check");
+}
+
+#[test]
+fn session_guarantee_needs_a_session_that_outlives_a_fault() {
+    let claimed = || Facts::valid().with_entry("claim", "monotonic-reads".into());
+    assert_verdict(claimed(), Valid, "(monotonic-reads,");
+
+    let mut renewed = claimed();
+    for line in renewed.history.iter_mut().filter(|line| line["time"].as_u64() >= Some(ms(1000))) {
+        line["process"] = (line["process"].as_u64().unwrap() + 10).into();
+    }
+    assert_verdict(renewed, Unknown, "No session was served both before and after a fault");
+}
+
+#[test]
+fn forbidden_line_is_a_violation() {
+    let line = json!({
+        "event": "forbidden-log", "time": ms(1700), "node": "n2", "file": "stderr.log", "line": 3, "text": "FATAL",
+    });
+    assert_verdict(Facts::valid().with_event(line), Violation, "FATAL (stderr.log:3)");
+}
+
+#[test]
+fn replicas_with_other_data_at_one_index_are_a_violation() {
+    let replica = |node, digest| json!({"event": "replica", "time": ms(2290), "node": node, "applied": 5, "digest": digest});
+    let facts = Facts::valid().with_event(replica("n1", "a")).with_event(replica("n2", "b"));
+
+    assert_verdict(facts, Violation, "Replicas hold different data");
+}
+
+#[test]
+fn wrong_bytes_before_the_load_are_a_violation() {
+    let facts = Facts::valid().with_caveat(json!({"kind": "wrong-bytes", "detail": "Other bytes."}));
+    assert_verdict(facts, Violation, "Other bytes.");
+}
