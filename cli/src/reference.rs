@@ -1,6 +1,6 @@
 //! Generates the reference pages of the manual from the command line and the registries that `shakedown list` reads.
 //!
-//! Each page is a test, which fails if the file in `docs/reference` is out of date. `UPDATE_EXPECT=1 cargo test -p cli reference`
+//! Each page is a test, which fails if the file in `docs/reference` is out of date. `UPDATE_EXPECT=1 cargo test --release -p cli reference`
 //! rewrites the files. The pages contain nothing that depends on the machine, and this module lists no names: to change what a
 //! page says about an entry, change the text where the entry is defined.
 

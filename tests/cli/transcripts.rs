@@ -1,6 +1,6 @@
 //! What commands print about small files: `tests/cli/transcripts/*.txt`.
 //!
-//! `UPDATE_EXPECT=1 cargo test --test cli transcripts` rewrites the printed parts; review the difference before you commit it.
+//! `UPDATE_EXPECT=1 cargo test --release --test cli transcripts` rewrites the printed parts; review the difference before you commit it.
 //!
 //! | line | meaning |
 //! |---|---|

@@ -1,6 +1,6 @@
 //! Writes Markdown. A [`Page`] takes Markdown; [`escaped`] and [`sentence`] make it from the help texts of the code.
 
-const NOTICE: &str = "<!-- Generated from the code; do not edit. `UPDATE_EXPECT=1 cargo test -p cli reference` rewrites \
+const NOTICE: &str = "<!-- Generated from the code; do not edit. `UPDATE_EXPECT=1 cargo test --release -p cli reference` rewrites \
                       this page. -->";
 
 pub(super) struct Page(String);

@@ -2,7 +2,7 @@
 //!
 //! A line at the left margin is a request: method, path, body. The indented lines below are the expected
 //! response: status and body, then all headers that say more. Each file has its own node. `«x»9` stands for
-//! nine times `x`, and comments start with `#`. `UPDATE_EXPECT=1 cargo test -p node` rewrites the
+//! nine times `x`, and comments start with `#`. `UPDATE_EXPECT=1 cargo test --release -p node` rewrites the
 //! responses.
 
 use std::fmt::Write;

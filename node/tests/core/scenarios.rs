@@ -1,7 +1,7 @@
 //! Written scenarios: `tests/scenarios/*.txt`.
 //!
 //! A file is a list of commands at the left margin; the indented lines below a command are the expected
-//! effects. Comments start with `#`. `UPDATE_EXPECT=1 cargo test -p node` rewrites the expected effects.
+//! effects. Comments start with `#`. `UPDATE_EXPECT=1 cargo test --release -p node` rewrites the expected effects.
 //!
 //! | command | meaning |
 //! |---|---|
