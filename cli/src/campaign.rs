@@ -5,23 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use formats::campaign::{Exploration, PlanHeader};
-use harness::campaign::blocks::{Block, Campaign};
-use harness::campaign::cells::Cells;
-use harness::campaign::directory::{Directory, SHARD, results};
-use harness::campaign::explore::{self, Length};
-use harness::campaign::plan::{CampaignPlan, Inputs, add_previous, today};
-use harness::campaign::runner::{self, Settings};
-use harness::campaign::shard::Shard;
-use harness::campaign::submit::Job;
-use harness::campaign::{merge, timing};
-use harness::durations::{duration, typed_time};
-use harness::exit;
-use harness::plan::access::AccessArguments;
-use harness::plan::arguments::Arguments;
-use harness::plan::commands::CommandOptions;
-use harness::plan::{Options, about, separated};
-use harness::print;
-use harness::recorder::machine::FreeSpace;
+use harness::campaign::{
+    self, Block, Campaign, CampaignPlan, Cells, Directory, Inputs, Job, Length, SHARD, Settings, Shard,
+    add_previous, results, today,
+};
+use harness::plan::{self, AccessArguments, Arguments, CommandOptions, Options, separated};
+use harness::{FreeSpace, duration, exit, print, typed_time};
 use history::MissingFault;
 use internal::lists::distinct;
 use internal::text::count;
@@ -131,7 +120,7 @@ struct PlanOptions {
     date: Option<Date>,
     /// What the report says about the build and the CI job. Can be repeated [default: commit, branch and job, from the variables of
     /// GitHub, GitLab, Jenkins and Buildkite]
-    #[arg(long, value_name = "KEY=VALUE", value_parser = about::pair)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = plan::label)]
     about: Vec<(String, String)>,
     /// An earlier campaign, or its `summary.json`: its failures come first [default: the last one in `campaigns`]
     #[arg(long, value_name = "PATH")]
@@ -207,7 +196,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         }
         Some(Command::Merge { directories, out }) => {
             let usual = if let [only] = &directories[..] { only } else { Path::new("merged") };
-            report(&merge::with_shards(&directories), out.as_deref().unwrap_or(usual))
+            report(&campaign::with_shards(&directories), out.as_deref().unwrap_or(usual))
         }
         Some(Command::Submit(args)) => submit(args),
     }
@@ -226,9 +215,9 @@ fn all(what: &PlanOptions, how: &RunOptions) -> anyhow::Result<u8> {
 }
 
 fn report(directories: &[PathBuf], out: &Path) -> anyhow::Result<u8> {
-    let summary = merge::summary(directories)?;
-    merge::write(&summary, directories, out)?;
-    merge::print(&summary, out)?;
+    let summary = campaign::merged_summary(directories)?;
+    campaign::write_summary(&summary, directories, out)?;
+    campaign::print_summary(&summary, out)?;
     Ok(exit::of_campaign(summary.outcome))
 }
 
@@ -240,7 +229,7 @@ fn submit(args: SubmitArgs) -> anyhow::Result<u8> {
         Engine::Slurm => {
             job.submit_to_slurm(&folder, args.wait)?;
             if args.wait {
-                return report(&merge::with_shards(std::slice::from_ref(&folder)), &folder);
+                return report(&campaign::with_shards(std::slice::from_ref(&folder)), &folder);
             }
             println!("{:>12} {}", "report:", folder.join("index.html").display());
         }
@@ -273,14 +262,14 @@ fn run_and_merge(
             &format!("{} ended earlier and will not be repeated; {advice}", count(ended, "run")),
         );
     }
-    let estimated = timing::estimate(&directory.plan.runs, jobs);
+    let estimated = campaign::estimate(&directory.plan.runs, jobs);
     if shard.is_none() && !is_open_ended && how.budget.is_some_and(|budget| estimated > budget) {
         eprintln!(
             "{:>12} this is more than --budget allows; the runs that are left count as not run",
             "note:"
         );
     }
-    runner::run(&directory, Settings { jobs, budget: how.budget, shard })?;
+    campaign::run(&directory, Settings { jobs, budget: how.budget, shard })?;
     let Some(shard) = shard else {
         // The runs that a full disk has prevented are not missing from an open-ended plan.
         let is_cut_short = is_open_ended && FreeSpace::of(folder).is_full();
@@ -343,7 +332,7 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
         left_out: cells.left_out,
         missing_faults: cells.missing_faults,
         known: campaign.known,
-        about: about::with(&what.about),
+        about: plan::labels_with(&what.about),
         ..PlanHeader::default()
     };
     Ok(Inputs { header, cells: cells.all, earlier: Vec::new() })
@@ -370,9 +359,9 @@ fn with_previous(
             None
         }
         Some(path) => Some(path.clone()),
-        None => merge::newest_summary(&place(&CampaignPlan::new(&inputs))),
+        None => campaign::newest_summary(&place(&CampaignPlan::new(&inputs))),
     };
-    let previous = found.as_deref().map(merge::read_summary).transpose()?;
+    let previous = found.as_deref().map(campaign::read_summary).transpose()?;
     if let Some(previous) = &previous {
         add_previous(&mut inputs, previous);
     }
@@ -380,7 +369,11 @@ fn with_previous(
     if !what.explore {
         return Ok(CampaignPlan::new(&inputs));
     }
-    explore::plan(inputs, previous.as_ref(), length.unwrap_or(Length::Rounds(what.seeds.unwrap_or(1))))
+    campaign::plan_exploration(
+        inputs,
+        previous.as_ref(),
+        length.unwrap_or(Length::Rounds(what.seeds.unwrap_or(1))),
+    )
 }
 
 fn place(plan: &CampaignPlan) -> PathBuf {
@@ -396,6 +389,6 @@ fn jobs(given: Option<NonZeroUsize>) -> usize {
 
 /// `200 runs, about 60 min with 2 at once`.
 fn size(plan: &CampaignPlan, jobs: usize) -> String {
-    let minutes = timing::estimate(&plan.runs, jobs).as_millis().div_ceil(60_000);
+    let minutes = campaign::estimate(&plan.runs, jobs).as_millis().div_ceil(60_000);
     format!("{}, about {minutes} min with {jobs} at once", count(plan.runs.len(), "run"))
 }

@@ -8,12 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use checker::{Budget, Claim, RunOutcome, Standing, Verdict};
 use harness::check::{self, CheckReport, Reading};
-use harness::durations::duration;
-use harness::exit::usage;
-use harness::judge::check_progress;
-use harness::judge::follow::Follow;
-use harness::progress::Progress;
-use harness::{exit, interrupts, store};
+use harness::exit::{self, usage};
+use harness::judge::{self, Follow};
+use harness::{Progress, duration, store};
 use history::import::Format;
 use history::{Header, RunPaths};
 use serde_json::json;
@@ -150,7 +147,7 @@ fn show(checked: &CheckReport, args: &Args) -> anyhow::Result<u8> {
 }
 
 fn check(files: &[PathBuf], reading: &Reading, budget: Budget) -> anyhow::Result<CheckReport> {
-    check_progress::with_progress(&Progress::new(), budget, |budget| check::files(files, reading, budget))
+    judge::with_progress(&Progress::new(), budget, |budget| check::files(files, reading, budget))
 }
 
 /// Prints one line per file. A file that cannot be read does not stop the others.
@@ -215,7 +212,7 @@ fn follow(file: &Path, args: &Args) -> anyhow::Result<u8> {
     let model = |header: Option<&Header>| check::model_to_follow(&path, reading, header);
     let follow = Follow { path: &path, model: &model, budget, full_check: &full_check };
     // Kept until the end, because the final check of the file can take long, too.
-    let interrupted = interrupts::listen(|| ())?;
+    let interrupted = harness::listen_for_interrupts(|| ())?;
     let display = Progress::new();
     let mut update = |operations, standing| display.now("Following", &words(operations, standing));
     let followed = follow.run(is_over(path.clone(), interrupted.clone(), args.until_idle), &mut update);

@@ -12,9 +12,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use formats::campaign::{Failure, Figures, Gone, Past, Row, Status, Summary, UNEXPECTED_PASS};
-use harness::campaign::{collect, merge};
+use harness::campaign;
 use harness::exit::{self, usage};
-use harness::spelling;
 use jiff::civil::Date;
 use serde::Serialize;
 
@@ -57,13 +56,13 @@ fn side(path: &Path) -> anyhow::Result<Side> {
     let of_campaign =
         |summary: Summary| Side { commit: summary.plan.commit().to_owned(), runs: summary.runs };
     if path.is_file() || path.join("summary.json").exists() {
-        return merge::read_summary(path).map(of_campaign);
+        return campaign::read_summary(path).map(of_campaign);
     }
-    let directories = merge::with_shards(&[path.to_owned()]);
+    let directories = campaign::with_shards(&[path.to_owned()]);
     if directories[0].join("plan.jsonl").exists() {
-        return merge::summary(&directories).map(of_campaign);
+        return campaign::merged_summary(&directories).map(of_campaign);
     }
-    let runs = collect::runs(path);
+    let runs = campaign::stored_runs(path);
     if runs.is_empty() {
         return Err(usage(format!("{} is neither a campaign nor a run, and has no runs", path.display())));
     }
@@ -179,7 +178,7 @@ impl FromStr for Limit {
         let example = || format!("`{text}` is not a limit; write latency=10% or {NEW_FAILURES}=0");
         let (name, value) = text.split_once('=').ok_or_else(example)?;
         let found = known.iter().find(|known| **known == name);
-        let name = *found.ok_or_else(|| spelling::unknown("measurement", name, &known, None))?;
+        let name = *found.ok_or_else(|| harness::unknown_name("measurement", name, &known, None))?;
         let (digits, unit) = match value.strip_suffix('%') {
             Some(digits) if name != NEW_FAILURES => (digits, 0.01),
             None if name == NEW_FAILURES => (value, 1.0),
@@ -388,15 +387,14 @@ pub(super) mod tests {
     use checker::RunOutcome;
     use expect_test::expect;
     use formats::campaign::{Cell, RunResult};
-    use harness::campaign::cells::PlannedCell;
-    use harness::campaign::plan::CampaignPlan;
+    use harness::campaign::CampaignPlan;
+    use harness::campaign::PlannedCell;
 
     use super::*;
 
     /// A run of a workload, with an anomaly of this kind or without any.
     pub(crate) fn row(workload: &str, ok_per_s: f64, kind: Option<&str>) -> Row {
-        let (cell, _) =
-            PlannedCell::of(None, harness::plan::arguments::Arguments::of_faults(["kill"])).unwrap();
+        let (cell, _) = PlannedCell::of(None, harness::plan::Arguments::of_faults(["kill"])).unwrap();
         let mut planned = CampaignPlan::of_runs("nightly", &[(cell, 1)]).runs.remove(0);
         (planned.cell, planned.arguments) = (Cell::new("etcd", workload, Vec::new(), 3), Vec::new());
         let result = RunResult {
@@ -406,7 +404,7 @@ pub(super) mod tests {
             kind: kind.map(str::to_owned),
             kinds: kind.into_iter().map(str::to_owned).collect(),
             figures: Figures { ok_per_s: Some(ok_per_s), ..Figures::default() },
-            ..collect::broken("".as_ref(), &planned, std::time::Duration::ZERO, "")
+            ..campaign::broken_result("".as_ref(), &planned, std::time::Duration::ZERO, "")
         };
         Row { planned, status: Status::of_code(result.code), flaky: false, result: Some(result) }
     }

@@ -9,10 +9,9 @@ use std::path::Path;
 use clap::{Arg, Command, CommandFactory};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter};
 use clap_complete::env::{Bash, CompleteEnv, EnvCompleter, Fish, Shells, Zsh};
-use harness::perform::log_sources;
 use harness::plan::target_of_file;
 use harness::store::read_json;
-use harness::{exit, files};
+use harness::{exit, files, perform};
 use history::RunPaths;
 use nemesis::Kind;
 use reports::merged::read_anomalies;
@@ -192,7 +191,7 @@ fn anomalies() -> Rows {
 }
 
 fn nodes() -> Rows {
-    named_run().iter().flat_map(log_sources::nodes).map(|node| (node.0, String::new())).collect()
+    named_run().iter().flat_map(perform::stored_nodes).map(|node| (node.0, String::new())).collect()
 }
 
 /// Run directories, the newest first, and other paths.

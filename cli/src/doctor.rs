@@ -4,10 +4,8 @@ use std::process::Command;
 
 use anyhow::Context;
 use harness::exit::{self, usage};
-use harness::plan::access::AccessArguments;
-use harness::plan::arguments::Arguments;
-use harness::plan::{Options, Plan, missing, target_of_file, typed};
-use harness::{files, print, spelling};
+use harness::plan::{self, AccessArguments, Arguments, Options, Plan, target_of_file, typed};
+use harness::{files, print};
 use machine::doctor::{Probe, Purpose};
 use nemesis::{Kind, Nemesis};
 use targets::{Diagnosis, Executable, Target};
@@ -128,7 +126,7 @@ fn used_for(probe: &Probe) -> String {
 
 /// Shows the faults that `run` would apply and leave out. Returns whether that run could be valid.
 fn show_plan(plan: anyhow::Result<Plan>) -> bool {
-    let plan = match plan.and_then(|plan| missing::check(&plan).map(|()| plan)) {
+    let plan = match plan.and_then(|plan| plan::check_missing(&plan).map(|()| plan)) {
         Ok(plan) => plan,
         Err(error) => {
             row(false, "the run is refused", &print::with_causes(&error), "");
@@ -151,7 +149,7 @@ fn show_plan(plan: anyhow::Result<Plan>) -> bool {
 fn unknown(name: &str) -> anyhow::Error {
     let all = targets::all();
     let known: Vec<&str> = all.iter().map(|target| target.name()).chain(Kind::ALL.map(Kind::name)).collect();
-    usage(spelling::unknown("target or fault", name, &known, Some("faults")))
+    usage(harness::unknown_name("target or fault", name, &known, Some("faults")))
 }
 
 /// The path of a target, or why it cannot run and what to do.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use harness::exit;
-use harness::plan::arguments::draw_seed;
+use harness::plan::draw_seed;
 
 use ::liar::{Anomaly, Injection, Options};
 

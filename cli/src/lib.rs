@@ -41,8 +41,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use harness::exit::{self, Failure, usage};
-use harness::load::overhead;
-use harness::plan::arguments::{Typed, wrong_value};
+use harness::plan::{Typed, wrong_value};
 pub use harness::server::{Node, Server};
 use harness::{print, server};
 
@@ -64,7 +63,7 @@ enum Command {
     /// Start your own system once, and test its client
     Try(try_file::Args),
     /// Restart a server from the states that a crash could have left
-    #[command(mut_args(harness::plan::sweep::for_help), long_about = None)]
+    #[command(mut_args(harness::plan::crash_test_help), long_about = None)]
     Crashes(Box<Typed>),
     /// Make many runs with one report: all combinations of targets, workloads and faults
     Campaign(Box<campaign::Args>),
@@ -130,7 +129,7 @@ enum Command {
     },
     /// Measure the overhead of the harness (started by `cargo xtask bench recorder`)
     #[command(hide = true)]
-    Overhead(overhead::Args),
+    Overhead(harness::OverheadArgs),
 }
 
 /// Runs the command of the command line, with this server as the target `raft`; returns the exit code.
@@ -197,6 +196,6 @@ fn perform(command: Command) -> anyhow::Result<u8> {
             std::fs::create_dir_all(&folder)?;
             Ok(clap_mangen::generate_to(help::long(Cli::command()), &folder).map(|()| exit::VALID)?)
         }
-        Command::Overhead(args) => overhead::main(&args),
+        Command::Overhead(args) => harness::measure_overhead(&args),
     }
 }

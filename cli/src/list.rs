@@ -3,7 +3,7 @@
 use checker::{Claim, Spec};
 use harness::exit::{self, usage};
 use harness::judge::{Model, models_of};
-use harness::plan::{Named, binary, own_workload};
+use harness::plan::{self, Named};
 use harness::print;
 use internal::lists::distinct;
 use nemesis::scenario::SHIPPED;
@@ -41,7 +41,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         (Category::Settings, target) => settings(target)?,
         (Category::Workloads, Some(target)) => {
             if let Some(missing) = target.missing_for_client() {
-                return Err(binary::not_installed(target, &missing));
+                return Err(plan::not_installed(target, &missing));
             }
             supported(target)
         }
@@ -140,7 +140,7 @@ fn supported(target: &dyn Target) -> Rows {
         };
         (workload.name().to_owned(), text)
     };
-    own_workload::all_of(target).iter().map(|workload| row(&**workload)).collect()
+    plan::own_workloads(target).iter().map(|workload| row(&**workload)).collect()
 }
 
 /// The functions that the client of a described system has to offer for a workload.

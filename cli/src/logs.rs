@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use harness::durations::duration;
+use harness::duration;
 use history::Nanos;
 use reports::merged::{Filter, Period, write_lines};
 

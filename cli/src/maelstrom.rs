@@ -2,10 +2,9 @@
 //! printed. They become arguments of `shakedown run`.
 
 use clap::Parser;
-use harness::durations::typed_time;
 use harness::exit::{self, usage};
-use harness::plan::arguments::{Arguments, explained};
-use harness::shell::quoted;
+use harness::plan::{Arguments, explained};
+use harness::{quoted, typed_time};
 
 use super::run;
 

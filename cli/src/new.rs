@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use harness::exit::{self, usage};
-use harness::{files, print, spelling};
+use harness::{files, print};
 use targets::shipped::{Shipped, write_file};
 use targets::system::check_name;
 
@@ -160,7 +160,7 @@ fn copied(from: &str, name: &str) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
     let all = Shipped::all();
     let names: Vec<&str> = all.iter().map(|shipped| shipped.name).collect();
     let shipped = Shipped::find(from)
-        .ok_or_else(|| usage(format!("--from: {}", spelling::unknown("system", from, &names, None))))?;
+        .ok_or_else(|| usage(format!("--from: {}", harness::unknown_name("system", from, &names, None))))?;
     let description = format!("{from}.toml");
     let file = |(file, content): &(&str, &[u8])| {
         if *file != description {

@@ -14,11 +14,10 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, ensure};
 use checker::RunOutcome;
-use harness::durations::duration;
 use harness::exit::{self, usage};
-use harness::files;
 use harness::plan::ID_DIGITS;
 use harness::store::{PARTIAL, is_being_written, read_json};
+use harness::{duration, files};
 use history::RunPaths;
 use images::{Cache, Entry};
 use internal::text;

@@ -8,7 +8,7 @@ use std::path::Path;
 use anyhow::Context;
 use formats::crash_test::Sweep;
 use harness::exit::{self, usage};
-use harness::perform::log_sources::sources;
+use harness::perform::log_sources;
 use harness::store::Record;
 use harness::{check, print};
 use history::RunPaths;
@@ -24,7 +24,7 @@ pub(super) fn write(run: &Path, mut filter: Filter, format: Format, out: &Path) 
             "note:",
             "these are the operations of a finding; its logs are in its folder, on another clock",
         );
-        let sources = Sources { logs: Vec::new(), ..sources(&sweep)? };
+        let sources = Sources { logs: Vec::new(), ..log_sources(&sweep)? };
         return write_recording(
             &Recording::read_part(&sweep, &finding, sources).map_err(usage)?,
             filter,
@@ -49,7 +49,7 @@ pub(super) fn write(run: &Path, mut filter: Filter, format: Format, out: &Path) 
     }
     note_sweep(&paths);
 
-    let recording = Recording::read(&paths, sources(&paths)?).map_err(usage)?;
+    let recording = Recording::read(&paths, log_sources(&paths)?).map_err(usage)?;
     filter.nodes = with_roles(&paths, &filter.nodes);
     write_recording(&recording, filter, format, out)
 }

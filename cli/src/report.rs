@@ -9,11 +9,8 @@ use anyhow::ensure;
 use checker::Budget;
 use harness::check::{CheckReport, run_of};
 use harness::exit::{self, usage};
-use harness::judge::{self, check_progress};
-use harness::perform::log_sources;
-use harness::plan::node_env::NodeVariable;
-use harness::progress::Progress;
-use harness::store::{self, redact};
+use harness::plan::NodeVariable;
+use harness::{Progress, judge, perform, store};
 use history::RunPaths;
 use reports::HistoryInfo;
 
@@ -66,25 +63,25 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
     ensure!(!store::is_locked(&paths.dir), usage(running));
     let mut history = None;
     if !paths.verdict().exists() {
-        let checked = check_progress::with_progress(&Progress::new(), Budget::default(), |budget| {
+        let checked = judge::with_progress(&Progress::new(), Budget::default(), |budget| {
             judge::run_as(paths, None, budget, &judge::Unrecorded::default())
         });
         let (checked, recorded) = checked.map_err(usage)?;
         check::tell_remarks(&checked.remarks);
         // A run that was killed still has its secrets.
-        let target = log_sources::described(paths).map_err(|error| {
+        let target = perform::described_target(paths).map_err(|error| {
             usage(format!("the report must not contain secrets, but they cannot be determined: {error}"))
         })?;
-        let passed = log_sources::node_env(paths)?;
+        let passed = perform::node_env(paths)?;
         let mut secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
         secrets.extend(passed.iter().flat_map(NodeVariable::secrets));
 
-        redact::directory(&paths.dir, &secrets)?;
-        judge::write_verdict(paths, &redact::value(checked.verdict, &secrets))?;
+        store::redact_directory(&paths.dir, &secrets)?;
+        judge::write_verdict(paths, &store::redact_value(checked.verdict, &secrets))?;
         history = secrets.is_empty().then_some(recorded);
         eprintln!("{:>12} the run did not finish; its history was checked now", "note:");
     }
-    for problem in log_sources::render(paths, history).map_err(usage)? {
+    for problem in perform::render_report(paths, history).map_err(usage)? {
         eprintln!("{:>12} {problem}", "note:");
     }
     println!("{:>12} {}", "report:", paths.report().display());

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use checker::Expect;
 use harness::exit::{self, usage};
-use harness::plan::arguments::Arguments;
-use harness::shell::quoted_path;
+use harness::plan::Arguments;
+use harness::quoted_path;
 use serde::Deserialize;
 use targets::system::{Missing, install_steps, packages};
 

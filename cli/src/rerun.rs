@@ -10,12 +10,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use checker::{Expect, Verdict};
-use harness::durations::duration;
 use harness::exit::{most_severe, usage};
-use harness::plan::{Named, Net, NodeCounts, Plan, addresses, containers, of_the_load};
-use harness::progress::Progress;
+use harness::plan::{self, Named, Net, NodeCounts, Plan, of_the_load};
 use harness::store::{Record, read_json};
-use harness::{perform, print};
+use harness::{Progress, duration, perform, print};
 use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_entries};
 
 #[derive(Debug, clap::Args)]
@@ -95,7 +93,7 @@ fn repeat(args: &Args, paths: &RunPaths, mut record: Record) -> anyhow::Result<u
         before.anomalies.sort_by_key(|anomaly| anomaly.kind != *expected);
     }
 
-    for (name, id) in containers::image_ids(&*plan.target) {
+    for (name, id) in plan::image_ids(&*plan.target) {
         if record.images.get(&name).is_some_and(|recorded| *recorded != id) {
             eprintln!(
                 "{:>12} the cache no longer has the image that {name} was in this run; using the present one",
@@ -105,7 +103,7 @@ fn repeat(args: &Args, paths: &RunPaths, mut record: Record) -> anyhow::Result<u
     }
 
     plan.options.net = args.net.clone().or(plan.options.net);
-    addresses::check(&plan, args.yes)?;
+    plan::check_addresses(&plan, args.yes)?;
     let why = "a crash test has no sequence of faults, and its findings have the weakest crash already";
     ensure!(
         plan.sweep.is_none() || !(args.shrink || args.resolved),

@@ -1,10 +1,7 @@
 //! `shakedown run` and `shakedown crashes`: the command line becomes a plan; the plan is run.
 
-use harness::plan::arguments::Arguments;
-use harness::plan::binary::Binaries;
-use harness::plan::{Plan, addresses, events, missing};
-use harness::progress::Progress;
-use harness::{exit, perform};
+use harness::plan::{self, Arguments, Binaries, Plan, events};
+use harness::{Progress, exit, perform};
 use history::MissingFault;
 use internal::situations::{PREFIX, is_case};
 use internal::text::count;
@@ -38,7 +35,7 @@ pub(super) fn planned(parent: i32, args: &Arguments) -> anyhow::Result<u8> {
 /// Says what a run would do, and which events its faults could wait for. Nothing is started.
 fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     let binaries = Binaries::find(plan)?;
-    missing::check(plan)?;
+    plan::check_missing(plan)?;
     let line = |word: &str, text: &str| println!("{word:>12} {text}");
     let nodes = count(plan.nodes.len(), "node");
     let seconds = plan.time_limit().as_secs_f64();
@@ -79,7 +76,7 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     for group in MissingFault::grouped(&plan.left_out) {
         line("Left out", &group);
     }
-    if let Some(load) = addresses::load(plan) {
+    if let Some(load) = plan::load_on_addresses(plan) {
         line("Load", &load);
     } else {
         let (seen, unseen): (Vec<_>, Vec<_>) =

@@ -17,16 +17,10 @@ use std::time::Duration;
 use anyhow::bail;
 use checker::{Expect, RunOutcome};
 use formats::campaign::{PlannedRun, Row, RunResult};
-use harness::campaign::cells::PlannedCell;
-use harness::campaign::directory::Directory;
-use harness::campaign::merge;
-use harness::campaign::plan::CampaignPlan;
-use harness::campaign::runner::{self, Settings};
-use harness::durations::duration;
+use harness::campaign::{self, CampaignPlan, Directory, PlannedCell, Settings};
 use harness::exit::{self, usage};
-use harness::plan::arguments::Arguments;
-use harness::plan::{parse_nemeses, separated};
-use harness::{server, spelling};
+use harness::plan::{Arguments, parse_nemeses, separated};
+use harness::{duration, server};
 use history::RunPaths;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -52,7 +46,7 @@ pub(super) struct Args {
     #[arg(long, value_parser = duration)]
     time_limit: Option<Duration>,
     /// The workload of all runs [default: depends on the seed]
-    #[arg(long, value_parser = |name: &str| spelling::workload(name).map(|workload| workload.name()))]
+    #[arg(long, value_parser = |name: &str| harness::named_workload(name).map(|workload| workload.name()))]
     workload: Option<&'static str>,
     /// The faults of all runs, separated by commas [default: depend on the seed]
     #[arg(long, visible_alias = "faults", value_name = "FAULTS", value_delimiter = ',')]
@@ -133,9 +127,9 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let folder = args.out.join(Timestamp::now().strftime("selftest-%Y%m%dT%H%M%S%.3fZ").to_string());
     let (jobs, budget) = (args.jobs.map_or(1, NonZeroUsize::get), args.time_limit.or(Some(TIME_LIMIT)));
     let directory = Directory::open(&folder, plan, false)?;
-    let ended = runner::run(&directory, Settings { jobs, budget, shard: None });
+    let ended = campaign::run(&directory, Settings { jobs, budget, shard: None });
     // The results so far took long, so they are printed even after an error.
-    let summary = merge::summary(std::slice::from_ref(&folder))?;
+    let summary = campaign::merged_summary(std::slice::from_ref(&folder))?;
     let table = Table::of(&variants, &summary.runs);
     if args.json {
         println!("{:#}", table.json(&folder));
@@ -143,7 +137,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
         table.print();
         println!("{:>12} {}", "report:", folder.join("index.html").display());
     }
-    merge::write(&summary, std::slice::from_ref(&folder), &folder)?;
+    campaign::write_summary(&summary, std::slice::from_ref(&folder), &folder)?;
     Ok(if ended? { exit::INTERRUPTED } else { table.exit_code() })
 }
 

@@ -3,13 +3,10 @@
 
 use checker::Expect;
 use harness::exit::{self, usage};
-use harness::plan::about::Labels;
-use harness::plan::access::AccessArguments;
-use harness::plan::arguments::{draw_seed, network};
-use harness::plan::commands::CommandOptions;
-use harness::plan::node_env::NodeVariable;
-use harness::plan::{Named, Net, Options, Plan, addresses, applicable, containers};
-use harness::{interrupts, try_client};
+use harness::plan::{
+    self, AccessArguments, CommandOptions, Labels, Named, Net, NodeVariable, Options, Plan, draw_seed,
+    network,
+};
 use targets::Target;
 use workloads::commands::Commands;
 
@@ -81,12 +78,12 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     };
 
     let plans = each_test(&plan, &args.commands, shell)?;
-    containers::check(&plan)?;
-    plans.iter().try_for_each(|plan| addresses::check(plan, args.yes))?;
+    plan::check_containers(&plan)?;
+    plans.iter().try_for_each(|plan| plan::check_addresses(plan, args.yes))?;
 
-    let interrupted = interrupts::listen(|| {})?;
+    let interrupted = harness::listen_for_interrupts(|| {})?;
     for plan in plans {
-        match try_client::run(plan, interrupted.clone())? {
+        match harness::try_client(plan, interrupted.clone())? {
             exit::VALID => {}
             code => return Ok(code),
         }
@@ -101,7 +98,7 @@ fn each_test(base: &Plan, options: &CommandOptions, shell: Option<Commands>) -> 
     let has_client = shell.is_none() && !configuration.lacks_client();
     let workloads = shell.map_or_else(|| configuration.command_workloads(), |shell| vec![shell]);
     if workloads.is_empty() {
-        applicable::has_client(target)?;
+        plan::has_client(target)?;
     }
 
     let mut plans = Vec::from_iter(has_client.then(|| base.clone()));

@@ -3,14 +3,14 @@
 //! It needs no plan, target or nemesis. The only processes that it starts are users' models and checks.
 
 mod assertions;
-pub mod check_progress;
+pub(crate) mod check_progress;
 mod commands;
 pub(crate) mod crash_test;
 mod crashes;
 pub(crate) mod criterion;
 mod damage;
 mod failover;
-pub mod follow;
+pub(crate) mod follow;
 mod hints;
 mod journal;
 mod losses;
@@ -40,8 +40,10 @@ use self::damage::data_was_damaged;
 use crate::store::{Record, write_json};
 use crate::user_program;
 
-pub use criterion::{Model, models_of};
-pub use observed::{FinalState, Judge, Observed};
+pub use self::check_progress::with_progress;
+pub use self::criterion::{Model, models_of};
+pub use self::follow::Follow;
+pub(crate) use self::observed::{FinalState, Judge, Observed};
 
 /// The verdict on a run, and remarks about its files.
 pub struct RunVerdict {

@@ -6,8 +6,8 @@
 //! first two from a plan to a report. `check` reads histories without a run. `plan` and `judge` know none of these, nor each other:
 //! they share only the files of `store`.
 //!
-//! The commands are in the crate `cli`, and what is public here is public only for it. Nothing here depends on the Raft
-//! server: to the harness every server is a black box with sockets.
+//! The commands are in the crate `cli`, and what is public here is public only for it. Public modules have no public submodules, so
+//! that the compiler finds dead code. Nothing here depends on the Raft server: to the harness every server is a black box with sockets.
 
 #![allow(
     rustdoc::private_intra_doc_links,
@@ -24,22 +24,31 @@ pub mod check;
 mod cluster;
 mod crash_test;
 mod digest;
-pub mod durations;
+mod durations;
 pub mod exit;
 pub mod files;
-pub mod interrupts;
+mod interrupts;
 pub mod judge;
-pub mod load;
+mod load;
 mod logs;
 pub mod perform;
 pub mod plan;
-pub mod progress;
-pub mod recorder;
+mod progress;
+mod recorder;
 mod run;
 pub mod server;
-pub mod shell;
+mod shell;
 pub mod shrink;
-pub mod spelling;
+mod spelling;
 pub mod store;
-pub mod try_client;
+mod try_client;
 mod user_program;
+
+pub use self::durations::{duration, typed_time};
+pub use self::interrupts::listen as listen_for_interrupts;
+pub use self::load::overhead::{Args as OverheadArgs, main as measure_overhead};
+pub use self::progress::Progress;
+pub use self::recorder::machine::FreeSpace;
+pub use self::shell::{quoted, quoted_path};
+pub use self::spelling::{unknown as unknown_name, workload as named_workload};
+pub use self::try_client::run as try_client;

@@ -8,7 +8,7 @@ pub(crate) mod commands;
 pub(crate) mod final_reads;
 pub(crate) mod home;
 pub(crate) mod limits;
-pub mod overhead;
+pub(crate) mod overhead;
 pub(crate) mod stop;
 pub(crate) mod warm_up;
 

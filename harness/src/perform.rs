@@ -2,8 +2,8 @@
 //!
 //! After an error everything that was recorded is kept, checked as far as possible, and reported.
 
-pub mod log_sources;
-pub mod record;
+mod log_sources;
+mod record;
 
 use std::io;
 use std::path::Path;
@@ -26,6 +26,12 @@ use crate::run::execute;
 use crate::shell::quoted_path;
 use crate::store::{self, OpenRun, redact};
 use crate::{crash_test, exit, interrupts, print};
+
+pub use self::log_sources::{
+    described as described_target, node_env, nodes as stored_nodes, render as render_report,
+    sources as log_sources,
+};
+pub use self::record::environment;
 
 pub struct Outcome {
     pub verdict: Verdict,

@@ -2,30 +2,30 @@
 //!
 //! The JSON of a plan determines its id. [`recorded`] converts a plan to `run.json` and back.
 
-pub mod about;
-pub mod access;
-pub mod addresses;
+pub(crate) mod about;
+pub(crate) mod access;
+pub(crate) mod addresses;
 pub(crate) mod aims;
-pub mod applicable;
-pub mod arguments;
-pub mod binary;
+mod applicable;
+pub(crate) mod arguments;
+pub(crate) mod binary;
 pub(crate) mod build_digest;
 mod bytes;
-pub mod commands;
-pub mod containers;
+mod commands;
+pub(crate) mod containers;
 mod demands;
 mod extension;
 mod faults;
 mod machine;
-pub mod missing;
+pub(crate) mod missing;
 mod named;
-pub mod node_env;
+pub(crate) mod node_env;
 mod nodes;
 mod options;
-pub mod own_workload;
+pub(crate) mod own_workload;
 mod recorded;
 mod situations;
-pub mod sweep;
+mod sweep;
 pub(crate) mod variations;
 
 use std::path::PathBuf;
@@ -44,18 +44,28 @@ use workloads::Workload;
 use workloads::commands::Commands;
 use workloads::own::Definition;
 
-use self::about::Labels;
-use self::arguments::Arguments;
-pub use self::machine::guardian;
+pub use self::about::{Labels, pair as label, with as labels_with};
+pub use self::access::AccessArguments;
+pub use self::addresses::{check as check_addresses, load as load_on_addresses};
+pub(crate) use self::applicable::SHARED_SET;
+pub use self::applicable::has_client;
+pub use self::arguments::{Arguments, Typed, draw_seed, explained, network, wrong_value};
+pub use self::binary::{Binaries, not_installed};
+pub use self::commands::CommandOptions;
+pub use self::containers::{check as check_containers, image_ids};
+pub use self::extension::Missing;
+pub use self::faults::{events, parse_nemeses, separated};
+pub(crate) use self::machine::guardian;
+pub use self::missing::check as check_missing;
+pub use self::named::{Named, is_target_file, target_of_file};
+pub use self::node_env::NodeVariable;
+pub use self::nodes::NodeCounts;
+pub use self::options::Options;
+pub use self::own_workload::all_of as own_workloads;
+pub use self::sweep::for_help as crash_test_help;
 use crate::shell::quoted;
 use crate::store::SweepOptions;
 use crate::{digest, spelling};
-pub use applicable::SHARED_SET;
-pub use extension::Missing;
-pub use faults::{events, parse_nemeses, separated};
-pub use named::{Named, is_target_file, target_of_file};
-pub use nodes::NodeCounts;
-pub use options::Options;
 
 /// The most workers of a run.
 pub(crate) const CONCURRENCY_LIMIT: u32 = 1000;

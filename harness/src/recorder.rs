@@ -4,7 +4,7 @@
 //! file is a valid history. After a write error recording ends: the written lines are kept, nothing is written after a gap, and
 //! the run is notified.
 
-pub mod machine;
+pub(crate) mod machine;
 pub(crate) mod stall;
 
 use std::collections::BTreeSet;

@@ -2,7 +2,8 @@
 
 use checker::Claim;
 use history::Format;
-pub use internal::spelling::{instead, unknown};
+pub(crate) use internal::spelling::instead;
+pub use internal::spelling::unknown;
 use workloads::Workload;
 
 pub fn workload(name: &str) -> Result<Box<dyn Workload>, String> {

@@ -3,7 +3,7 @@
 pub(crate) mod fault_name;
 pub(crate) mod private_keys;
 mod record;
-pub mod redact;
+pub(crate) mod redact;
 pub(crate) mod system_files;
 pub(crate) mod terms;
 
@@ -22,7 +22,9 @@ use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use self::record::{Evidence, Record, RecordedAccess, RecordedOptions, SweepOptions};
+pub(crate) use self::record::{Evidence, RecordedAccess};
+pub use self::record::{Record, RecordedOptions, SweepOptions};
+pub use self::redact::{directory as redact_directory, value as redact_value};
 use crate::files;
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.

@@ -10,8 +10,7 @@ mod nodes;
 use std::time::Duration;
 
 use clap::Subcommand;
-use harness::durations::duration;
-use harness::exit;
+use harness::{duration, exit};
 use serde_json::json;
 
 use self::nodes::Nodes;

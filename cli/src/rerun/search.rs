@@ -8,11 +8,9 @@ use checker::{RunOutcome, Verdict};
 use harness::exit::{self, usage};
 use harness::perform::{self, Outcome};
 use harness::plan::Plan;
-use harness::print;
-use harness::progress::Progress;
-use harness::shell::quoted_path;
 use harness::shrink::{self, Probe, Seen};
 use harness::store::Record;
+use harness::{Progress, print, quoted_path};
 use history::{RunEntry, RunPaths, RunPhase, read_run_entries};
 use internal::text::count;
 

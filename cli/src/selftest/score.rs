@@ -15,7 +15,7 @@ use anyhow::Context;
 use checker::{Expect, RunOutcome, raft_trace};
 use harness::exit::{self, usage};
 use harness::files;
-use harness::perform::record::environment;
+use harness::perform::environment;
 use harness::store::read_json;
 use serde::{Deserialize, Serialize};
 

@@ -12,16 +12,31 @@
 //! Start reading at [`plan`], then [`runner`].
 
 mod artifact;
-pub mod blocks;
-pub mod cells;
-pub mod collect;
-pub mod directory;
-pub mod explore;
-pub mod merge;
-pub mod plan;
+mod blocks;
+mod cells;
+mod collect;
+mod directory;
+mod explore;
+mod merge;
+mod plan;
 #[cfg(test)]
 mod released;
-pub mod runner;
-pub mod shard;
-pub mod submit;
-pub mod timing;
+mod runner;
+mod shard;
+mod submit;
+mod timing;
+
+pub use self::blocks::{Block, Campaign};
+pub use self::cells::{Cells, PlannedCell};
+pub use self::collect::{broken as broken_result, clear as clear_runs, runs as stored_runs};
+pub use self::directory::{Directory, SHARD, results};
+pub use self::explore::{Length, plan as plan_exploration};
+pub use self::merge::{
+    newest_summary, print as print_summary, read_summary, summary as merged_summary, with_shards,
+    write as write_summary,
+};
+pub use self::plan::{CampaignPlan, Inputs, add_previous, today};
+pub use self::runner::{Settings, run};
+pub use self::shard::Shard;
+pub use self::submit::Job;
+pub use self::timing::estimate;

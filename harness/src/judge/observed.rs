@@ -23,7 +23,7 @@ use crate::store::{Evidence, Record};
 
 /// Whether the final reads have shown what the system holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FinalState {
+pub(crate) enum FinalState {
     /// They have ended. What they lack, the system lacks.
     Complete,
     /// They have not begun, or were cut off.
@@ -31,7 +31,7 @@ pub enum FinalState {
 }
 
 /// Everything that is known about a run, or about one state of a sweep.
-pub struct Observed {
+pub(crate) struct Observed {
     pub(super) history: History,
     events: Vec<RunEvent>,
     caveats: Vec<Caveat>,
@@ -60,7 +60,7 @@ impl Observed {
 }
 
 /// What a run has to satisfy.
-pub struct Judge {
+pub(crate) struct Judge {
     info: RunInfo,
     roles: Roles,
     workload: Box<dyn Workload>,

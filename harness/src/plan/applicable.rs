@@ -15,7 +15,7 @@ use crate::exit::usage;
 use crate::{server, spelling};
 
 /// Why a client offers no set although it has the functions.
-pub const SHARED_SET: &str =
+pub(crate) const SHARED_SET: &str =
     "`add` has no key, so all runs would use the same set; write {run} into its name";
 
 /// Checks a plan whose schedule is not made yet.

@@ -20,7 +20,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
-pub use self::layers::Merged;
+pub(crate) use self::layers::Merged;
 pub(crate) use self::layers::described;
 pub(crate) use self::planning::single_faults;
 pub use self::planning::{draw_seed, network};

@@ -61,7 +61,7 @@ impl Mechanism {
 }
 
 /// The command that starts a guardian.
-pub fn guardian() -> anyhow::Result<Command> {
+pub(crate) fn guardian() -> anyhow::Result<Command> {
     let mut guardian = Command::new(files::this_executable()?);
     guardian.arg("guardian");
     Ok(guardian)

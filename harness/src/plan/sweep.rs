@@ -40,7 +40,7 @@ pub struct SweepArguments {
     pub jobs: Option<u32>,
     /// Stop after so many distinct states, also before the end of the budget
     #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..))]
-    pub states: Option<u64>,
+    pub(crate) states: Option<u64>,
     /// Count failures after a crash before the first acknowledged write as violations
     #[arg(long, hide = true)]
     pub first_start: bool,

@@ -199,7 +199,7 @@ impl SweepOptions {
 /// `--at` and `--tls-…`. Passwords and the values of variables are never among them.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct RecordedAccess {
+pub(crate) struct RecordedAccess {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) at: Vec<String>,
 
@@ -221,7 +221,7 @@ pub struct RecordedAccess {
 
 /// What is known before a run about the gaps in its evidence.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Evidence {
+pub(crate) struct Evidence {
     /// Functions of the workload that the client of the description lacks.
     pub(crate) unsent: Vec<String>,
 }

@@ -12,9 +12,8 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use checker::raft_trace::{self, situations};
 use checker::{CheckOutcome, RunOutcome, Verdict};
-use harness::campaign::collect;
 use harness::store::{Record, read_json, write_json};
-use harness::{exit, files, interrupts, judge};
+use harness::{campaign, exit, files, judge};
 use history::{RunPaths, read_history, read_run_events};
 use machine::procfs;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -40,7 +39,7 @@ pub(super) fn run(
         eprintln!("{:>12} the results will not name a commit: set SHAKEDOWN_REVISION for the build", "note:");
     }
 
-    let interrupted = interrupts::listen(|| ())?;
+    let interrupted = harness::listen_for_interrupts(|| ())?;
     let began = Instant::now();
     let is_over = || *interrupted.borrow() || args.time_limit.is_some_and(|limit| began.elapsed() >= limit);
 
@@ -139,7 +138,7 @@ impl Process {
         // Directed runs differ only in their options.
         let line = case.effort.lines(None).iter().position(|line| *line == case.options).unwrap_or_default();
         let folder = args.out.join(format!("score/{}-{line}", case.name()));
-        collect::clear(&folder);
+        campaign::clear_runs(&folder);
         files::create_folder(&folder)?;
 
         if case.effort == Effort::Explore {
@@ -179,7 +178,7 @@ impl Process {
         // A thousand run directories would fill the disk.
         let is_expected = run.outcome == RunOutcome::Valid || run.is_violation() && self.is_of_a_bug();
         if is_expected && self.case.effort != Effort::Explore {
-            collect::clear(&self.folder);
+            campaign::clear_runs(&self.folder);
             let _kept = fs::remove_dir(&self.folder);
         }
 
