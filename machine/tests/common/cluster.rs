@@ -238,15 +238,21 @@ impl TestHost {
     }
 
     pub(crate) async fn next_event(&mut self, wanted: impl Fn(&RunEvent) -> bool) -> RunEvent {
-        super::within(async {
-            while !self.received[self.read..].iter().any(&wanted) {
+        self.until_unread(|events| events.iter().any(&wanted)).await;
+        self.read += self.received[self.read..].iter().position(wanted).unwrap() + 1;
+        self.received[self.read - 1].clone()
+    }
+
+    /// Waits until the events that the test has not read satisfy a condition. They stay unread.
+    pub(crate) async fn until_unread(&mut self, condition: impl Fn(&[RunEvent]) -> bool) {
+        let receive = async {
+            while !condition(&self.received[self.read..]) {
                 let entry = self.events.recv().await.expect("the sink is open");
                 self.keep(entry);
             }
-        })
-        .await;
-        self.read += self.received[self.read..].iter().position(wanted).unwrap() + 1;
-        self.received[self.read - 1].clone()
+        };
+        let waited = tokio::time::timeout(super::LIMIT, receive).await;
+        assert!(waited.is_ok(), "the awaited event is not among {:#?}", &self.received[self.read..]);
     }
 
     /// The events so far that the test has not read.

@@ -12,7 +12,7 @@ use history::NodeId;
 use machine::links::{FaultId, Link};
 
 /// Longer than any step takes on an overloaded machine; a test that waits this long has failed.
-pub(crate) const LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 const INTERVAL: Duration = Duration::from_millis(2);
 /// The owner of the rules that a test imposes on links.
 pub(crate) const FAULT: FaultId = FaultId(0);

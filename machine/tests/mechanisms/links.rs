@@ -297,12 +297,17 @@ async fn probe_takes_its_size_divided_by_the_rate_unless_it_is_reset() {
 
     pair.links.impose(FAULT, &link, narrow(1));
     let probing = async { pair.links.probe_with(&link, 2_000, Duration::MAX).await.unwrap() };
-    let resetting = async {
-        tokio::time::sleep(PROBE_WAIT).await;
-        pair.links.reset(&link);
-    };
-    let (arrived, ()) = within(async { tokio::join!(probing, resetting) }).await;
-    assert_eq!(arrived, None);
+    let mut probing = std::pin::pin!(probing);
+    // A reset before the probe has connected does not reach it.
+    let arrived = within(async {
+        loop {
+            match timeout(PROBE_WAIT, &mut probing).await {
+                Ok(arrived) => return arrived,
+                Err(_) => pair.links.reset(&link),
+            }
+        }
+    });
+    assert_eq!(arrived.await, None);
 }
 
 #[tokio::test]
@@ -317,7 +322,8 @@ async fn dropped_links_close_listeners_and_connections() {
     within(async { while TcpStream::connect(address).await.is_ok() {} }).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+/// The proxy counts its searches, and shares the thread of the test, so it cannot give up before the close.
+#[tokio::test]
 async fn connection_closed_during_attribution_is_not_reported() {
     if !is_alone("links::connection_closed_during_attribution_is_not_reported") {
         return;

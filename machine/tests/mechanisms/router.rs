@@ -12,9 +12,9 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
 use crate::common::cluster::TestHost;
-use crate::common::{FAULT, eventually, forth, n, own_address, within};
+use crate::common::{FAULT, LIMIT, eventually, forth, n, own_address, within};
 
-/// A probe takes less without a rule, and more with [`DELAY`].
+/// How long to wait for probes that are lost.
 const WAIT: Duration = Duration::from_millis(100);
 const DELAY: Duration = Duration::from_millis(40);
 
@@ -111,7 +111,7 @@ async fn message_over_a_held_link_is_lost() {
     scene.hears(2, "first").await;
     scene.links.impose(FAULT, &forth(), Rule::HOLD);
     assert_eq!(scene.links.probe(&forth(), WAIT).await.unwrap(), None);
-    assert!(scene.links.probe(&forth().reversed(), WAIT).await.unwrap().is_some());
+    assert!(scene.links.probe(&forth().reversed(), LIMIT).await.unwrap().is_some());
     scene.send("n2", "second").await;
     scene.links.lift(FAULT);
     scene.send("n2", "third").await;
@@ -124,13 +124,16 @@ async fn message_over_a_held_link_is_lost() {
 async fn probes_show_the_rules_of_a_link() {
     let scene = Scene::new().await;
     scene.links.impose(FAULT, &forth(), Rule::late(DELAY, Duration::ZERO));
-    assert!(scene.links.probe(&forth(), WAIT).await.unwrap().unwrap() >= DELAY);
-    let odds = Odds { lost: 5, repeated: 5, late: 5, late_by: DELAY, ..Odds::NONE };
+    assert!(scene.links.probe(&forth(), LIMIT).await.unwrap().unwrap() >= DELAY);
+    scene.links.impose(FAULT, &forth(), Rule { messages: Odds { lost: 5, ..Odds::NONE }, ..Rule::OPEN });
+    assert!(scene.links.probe_series(&forth(), 200, WAIT).await.unwrap().unwrap().lost > 0);
+
+    let odds = Odds { repeated: 5, late: 5, late_by: DELAY, ..Odds::NONE };
     scene.links.impose(FAULT, &forth(), Rule { messages: odds, ..Rule::OPEN });
-    let shown = scene.links.probe_series(&forth(), 200, WAIT).await.unwrap().unwrap();
-    assert!(shown.lost > 0 && shown.repeated > 0 && shown.reordered > 0, "{shown}");
+    let shown = scene.links.probe_series(&forth(), 200, LIMIT).await.unwrap().unwrap();
+    assert!(shown.lost == 0 && shown.repeated > 0 && shown.reordered > 0, "{shown}");
     scene.links.lift(FAULT);
-    assert!(scene.links.probe_series(&forth(), 200, WAIT).await.unwrap().unwrap().is_clean());
+    assert!(scene.links.probe_series(&forth(), 200, LIMIT).await.unwrap().unwrap().is_clean());
 }
 
 /// The evidence of a latency must not fail because another fault loses messages.
@@ -139,7 +142,7 @@ async fn lost_probe_is_sent_again() {
     let scene = Scene::new().await;
     scene.links.impose(FAULT, &forth(), Rule { messages: Odds { lost: 3, ..Odds::NONE }, ..Rule::OPEN });
     for _ in 0..20 {
-        assert!(scene.links.probe(&forth(), WAIT).await.unwrap().is_some());
+        assert!(scene.links.probe(&forth(), LIMIT).await.unwrap().is_some());
     }
 }
 

@@ -20,7 +20,7 @@ const PORT: u16 = 20_010;
 const GREETING: &[u8; 6] = b"hello\n";
 /// The size of a block between two peers.
 const BLOCK_BYTES: usize = 16 << 10;
-/// The number of packets of a probe, and how long to wait for late ones.
+/// The number of packets of a probe, and how long to wait for those that are lost.
 const PROBES: usize = 200;
 const WAIT: Duration = Duration::from_secs(1);
 /// A delay that no probe has by chance.
@@ -111,8 +111,11 @@ fn noisy(noise: Noise) -> Rule {
     Rule { noise, ..Rule::OPEN }
 }
 
+/// Waits for all packets, unless the rule of the link loses some.
 async fn probe(links: &Links, link: &Link) -> SeriesProbe {
-    within(links.probe_series(link, PROBES, WAIT)).await.unwrap().unwrap()
+    let Rule { held, noise, .. } = links.rule(link);
+    let wait = if held || noise.loss + noise.corruption > 0 { WAIT } else { LIMIT };
+    links.probe_series(link, PROBES, wait).await.unwrap().unwrap()
 }
 
 #[tokio::test]

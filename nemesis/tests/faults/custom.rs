@@ -50,10 +50,21 @@ async fn broken_connections_are_an_effect() {
 #[tokio::test]
 async fn command_that_does_not_end_is_a_failed_fault() {
     let mut scene = Scene::new().await;
-    let events =
-        run(&mut scene, ["sleep 3600 & echo $! > child; wait", "", "true"], Duration::from_secs(1)).await;
-    assert_eq!(details(&events, Failed), ["sh: not over after 1 s (`timeout`)"]);
-    let child = std::fs::read_to_string(scene.directory.join("child")).unwrap();
+
+    // On a busy machine the time can be over before the command has a child.
+    let mut child = String::new();
+    for seconds in [1, 5, 25] {
+        let steps = ["sleep 3600 & echo $! > child; wait", "", "true"];
+        let events = run(&mut scene, steps, Duration::from_secs(seconds)).await;
+        assert_eq!(details(&events, Failed), [format!("sh: not over after {seconds} s (`timeout`)")]);
+
+        child = std::fs::read_to_string(scene.directory.join("child")).unwrap_or_default();
+        if !child.is_empty() {
+            break;
+        }
+    }
+    assert_ne!(child, "");
+
     // A zombie has no command line.
     let has_ended =
         || std::fs::read(format!("/proc/{}/cmdline", child.trim())).unwrap_or_default().is_empty();

@@ -9,7 +9,7 @@ use history::FaultPhase::*;
 use history::ScheduledFault;
 use nemesis::Kind;
 
-use crate::common::n;
+use crate::common::{eventually, n};
 use crate::scene::*;
 
 /// The exit code of a server after a disk error.
@@ -21,7 +21,8 @@ const RECORD_BYTES: usize = 2048;
 
 /// A seed that selects short writes.
 const SHORT_WRITES_SEED: u64 = 3;
-const SOME_RECORDS: Duration = Duration::from_millis(500);
+/// Enough records for a log with pages that later fsyncs have settled.
+const SOME_RECORDS: usize = 64;
 
 /// Writes a log and saves every record. Exits when the disk fails, or when a record other than the last is corrupt.
 pub(crate) fn write(directory: &str) {
@@ -60,13 +61,33 @@ fn records(mut file: &File) -> std::io::Result<usize> {
     Ok(whole)
 }
 
+impl Scene {
+    /// A scene with simulated disks on which each node has a log.
+    async fn with_records() -> Option<Self> {
+        let scene = Self::with_disks().await?;
+        scene.writes_records(SOME_RECORDS).await;
+        Some(scene)
+    }
+
+    /// Waits until each node has written so many further records.
+    pub(crate) async fn writes_records(&self, count: usize) {
+        let written = |node: usize| {
+            let log = self.directory.join(format!("n{node}.disk/file"));
+            std::fs::metadata(log).map_or(0, |metadata| metadata.len() as usize / RECORD_BYTES)
+        };
+        let before = Vec::from_iter((1..=NODES).map(|node| (node, written(node))));
+        let have_written = || before.iter().all(|(node, before)| written(*node) >= before + count);
+        eventually("the nodes write records", have_written).await;
+    }
+}
+
 #[tokio::test]
 async fn disk_faults_are_applied_verified_and_healed() {
     for (kind, selector) in
         [(Kind::Power, "leader"), (Kind::Power, "all"), (Kind::DiskFull, "minority"), (Kind::SlowDisk, "all")]
     {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        scene.run_one(for_long(kind, selector)).await;
+        scene.run_one(kind, selector).await;
     }
 }
 
@@ -95,7 +116,7 @@ async fn power_failure_at_an_fsync_can_tear_the_record() {
 async fn exit_because_of_a_disk_error_is_tolerated() {
     for kind in [Kind::DiskError, Kind::DiskFull] {
         let Some(mut scene) = Scene::with_disks().await else { return };
-        let events = scene.run_one(for_long(kind, "leader")).await;
+        let events = scene.run_one(kind, "leader").await;
         assert!(exits(&events).contains(&("n1", "exit status 74", true)), "{kind}: {events:#?}");
         let log = scene.host.log(&n(1));
         assert!(!scene.processes.tolerated_log_parts(&log).is_empty());
@@ -108,8 +129,8 @@ async fn exit_because_of_a_corrupt_page_is_tolerated() {
     for (kind, selector) in
         [(Kind::BitFlip, "stored leader"), (Kind::BitFlip, "read one"), (Kind::Damage, "stale nodes n2")]
     {
-        let Some(mut scene) = Scene::with_disks().await else { return };
-        let events = scene.run_one(fault(SOME_RECORDS, A_LONG_WHILE, kind, selector)).await;
+        let Some(mut scene) = Scene::with_records().await else { return };
+        let events = scene.run_during(for_ever(kind, selector), async |scene| scene.has_exits(2).await).await;
         assert!(exits(&events).iter().any(|exit| exit.1 == "exit status 65"), "{selector}: {events:#?}");
     }
 }
@@ -117,9 +138,9 @@ async fn exit_because_of_a_corrupt_page_is_tolerated() {
 #[tokio::test]
 async fn page_is_corrupted_only_when_all_nodes_have_caught_up() {
     for (lagging_answers, skipped) in [(1, 0), (usize::MAX, 1)] {
-        let Some(mut scene) = Scene::with_disks().await else { return };
+        let Some(mut scene) = Scene::with_records().await else { return };
         scene.system().lagging_answers = lagging_answers;
-        let events = scene.run_whole(&[fault(SOME_RECORDS, A_WHILE, Kind::BitFlip, "read one")]).await;
+        let events = scene.run_whole(&[at_once(Kind::BitFlip, "read one")]).await;
         assert_eq!(details(&events, Skipped).len(), skipped, "{events:#?}");
     }
 }
@@ -129,11 +150,8 @@ async fn no_data_is_damaged_while_a_member_is_away_or_damaged() {
     let (flip, damage) = ((Kind::BitFlip, "read nodes n1"), (Kind::Damage, "truncate nodes n1"));
     let away = (Kind::Membership, "remove leader");
     for (first, (kind, selector)) in [(away, flip), (away, damage), (damage, (Kind::Wipe, "one"))] {
-        let Some(mut scene) = Scene::with_disks().await else { return };
-        let faults = [
-            fault(SOME_RECORDS, FOR_EVER, first.0, first.1),
-            fault(SOME_RECORDS + A_WHILE, A_WHILE, kind, selector),
-        ];
+        let Some(mut scene) = Scene::with_records().await else { return };
+        let faults = [for_ever(first.0, first.1), at_once(kind, selector)];
         let handle = scene.run_with(&faults, ON_TIME);
         scene.reports(1, Skipped, "n1 is not a member").await;
         scene.end(handle).await;
@@ -143,8 +161,8 @@ async fn no_data_is_damaged_while_a_member_is_away_or_damaged() {
 /// Only matching files are corrupted, and none before later fsyncs have settled its pages.
 #[tokio::test]
 async fn unselected_files_are_left_alone() {
-    let Some(mut scene) = Scene::with_disks().await else { return };
-    let events = scene.run_well(&[fault(SOME_RECORDS, A_WHILE, "bit-flip:^other$", "stored one")]).await;
+    let Some(mut scene) = Scene::with_records().await else { return };
+    let events = scene.run_well(&[at_once("bit-flip:^other$", "stored one")]).await;
     assert_eq!(phases(&events, 0), [Skipped]);
 }
 
@@ -152,8 +170,8 @@ async fn unselected_files_are_left_alone() {
 #[tokio::test]
 async fn node_starts_with_damaged_data() {
     for selector in ["truncate leader", "old-copy one"] {
-        let Some(mut scene) = Scene::with_disks().await else { return };
-        scene.run_one(fault(SOME_RECORDS, A_WHILE, Kind::Damage, selector)).await;
+        let Some(mut scene) = Scene::with_records().await else { return };
+        scene.run_one(Kind::Damage, selector).await;
         let left = std::fs::read_dir(scene.host.directory.path()).unwrap();
         let names = left.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         let copies = names.filter(|name| name.ends_with(".kept") || name.ends_with(".old"));
@@ -164,8 +182,8 @@ async fn node_starts_with_damaged_data() {
 /// The data of a node is restored when it cannot start with the damage.
 #[tokio::test]
 async fn data_is_restored_when_a_node_cannot_start_with_the_damage() {
-    let Some(mut scene) = Scene::with_disks().await else { return };
-    let handle = scene.run(&[fault(SOME_RECORDS, FOR_EVER, Kind::Damage, "truncate nodes n1")]);
+    let Some(mut scene) = Scene::with_records().await else { return };
+    let handle = scene.run(&[for_ever(Kind::Damage, "truncate nodes n1")]);
     scene.phase(0, Verified).await;
     scene.crash(&n(1)).await;
     let kept = scene.directory.join("n1.kept/file");
@@ -184,10 +202,18 @@ async fn errors_of_other_files_have_no_effect_and_an_exit_at_a_short_write_is_to
         ("disk-error", SHORT_WRITES_SEED, "is short"),
         ("disk-error:^file$", SHORT_WRITES_SEED, "writes of files like ^file$ is short"),
     ] {
-        let Some(mut scene) = Scene::with_disks().await else { return };
-        let planned = ScheduledFault { seed, ..fault(SOME_RECORDS, A_LONG_WHILE, kind, "one") };
-        let events = scene.run_well(&[planned]).await;
+        let Some(mut scene) = Scene::with_records().await else { return };
+        let run = scene.run(&[ScheduledFault { seed, ..for_ever(kind, "one") }]);
+        scene.has_reached(0, Verified).await;
+
         let is_affected = !kind.ends_with("other$");
+        match is_affected {
+            true => scene.has_exits(1).await,
+            false => scene.writes_records(SOME_RECORDS).await,
+        }
+        let events = scene.end(run).await;
+
+        assert_eq!(first_failure(&events), None, "{kind}: {events:#?}");
         let counts = [Verified, Effect, Healed].map(|phase| details(&events, phase).len());
         assert_eq!(counts, [1, usize::from(is_affected), 1], "{kind}: {events:#?}");
         assert!(details(&events, Injected)[0].contains(words), "{kind}: {events:#?}");
@@ -222,14 +248,11 @@ async fn node_that_waits_for_its_disk_can_be_paused_and_killed() {
 #[tokio::test]
 async fn slow_disk_heals_while_its_node_is_paused() {
     let Some(mut scene) = Scene::with_disks().await else { return };
-    let handle = scene.run(&[
-        for_long(Kind::SlowDisk, "leader"),
-        fault(Duration::ZERO, 2 * A_LONG_WHILE, Kind::Pause, "leader"),
-    ]);
+    let slow_disk = fault(Duration::ZERO, 3 * A_LONG_WHILE, Kind::SlowDisk, "leader");
+    let handle = scene.run(&[slow_disk, for_ever(Kind::Pause, "leader")]);
     scene.reports(0, Healed, "paused by another fault").await;
+    scene.end(handle).await;
     scene.phase(1, Healed).await;
-    scene.finish(handle).await;
-    scene.flows().await;
 }
 
 /// Each fault starts the nodes that are not locked, and then waits for the others.

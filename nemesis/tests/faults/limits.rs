@@ -39,7 +39,7 @@ async fn node_recovers_from_a_descriptor_limit() {
 async fn exit_under_a_memory_limit_is_tolerated_and_the_node_restarted() {
     let mut scene = Scene::new().await;
     let main = scene.processes.identity(&n(1));
-    let events = scene.run_one(for_long(Kind::MemoryLimit, "leader")).await;
+    let events = scene.run_one(Kind::MemoryLimit, "leader").await;
     assert!(matches!(exits(&events)[..], [("n1", _, true)]), "{events:#?}");
     assert_ne!(scene.processes.identity(&n(1)), main);
     let log = scene.host.log(&n(1));
@@ -51,15 +51,15 @@ async fn exit_under_a_memory_limit_is_tolerated_and_the_node_restarted() {
 async fn late_exit_under_a_limit_is_tolerated_and_the_node_restarted() {
     let mut scene = Scene::new().await;
     scene.system().ends_late = true;
-    let events = scene.run_one(at_once(Kind::DescriptorLimit, "leader")).await;
+    let events = scene.run_one(Kind::DescriptorLimit, "leader").await;
     assert!(matches!(exits(&events)[..], [("n1", _, true)]), "{events:#?}");
 }
 
 #[tokio::test]
 async fn grace_period_does_not_cover_the_next_process() {
     let mut scene = Scene::new().await;
-    scene.run_one(at_once(Kind::DescriptorLimit, "leader")).await;
-    scene.run_one(at_once(Kind::Kill, "leader")).await;
+    scene.run_one(Kind::DescriptorLimit, "leader").await;
+    scene.run_one(Kind::Kill, "leader").await;
     scene.crash(&n(1)).await;
     assert!(matches!(exits(scene.host.all_events())[..], [.., ("n1", _, false)]));
 }

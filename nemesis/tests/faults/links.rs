@@ -17,10 +17,11 @@ async fn bytes_in_a_black_hole_never_arrive() {
         let stats = scene.links.stats();
         stats.values().map(|stats| stats.bytes_in - stats.bytes_out).sum()
     };
-    scene.run_one(at_once(Kind::BlackHole, "isolate-leader")).await;
+    let before = scene.links.stats();
+    let swallows = async |scene: &mut Scene| scene.grows(&before, 20, |_, of| of.bytes_held).await;
+    scene.run_during(for_ever(Kind::BlackHole, "isolate-leader"), swallows).await;
     let resets: usize = scene.links.stats().values().map(|stats| stats.resets).sum();
     assert!(resets >= 2, "{resets} connections were reset");
-    // Two peers and the leader itself send a byte every five milliseconds.
     eventually("what is lost does not come back", || lost(&scene) >= 20).await;
     scene.flows().await;
     assert!(lost(&scene) >= 20);
@@ -51,14 +52,14 @@ async fn request_to_an_idle_cluster_waits_and_no_answer_is_expected() {
 async fn links_open_when_the_last_overlapping_partition_heals() {
     let mut scene = Scene::new().await;
     let faults = [
-        fault(Duration::ZERO, Duration::from_secs(1), Kind::Partition, "isolate-leader"),
+        for_ever(Kind::Partition, "isolate-leader"),
         fault(A_WHILE, Duration::ZERO, Kind::Partition, "isolate-leader"),
     ];
     let handle = scene.run(&faults);
     let healed = scene.phase(1, FaultPhase::Healed).await;
     assert_eq!(healed, "0 probes passed; 4 links are still held by other faults");
     assert!(scene.links.rule(&forth()).held);
-    scene.finish(handle).await;
+    scene.end(handle).await;
     assert_eq!(scene.links.rule(&forth()), Rule::default());
 }
 
@@ -119,7 +120,7 @@ async fn packet_faults_are_applied_verified_and_healed() {
         ("mixture links n1→n2 n2→n3", "came twice"),
     ] {
         let Some(mut scene) = Scene::switched().await else { return };
-        let events = scene.run_one(for_long(Kind::Packet, selector)).await;
+        let events = scene.run_one(Kind::Packet, selector).await;
         let evidence = &details(&events, FaultPhase::Verified)[0];
         assert!(evidence.contains(shown), "{selector}: {evidence}");
         assert!(!evidence.contains(&format!(" 0 {shown}")), "{selector}: {evidence}");
@@ -136,7 +137,7 @@ async fn link_and_process_faults_work_with_a_switch() {
         (Kind::Pause, "leader"),
     ] {
         let Some(mut scene) = Scene::switched().await else { return };
-        scene.run_one(for_long(kind, selector)).await;
+        scene.run_one(kind, selector).await;
     }
 }
 

@@ -6,6 +6,7 @@ mod common;
 mod custom;
 mod disks;
 mod doctor;
+mod effects;
 mod limits;
 mod lines;
 mod links;
@@ -84,35 +85,35 @@ fn listen(mut stream: TcpStream) {
 #[tokio::test]
 async fn every_fault_is_applied_verified_and_healed() {
     let mut chosen = String::new();
-    for (kind, selector, duration) in [
-        (Kind::Kill, "all", A_WHILE),
-        (Kind::Pause, "minority", A_WHILE),
-        (Kind::Partition, "isolate-leader", A_WHILE),
-        (Kind::Partition, "mute-one", A_WHILE),
-        (Kind::Latency, "all", A_WHILE),
-        (Kind::Term, "all", A_WHILE),
-        (Kind::Starve, "majority", A_LONG_WHILE),
-        (Kind::Reset, "all", A_LONG_WHILE),
-        (Kind::BlackHole, "isolate-leader", A_WHILE),
-        (Kind::Bandwidth, "all", A_WHILE),
-        (Kind::HalfOpen, "from-leader", A_WHILE),
-        (Kind::HalfOpen, "to-leader", A_WHILE),
-        (Kind::SlowClose, "all", A_LONG_WHILE),
-        (Kind::Message, "all", A_WHILE),
-        (Kind::DescriptorLimit, "leader", A_WHILE),
-        (Kind::Transfer, "leader", A_WHILE),
-        (Kind::Membership, "remove leader", A_WHILE),
-        (Kind::Wipe, "one", A_WHILE),
-        (Kind::Clock, "all", A_WHILE),
-        (Kind::ClockMonotonic, "all", A_WHILE),
-        (Kind::Kill, "one", A_WHILE),
-        (Kind::Kill, "majority", A_WHILE),
-        (Kind::Pause, "leader", A_WHILE),
-        (Kind::Membership, "remove follower", A_WHILE),
-        (Kind::Wipe, "leader", A_WHILE),
+    for (kind, selector) in [
+        (Kind::Kill, "all"),
+        (Kind::Pause, "minority"),
+        (Kind::Partition, "isolate-leader"),
+        (Kind::Partition, "mute-one"),
+        (Kind::Latency, "all"),
+        (Kind::Term, "all"),
+        (Kind::Starve, "majority"),
+        (Kind::Reset, "all"),
+        (Kind::BlackHole, "isolate-leader"),
+        (Kind::Bandwidth, "all"),
+        (Kind::HalfOpen, "from-leader"),
+        (Kind::HalfOpen, "to-leader"),
+        (Kind::SlowClose, "all"),
+        (Kind::Message, "all"),
+        (Kind::DescriptorLimit, "leader"),
+        (Kind::Transfer, "leader"),
+        (Kind::Membership, "remove leader"),
+        (Kind::Wipe, "one"),
+        (Kind::Clock, "all"),
+        (Kind::ClockMonotonic, "all"),
+        (Kind::Kill, "one"),
+        (Kind::Kill, "majority"),
+        (Kind::Pause, "leader"),
+        (Kind::Membership, "remove follower"),
+        (Kind::Wipe, "leader"),
     ] {
         let mut scene = Scene::new().await;
-        chosen += &choices(&scene.run_one(fault(Duration::ZERO, duration, kind, selector)).await);
+        chosen += &choices(&scene.run_one(kind, selector).await);
     }
     expect_test::expect_file!["snapshots/faults.txt"].assert_eq(&chosen);
 }
@@ -211,7 +212,7 @@ async fn first_fault_of_a_kind_waits_until_the_quorum_allows_it() {
     let mut scene = Scene::new().await;
     let faults = [
         for_long(Kind::Pause, "nodes n1"),
-        fault(A_WHILE, A_WHILE, Kind::Kill, "nodes n2"),
+        at_once(Kind::Kill, "nodes n2"),
         // The schedule goes on.
         fault(FOR_EVER, A_WHILE, Kind::Pause, "nodes n3"),
     ];
@@ -225,14 +226,13 @@ async fn first_fault_of_a_kind_waits_until_the_quorum_allows_it() {
 #[tokio::test]
 async fn restarted_node_is_part_of_the_quorum_only_when_it_has_answered() {
     let mut scene = Scene::new().await;
-    let meeting = std::sync::Arc::new(tokio::sync::Barrier::new(2));
-    scene.system().meeting = Some(meeting.clone());
+    scene.hold_start();
     let faults =
         [at_once(Kind::Kill, "nodes n2"), fault(Duration::from_secs(1), A_WHILE, Kind::Pause, "nodes n1")];
     let handle = scene.run_with(&faults, nemesis::runner::Rules { has_quiet_times: true, ..KEEP_QUORUM });
     scene.reports(1, Skipped, "no majority would be left beside nodes n1").await;
-    scene.system().meeting = None;
-    within(meeting.wait()).await;
+    scene.wait_for_held_start().await;
+    scene.release_start().await;
     scene.phase(0, Healed).await;
     scene.end(handle).await;
     let handle = scene.run_with(&[for_ever(Kind::Pause, "nodes n1")], KEEP_QUORUM);
@@ -243,11 +243,11 @@ async fn restarted_node_is_part_of_the_quorum_only_when_it_has_answered() {
 #[tokio::test]
 async fn paused_node_can_be_killed_and_restarted() {
     let mut scene = Scene::new().await;
-    let faults = [
-        fault(Duration::ZERO, Duration::from_secs(1), Kind::Pause, "leader"),
-        fault(A_WHILE, A_WHILE, Kind::Kill, "leader"),
-    ];
-    assert_eq!(details(&scene.run_well(&faults).await, Healed).len(), 2);
+    let run = scene.run(&[for_ever(Kind::Pause, "leader"), at_once(Kind::Kill, "leader")]);
+    scene.has_reached(1, Healed).await;
+
+    let events = scene.end(run).await;
+    assert_eq!((details(&events, Healed).len(), first_failure(&events)), (2, None));
     assert!(scene.processes.is_active(&n(1)));
 }
 
@@ -256,10 +256,12 @@ async fn half_open_links_heal_while_the_reverse_direction_is_cut() {
     let mut scene = Scene::new().await;
     let faults = [
         fault(Duration::ZERO, 2 * A_WHILE, Kind::HalfOpen, "links n1→n2 n1→n3"),
-        fault(A_WHILE, 2 * A_WHILE, Kind::Partition, "links n2→n1 n3→n1"),
+        for_ever(Kind::Partition, "links n2→n1 n3→n1"),
     ];
-    let events = scene.run_well(&faults).await;
-    assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
+    let run = scene.run(&faults);
+    scene.has_reached(1, Verified).await;
+    scene.has_reached(0, Healed).await;
+    scene.end_whole_life(run).await;
 }
 
 #[tokio::test]
@@ -312,7 +314,16 @@ async fn planned_schedule_ends_with_a_whole_cluster() {
     let kinds: Vec<Kind> = Kind::ALL.into_iter().filter(alone).collect();
     let nemeses: Vec<Nemesis> = kinds.iter().copied().map(Nemesis::from).collect();
     let faults = plan(&nemeses, 5, 15, Timing::default());
-    let events = scene.run_well(&faults).await;
+
+    // The first fault of a kind may wait for others until the last fault begins, which here is never.
+    let run = scene.run(&[&faults[..], &[fault(FOR_EVER, A_WHILE, Kind::Pause, "one")]].concat());
+    let is_over = |phase: &history::FaultPhase| [Skipped, Healed, Failed].contains(phase);
+    for (index, _) in (0..).zip(&faults) {
+        scene.host.until_unread(|events| phases(events, index).iter().any(is_over)).await;
+    }
+    let events = scene.end(run).await;
+
+    assert_eq!(first_failure(&events), None, "{events:#?}");
     for (index, fault) in (0..).zip(&faults) {
         let has = |phase| phases(&events, index).contains(&phase);
         assert!(has(Skipped) || has(Verified) && has(Healed), "{fault:?}: {events:#?}");

@@ -1,7 +1,5 @@
 //! Nodes that are removed from the cluster and rejoin with empty data.
 
-use std::time::Instant;
-
 use history::FaultPhase::*;
 use history::{NodeId, RunEvent};
 use nemesis::{Cluster, Kind};
@@ -60,13 +58,13 @@ async fn end_without_changes(silent: bool, recovers: bool) -> Vec<String> {
     let mut scene = Scene::new().await;
     let (handle, _) = scene.begin(Kind::Membership, "remove leader").await;
     scene.system().is_silent = silent;
-    scene.system().refuses_until = (!silent).then(|| Instant::now() + FOR_EVER);
+    scene.system().is_busy = !silent;
     // Any limit will do: each request is made at least once, and this task shares its thread with the run.
     scene.system().change_limit = Some(A_WHILE);
     scene.stop.send_replace(true);
     scene.phase(0, Skipped).await;
     if recovers {
-        scene.system().refuses_until = None;
+        scene.system().is_busy = false;
         scene.system().change_limit = None;
     }
     let line = |event| match event {
@@ -167,7 +165,7 @@ async fn other_faults_leave_a_removed_node_alone() {
     scene.phase(0, Verified).await;
     let healed = scene.phase(1, Healed).await;
     assert!(healed.contains("n2") && healed.contains("n3") && !healed.contains("n1"), "{healed}");
-    assert!(scene.processes.identity(&n(1)).is_none());
+    eventually("the removed node has ended", || scene.processes.identity(&n(1)).is_none()).await;
     scene.end(handle).await;
     assert!(scene.processes.is_active(&n(1)));
 }
@@ -196,7 +194,7 @@ async fn wiped_node_restarts_with_empty_data() {
         scene.system().status = Some(nemesis::NodeStatus { leads: false, uncommitted: None });
         let before = scene.process(1);
         let trace = leave_a_trace(&scene, &n(1));
-        scene.run_one(at_once(Kind::Wipe, "leader")).await;
+        scene.run_one(Kind::Wipe, "leader").await;
         assert_ne!(scene.processes.identity(&n(1)), Some(before));
         assert!(!trace.exists());
         assert!(arguments(&scene, 1).contains("joins"), "it must not create a second cluster");
@@ -221,7 +219,7 @@ async fn leader_is_restarted_before_a_node_comes_back_in_place() {
     let mut scene = Scene::without_membership().await;
     scene.system().status = Some(nemesis::NodeStatus { leads: true, uncommitted: None });
     let before = [2, 3].map(|i| scene.processes.identity(&n(i)));
-    scene.run_one(at_once(Kind::Wipe, "nodes n1")).await;
+    scene.run_one(Kind::Wipe, "nodes n1").await;
     let after = [2, 3].map(|i| scene.processes.identity(&n(i)));
     assert!(before[0] != after[0] && before[1] != after[1], "both said that they lead");
 }

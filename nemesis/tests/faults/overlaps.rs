@@ -62,9 +62,15 @@ async fn pause_has_an_effect_although_bytes_cross_the_links_of_its_node() {
     let mut scene = Scene::new().await;
     let faults = [
         fault(Duration::ZERO, 4 * A_WHILE, Kind::Partition, "mute-leader"),
-        fault(2 * A_WHILE, A_LONG_WHILE, Kind::Pause, "leader"),
+        fault(2 * A_WHILE, FOR_EVER, Kind::Pause, "leader"),
     ];
-    let events = scene.run_whole(&faults).await;
+    let before = scene.links.stats();
+    let run = scene.run(&faults);
+    scene.has_reached(1, Verified).await;
+    scene.has_reached(0, Healed).await;
+    scene.meets(Kind::Pause, &before).await;
+
+    let events = scene.end(run).await;
     assert_eq!(phases(&events, 1), WHOLE_LIFE, "{events:#?}");
 }
 

@@ -1,8 +1,6 @@
 //! Changes of the cluster between the choice of a fault and its injection: the fault is applied to the remaining nodes,
 //! or skipped.
 
-use std::time::{Duration, Instant};
-
 use history::FaultPhase::*;
 use history::RunEvent;
 use machine::links::{FaultId, Rule};
@@ -12,9 +10,6 @@ use nemesis::schedule::Quorum::{AtMost, Never};
 use crate::common::{eventually, n};
 use crate::scene::*;
 
-/// Longer than a removal is retried, and shorter than the limit for the way back.
-const LONGER_THAN_PATIENCE: Duration = Duration::from_secs(8);
-
 /// Runs one fault, and changes the cluster while it asks for the leader. A fault that names its nodes has chosen them by then.
 async fn run_with_change(kind: &str, selector: &str, change: impl AsyncFnOnce(&Scene)) -> Vec<RunEvent> {
     let mut scene = Scene::new().await;
@@ -23,6 +18,12 @@ async fn run_with_change(kind: &str, selector: &str, change: impl AsyncFnOnce(&S
     eventually("it asks for the leader", || scene.system().asked > 0).await;
     change(&scene).await;
     drop(election);
+
+    // A system that has refused the fault accepts its heal.
+    let is_decided = |events: &[RunEvent]| phases(events, 0).iter().any(|phase| *phase != Injected);
+    scene.host.until_unread(is_decided).await;
+    scene.system().is_busy = false;
+
     let events = scene.finish(run).await;
     scene.flows().await;
     events
@@ -55,13 +56,10 @@ async fn fault_without_its_precondition_is_skipped_with_the_reason() {
     text += &record_with_change("rolling-restart", "all", end_all).await;
     let depose = async |scene: &Scene| scene.system().leader = None;
     text += &record_with_change("transfer", "nodes n1", depose).await;
-    for (kind, selector, time) in [
-        ("transfer", "nodes n1", FOR_EVER),
-        ("operation:compact", "nodes n1", FOR_EVER),
-        ("membership", "remove nodes n2", LONGER_THAN_PATIENCE),
-    ] {
-        let refuse = async |scene: &Scene| scene.system().refuses_until = Some(Instant::now() + time);
-        text += &record_with_change(kind, selector, refuse).await;
+    for (kind, selector) in
+        [("transfer", "nodes n1"), ("operation:compact", "nodes n1"), ("membership", "remove nodes n2")]
+    {
+        text += &record_with_change(kind, selector, async |scene| scene.system().is_busy = true).await;
     }
     let cut_all = async |scene: &Scene| {
         scene.links.stats().keys().for_each(|link| scene.links.impose(FaultId(99), link, Rule::HOLD));

@@ -16,7 +16,7 @@ use crate::scene::*;
 async fn killed_leader_is_restarted() {
     let mut scene = Scene::new().await;
     let before = scene.process(1);
-    let events = scene.run_one(at_once(Kind::Kill, "leader")).await;
+    let events = scene.run_one(Kind::Kill, "leader").await;
     let after = scene.process(1);
     assert_ne!(before, after);
     let ended = |event: &RunEvent| matches!(event, RunEvent::Exited { pid, licensed: true, .. } if *pid == before.pid);
@@ -38,7 +38,10 @@ async fn phases_and_exits_are_recorded() {
     ] {
         let mut scene = Scene::new().await;
         let kind = command.map_or(kind.to_owned(), |command| script(&scene, command));
-        let events = scene.run_whole(&[at_once(kind, "leader")]).await;
+        let events = match kind.as_str() {
+            "term" => scene.run_one(Kind::Term, "leader").await,
+            _ => scene.run_whole(&[at_once(kind, "leader")]).await,
+        };
         scene.flows().await;
         let (directory, address) = (scene.directory.to_str().unwrap(), scene.upstreams[&n(1)].to_string());
         let record = record(&events).replace(directory, "DIRECTORY").replace(&address, "ADDRESS");
@@ -50,7 +53,7 @@ async fn phases_and_exits_are_recorded() {
 #[tokio::test]
 async fn crash_loop_kills_a_node_many_times() {
     let mut scene = Scene::new().await;
-    let events = scene.run_one(for_long(Kind::CrashLoop, "leader")).await;
+    let events = scene.run_one(Kind::CrashLoop, "leader").await;
     let exits = exits(&events);
     assert!(exits.len() > 3 && exits.iter().all(|exit| *exit == ("n1", "signal 9", true)), "{exits:?}");
 }
@@ -70,7 +73,7 @@ async fn fault_ends_between_two_steps() {
 #[tokio::test]
 async fn rolling_restart_has_one_node_down_at_a_time() {
     let mut scene = Scene::new().await;
-    let events = scene.run_one(for_long(Kind::RollingRestart, "all")).await;
+    let events = scene.run_one(Kind::RollingRestart, "all").await;
     let mut down = 0;
     for event in &events {
         match event {
@@ -181,8 +184,11 @@ async fn starved_node_is_paused_part_of_the_time() {
 #[tokio::test]
 async fn other_faults_leave_a_starved_node_alone() {
     let mut scene = Scene::new().await;
-    let faults = [for_long(Kind::Starve, "leader"), fault(A_WHILE, Duration::ZERO, Kind::Pause, "leader")];
-    let events = scene.run_well(&faults).await;
+    let run = scene.run_with(&[for_ever(Kind::Starve, "leader"), at_once(Kind::Pause, "leader")], ON_TIME);
+    scene.phase(1, Skipped).await;
+
+    let events = scene.end(run).await;
+    assert_eq!(first_failure(&events), None, "{events:#?}");
     assert_eq!((count(&events, Kind::Starve, Healed), phases(&events, 1)), (1, vec![Skipped]));
 }
 

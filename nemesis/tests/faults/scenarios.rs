@@ -54,13 +54,11 @@ async fn no_start_waits_for_a_node_that_needs_the_others() {
 #[tokio::test]
 async fn slow_start_does_not_use_up_the_time_of_a_scenario() {
     let mut scene = Scene::new().await;
-    let meeting = std::sync::Arc::new(tokio::sync::Barrier::new(2));
-    scene.system().meeting = Some(meeting.clone());
+    scene.hold_start();
     let handle = scene.run(&[scenario("wait leader as L; kill L; start L; sleep 1ms", A_LONG_WHILE)]);
-    scene.phase(0, Verified).await;
+    scene.wait_for_held_start().await;
     tokio::time::sleep(A_LONG_WHILE).await;
-    scene.system().meeting = None;
-    meeting.wait().await;
+    scene.release_start().await;
     assert_eq!(scene.phase(0, Effect).await, "all 4 steps were done");
     scene.end(handle).await;
 }

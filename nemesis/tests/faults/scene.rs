@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use history::FaultPhase::*;
@@ -21,7 +21,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
 use crate::common::cluster::{TestHost, has_disks, has_switch, role_arguments};
-use crate::common::{LIMIT, holds, n, own_address, within};
+use crate::common::{LIMIT, eventually, holds, n, own_address, within};
 pub(crate) use crate::rules::{KEEP_QUORUM, ON_TIME};
 use crate::{MESSAGE, PREAMBLE, READ};
 
@@ -31,9 +31,9 @@ const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 pub(crate) const BEAT: Duration = Duration::from_millis(5);
 /// The port of nodes with network namespaces.
 const SWITCHED_PORT: u16 = 20_010;
-/// Long enough for bytes to flow while a fault is active.
+/// The time of a fault whose effect does not matter.
 pub(crate) const A_WHILE: Duration = Duration::from_millis(200);
-/// Long enough for a fault that repeats its effect.
+/// The same for a fault that repeats its steps, or waits for an event.
 pub(crate) const A_LONG_WHILE: Duration = Duration::from_secs(2);
 /// Longer than any test runs.
 pub(crate) const FOR_EVER: Duration = Duration::from_secs(3600);
@@ -73,8 +73,8 @@ pub(crate) struct Behaviour {
     pub(crate) change_limit: Option<Duration>,
     /// Where all who wait for a node meet first.
     pub(crate) meeting: Option<Arc<tokio::sync::Barrier>>,
-    /// The time until which it refuses operations.
-    pub(crate) refuses_until: Option<Instant>,
+    /// Whether it refuses operations.
+    pub(crate) is_busy: bool,
     /// Whether it does not answer operations instead.
     pub(crate) is_silent: bool,
     /// How many more answers say that a node still catches up.
@@ -155,7 +155,7 @@ impl Cluster for FakeCluster {
         if self.system().is_silent {
             return Err(RequestError::Unanswered("timeout".to_owned()));
         }
-        if self.system().refuses_until.is_some_and(|end| Instant::now() < end) {
+        if self.system().is_busy {
             return Err(RequestError::Refused("the system is busy".to_owned()));
         }
         let leads = self.system().leader.as_ref() == Some(node);
@@ -418,13 +418,6 @@ impl Scene {
         events
     }
 
-    /// Runs a fault that must be applied, verified, effective and healed; returns all recorded events.
-    pub(crate) async fn run_one(&mut self, fault: ScheduledFault) -> Vec<RunEvent> {
-        let events = self.run_well(&[fault]).await;
-        assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
-        events
-    }
-
     /// Starts a run with one fault that stays active; returns its evidence too.
     pub(crate) async fn begin(&mut self, kind: impl ToString, selector: &str) -> (Run, String) {
         let run = self.run(&[for_ever(kind, selector)]);
@@ -438,6 +431,21 @@ impl Scene {
         self.stop.send_replace(false);
         self.flows().await;
         self.host.all_events().to_vec()
+    }
+
+    /// Lets the next start of a node wait for its answer until [`Self::release_start`].
+    pub(crate) fn hold_start(&self) {
+        self.system().meeting = Some(tokio::sync::Barrier::new(2).into());
+    }
+
+    pub(crate) async fn wait_for_held_start(&self) {
+        let is_awaited = |meeting: &Arc<_>| Arc::strong_count(meeting) > 1;
+        eventually("a start waits", || self.system().meeting.as_ref().is_some_and(is_awaited)).await;
+    }
+
+    pub(crate) async fn release_start(&self) {
+        let meeting = self.system().meeting.take().expect("a start is held");
+        within(meeting.wait()).await;
     }
 
     /// Waits until a fault reaches a phase; returns its detail.

@@ -1,11 +1,13 @@
 //! Faults that wait for the answer to a client's write.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use history::FaultPhase::*;
 use history::{NodeId, Process, RunEvent};
 use machine::links::ANY_PORT;
 use machine::operations::OpenOperations;
+use nemesis::Kind;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -48,11 +50,11 @@ impl Client {
     }
 }
 
-/// The events of a run whose fault must go through all phases.
-async fn whole_life(scene: &mut Scene, run: Run) -> Vec<RunEvent> {
-    let events = scene.finish(run).await;
-    assert_eq!(phases(&events, 0), WHOLE_LIFE, "{events:#?}");
-    events
+/// Ends a run when its fault has ended nodes and their connections; returns its events.
+async fn end_after_exits(scene: &mut Scene, run: Run) -> Vec<RunEvent> {
+    scene.has_reached(0, Verified).await;
+    scene.meets(Kind::Kill, &BTreeMap::new()).await;
+    scene.end_whole_life(run).await
 }
 
 /// The event that was held, with its node, its number and the processes whose writes it acknowledged.
@@ -71,15 +73,18 @@ fn held(events: &[RunEvent]) -> Vec<(String, u32, Vec<Process>)> {
 async fn answer_arrives_after_its_node_was_killed() {
     let mut scene = Scene::new().await;
     let client = Client::of(&scene, 1).await;
-    let run = scene.run(&[for_long("kill@acked:2", "leader")]);
+    let run = scene.run(&[for_ever("kill@acked:2", "leader")]);
     let before = scene.processes.identity(&n(1));
     let mut answered = 0;
-    while scene.processes.identity(&n(1)) == before {
-        answered += u32::from(client.perform(7, true).await);
-    }
+    within(async {
+        while scene.processes.identity(&n(1)) == before {
+            answered += u32::from(client.perform(7, true).await);
+        }
+    })
+    .await;
     // The first shows that the node accepts writes, and the third was held and arrived.
     assert!(answered >= 3, "{answered}");
-    let events = whole_life(&mut scene, run).await;
+    let events = end_after_exits(&mut scene, run).await;
     assert_eq!(details(&events, Injected), ["leader: nodes n1"]);
     assert_eq!(held(&events), [("n1".to_owned(), 2, vec![Process(7)])]);
     let effect = details(&events, Effect).remove(0);
@@ -100,10 +105,15 @@ async fn control_only_holds_the_answer() {
     let mut scene = Scene::new().await;
     let client = Client::of(&scene, 2).await;
     let before = scene.processes.identity(&n(2));
-    let run = scene.run(&[for_long("hold@acked", "all")]);
-    client.perform_during(&run, 3, true).await;
+    let run = scene.run(&[for_ever("hold@acked", "all")]);
+    within(async {
+        while !phases(scene.host.all_events(), 0).contains(&Verified) {
+            assert!(client.perform(3, true).await);
+        }
+    })
+    .await;
+    let events = scene.end_whole_life(run).await;
     assert_eq!(scene.processes.identity(&n(2)), before);
-    let events = whole_life(&mut scene, run).await;
     assert_eq!(held(&events), [("n2".to_owned(), 1, vec![Process(3)])]);
 }
 
@@ -113,13 +123,16 @@ async fn majority_loses_power_before_the_answer_arrives() {
     let client = Client::of(&scene, 3).await;
     // Two writes must be answered within the search, which lasts half an election timeout.
     scene.system().election_timeout = Some(3 * A_LONG_WHILE);
-    let run = scene.run(&[for_long("power@acked", "all")]);
+    let run = scene.run(&[for_ever("power@acked", "all")]);
     let has_power = |scene: &Scene| (1..=NODES).all(|i| scene.processes.identity(&n(i)).is_some());
-    while has_power(&scene) {
-        client.perform(5, true).await;
-    }
+    within(async {
+        while has_power(&scene) {
+            client.perform(5, true).await;
+        }
+    })
+    .await;
     scene.system().election_timeout = None;
-    let events = whole_life(&mut scene, run).await;
+    let events = end_after_exits(&mut scene, run).await;
     assert_eq!(held(&events), [("n3".to_owned(), 1, vec![Process(5)])]);
 }
 
@@ -130,7 +143,7 @@ async fn power_fails_after_the_only_write_that_succeeds_without_fsyncs() {
     // The search begins as soon as the leader is known, and lasts half an election timeout.
     scene.system().election_timeout = Some(3 * A_LONG_WHILE);
     let election = scene.election.lock().await;
-    let run = scene.run(&[for_long("power@acked", "all")]);
+    let run = scene.run(&[for_ever("power@acked", "all")]);
     while scene.system().asked == 0 {
         assert!(client.perform(5, true).await);
     }
@@ -138,7 +151,7 @@ async fn power_fails_after_the_only_write_that_succeeds_without_fsyncs() {
     drop(scene.election.lock().await);
     assert!(client.perform(5, true).await);
     scene.system().election_timeout = None;
-    let events = whole_life(&mut scene, run).await;
+    let events = end_after_exits(&mut scene, run).await;
     assert_eq!(held(&events), [("n3".to_owned(), 1, Vec::new())]);
     let effect = details(&events, Effect).remove(0);
     assert!(effect.starts_with("1 write ended ok while fsyncs were held"), "{effect}");

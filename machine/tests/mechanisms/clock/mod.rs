@@ -18,7 +18,7 @@ use reader::Round;
 use strum::VariantArray;
 
 use crate::common::cluster::{ROLE, TestHost, guardian_behind, guardian_command, has_role, own_program};
-use crate::common::{eventually, holds, n};
+use crate::common::{eventually, holds, n, within};
 
 const SECOND: i64 = 1_000_000_000;
 /// A file that stops a reader while it exists.
@@ -130,11 +130,14 @@ async fn strobe_shows_both_times() {
     let period = Duration::from_millis(20);
     let skew = watched.clock.change(Area::Wall, Movement::Strobe(DAY, period));
     let mut sides = [false; 2];
-    while sides != [true; 2] {
-        watched.reads(Area::Wall).await;
-        let [before, shown, _] = Round::last(&watched.log()).unwrap().readings[0];
-        sides[usize::from(shown - before >= skew.delta_ns)] = true;
-    }
+    within(async {
+        while sides != [true; 2] {
+            watched.reads(Area::Wall).await;
+            let [before, shown, _] = Round::last(&watched.log()).unwrap().readings[0];
+            sides[usize::from(shown - before >= skew.delta_ns)] = true;
+        }
+    })
+    .await;
 }
 
 /// Three versions follow each other, so that each overwrites each of the others: correct, a very slow drift, and a
