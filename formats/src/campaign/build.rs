@@ -54,12 +54,17 @@ impl PlannedRun {
 }
 
 /// Each option once, sorted by name. Earlier versions stored options in the order in which they were written, the
-/// values of a list one by one, and `--nemesis` for `--faults`.
+/// values of a list one by one, `--nemesis` for `--faults`, and `-v` for `--verbose`.
 fn comparable<'a>(words: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut options: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for word in words.map(|word| word.trim_start_matches('-')) {
         let (name, value) = word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
-        options.entry(if name == "nemesis" { "faults" } else { name }).or_default().extend(value);
+        let name = match name {
+            "nemesis" => "faults",
+            "v" => "verbose",
+            name => name,
+        };
+        options.entry(name).or_default().extend(value);
     }
 
     let word = |(name, values): (&str, Vec<&str>)| match &values[..] {
@@ -92,8 +97,11 @@ impl Build {
     /// What is different in `later`, and in its options.
     pub fn change(&self, later: &Self) -> Change {
         // Earlier versions could store an argument of the nodes as a word of its own.
-        let options =
-            |build: &Self| comparable(build.options.replace("--node-arg --", "--node-arg=--").split(" --"));
+        let options = |build: &Self| {
+            let line = build.options.replace("--node-arg -", "--node-arg=-");
+            let words = Vec::from_iter(line.split(' ').map(|word| if word == "-v" { "--v" } else { word }));
+            comparable(words.join(" ").split(" --"))
+        };
         match options(self) == options(later) {
             true => self.change_of_build(later),
             false => Change::Unknown("the runs have other options than before"),
@@ -135,6 +143,17 @@ mod tests {
     fn build(commit: &str, version: &str, digest: &str) -> Build {
         let [commit, version, digest] = [commit, version, digest].map(str::to_owned);
         Build { commit, version, digest, executable: "python3".into(), options: String::new() }
+    }
+
+    #[test]
+    fn spelling_and_order_of_options_make_no_difference() {
+        let with = |options: &str| Build { options: options.to_owned(), ..build("a", "", "1") };
+        let today = with("--faults=kill --node-arg=-v --verbose");
+
+        for before in ["-v --nemesis=kill --node-arg=-v", "--node-arg -v -v --nemesis=kill"] {
+            assert_eq!(with(before).change(&today), Change::Nothing, "{before}");
+        }
+        assert!(matches!(with("--faults=kill --node-arg=-v").change(&today), Change::Unknown(_)));
     }
 
     #[test]
