@@ -9,7 +9,7 @@ use std::time::Duration;
 use history::NodeId;
 use tokio::time::Instant;
 
-use super::Processes;
+use super::{NodeState, Processes};
 use crate::procfs::Identity;
 
 const GRACE: Duration = Duration::from_secs(5);
@@ -23,14 +23,22 @@ pub struct Grace {
     is_watched: bool,
 }
 
+impl NodeState {
+    fn expose(&mut self, servers: Vec<Identity>) {
+        self.grace = None;
+
+        // The server may just have died of the previous fault. Without its identity, the heal would not restart the node.
+        if !servers.is_empty() || self.tolerated.is_none() {
+            self.exposed_servers = servers;
+        }
+    }
+}
+
 impl Processes {
     /// Tolerates failures of a node, because a fault begins that its server need not survive.
     pub fn expose(&self, node: &NodeId) {
         let servers = self.servers(node).unwrap_or_default();
-        self.modify(node, |state| {
-            state.grace = None;
-            state.exposed_servers = servers;
-        });
+        self.modify(node, |state| state.expose(servers));
         self.tolerate_failures(node);
     }
 
@@ -85,5 +93,26 @@ impl Processes {
 
     pub fn grace(&self, node: &NodeId) -> Option<Grace> {
         self.get(node, |state| state.grace).ok()?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_that_died_of_the_previous_fault_stays_exposed() {
+        let [old, new] = [1, 2].map(|pid| Identity { pid, start_time: 0 });
+        let exposed = |tolerated, listening: &[Identity]| {
+            let mut state = NodeState::default();
+            state.expose(vec![old]);
+            state.tolerated = tolerated;
+            state.expose(listening.to_vec());
+            state.exposed_servers
+        };
+
+        assert_eq!(exposed(Some([0; 2]), &[]), [old]);
+        assert_eq!(exposed(Some([0; 2]), &[new]), [new]);
+        assert_eq!(exposed(None, &[]), []);
     }
 }
