@@ -2,7 +2,7 @@
 //!
 //! Real runs wait more than they compute, so the lints run at the same time, with a low priority.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::thread;
 
@@ -15,7 +15,9 @@ use crate::{cargo, examples, jobs, systems, tidy};
 pub(crate) const LONG_TESTS: &str = "::long::";
 
 /// With the features of the README's command, so that nothing is compiled again.
-const BUILD_TESTS: &str = "test --package shakedown --features mutants --no-run";
+const BUILD_TESTS: &str = "test --workspace --features mutants --no-run";
+/// The folders of the packages that have long tests.
+const WITH_LONG_TESTS: [&str; 2] = ["", "node"];
 
 /// As in `nice(1)`: far below that of servers.
 const LOW_PRIORITY: i32 = 12;
@@ -38,17 +40,26 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
 fn real_runs(root: &Path) -> anyhow::Result<()> {
     // Cargo locks its folder while it builds, so everything is built here before Clippy begins.
     let acceptance = step("programs of the acceptance runs", || Acceptance::build(root))?;
-    let tests = step("programs of the long tests", || cargo::programs("", BUILD_TESTS))?;
+    let tests = step("programs of the long tests", || long_tests(root))?;
 
-    step("long tests", || run_long_tests(root, &tests))?;
+    step("long tests", || tests.into_iter().try_for_each(|mut test| execute(&mut test)))?;
     step("acceptance", || acceptance.carry_out(Acceptance::sample))
 }
 
-fn run_long_tests(root: &Path, programs: &[PathBuf]) -> anyhow::Result<()> {
-    for program in programs {
-        execute(Command::new(program).args(["--ignored", LONG_TESTS]).current_dir(root))?;
+fn long_tests(root: &Path) -> anyhow::Result<Vec<Command>> {
+    let mut commands = Vec::new();
+    for folder in WITH_LONG_TESTS {
+        for program in cargo::programs(folder, BUILD_TESTS)? {
+            // As Cargo would start it.
+            let package = root.join(folder);
+            let mut command = Command::new(program);
+            command.env("CARGO_MANIFEST_DIR", &package).current_dir(&package);
+
+            command.args(["--ignored", LONG_TESTS]);
+            commands.push(command);
+        }
     }
-    Ok(())
+    Ok(commands)
 }
 
 fn lints(root: &Path) -> anyhow::Result<()> {

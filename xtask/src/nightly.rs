@@ -52,7 +52,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("simulated disks and real file systems", || compare_disks(root, seed))?;
     step("larger scopes of the model checker", || {
-        cargo::run("test --workspace --release --test model -- --ignored")
+        cargo::run(&format!("test --workspace --release --test model -- --ignored --skip {LONG_TESTS}"))
     })?;
     step("acceptance", || acceptance::run(root))?;
     step("systems", || {

@@ -9,7 +9,7 @@
 //! Not covered: snapshots, leadership transfers, steps with several inputs, and liveness. The simulation
 //! (`src/simulation`) covers them, with random runs instead of all states.
 //!
-//! Ordinary test runs take about two minutes on one core. `cargo xtask nightly` also explores larger scopes:
+//! `cargo xtask ci` adds the scopes of the module `long`, and `cargo xtask nightly` still larger ones. This runs both:
 //!
 //! ```text
 //! cargo test --release -p node --test model -- --ignored --nocapture

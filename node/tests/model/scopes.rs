@@ -63,25 +63,11 @@ fn elections_with_a_crash_are_safe() {
     check_all_states(scope, &[CRASH]);
 }
 
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization")]
-fn elections_in_three_terms_with_a_crash_are_safe() {
-    let scope = Scope { crashes: 1, old_requests: false, ..Scope::elections(3, 3) };
-    check_all_states(scope, &[CRASH]);
-}
-
 /// The network may lose and duplicate every message.
 #[test]
 fn replication_with_slow_disks_and_a_crash_is_safe() {
     let scope = Scope { crashes: 1, slow_disks: true, clients: &[&[Write(1)]], ..Scope::led(3, 2) };
     check_all_states(scope, &[CRASH, RESPONSES]);
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization")]
-fn replication_of_two_writes_with_a_crash_is_safe() {
-    let scope = Scope { crashes: 1, clients: &[&[Write(1), Write(2)]], ..Scope::led(3, 2) };
-    check_all_states(scope, &[CRASH, FOUR_ENTRIES, RESPONSES]);
 }
 
 #[test]
@@ -92,31 +78,9 @@ fn read_beside_two_writes_is_linearizable() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization")]
-fn read_beside_a_write_is_linearizable_through_a_crash() {
-    let scope = Scope { crashes: 1, clients: &[&[Write(1)], &[Read]], ..Scope::led(3, 2) };
-    check_all_states(scope, &[CRASH, RESPONSES]);
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization")]
-fn lost_disk_is_safe() {
-    let scope = Scope { damages: 1, one_by_one: true, old_requests: false, ..Scope::led(3, 2) };
-    check_all_states(scope, &[RESTORED, TWO_TERMS]);
-}
-
-#[test]
 fn lost_disk_of_one_of_two_is_safe() {
     let scope = Scope { damages: 1, heartbeats: true, old_requests: false, ..Scope::led(2, 2) };
     check_all_states(scope, &[RESTORED, TWO_TERMS]);
-}
-
-/// Voter 3 is removed, and the lost disk may be one that the new majority needs.
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization")]
-fn lost_disk_while_a_voter_leaves_is_safe() {
-    let scope = Scope { damages: 1, heartbeats: true, old_requests: false, ..Scope::led(3, 1) };
-    check_all_states(Scope { change: Some("-3"), ..scope }, &[RESTORED, CHANGE]);
 }
 
 /// The voters change from 1, 2, 3 to 1, 2, 4.
@@ -140,4 +104,44 @@ fn replacement_of_all_voters_with_slow_disks_and_a_crash_is_safe() {
 fn two_concurrent_writes_with_slow_disks_and_a_crash_are_safe() {
     let scope = Scope { crashes: 1, slow_disks: true, old_requests: false, ..Scope::led(3, 2) };
     check_all_states(Scope { clients: &[&[Write(1)], &[Write(2)]], ..scope }, &[CRASH, RESPONSES]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn elections_in_three_terms_with_a_crash_are_safe() {
+        let scope = Scope { crashes: 1, old_requests: false, ..Scope::elections(3, 3) };
+        check_all_states(scope, &[CRASH]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn replication_of_two_writes_with_a_crash_is_safe() {
+        let scope = Scope { crashes: 1, clients: &[&[Write(1), Write(2)]], ..Scope::led(3, 2) };
+        check_all_states(scope, &[CRASH, FOUR_ENTRIES, RESPONSES]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn read_beside_a_write_is_linearizable_through_a_crash() {
+        let scope = Scope { crashes: 1, clients: &[&[Write(1)], &[Read]], ..Scope::led(3, 2) };
+        check_all_states(scope, &[CRASH, RESPONSES]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn lost_disk_is_safe() {
+        let scope = Scope { damages: 1, one_by_one: true, old_requests: false, ..Scope::led(3, 2) };
+        check_all_states(scope, &[RESTORED, TWO_TERMS]);
+    }
+
+    /// Voter 3 is removed, and the lost disk may be one that the new majority needs.
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn lost_disk_while_a_voter_leaves_is_safe() {
+        let scope = Scope { damages: 1, heartbeats: true, old_requests: false, ..Scope::led(3, 1) };
+        check_all_states(Scope { change: Some("-3"), ..scope }, &[RESTORED, CHANGE]);
+    }
 }
