@@ -1,5 +1,5 @@
 //! `shakedown check`: histories without a run, which other programs may have written. It finds out how to read a file and what to
-//! check it for, and says when the verdict depends on that. A run directory goes to the [judge](crate::judge).
+//! check it for, and says when the verdict depends on that. A run directory goes to the [`crate::judge`].
 //!
 //! Start reading at [`files`].
 

@@ -1,7 +1,7 @@
 //! Simulated clocks of a node.
 //!
-//! The clocks are numbers in a file of the node ([`page`]), so drift and strobe are computed when a clock is read. The guardian,
-//! as the parent of nodes, traces their processes ([`following`]), and makes them use that file in two ways:
+//! The clocks are numbers in a file of the node (`page`), so drift and strobe are computed when a clock is read. The guardian,
+//! as the parent of nodes, traces their processes (`following`), and makes them use that file in two ways:
 //!
 //! * Nearly all readings go through the vDSO. Before the first instruction of a program its clock functions are pointed
 //!   to a small piece of code that calls the real one and adds the offset (`substitute`, `vdso`, `stub`).

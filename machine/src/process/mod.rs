@@ -199,7 +199,7 @@ impl Processes {
         Ok(loss)
     }
 
-    /// Changes the data on the disk of a node that has no process, below the simulated disk; see [`Disk::offline`].
+    /// Changes the data on the disk of a node that has no process, below the simulated disk; see `Disk::offline`.
     pub async fn offline<T: Send + 'static>(
         &self,
         node: &NodeId,
