@@ -26,13 +26,26 @@ def append(path: str, text: str) -> None:
         file.write(text)
 
 
+def write(key: str, value: str) -> None:
+    store(key, value.encode())
+    for path in os.environ.get("ALSO_WRITES", "").split():
+        append(path, f"{key}\n")
+
+
+class Server(HTTPServer):
+    request_queue_size = 64
+
+    def service_actions(self) -> None:
+        """Disk faults need a write during the load. On a busy machine, a command may not get to send one between two faults."""
+        if "CHECKPOINTS" in os.environ:
+            write("checkpoint", "1")
+
+
 class Registers(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         key, _, value = self.path[1:].partition("=")
         if value:
-            store(key, value.encode())
-            for path in os.environ.get("ALSO_WRITES", "").split():
-                append(path, f"{key}\n")
+            write(key, value)
 
         file = FOLDER / key
         body = file.read_bytes() if file.is_file() else b""
@@ -50,5 +63,4 @@ Path("/etc/contained.conf").write_text("port = 80\n")
 Path("/tmp/contained.pid").write_text(f"{os.getpid()}\n")
 print("started with", os.environ.get("DB_PASSWORD"), flush=True)
 
-HTTPServer.request_queue_size = 64
-HTTPServer(("0.0.0.0", 80), Registers).serve_forever()
+Server(("0.0.0.0", 80), Registers).serve_forever(poll_interval=0.05)

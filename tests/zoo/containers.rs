@@ -99,7 +99,7 @@ until python3 -c "import urllib.request as u; u.urlopen('http://db/k=1', timeout
             "db": {
                 "image": "python.tar",
                 "command": ["sh", "-ec", "echo changed > /conf/settings; exec python3 /contained.py /data"],
-                "environment": { "DB_PASSWORD": "hunter-two", "ALSO_WRITES": also_writes },
+                "environment": { "DB_PASSWORD": "hunter-two", "ALSO_WRITES": also_writes, "CHECKPOINTS": "" },
                 "healthcheck": { "test": ["CMD", "python3", "-c", "import socket; socket.create_connection(('db', 80))"] },
                 "volumes": [bind("contained.py", "/contained.py"), bind("conf", "/conf"), bind("absent", "/data"), volume("state", "/state")],
             },
