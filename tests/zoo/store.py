@@ -135,6 +135,7 @@ class Node:
         self.peers = {number: Peer(ip) for number, ip in enumerate(ips, 1) if number != index}
         self.is_alone = False
         self.requests = 0
+        self.has_load = False
         self.stalled_until = 0.0
 
         # For the versions and the journal.
@@ -214,7 +215,11 @@ class Node:
     def respond(self, key: str, value: str) -> tuple[int, str]:
         """Writes a value, or reads if it is empty."""
         self.requests += 1
-        leader = self.leader()
+        self.has_load |= bool(value) and not key.startswith("shakedown")
+
+        # Before the load, shakedown learns how followers refuse. A late heartbeat must not let them serve then.
+        is_fixed = self.options["--followers"] != "serve" and not self.has_load and not self.was_restarted
+        leader = min([self.index, *self.peers]) if is_fixed else self.leader()
         is_follower = leader != self.index
 
         if key == "compact":
