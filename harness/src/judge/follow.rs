@@ -70,7 +70,8 @@ impl<R: AsRef<Verdict>> Follow<'_, R> {
         let thread = std::thread::Builder::new().name("follow".into()).spawn(read);
         thread.context("cannot start the thread that reads the history")?;
         let mut followed = Followed { header: None, stream: None, violation: None, truncation: None };
-        let (mut received, mut completed) = (0, 0);
+        let mut received = 0;
+        let mut completed = 0;
         // The events and the time that the next check of the whole file waits for.
         let (mut due_events, mut due) = (FIRST_FULL_CHECK_EVENTS, Instant::now());
         let mut next_tick = Instant::now() + TICK;
