@@ -240,7 +240,7 @@ async fn node_that_waits_for_its_disk_can_be_paused_and_killed() {
     }
     scene.phase(2, Healed).await;
     scene.end(handle).await;
-    assert!((1..=NODES).all(|i| scene.tasks(i).none_stopped()));
+    scene.all_resumed().await;
     assert_eq!(first_failure(scene.host.all_events()), None);
 }
 

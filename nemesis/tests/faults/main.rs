@@ -189,7 +189,7 @@ async fn stopping_the_run_heals_and_skips_the_rest() {
     let events = scene.end(handle).await;
     scene.reports(2, Skipped, "the load was over").await;
     assert_eq!([Kind::Pause, Kind::Partition].map(|kind| count(&events, kind, Healed)), [1, 1]);
-    assert!((1..=NODES).all(|i| scene.tasks(i).none_stopped()));
+    scene.all_resumed().await;
 }
 
 #[tokio::test]

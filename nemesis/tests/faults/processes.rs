@@ -178,7 +178,7 @@ async fn starved_node_is_paused_part_of_the_time() {
     }
     scene.end(handle).await;
     assert!(!scene.host.unread().is_empty(), "something was recorded");
-    assert!(scene.tasks(1).none_stopped());
+    scene.all_resumed().await;
 }
 
 #[tokio::test]

@@ -77,7 +77,8 @@ async fn every_step_has_its_effect() {
     }
     assert!(!links.rule(&Link::new(Endpoint::Clients, n(1))).held);
     scene.end(handle).await;
-    assert!((1..=NODES).all(|i| processes.is_active(&n(i)) && scene.tasks(i).none_stopped()));
+    assert!((1..=NODES).all(|i| processes.is_active(&n(i))));
+    scene.all_resumed().await;
 }
 
 #[tokio::test]

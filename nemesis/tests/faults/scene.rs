@@ -102,6 +102,14 @@ impl FakeCluster {
         TaskCount::of(&self.processes.tree(&n(node)))
     }
 
+    /// Waits until no task of any node is stopped. One reading is not enough: these nodes have clocks, and a traced task
+    /// looks paused from the moment at which the guardian has collected its trap until it is continued.
+    pub(crate) async fn all_resumed(&self) {
+        for node in 1..=NODES {
+            eventually("no task is stopped", || self.tasks(node).none_stopped()).await;
+        }
+    }
+
     /// Ends a node past the nemesis.
     pub(crate) async fn crash(&self, node: &NodeId) {
         let process = self.processes.identity(node).unwrap();
