@@ -21,7 +21,7 @@ pub(crate) const MAX_TERM: u64 = u64::MAX / 2;
 
 /// Why decoding failed. The messages continue a sentence such as "the snapshot ...".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum DecodeError {
+pub enum DecodeError {
     #[error("ends too early")]
     Truncated,
     #[error("has {0} bytes after its end")]
@@ -40,7 +40,7 @@ impl From<TryGetError> for DecodeError {
 }
 
 /// A value with a fixed encoding.
-pub(crate) trait Codec: Debug + Sized + 'static {
+pub trait Codec: Debug + Sized + 'static {
     /// Appends the encoded value.
     fn put(&self, out: &mut Vec<u8>);
 
@@ -344,7 +344,7 @@ impl Codec for Membership {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+pub mod tests {
     use super::*;
 
     /// Checks that values round-trip, that no part of one is a value, and that damage never causes a panic.

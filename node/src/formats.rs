@@ -14,7 +14,7 @@ use crate::raft::{
     Append, AppendReply, Body, Chunk, Committed, Entry, HardState, Index, LogPosition, Membership, Message,
     NodeId, Nonce, Payload, Persist, Round, Snapshot, Term,
 };
-use crate::simulation::{Rng, SimulatedDisk};
+use crate::testing::{Rng, SimulatedDisk};
 use crate::transport::put_frame;
 use crate::wal::{ClusterId, Folder, SegmentSizes, Wal, WalConfig, cluster_id, snapshot_file};
 

@@ -13,10 +13,10 @@ pub(crate) fn fnv1a(hash: u64, bytes: &[u8]) -> u64 {
 }
 
 /// The increment of splitmix64.
-pub(crate) const SPLITMIX_GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
+pub const SPLITMIX_GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The output of splitmix64 for a state: every bit of the input changes half of the output.
-pub(crate) fn splitmix(word: u64) -> u64 {
+pub fn splitmix(word: u64) -> u64 {
     let word = word.wrapping_add(SPLITMIX_GAMMA);
     let word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -20,30 +20,34 @@
 //! # Limits
 //! There is no authentication: peers and clients are trusted.
 //!
-//! Start reading at [`run`], then [`server`].
+//! Start reading at [`run`], then [`server`]. `codec`, `hash`, `machine` and `wal` are public only for the simulation in `tests`.
 
-// For the module that the simulation shares with `tests`.
+#![allow(
+    rustdoc::private_intra_doc_links,
+    reason = "the documentation of this internal crate includes private items"
+)]
+
+// For the modules that the unit tests share with `tests`.
 #[cfg(test)]
 extern crate self as node;
 
-mod codec;
+pub mod codec;
 mod events;
 #[cfg(test)]
 mod formats;
-mod hash;
+pub mod hash;
 mod http;
 mod identity;
-mod machine;
+pub mod machine;
 mod mutant;
 mod options;
 pub mod raft;
 pub mod server;
-#[cfg(test)]
-mod simulation;
+
 #[cfg(test)]
 mod testing;
 mod transport;
-mod wal;
+pub mod wal;
 
 pub use self::mutant::{Detector, Mutant, control_ids, mutant_ids};
 pub use self::options::Options;

@@ -42,7 +42,7 @@ pub fn control_ids() -> &'static [&'static str] {
 pub enum Detector {
     /// Explores all states of small clusters: `tests/model`.
     ModelChecker,
-    /// Runs whole clusters under seeded random faults: `src/simulation`.
+    /// Runs whole clusters under seeded random faults: `tests/model/simulation`.
     Simulation,
     /// Runs a written scenario of inputs and expected effects: `tests/scenarios/mutants`.
     Scenario,

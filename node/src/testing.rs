@@ -1,11 +1,27 @@
 //! Set-up that the tests of several modules share.
 
+#[path = "../tests/core/describe.rs"]
+pub(crate) mod describe;
+#[allow(dead_code, reason = "only the simulation needs every kind of failure")]
+#[path = "../tests/model/simulation/disk.rs"]
+mod disk;
+#[path = "../tests/core/host.rs"]
+pub(crate) mod host;
+#[allow(dead_code, reason = "only the simulation needs every distribution")]
+#[path = "../tests/model/simulation/rng.rs"]
+mod rng;
+#[allow(dead_code, reason = "unit tests need only the types")]
+#[path = "../tests/core/safety.rs"]
+mod safety;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
+pub(crate) use self::disk::SimulatedDisk;
+pub(crate) use self::rng::Rng;
 use crate::raft::NodeId;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);

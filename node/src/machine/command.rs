@@ -12,7 +12,7 @@ use crate::raft::LogPosition;
 
 /// The condition of a compare-and-set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Expected {
+pub enum Expected {
     Anything,
     Absent,
     /// The key must have this value; a list never equals a value.
@@ -23,7 +23,7 @@ pub(crate) enum Expected {
 
 /// One atomic write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Command {
+pub enum Command {
     /// Sets a key if the condition holds.
     Put { key: Bytes, expected: Expected, value: Bytes },
     /// Deletes a key if the condition holds; an absent key is not an error.
@@ -34,21 +34,21 @@ pub(crate) enum Command {
 
 /// Executes `then` if all guards hold, else `otherwise`. A step sees the effects of earlier steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Transaction {
+pub struct Transaction {
     pub(crate) guards: Vec<Guard>,
-    pub(crate) then: Vec<Step>,
+    pub then: Vec<Step>,
     pub(crate) otherwise: Vec<Step>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Guard {
-    pub(crate) key: Bytes,
-    pub(crate) expected: Expected,
+    pub key: Bytes,
+    pub expected: Expected,
 }
 
 /// One operation of a transaction. An append makes a list of an absent key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub enum Step {
     Read { key: Bytes },
     Put { key: Bytes, value: Bytes },
     Delete { key: Bytes },
@@ -57,14 +57,14 @@ pub(crate) enum Step {
 
 /// The payload of a log entry for the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Proposal {
+pub struct Proposal {
     /// The time since the leader's last proposal.
-    pub(crate) elapsed_ms: u64,
-    pub(crate) action: Action,
+    pub elapsed_ms: u64,
+    pub action: Action,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub enum Action {
     /// Opens a session.
     Register,
     /// A write, applied at most once if it belongs to a session.
@@ -103,7 +103,7 @@ const RESULT_BYTES: usize = 64;
 
 /// The result of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Applied {
+pub enum Applied {
     /// A session with this id was opened.
     Registered(u64),
     /// The write was applied, by this entry or by an earlier one of the same session and number.
@@ -114,16 +114,16 @@ pub(crate) enum Applied {
 
 /// The result of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Outcome {
+pub struct Outcome {
     /// The entry that applied the write.
-    pub(crate) position: LogPosition,
+    pub position: LogPosition,
     /// The revision after the write: the index of the entry if it changed data.
     pub(crate) revision: Revision,
-    pub(crate) effect: Effect,
+    pub effect: Effect,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub enum Effect {
     /// A single write; if the condition did not match, nothing changed.
     Single { matched: bool },
     /// Shared with the session that keeps it for a repeated write.
@@ -133,18 +133,18 @@ pub(crate) enum Effect {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Transacted {
+pub struct Transacted {
     /// Whether the guards held.
-    pub(crate) matched: bool,
+    pub matched: bool,
     /// The number of bytes read.
     pub(crate) size_bytes: u64,
     /// One result for each executed step.
-    pub(crate) results: Vec<StepResult>,
+    pub results: Vec<StepResult>,
 }
 
 /// Versions and lengths are those after the step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum StepResult {
+pub enum StepResult {
     Read(Option<Stored>),
     Put { version: u64 },
     Deleted { existed: bool },
@@ -152,7 +152,7 @@ pub(crate) enum StepResult {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TransactionError {
+pub enum TransactionError {
     /// An append to a key with a value.
     NotAList,
     /// A list would exceed the maximum size.

@@ -23,8 +23,8 @@ pub(crate) const MAX_VALUE_BYTES: usize = 1 << 20;
 pub(crate) const MAX_TRANSACTION_READ_BYTES: usize = 2 << 20;
 
 #[derive(Debug, Default)]
-pub(crate) struct Data {
-    pub(crate) keys: Keys,
+pub struct Data {
+    pub keys: Keys,
     /// The sum of the digests of all keys, so that it depends only on the current data.
     pub(super) digest: u64,
     /// The last entry that changed data.

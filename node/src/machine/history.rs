@@ -21,8 +21,8 @@ const BATCH_BYTES: usize = 256 << 10;
 
 /// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
-    pub(crate) key: Bytes,
+pub struct Change {
+    pub key: Bytes,
     pub(crate) kind: ChangeKind,
     /// The revision that created the key; for a deletion, the deleted key.
     pub(crate) created: Revision,
@@ -57,9 +57,9 @@ impl Selection {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Batch {
     /// Complete revisions, ascending.
-    pub(crate) changes: Vec<(Revision, Change)>,
+    pub changes: Vec<(Revision, Change)>,
     /// The revision at which the next batch starts.
-    pub(crate) next: Revision,
+    pub next: Revision,
 }
 
 /// Some of the requested changes were dropped.

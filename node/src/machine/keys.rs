@@ -23,23 +23,23 @@ const MAX_LEAF_KEYS: usize = 64;
 type Leaf = BTreeMap<Bytes, Stored>;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Keys {
+pub struct Keys {
     /// Leaves by their lower bound; the first bound is the empty key. No leaf is empty.
     leaves: BTreeMap<Bytes, Arc<Leaf>>,
-    pub(crate) count: usize,
+    pub count: usize,
 }
 
 /// The keys with a prefix at one revision. It shares its memory with the state, so it is cheap to create and
 /// can be read on another thread.
 #[derive(Debug)]
-pub(crate) struct Listing {
+pub struct Listing {
     leaves: Vec<Arc<Leaf>>,
     prefix: Bytes,
 }
 
 impl Listing {
     /// All keys with their values, ascending; `None` if they exceed `limit_bytes`.
-    pub(crate) fn entries(&self, limit_bytes: usize) -> Option<Vec<(&Bytes, &Value)>> {
+    pub fn entries(&self, limit_bytes: usize) -> Option<Vec<(&Bytes, &Value)>> {
         let mut size_bytes = 0;
         let from = (Included(&self.prefix[..]), Unbounded);
         self.leaves
@@ -55,7 +55,7 @@ impl Listing {
 }
 
 impl Keys {
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&Stored> {
+    pub fn get(&self, key: &[u8]) -> Option<&Stored> {
         let (_, leaf) = self.leaves.range::<[u8], _>((Unbounded, Included(key))).next_back()?;
         leaf.get(key)
     }
@@ -66,7 +66,7 @@ impl Keys {
     }
 
     /// The current keys with a prefix.
-    pub(crate) fn listing(&self, prefix: &Bytes) -> Listing {
+    pub fn listing(&self, prefix: &Bytes) -> Listing {
         let first = self.leaves.range::<[u8], _>((Unbounded, Included(&prefix[..]))).next_back();
         let later = self.leaves.range::<[u8], _>((Excluded(&prefix[..]), Unbounded));
         let later = later.take_while(|(bound, _)| bound.starts_with(prefix));

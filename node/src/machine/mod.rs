@@ -21,19 +21,20 @@ mod value;
 
 use bytes::Bytes;
 
-pub(crate) use self::command::{
-    Action, Applied, Command, Effect, Expected, Guard, Outcome, Proposal, Step, StepResult, Transaction,
+pub(crate) use self::command::Guard;
+pub use self::command::{
+    Action, Applied, Command, Effect, Expected, Outcome, Proposal, Step, StepResult, Transaction,
     TransactionError,
 };
 use self::data::Data;
 pub(crate) use self::data::{MAX_TRANSACTION_READ_BYTES, MAX_VALUE_BYTES};
-pub(crate) use self::history::{Batch, Change, ChangeKind, Compacted, Selection};
-pub(crate) use self::keys::Listing;
-#[cfg(test)]
-pub(crate) use self::sessions::SESSION_TTL_MS;
+pub use self::history::Change;
+pub(crate) use self::history::{Batch, ChangeKind, Compacted, Selection};
+pub use self::keys::Listing;
+pub(crate) use self::sessions::MAX_AHEAD;
 use self::sessions::Sessions;
-pub(crate) use self::sessions::{MAX_AHEAD, SessionError, SessionWrite};
-pub(crate) use self::value::{Revision, Stored, Value};
+pub use self::sessions::{SESSION_TTL_MS, SessionError, SessionWrite};
+pub use self::value::{Revision, Stored, Value};
 use crate::codec::{Codec, DecodeError, finish};
 use crate::hash::{FNV_OFFSET_BASIS, fnv1a, hash_words};
 use crate::mutant::mutant;
@@ -43,8 +44,8 @@ const STATE_VERSION: u8 = 3;
 
 /// The applied state.
 #[derive(Debug)]
-pub(crate) struct Machine {
-    pub(crate) data: Data,
+pub struct Machine {
+    pub data: Data,
     pub(crate) sessions: Sessions,
     /// The digest of all applied entries in order. Nodes that differ in a single applied entry keep different
     /// digests, even if later writes make their data equal again.
@@ -61,13 +62,13 @@ impl Default for Machine {
 impl Machine {
     /// A copy without the history, which another thread encodes while the machine continues. It shares its
     /// memory with the machine, so creating it is cheap.
-    pub(crate) fn view(&self) -> Self {
+    pub fn view(&self) -> Self {
         let sessions = if mutant!(self, D3) { Sessions::default() } else { self.sessions.clone() };
         Self { data: self.data.without_history(), sessions, ..*self }
     }
 
     /// Encodes the state for a snapshot. Equal states have equal encodings.
-    pub(crate) fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         let mut out = vec![STATE_VERSION];
         self.chain.put(&mut out);
         self.sessions.encode(&mut out);
@@ -76,7 +77,7 @@ impl Machine {
         out.into()
     }
 
-    pub(crate) fn decode(mut input: Bytes) -> Result<Self, DecodeError> {
+    pub fn decode(mut input: Bytes) -> Result<Self, DecodeError> {
         match u8::read(&mut input)? {
             STATE_VERSION => {}
             code => return Err(DecodeError::UnknownCode { what: "state", code }),
@@ -88,7 +89,7 @@ impl Machine {
     }
 
     /// Applies a committed entry and returns the result, if it is a proposal.
-    pub(crate) fn apply(&mut self, committed: &Committed) -> Option<Applied> {
+    pub fn apply(&mut self, committed: &Committed) -> Option<Applied> {
         let entry = &committed.entry;
         self.chain = extend_chain(self.chain, entry);
         let (position, proposal) = (entry.position(), proposal_in(entry)?);
@@ -136,13 +137,13 @@ impl Machine {
     }
 
     /// The same state, run by a mutant.
-    pub(crate) fn with_mutant(self, mutant: Option<crate::mutant::Mutant>) -> Self {
+    pub fn with_mutant(self, mutant: Option<crate::mutant::Mutant>) -> Self {
         Self { mutant, ..self }
     }
 
     /// Mutant D4 looks for an earlier result only before it proposes a write.
     #[cfg(feature = "mutants")]
-    pub(crate) fn earlier_result(&self, command: &Bytes) -> Option<Applied> {
+    pub fn earlier_result(&self, command: &Bytes) -> Option<Applied> {
         let proposal = Proposal::decode(command.clone()).ok().filter(|_| mutant!(self, D4))?;
         let Action::Write { in_session: Some(in_session), .. } = proposal.action else {
             return None;

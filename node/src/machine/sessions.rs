@@ -21,7 +21,7 @@ use super::command::Outcome;
 use crate::codec::{Codec, DecodeError, codec};
 
 /// The time after which an idle session expires, in log time.
-pub(crate) const SESSION_TTL_MS: u64 = 60 * 60 * 1000;
+pub const SESSION_TTL_MS: u64 = 60 * 60 * 1000;
 /// The interval in log time at which expired sessions are removed. Until then they count towards the limits.
 const EXPIRY_PERIOD_MS: u64 = 60 * 1000;
 /// The idle time, in log time, after which a session may be closed in favour of a new one when there are too
@@ -38,19 +38,19 @@ pub(crate) const MAX_KEPT_BYTES: usize = 64 << 20;
 
 /// Identifies a write of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SessionWrite {
-    pub(crate) session: u64,
+pub struct SessionWrite {
+    pub session: u64,
     /// The number of the write, from 1.
-    pub(crate) sequence: u64,
+    pub sequence: u64,
     /// The client has received all responses up to this number.
-    pub(crate) answered: u64,
+    pub answered: u64,
 }
 
 codec!(SessionWrite { session, sequence, answered });
 
 /// Why a write of a session, or a registration, was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SessionError {
+pub enum SessionError {
     /// The session does not exist or has expired. The results of its earlier writes are lost.
     Expired,
     /// The client has acknowledged the response to this write.

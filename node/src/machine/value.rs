@@ -13,10 +13,10 @@ use crate::raft::Index;
 /// A version of the data: the index of the entry that created it. Revisions have gaps, because not every
 /// entry changes data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Revision(pub(crate) u64);
+pub struct Revision(pub u64);
 
 impl Revision {
-    pub(crate) fn next(self) -> Self {
+    pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }
@@ -28,7 +28,7 @@ impl From<Index> for Revision {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Value {
+pub enum Value {
     /// An opaque byte string.
     Raw(Bytes),
     /// Appended elements in order. Shared with responses that contain the list.
@@ -38,7 +38,7 @@ pub(crate) enum Value {
 /// The elements of a list in one buffer, each preceded by its length, so that a shared list can be copied
 /// fast when it grows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct List {
+pub struct List {
     encoded: Vec<u8>,
     /// The number of elements.
     pub(super) length: u64,
@@ -68,7 +68,7 @@ impl List {
         self.encoded.len() + size_of::<u32>() + element.len()
     }
 
-    pub(crate) fn push(&mut self, element: &[u8]) {
+    pub fn push(&mut self, element: &[u8]) {
         let start = self.encoded.len();
         put_bytes(&mut self.encoded, element);
         let mut digest = crc32fast::Hasher::new_with_initial(self.digest);
@@ -96,8 +96,8 @@ impl Value {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stored {
-    pub(crate) value: Value,
+pub struct Stored {
+    pub value: Value,
     /// The revision that created the key.
     pub(crate) created: Revision,
     /// The revision that last modified the key.
@@ -109,7 +109,7 @@ pub(crate) struct Stored {
 
 impl Stored {
     /// A new value that replaces `before` at `revision`.
-    pub(crate) fn after(before: Option<&Stored>, value: Value, revision: Revision) -> Self {
+    pub fn after(before: Option<&Stored>, value: Value, revision: Revision) -> Self {
         let (created, version) = before.map_or((revision, 1), |stored| (stored.created, stored.version + 1));
         Self { digest: value.digest(), value, created, modified: revision, version }
     }

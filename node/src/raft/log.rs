@@ -231,8 +231,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::simulation::describe::describe_members;
-    use crate::simulation::host::id;
+    use crate::testing::describe::describe_members;
+    use crate::testing::host::id;
 
     fn log(terms: &[u64]) -> Log {
         let mut log = Log::recovered(None, Membership::default(), Vec::new());

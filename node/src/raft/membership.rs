@@ -192,8 +192,8 @@ pub(crate) fn majority(voters: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulation::describe::{describe_members, parse_change};
-    use crate::simulation::host::{id, number_of};
+    use crate::testing::describe::{describe_members, parse_change};
+    use crate::testing::host::{id, number_of};
 
     fn voters(count: usize) -> Membership {
         Membership::of_voters((1..=count).map(id))

@@ -24,8 +24,7 @@ use tokio::time::sleep;
 
 use self::driver::{Driver, Inbox};
 pub(crate) use self::requests::{HttpLoad, Operation, Reply, Request, Watch};
-#[cfg(test)]
-pub(crate) use self::threads::{SnapshotResult, SnapshotTask};
+pub use self::threads::{SnapshotResult, SnapshotTask};
 use crate::NodeError;
 use crate::http;
 use crate::options::Options;

@@ -87,23 +87,23 @@ pub(super) fn make_snapshots(folder: Folder, config: WalConfig) -> Worker<Snapsh
     Worker::spawn(EventLog(config.id), move |task: SnapshotTask, _| task.perform(&folder, config))
 }
 
-pub(crate) enum SnapshotTask {
+pub enum SnapshotTask {
     /// Encode the state as of this index.
     Encode(Index, Machine),
     /// Store a snapshot durably.
     Store(Store),
 }
 
-pub(crate) struct SnapshotResult {
-    pub(crate) input: Input,
+pub struct SnapshotResult {
+    pub input: Input,
     /// The decoded state of a received snapshot, which the core may install next.
-    pub(crate) received: Option<Machine>,
+    pub received: Option<Machine>,
 }
 
 impl SnapshotTask {
     /// # Errors
     /// If the disk fails, or a received snapshot has another format version.
-    pub(crate) fn perform(self, folder: &Folder, config: WalConfig) -> Result<SnapshotResult, NodeError> {
+    pub fn perform(self, folder: &Folder, config: WalConfig) -> Result<SnapshotResult, NodeError> {
         match self {
             Self::Encode(applied, view) => {
                 let input = Input::Snapshot { applied, state: view.encode() };

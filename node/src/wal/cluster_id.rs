@@ -11,7 +11,7 @@ const FILE: &str = "CLUSTER";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 #[display("{_0:016x}")]
-pub(crate) struct ClusterId(pub(crate) u64);
+pub(crate) struct ClusterId(pub u64);
 
 impl ClusterId {
     /// The id of the cluster with these founders and this token: their FNV-1a hash.

@@ -9,14 +9,14 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-pub(crate) type Opened = io::Result<Box<dyn DiskFile>>;
+pub type Opened = io::Result<Box<dyn DiskFile>>;
 /// Holds the lock on a directory until it is dropped.
-pub(crate) type Lock = Box<dyn Send>;
+pub type Lock = Box<dyn Send>;
 /// Tells whether a background task has finished.
-pub(crate) type IsFinished = Box<dyn Fn() -> bool + Send>;
+pub type IsFinished = Box<dyn Fn() -> bool + Send>;
 
 /// A file system.
-pub(crate) trait Disk: Send + Sync {
+pub trait Disk: Send + Sync {
     fn is_directory(&self, path: &Path) -> bool;
     /// Creates a directory in an existing one.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
@@ -33,7 +33,7 @@ pub(crate) trait Disk: Send + Sync {
     fn start(&self, work: Box<dyn FnOnce() + Send>) -> IsFinished;
 }
 
-pub(crate) trait DiskFile: Send {
+pub trait DiskFile: Send {
     fn size(&self) -> io::Result<u64>;
     fn read_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()>;
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;

@@ -20,7 +20,7 @@ const CURRENT_DIRECTORY: &str = ".";
 
 /// Why the write-ahead log cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum WalError {
+pub enum WalError {
     /// An operation of the operating system failed.
     #[error("cannot {operation} {}: {source}; check the disk and the permissions", path.display())]
     Io { operation: &'static str, path: PathBuf, source: io::Error },
@@ -61,17 +61,17 @@ pub(super) fn check_origin(
 }
 
 #[derive(Clone)]
-pub(crate) struct Folder {
+pub struct Folder {
     pub(super) disk: Arc<dyn Disk>,
     directory: PathBuf,
 }
 
 impl Folder {
-    pub(crate) fn new(disk: impl Disk + 'static, directory: &Path) -> Self {
+    pub fn new(disk: impl Disk + 'static, directory: &Path) -> Self {
         Self { disk: Arc::new(disk), directory: directory.to_owned() }
     }
 
-    pub(crate) fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
 
@@ -116,7 +116,7 @@ impl Folder {
     }
 
     /// Locks the directory against other processes.
-    pub(crate) fn lock(&self) -> Result<Lock, WalError> {
+    pub fn lock(&self) -> Result<Lock, WalError> {
         let path = self.path(LOCK_FILE);
         let reason = "is locked by another process; stop it, or give this node another data directory";
         match self.disk.lock(&path) {
@@ -127,7 +127,7 @@ impl Folder {
     }
 
     /// Makes the names in the directory durable.
-    pub(crate) fn sync(&self) -> Result<(), WalError> {
+    pub fn sync(&self) -> Result<(), WalError> {
         self.disk.sync_directory(&self.directory).map_err(cannot("sync directory", &self.directory))
     }
 
@@ -148,7 +148,7 @@ impl Folder {
         Ok(File { size: handle.size().map_err(cannot("read", path))?, handle, path: path.to_owned() })
     }
 
-    pub(crate) fn read(&self, path: &Path) -> Result<Bytes, WalError> {
+    pub fn read(&self, path: &Path) -> Result<Bytes, WalError> {
         self.open(path).and_then(|file| file.read(file.size))
     }
 
@@ -160,7 +160,7 @@ impl Folder {
         self.sync()
     }
 
-    pub(crate) fn rename(&self, from: &Path, to: &Path) -> Result<(), WalError> {
+    pub fn rename(&self, from: &Path, to: &Path) -> Result<(), WalError> {
         self.disk.rename(from, to).map_err(cannot("rename", from))
     }
 
@@ -210,7 +210,7 @@ pub(crate) fn name_of(path: &Path) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulation::{Rng, SimulatedDisk};
+    use crate::testing::{Rng, SimulatedDisk};
 
     /// Creates a directory and a file in it, durably.
     fn save(disk: &SimulatedDisk, directory: &Path) -> Result<(), WalError> {

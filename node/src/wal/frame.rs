@@ -20,7 +20,7 @@ pub(crate) const FRAME_HEADER_BYTES: usize = 24;
 pub(crate) struct FrameHeader {
     /// Size of the padded payload.
     pub(crate) length: usize,
-    pub(crate) batch: u64,
+    pub batch: u64,
     pub(crate) payload_crc: u32,
 }
 

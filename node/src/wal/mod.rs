@@ -27,7 +27,7 @@
 
 pub(crate) mod cluster_id;
 mod damage_mark;
-pub(crate) mod disk;
+pub mod disk;
 mod folder;
 mod frame;
 mod recovery;
@@ -39,9 +39,9 @@ use std::sync::mpsc::{Receiver, channel};
 
 pub(crate) use self::cluster_id::ClusterId;
 pub(crate) use self::disk::RealDisk;
-pub(crate) use self::folder::{Folder, WalError};
-pub(crate) use self::recovery::Recovered;
-pub(crate) use self::segment::SegmentSizes;
+pub use self::folder::{Folder, WalError};
+pub use self::recovery::Recovered;
+pub use self::segment::SegmentSizes;
 
 use self::disk::{IsFinished, Lock};
 use self::folder::{File, corrupt};
@@ -58,23 +58,23 @@ const UPCOMING: &str = "upcoming";
 const RECYCLED: &str = "recycled";
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct WalConfig {
+pub struct WalConfig {
     /// The node that the log belongs to.
-    pub(crate) id: NodeId,
-    pub(crate) sizes: SegmentSizes,
+    pub id: NodeId,
+    pub sizes: SegmentSizes,
     /// Makes the marks of batches unpredictable: values of clients are in the same files.
-    pub(crate) salt: u32,
-    pub(crate) mutant: Option<crate::mutant::Mutant>,
+    pub salt: u32,
+    pub mutant: Option<crate::mutant::Mutant>,
 }
 
 impl WalConfig {
-    pub(crate) fn new(id: NodeId) -> Self {
+    pub fn new(id: NodeId) -> Self {
         Self { id, sizes: SegmentSizes::DEFAULT, salt: random() as u32, mutant: None }
     }
 }
 
 /// An open log, ready to append.
-pub(crate) struct Wal {
+pub struct Wal {
     folder: Folder,
     config: WalConfig,
     segment: Segment,
@@ -101,7 +101,7 @@ impl Wal {
     ///
     /// # Errors
     /// If the directory is in use, belongs to another node or version, or cannot be read or written.
-    pub(crate) fn open(folder: Folder, config: WalConfig) -> Result<(Self, Recovered), WalError> {
+    pub fn open(folder: Folder, config: WalConfig) -> Result<(Self, Recovered), WalError> {
         folder.ensure()?;
         let lock = folder.lock()?;
         // A killed process may have renamed a file without syncing its name.
@@ -165,7 +165,7 @@ impl Wal {
     ///
     /// # Errors
     /// If the disk fails. The log must not be used afterwards.
-    pub(crate) fn append(&mut self, writes: &[Persist]) -> Result<(), WalError> {
+    pub fn append(&mut self, writes: &[Persist]) -> Result<(), WalError> {
         // The segment is empty if an earlier process was killed after creating it.
         let begins = self.offset == segment::HEADER_BYTES;
         self.encode(writes, begins.then_some(self.hard_state));

@@ -12,19 +12,19 @@ use crate::raft::{Entry, HardState, LogPosition, Persist, Snapshot, Term};
 
 /// The durable state of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Recovered {
+pub struct Recovered {
     /// The last durable term and vote.
-    pub(crate) hard_state: HardState,
-    pub(crate) snapshot: Option<Snapshot>,
+    pub hard_state: HardState,
+    pub snapshot: Option<Snapshot>,
     /// The durable entries after the snapshot, or from index 1; contiguous.
-    pub(crate) entries: Vec<Entry>,
+    pub entries: Vec<Entry>,
     /// The reason if data that this node acknowledged may be missing.
-    pub(crate) damage: Option<String>,
+    pub damage: Option<String>,
 }
 
 impl Recovered {
     /// The last entry of the snapshot.
-    pub(crate) fn base(&self) -> LogPosition {
+    pub fn base(&self) -> LogPosition {
         self.snapshot.as_ref().map_or(LogPosition::default(), |snapshot| snapshot.last)
     }
 }

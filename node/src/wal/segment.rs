@@ -32,14 +32,14 @@ const OWNER_BYTES: usize = 8 + 4 + 8 + NODE_ID_BYTES + 4;
 const CHECKED_BYTES: usize = OWNER_BYTES + 8 + 8 + 4 + 4;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SegmentSizes {
+pub struct SegmentSizes {
     /// The size of the first segment, small so that a new node starts fast. Each later one is larger by the
     /// factor [`SegmentSizes::GROWTH`].
-    pub(crate) first_bytes: u64,
+    pub first_bytes: u64,
     /// The maximum size, except for segments with a single larger batch.
-    pub(crate) max_bytes: u64,
+    pub max_bytes: u64,
     /// Sizes are multiples of this; zeros are written in chunks of this size.
-    pub(crate) part_bytes: u64,
+    pub part_bytes: u64,
 }
 
 impl SegmentSizes {

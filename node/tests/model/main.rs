@@ -7,7 +7,7 @@
 //! cores violate these properties.
 //!
 //! Not covered: snapshots, leadership transfers, steps with several inputs, and liveness. The simulation
-//! (`src/simulation`) covers them, with random runs instead of all states.
+//! (`simulation`) covers them, with random runs instead of all states. Both are in this program, because they need optimization.
 //!
 //! `cargo xtask ci` adds the scopes of the module `long`, and `cargo xtask nightly` still larger ones. This runs both:
 //!
@@ -26,4 +26,5 @@ mod mutants;
 mod safety;
 mod scope;
 mod scopes;
+mod simulation;
 mod step;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::rng::Rng;
-use crate::raft::{Message, NodeId};
+use node::raft::{Message, NodeId};
 
 /// The maximum number of messages in flight; further ones are lost.
 const MESSAGES: usize = 200;

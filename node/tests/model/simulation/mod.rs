@@ -22,12 +22,8 @@
 
 mod clients;
 mod cluster;
-#[path = "../../tests/core/describe.rs"]
-pub(crate) mod describe;
 mod disk;
 mod faults;
-#[path = "../../tests/core/host.rs"]
-pub(crate) mod host;
 mod member;
 #[cfg(feature = "mutants")]
 mod mutants;
@@ -35,13 +31,10 @@ mod network;
 mod oracle;
 mod recovery;
 mod rng;
-#[path = "../../tests/core/safety.rs"]
-mod safety;
 
 use self::cluster::Cluster;
-pub(crate) use self::disk::SimulatedDisk;
-pub(crate) use self::rng::Rng;
-use crate::Mutant;
+use crate::{host, safety};
+use node::Mutant;
 
 const SEEDS: u64 = 1000;
 /// The minimum count of every event over all seeds.
@@ -84,7 +77,7 @@ fn replay(seed: u64) -> String {
     let features = if cfg!(feature = "mutants") { " --features mutants" } else { "" };
     let test = "simulation::random_faults_violate_no_property";
     format!(
-        "{}SIMULATION_SEED={seed} cargo test --release -p node{features} --lib {test}",
+        "{}SIMULATION_SEED={seed} cargo test --release -p node{features} --test model {test}",
         mutant.unwrap_or_default()
     )
 }

@@ -9,10 +9,10 @@ use std::path::Path;
 
 use super::disk::SimulatedDisk;
 use super::host::{Host, Storage};
-use crate::machine::Machine;
-use crate::raft::{Config, Entry, HardState, Index, Input, Jitter, Membership, Millis, NodeId, Term};
-use crate::server::{SnapshotResult, SnapshotTask};
-use crate::wal::{Folder, Recovered, SegmentSizes, Wal, WalConfig, WalError};
+use node::machine::Machine;
+use node::raft::{Config, Entry, HardState, Index, Input, Jitter, Membership, Millis, NodeId, Term};
+use node::server::{SnapshotResult, SnapshotTask};
+use node::wal::{Folder, Recovered, SegmentSizes, Wal, WalConfig, WalError};
 
 /// Small segments, so that a run fills several of them.
 const SIZES: SegmentSizes = SegmentSizes { first_bytes: 1 << 10, max_bytes: 4 << 10, part_bytes: 512 };

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use super::Coverage;
 use super::oracle::Oracle;
 use super::rng::Rng;
-use crate::codec::Codec;
-use crate::machine::{
+use node::codec::Codec;
+use node::machine::{
     Action, Applied, Command, Expected, Proposal, SESSION_TTL_MS, SessionError, SessionWrite,
 };
-use crate::raft::RequestId;
+use node::raft::RequestId;
 
 const CLIENTS: usize = 4;
 const IN_FLIGHT: usize = 4;

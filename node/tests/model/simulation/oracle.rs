@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use super::clients::WriteId;
 use super::safety::Safety;
-use crate::codec::Codec;
-use crate::machine::{Action, Applied, Command, Effect, Expected, Machine, Proposal, Value};
-use crate::raft::{Core, Entry, Index, Log, LogPosition, Payload};
+use node::codec::Codec;
+use node::machine::{Action, Applied, Command, Effect, Expected, Machine, Proposal, Value};
+use node::raft::{Core, Entry, Index, Log, LogPosition, Payload};
 
 /// All entries, states and results that were observed on any node.
 #[derive(Default)]

@@ -4,7 +4,7 @@
 //! particular mutants. The correct server runs on the same seeds in `random_faults_violate_no_property`.
 
 use super::{Coverage, run};
-use crate::mutant::{Detector, Mutant};
+use node::{Detector, Mutant};
 
 /// The maximum number of seeds to detect a mutant. Most need one, few more than a hundred.
 const MAX_SEEDS: u64 = 1000;
@@ -33,7 +33,7 @@ fn mutants_are_detected_within_a_bounded_number_of_seeds() {
 
 #[test]
 fn controls_cause_no_violation() {
-    for id in crate::control_ids() {
+    for id in node::control_ids() {
         let control = Mutant::parse(id).expect("a catalogued id");
         assert_eq!(first_violation(control, CONTROL_SEEDS), None, "{id}");
     }

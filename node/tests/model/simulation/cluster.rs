@@ -11,12 +11,12 @@ use super::network::Network;
 use super::oracle::{Oracle, check_members};
 use super::rng::Rng;
 use super::safety::Safety;
-use crate::Mutant;
-use crate::raft::{
+use node::Mutant;
+use node::raft::{
     Committed, Config, Core, Effects, Input, Limits, Membership, Millis, NodeId, Payload, RequestId,
     Response, RoleName, Snapshot,
 };
-use crate::server::SnapshotTask;
+use node::server::SnapshotTask;
 
 const TICK_MS: u64 = 10;
 const STEPS: usize = 20_000;

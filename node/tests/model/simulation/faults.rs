@@ -1,7 +1,7 @@
 //! The random faults, and the requests of clients and operators.
 
 use super::cluster::Cluster;
-use crate::raft::{Change, Input, Membership, NodeId, RoleName};
+use node::raft::{Change, Input, Membership, NodeId, RoleName};
 
 /// A power failure happens within this number of disk operations, which is more than any write or start
 /// needs.

@@ -2,7 +2,7 @@
 //! data.
 
 use super::cluster::Cluster;
-use crate::raft::{Core, Index, NodeId};
+use node::raft::{Core, Index, NodeId};
 
 /// The time limit in rounds. A round is 10 ms, and the maximum election timeout is 600 ms.
 const MAX_ROUNDS: usize = 400;

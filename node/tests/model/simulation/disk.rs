@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::rng::Rng;
-use crate::wal::disk::{Disk, DiskFile, IsFinished, Lock, Opened};
+use node::wal::disk::{Disk, DiskFile, IsFinished, Lock, Opened};
 
 type Inode = Arc<Mutex<Content>>;
 

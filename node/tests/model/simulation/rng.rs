@@ -1,7 +1,7 @@
 //! The seeded random number generator.
 
-use crate::hash::{SPLITMIX_GAMMA, splitmix};
-use crate::raft::Jitter;
+use node::hash::{SPLITMIX_GAMMA, splitmix};
+use node::raft::Jitter;
 
 /// A splitmix64 generator.
 #[derive(Debug, Default)]
