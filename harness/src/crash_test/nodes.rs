@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use history::NodeId;
 use internal::crash::Crash;
-use machine::guardian::ExitClass;
 use machine::process::ProcessError;
 use tokio::time::{sleep, timeout};
 
@@ -173,7 +172,7 @@ impl<'a> Nodes<'a> {
 
         if let Ok(process) = processes.terminate(node).await
             && let Ok(status) = processes.ended(node, process).await
-            && status.class() != ExitClass::Orderly
+            && !status.obeys_stop_signal()
             && processes.restart_pause(node).is_none()
         {
             return self.exit(node).raise();

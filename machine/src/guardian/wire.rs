@@ -142,17 +142,22 @@ impl ExitStatus {
         let signal = match self {
             Self::Code(0) => return ExitClass::Orderly,
             Self::Signal(signal) => signal,
-            // A shell exits with 128 + n when the standard signal n has ended its command, and so does Java.
-            Self::Code(code @ 129..=159) => code - 128,
-            // Python's `sys.exit(child.returncode)` gives 256 - n. Most such codes are ordinary negative ones.
-            Self::Code(code) if matches!(256 - code, libc::SIGKILL | libc::SIGSEGV) => 256 - code,
-            Self::Code(_) => return ExitClass::Failure,
+            Self::Code(code) => match internal::exit_status::signal_behind(code) {
+                Some(signal) => signal,
+                None => return ExitClass::Failure,
+            },
         };
         match signal {
             libc::SIGTERM | libc::SIGINT | libc::SIGQUIT => ExitClass::Orderly,
             libc::SIGKILL => ExitClass::Killed,
             _ => ExitClass::Signal,
         }
+    }
+
+    /// Whether it is an acceptable response to a stop signal. Some servers, such as Consul, shut down in order and then exit
+    /// with 1. Panics have other codes: 2 in Go, and 101 in Rust.
+    pub fn obeys_stop_signal(self) -> bool {
+        self.class() == ExitClass::Orderly || self == Self::Code(1)
     }
 
     /// Reads the `status` of an `exited` event.

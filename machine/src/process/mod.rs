@@ -351,7 +351,10 @@ impl Processes {
     /// Expects an orderly exit and sends its signal to the whole process tree. A paused tree does not react.
     pub async fn terminate(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         let identity = self.must_run(node)?;
-        self.modify(node, |state| state.term_expected = true);
+        self.modify(node, |state| {
+            state.term_expected = true;
+            state.got_stop_signal = true;
+        });
         self.signal(node, self.get(node, |state| state.stop)?).await.and(Ok(identity))
     }
 

@@ -1,6 +1,7 @@
 //! The state of the processes, as the guardian reports it, and the membership of their nodes.
 
 use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -8,6 +9,7 @@ use std::sync::Arc;
 
 use history::{Caveat, Nanos, NodeId, RunEntry, RunEvent};
 use internal::output;
+use internal::text::last_message;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
 
@@ -40,6 +42,10 @@ pub(super) struct NodeState {
     pub(super) kill_expected: bool,
     /// Whether an orderly stop was requested.
     pub(super) term_expected: bool,
+    /// Whether shakedown itself has sent that request to the last process.
+    pub(super) got_stop_signal: bool,
+    /// Whether the run has a remark on an error status after that signal.
+    pub(super) has_stop_remark: bool,
     pub(super) last_end: Option<(Identity, ExitStatus)>,
     /// Set while exits and log messages are tolerated: the lengths of its logs at the start.
     pub(super) tolerated: Option<[u64; 2]>,
@@ -113,6 +119,24 @@ impl NodeState {
         self.disk.is_some() && logs.any(|(log, from)| unsupported::is_reported(log, from))
     }
 
+    /// A remark on the first error status with which the node has obeyed its stop signal.
+    fn stop_remark(&self, node: &NodeId, status: ExitStatus) -> Option<String> {
+        let is_tolerated_error = status.obeys_stop_signal() && status.class() == ExitClass::Failure;
+        if !self.got_stop_signal || !is_tolerated_error || self.has_stop_remark {
+            return None;
+        }
+
+        let written = self.logs().into_iter().filter_map(|log| {
+            let file = File::open(log).ok()?;
+            Some((file.metadata().ok()?.modified().ok()?, last_message(&file)?))
+        });
+        let end = match written.max_by_key(|(time, _)| *time) {
+            Some((_, message)) => format!("Its log ended with {message}"),
+            None => "It had printed nothing".to_owned(),
+        };
+        Some(format!("Node {node} responded to its stop signal with {status}. {end}."))
+    }
+
     /// The exit status of a process, if it was the last one that exited.
     pub(super) fn status_of(&self, process: Identity) -> Option<ExitStatus> {
         self.last_end.filter(|(ended, _)| *ended == process).map(|(_, status)| status)
@@ -145,6 +169,7 @@ pub(super) async fn follow(
                 modify(&node, &|state| {
                     (state.running, state.starts) = (Some(identity), generation + 1);
                     (state.paused, state.kill_expected, state.term_expected) = (false, false, false);
+                    state.got_stop_signal = false;
                     if let Some(policy) = &mut state.on_failure {
                         policy.started();
                     }
@@ -192,6 +217,11 @@ async fn record_exit(
         sink.caveat(Caveat::MachineFailure { time, node: Some(node.clone()), detail });
     }
 
+    let stop_remark = state.borrow().nodes[node].stop_remark(node, status);
+    if let Some(detail) = stop_remark.clone() {
+        sink.caveat(Caveat::Remark { detail });
+    }
+
     let exit =
         RunEvent::Exited { time, node: node.clone(), pid: process.pid, status: status.to_string(), licensed };
     let mut entry = RunEntry::from(exit);
@@ -203,6 +233,7 @@ async fn record_exit(
         state.running = None;
         state.paused = false;
         state.last_end = Some((process, status));
+        state.has_stop_remark |= stop_remark.is_some();
         state.first_crash = state.first_crash.or((!licensed).then_some(status));
         if let Some(refusal) = refusal {
             state.keep_newer(refusal);
@@ -243,6 +274,7 @@ impl State {
         node.tolerated.is_some()
             || ((self.closing || node.kill_expected) && status.class() == ExitClass::Killed)
             || (node.term_expected && status.class() == ExitClass::Orderly)
+            || (node.got_stop_signal && status.obeys_stop_signal())
     }
 }
 
@@ -341,6 +373,11 @@ impl Processes {
         });
     }
 
+    /// Whether shakedown has sent the stop signal to the last process of a node.
+    pub fn got_stop_signal(&self, node: &NodeId) -> bool {
+        self.get(node, |state| state.got_stop_signal).unwrap_or(false)
+    }
+
     /// Whether the last process of a node was asked to end.
     pub fn is_exit_requested(&self, node: &NodeId) -> Result<bool, ProcessError> {
         self.get(node, |state| state.kill_expected || state.term_expected)
@@ -388,6 +425,17 @@ impl Processes {
 mod tests {
     use super::*;
     use crate::guardian::ExitStatus::{Code, Signal};
+
+    #[test]
+    fn status_1_is_expected_only_after_our_own_stop_signal() {
+        for got_stop_signal in [false, true] {
+            let node = NodeState { term_expected: true, got_stop_signal, ..NodeState::default() };
+            let state = State { nodes: [(NodeId::numbered(1), node)].into(), ..State::default() };
+
+            let expected = [1, 2, 101, 134].map(|code| state.expects(&NodeId::numbered(1), Code(code)));
+            assert_eq!(expected, [got_stop_signal, false, false, false]);
+        }
+    }
 
     #[test]
     fn only_the_requested_exit_is_expected() {

@@ -18,7 +18,7 @@ use internal::lists::Order;
 use internal::text::count;
 use machine::SeededRng;
 use machine::disk::Loss;
-use machine::guardian::{ExitClass, ExitStatus};
+use machine::guardian::ExitStatus;
 use machine::links::Link;
 use machine::process::{ProcessError, Running, unless_ended};
 use machine::procfs::Identity;
@@ -283,7 +283,9 @@ impl End {
         let is_orderly = self == Self::Orderly;
         match processes.ended(node, main).await {
             Ok(ExitStatus::KILLED) if !is_orderly => Ok(format!("{node} (pid {pid}) by signal 9")),
-            Ok(status) if is_orderly && status.class() == ExitClass::Orderly => {
+            // The signal was delivered. If the response is a crash, that is recorded with the exit.
+            Ok(status) if is_orderly => {
+                processes.cancel_restart(node);
                 Ok(format!("{node} (pid {pid}) with {status}"))
             }
             Err(ProcessError::Immortal(..)) if is_orderly => {
