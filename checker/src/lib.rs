@@ -126,6 +126,8 @@ pub use linearizable::{linearizable, linearizable_register};
 pub use progress::{Progress, Snapshot};
 pub use spec::Spec;
 #[doc(hidden)]
+pub use verdicts::assessment::{Assessed, Assessment};
+#[doc(hidden)]
 pub use verdicts::check_name::CheckName;
 pub use verdicts::coverage::{Measured, Need, Requirements, measure};
 pub use verdicts::decide::{decide, decide_counted, decide_history, decide_with_caveats};
@@ -136,6 +138,8 @@ pub use verdicts::evidence::Observations;
 pub use verdicts::expect::Expect;
 #[doc(hidden)]
 pub use verdicts::reason::Reason;
+#[doc(hidden)]
+pub use verdicts::sighting::{Sighting, Sightings};
 pub use verdicts::verdict::{
     Affected, Anomaly, Budget, CheckOutcome, CheckResult, CounterRange, Counts, Coverage, FaultTally,
     Finding, Observation, RangeStep, RunOutcome, Verdict,

@@ -1,5 +1,6 @@
 //! From the findings of the checks, the events of a run and its coverage to one verdict. Start reading at [`verdict`], then [`decide`].
 
+pub(crate) mod assessment;
 mod caveats;
 pub(crate) mod check_name;
 pub mod coverage;
@@ -10,4 +11,5 @@ pub mod expect;
 mod lost_append;
 pub(crate) mod order;
 pub(crate) mod reason;
+pub(crate) mod sighting;
 pub mod verdict;

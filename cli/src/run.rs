@@ -46,6 +46,9 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     for warning in plan.warnings() {
         line("Warning", &warning);
     }
+    for (word, note) in plan.required_fault_notes() {
+        line(word, &note);
+    }
     for note in plan.target.configuration().notes() {
         line("note:", note);
     }
@@ -54,6 +57,9 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     }
     for job in plan.target.jobs() {
         line("Job", &job_summary(&job, &binaries));
+    }
+    for (position, requirement) in plan.requirements().iter().enumerate() {
+        line(if position == 0 { "Valid if" } else { "and" }, &requirement.to_string());
     }
     if plan.sweep.is_some() {
         let roles = plan.roles();

@@ -16,6 +16,12 @@ pub struct Sweep {
     pub schema: u32,
     /// False while the sweep runs, and if its process was killed.
     pub is_finished: bool,
+    /// Whether the user has ended it before the end of its budget.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_interrupted: bool,
+    /// The most assertions that a recording or a state has hit; `None` if none were read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assertions_hit: Option<u64>,
     /// The time from the end of the first recording.
     pub elapsed_ms: u64,
     /// The clusters that ran side by side.
@@ -44,6 +50,13 @@ impl Sweep {
 
     pub fn path(run: &RunPaths) -> PathBuf {
         run.dir.join("crashes.json")
+    }
+
+    /// Whether the user has ended it early. Earlier versions store that only as one of these remarks.
+    pub fn is_interrupted(&self) -> bool {
+        let stored = ["sweep", "crash test"]
+            .map(|name| format!("The {name} was interrupted before the end of its budget."));
+        self.was_interrupted || self.remarks.iter().any(|remark| stored.contains(remark))
     }
 
     pub fn total(&self, of: fn(&CrashTally) -> u64) -> u64 {

@@ -9,6 +9,7 @@ pub mod crash_test;
 pub mod hits;
 pub mod known;
 pub mod origin;
+pub mod requirement;
 pub mod run;
 pub mod scenarios;
 pub mod text;

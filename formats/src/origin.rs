@@ -7,12 +7,17 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::campaign::CampaignLink;
 use crate::hits::Hits;
+use crate::requirement::Requirement;
 use crate::scenarios::PlannedSituation;
 
 /// Which build a run tested, and what it belongs to. Older runs lack these entries.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Origin {
+    /// What the run has to show to be valid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requirements: Option<Vec<Requirement>>,
+
     /// The roles of the nodes; empty if the system names none.
     #[serde(default, skip_serializing_if = "history::Roles::is_uniform")]
     pub roles: history::Roles,

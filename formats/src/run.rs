@@ -21,6 +21,8 @@ pub struct StoredVerdict {
     pub verdict: Verdict,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_faults: Vec<MissingFault>,
+    #[serde(default, skip_serializing_if = "checker::Sightings::is_empty")]
+    pub sightings: checker::Sightings,
 }
 
 /// The traces of the nodes that wrote one.

@@ -195,8 +195,11 @@ impl Shared<'_> {
 
     fn note_interrupt(&self) {
         let mut tally = self.tally.lock();
+        tally.sweep.was_interrupted = true;
         match self.began.get() {
-            Some(_) => tally.remark(crate::judge::crash_test::INTERRUPTED.to_owned()),
+            Some(_) => {
+                tally.remark("The crash test was interrupted before the end of its budget.".to_owned())
+            }
             None => tally.untested("The crash test was interrupted before it tried a state.".to_owned()),
         }
     }

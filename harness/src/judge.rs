@@ -9,13 +9,14 @@ pub(crate) mod crash_test;
 mod crashes;
 pub(crate) mod criterion;
 mod damage;
-mod failover;
 pub(crate) mod follow;
 mod hints;
 mod journal;
 mod losses;
 mod not_recovered;
+mod not_started;
 mod observed;
+pub(crate) mod requirements;
 mod roles;
 mod terms;
 #[cfg(test)]
@@ -27,7 +28,8 @@ use std::time::Instant;
 
 use anyhow::Context;
 use checker::raft_trace::raft_trace;
-use checker::{Budget, Claim, Finding, Verdict};
+use checker::{Assessed, Budget, Claim, Finding, Sightings, Verdict};
+use formats::requirement::{Requirement, Step};
 use formats::run::{StoredVerdict, excused_exits, raft_traces};
 use history::{
     Caveat, History, MissingFault, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, legacy, read_history,
@@ -48,6 +50,7 @@ pub(crate) use self::observed::{FinalState, Judge, Observed};
 /// The verdict on a run, and remarks about its files.
 pub struct RunVerdict {
     pub verdict: Verdict,
+    pub sightings: Sightings,
     pub remarks: Vec<String>,
 }
 
@@ -62,8 +65,8 @@ pub(crate) fn missing_faults(run: &RunPaths) -> anyhow::Result<Vec<MissingFault>
 }
 
 /// Writes the `verdict.json` of a run.
-pub fn write_verdict(run: &RunPaths, verdict: &Verdict) -> anyhow::Result<()> {
-    let stored = StoredVerdict { verdict: verdict.clone(), missing_faults: missing_faults(run)? };
+pub fn write_verdict(run: &RunPaths, verdict: &Verdict, sightings: Sightings) -> anyhow::Result<()> {
+    let stored = StoredVerdict { verdict: verdict.clone(), missing_faults: missing_faults(run)?, sightings };
     write_json(&run.verdict(), &stored)
 }
 
@@ -102,9 +105,14 @@ pub fn run_as(
     budget: &Budget,
     unrecorded: &Unrecorded,
 ) -> anyhow::Result<(RunVerdict, Recorded)> {
-    let record = Record::read(paths)?;
+    let mut record = Record::read(paths)?;
     if record.crashes.is_some() {
-        return crash_test::report(paths, record.info, claim);
+        return crash_test::report(paths, record, claim);
+    }
+
+    // The evidence of this step is a file of its own, which a copy of the run may lack.
+    if !history::assertions::path(paths).exists() {
+        record.steps.retain(|end| end.step != Step::Assertions);
     }
 
     let judge = Judge::of_run(&record, paths, claim)?;
@@ -115,7 +123,43 @@ pub fn run_as(
     if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
         check.duration_ms = record.log_search_ms.unwrap_or_default();
     }
-    Ok((RunVerdict { verdict, remarks }, (observed.history, truncation)))
+    let sightings = judge.sightings(&observed, &verdict);
+    Ok((RunVerdict { verdict, sightings, remarks }, (observed.history, truncation)))
+}
+
+/// Whether a run has left a doubt about the system or its description, for which no other run can make up. An overload is
+/// none if shakedown `has_chosen_data`.
+pub(crate) fn leaves_doubt(record: &Record, paths: &RunPaths, has_chosen_data: bool) -> anyhow::Result<bool> {
+    let is_doubt = |caveat: &Caveat| {
+        matches!(caveat, Caveat::Untested { .. } | Caveat::MissingFault(MissingFault { required: true, .. }))
+    };
+    let has_caveat = record.all_caveats().iter().any(is_doubt);
+    if has_caveat || record.crashes.is_some() {
+        return Ok(has_caveat);
+    }
+
+    let (history, _) = read_history(&paths.history())?;
+    let (events, _) = history::read_run_events(&paths.nemesis())?;
+    let run = workloads::Run { history: &history, events: &events, promised: None };
+    let workload = recorded_workload(record, paths)?;
+    let facts = requirements::Facts { record, workload: &*workload, run: &run, findings: &[] };
+    if facts.was_overloaded() {
+        return Ok(!has_chosen_data);
+    }
+
+    let listed = record.origin.requirements.iter().flatten();
+    let lasting = listed.filter(|one| {
+        matches!(
+            one,
+            Requirement::Step { .. }
+                | Requirement::Command { .. }
+                | Requirement::Terms { .. }
+                | Requirement::LongFault { .. }
+        )
+    });
+    Ok(lasting
+        .flat_map(|one| facts.results(one, &mut Vec::new()))
+        .any(|result| matches!(result, Assessed::Unmet(_))))
 }
 
 /// Reads what a run has observed so far. `remarks` gets those about its files.
@@ -145,12 +189,14 @@ fn load(
     caveats.extend(about_terms);
     let mut other_findings = Vec::new();
     if !unrecorded.ignores_traces {
-        other_findings.extend(check_traces(paths, &record.info, &events)?);
+        let checked = check_traces(paths, &record.info, &events);
+        other_findings.extend(or_failure(checked, &mut events));
     }
     other_findings.extend(of_terms);
     other_findings.extend(roles::other_replicas(&record.origin.roles, &entries));
 
-    let (of_assertions, about_assertions) = assertions::check(record, paths, &events)?;
+    let checked = assertions::check(record, paths, &events);
+    let (of_assertions, about_assertions) = or_failure(checked, &mut events);
     other_findings.extend(of_assertions);
     caveats.extend(about_assertions);
 
@@ -159,6 +205,15 @@ fn load(
     observed.other_findings = other_findings;
     observed.messages = Some(paths.messages());
     Ok((observed, truncation))
+}
+
+/// Makes a file that cannot be read a failure of the run, so that it does not hide a violation in the others.
+fn or_failure<T: Default>(result: anyhow::Result<T>, events: &mut Vec<RunEvent>) -> T {
+    result.unwrap_or_else(|error| {
+        let time = events.last().map(RunEvent::time).unwrap_or_default();
+        events.push(RunEvent::Infrastructure { time, detail: crate::print::with_causes(&error) });
+        T::default()
+    })
 }
 
 /// `None` if the nodes have no traces.

@@ -73,6 +73,9 @@ fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
     for warning in plan.warnings() {
         progress.line("Warning", &warning);
     }
+    for (word, note) in plan.required_fault_notes() {
+        progress.line(word, &note);
+    }
     for note in plan.target.configuration().notes() {
         progress.line("note:", note);
     }
@@ -177,7 +180,9 @@ fn conclude(
 
     // The history in memory still has the secrets, so the report has to read the file again.
     let recorded = secrets.is_empty().then_some(recorded);
-    match report(open, &info, &verdict, recorded, redacted, &mut remarks).with_context(kept) {
+    match report(open, &info, &verdict, checked.sightings, recorded, redacted, &mut remarks)
+        .with_context(kept)
+    {
         Ok(renamed) => paths = renamed,
         // A verdict that cannot be stored is still printed.
         Err(error) => remarks.push(print::with_causes(&error)),
@@ -203,6 +208,7 @@ fn report(
     open: OpenRun,
     info: &RunInfo,
     verdict: &Verdict,
+    sightings: checker::Sightings,
     recorded: Option<judge::Recorded>,
     redacted: io::Result<()>,
     remarks: &mut Vec<String>,
@@ -211,7 +217,7 @@ fn report(
         remarks.push(format!("the data directories are kept: {error}"));
     }
 
-    judge::write_verdict(&open.paths, verdict)?;
+    judge::write_verdict(&open.paths, verdict, sightings)?;
     match log_sources::render(&open.paths, recorded) {
         Ok(problems) => remarks.extend(problems),
         Err(error) => remarks.push(format!("cannot write the report: {error}")),

@@ -13,7 +13,6 @@ pub(crate) mod build_digest;
 mod bytes;
 mod commands;
 pub(crate) mod containers;
-mod demands;
 mod extension;
 mod faults;
 mod machine;
@@ -24,6 +23,8 @@ mod nodes;
 mod options;
 pub(crate) mod own_workload;
 mod recorded;
+mod required_faults;
+mod requirements;
 mod situations;
 mod sweep;
 pub(crate) mod variations;
@@ -53,7 +54,6 @@ pub use self::arguments::{Arguments, Typed, draw_seed, explained, network, wrong
 pub use self::binary::{Binaries, not_installed};
 pub use self::commands::CommandOptions;
 pub use self::containers::{check as check_containers, image_ids};
-pub use self::extension::Missing;
 pub use self::faults::{events, parse_nemeses, separated};
 pub(crate) use self::machine::guardian;
 pub use self::missing::check as check_missing;
@@ -127,7 +127,7 @@ pub struct Plan {
     pub time_limit_ms: u64,
     /// How much longer the load may last if the run has not covered enough by then.
     pub extend_ms: u64,
-    /// How much longer it lasts in any case, because that of the repeated run did.
+    /// How much longer it lasts in any case: for required faults, or because that of the repeated run did.
     #[serde(skip)]
     pub extended_ms: u64,
     /// The seeds of the generated scenarios that the repeated run has begun.

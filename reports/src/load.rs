@@ -41,6 +41,7 @@ pub(crate) struct Run {
     pub(crate) setting: Option<String>,
     pub(crate) verdict: Verdict,
     pub(crate) missing_faults: Vec<MissingFault>,
+    pub(crate) sightings: checker::Sightings,
     /// The history, empty when it cannot be read.
     pub(crate) history: History,
     /// `nemesis.jsonl`, empty when it cannot be read.
@@ -76,9 +77,17 @@ impl Run {
 
     /// Reads what a terminal shows. The verdict may be that of a later check, and of the history only the header is read.
     pub(crate) fn without_operations(dir: &RunPaths, verdict: &Verdict) -> Result<Self, ReportError> {
-        let missing_faults = read_json(&dir.verdict()).map(|stored: StoredVerdict| stored.missing_faults);
-        let stored =
-            StoredVerdict { verdict: verdict.clone(), missing_faults: missing_faults.unwrap_or_default() };
+        let mut stored = StoredVerdict {
+            verdict: verdict.clone(),
+            missing_faults: Vec::new(),
+            sightings: checker::Sightings::new(),
+        };
+        if let Ok(earlier) = read_json::<StoredVerdict>(&dir.verdict()) {
+            stored.missing_faults = earlier.missing_faults;
+            if earlier.verdict.anomalies == verdict.anomalies {
+                stored.sightings = earlier.sightings;
+            }
+        }
 
         let reader = EventReader::open(&dir.history(), Some(Format::Jsonl)).ok();
         let history =
@@ -98,7 +107,7 @@ impl Run {
         let info: RunInfo = read_json(&dir.run())?;
         let origin: Origin = read_json(&dir.run())?;
         let ChosenSetting { setting } = read_json(&dir.run())?;
-        let StoredVerdict { mut verdict, missing_faults } = stored?;
+        let StoredVerdict { mut verdict, missing_faults, sightings } = stored?;
         KnownKinds::of_run(&info.expect, origin.campaign.as_ref()).sort(&mut verdict);
         let messages = spread::read(dir, &verdict);
         let (path, mut problems) = (dir.history(), Vec::new());
@@ -132,6 +141,7 @@ impl Run {
             setting,
             verdict,
             missing_faults,
+            sightings,
             history,
             entries,
             events,

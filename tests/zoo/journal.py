@@ -47,9 +47,9 @@ HABITS = {
     "batches": "collects requests for a while, so that reads and writes overlap also on an idle machine",
     "warms-up": "accepts one write, and then none for a while",
     "sold-out": "refuses every write after a crash with the status 409",
-    "aborts-worker": "ends a worker with SIGABRT at each start, as a manager does with a late one",
 }
 BUGS = {
+    "aborts-worker": "loses a worker to SIGABRT at each start, without any fault that could have made it late",
     "late-write": "acknowledges a write before it is in the journal",
     "buffered": "writes its journal only at an orderly stop",
     "late-fsync": "acknowledges a write before it is synced",

@@ -217,7 +217,7 @@ matrix! {
     correct_node: Server::journal("", None),
     correct_cluster: Server::store("", None),
     correct_in_own_workload: Server::journal("", None).with_own_workload(),
-    aborted_worker: Server::journal("aborts-worker", None),
+    aborted_worker: Server::journal("aborts-worker", Some("was sent SIGABRT")),
     lost_writes: Server::journal("buffered", Some("nonlinearizable")),
     amnesia: Server::store("--bug=amnesia", Some("nonlinearizable")),
     segv_in_recovery: Server::journal("segv-in-recovery", Some("crash")),

@@ -1,7 +1,7 @@
 //! Histories that satisfy a weak claim only because they say nothing.
 
 use crate::common::assert_has;
-use crate::machine::{Machine, RUN, Rights};
+use crate::machine::{Machine, Rights};
 
 #[test]
 fn sessions_outlive_the_restart_of_their_node() {
@@ -16,14 +16,6 @@ fn store_that_never_returns_a_value_is_not_valid() {
     let machine = Machine::new(Rights::Own, "--bug=stores-nothing", "faults = []\nclaim = 'monotonic-reads'");
     let text = machine.run(3, "run store.toml --time-limit 500ms --extend 90s --rate 100 --seed 1");
     assert_has(&text, &["returned a written value"]);
-}
-
-#[test]
-fn fault_whose_event_never_comes_is_named() {
-    if Rights::Own.are_available_with_disks() {
-        let machine = Machine::new(Rights::Own, "", "faults = ['pause', 'kill@names']");
-        assert_has(&machine.run(0, RUN), &["`kill@names` never took effect"]);
-    }
 }
 
 mod long {

@@ -61,6 +61,19 @@ pub fn tally(entries: &[Entry]) -> Vec<Assertion<'_>> {
 /// The result of the check, and remarks for the verdict. There is no result if no assertion was hit, unless that
 /// `is_required`.
 pub fn check(entries: &[Entry], events: &[RunEvent], is_required: bool) -> (Option<Finding>, Vec<Caveat>) {
+    check_among(entries, Some(events), is_required)
+}
+
+/// The result for one state of a crash test, whose finding describes the crash in place of faults.
+pub fn check_state(entries: &[Entry]) -> Option<Finding> {
+    check_among(entries, None, false).0
+}
+
+fn check_among(
+    entries: &[Entry],
+    events: Option<&[RunEvent]>,
+    is_required: bool,
+) -> (Option<Finding>, Vec<Caveat>) {
     let assertions = tally(entries);
     let hit = assertions.iter().filter(|assertion| assertion.report.state > State::Declared).count();
 
@@ -111,7 +124,7 @@ fn fnv1a(text: &str) -> u32 {
     text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
-fn anomaly(assertion: &Assertion<'_>, events: &[RunEvent]) -> Anomaly {
+fn anomaly(assertion: &Assertion<'_>, events: Option<&[RunEvent]>) -> Anomaly {
     let Report { time, reporter, kind, id, message, location, details, .. } = assertion.report;
 
     let what = match kind {
@@ -123,7 +136,7 @@ fn anomaly(assertion: &Assertion<'_>, events: &[RunEvent]) -> Anomaly {
     if !details.is_empty() {
         explanation += &format!(" Details: {}.", shortened(details, DETAILS_CHARS));
     }
-    explanation += &format!(" {}", faults_before(*time, events));
+    explanation.extend(events.map(|events| format!(" {}", faults_before(*time, events))));
 
     let mut lines = Vec::new();
     for failure in [assertion.report].iter().chain(&assertion.later_failures) {

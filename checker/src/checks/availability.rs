@@ -30,7 +30,10 @@ use crate::coverage::{Window, windows};
 use crate::events::{FaultEvent, fault_events, stalled, stalls};
 use crate::linearizable::completion;
 use crate::text::{Precision, count, duration, grouped, joined, shorten};
-use crate::{Budget, CheckError, Finding};
+use crate::{Anomaly, Budget, CheckError, Finding, Sighting};
+
+const UNAVAILABLE: &str = "unavailable";
+const SLOW_RECOVERY: &str = "slow-recovery";
 
 /// The limits that a system guarantees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +58,29 @@ pub fn availability(
     Ok(inspect("availability", history, budget, |inspection| service.judge(limits, events, inspection)))
 }
 
+/// The period without service, if the anomaly is one of [`availability`]. That reports the first case of each kind.
+pub(crate) fn sighting(
+    anomaly: &Anomaly,
+    limits: AvailabilityLimits,
+    history: &History,
+    events: &[RunEvent],
+) -> Option<Sighting> {
+    if anomaly.operations.is_empty() || ![UNAVAILABLE, SLOW_RECOVERY].contains(&&*anomaly.kind) {
+        return None;
+    }
+
+    let service = Service::read(&history.operations, events).ok()?;
+    let windows = windows(&history.operations, events);
+    let (gap, _) = if anomaly.kind == UNAVAILABLE {
+        service.outages(&windows, events).find(|(gap, _)| gap.length() > limits.gap.into())?
+    } else {
+        service
+            .recoveries(&windows, events, limits.recovery)
+            .find(|(gap, _)| gap.length() > limits.recovery.into())?
+    };
+    Some(Sighting { node: None, from: gap.from, to: gap.to })
+}
+
 /// Checks that at least this share of the operations of a run ended `ok`, as Maelstrom's option `--availability` does. It is a
 /// number from 0 to 1, which means all. A smaller share is `unavailable`.
 ///
@@ -74,7 +100,7 @@ pub fn successful_share(least: f64, history: &History, events: &[RunEvent], budg
         let share = format!("{} of {} operations succeeded", grouped(ok), grouped(all));
         let needed = if least < 1.0 { format!("{} %", least * 100.0) } else { "all".to_owned() };
         for at in others.into_iter().filter(|_| (ok as f64 / all as f64) < least) {
-            inspection.report("unavailable", at, |text| {
+            inspection.report(UNAVAILABLE, at, |text| {
                 let Operation { f, input, error, .. } = operations.get(at);
                 let argument = if input.is_null() { "" } else { &format!(" {}", shorten(&input)) };
                 let failure = format!("`{f}`{argument} of {} failed at {}", text.who(at), text.ended(at));
@@ -195,27 +221,24 @@ impl Service {
     fn judge(&self, limits: AvailabilityLimits, events: &[RunEvent], inspection: &mut Inspection) -> Doubt {
         inspection.room_for::<(Nanos, Nanos, usize)>(self.asked.len())?;
         let windows = windows(inspection.text.operations, events);
-        let steps = steps(&windows, events);
-        let (mut longest, mut slowest) = (None, None);
-        for step in steps.iter().filter(|step| step.leaves_quorum) {
+
+        let mut longest = None;
+        for (gap, window) in self.outages(&windows, events) {
             inspection.meter.check_time()?;
-            let Some(gap) = self.longest_gap(step.from, step.to, &steps) else { continue };
             longest = longest.max(Some(gap.length()));
             if gap.length() > limits.gap.into() {
-                let whole = windows.iter().find(|window| window.fault == step.fault);
-                inspection.report("unavailable", gap.beside, |_| gap.proof(limits.gap, whole, events));
+                inspection.report(UNAVAILABLE, gap.beside, |_| gap.proof(limits.gap, window, events));
             }
         }
-        let recoveries =
-            windows.iter().map(|of| (self.recovery(*of, &windows, limits.recovery.into()), Some(of)));
-        for (gap, window) in recoveries.chain([(self.last_recovery(events), None)]) {
-            let Some(gap) = gap.filter(|gap| !self.is_stalled(*gap)) else { continue };
+
+        let mut slowest = None;
+        for (gap, window) in self.recoveries(&windows, events, limits.recovery) {
             slowest = slowest.max(Some(gap.length()));
             if gap.length() > limits.recovery.into() {
-                inspection
-                    .report("slow-recovery", gap.beside, |_| gap.proof(limits.recovery, window, events));
+                inspection.report(SLOW_RECOVERY, gap.beside, |_| gap.proof(limits.recovery, window, events));
             }
         }
+
         let remark = inspection.remark.insert(count(windows.len(), "fault"));
         remark.extend(longest.map(|gap| format!(", longest outage with a majority {gap}")));
         remark.extend(slowest.map(|gap| format!(", slowest recovery after healing {gap}")));
@@ -225,6 +248,32 @@ impl Service {
             (_, true) => Ok(Some("no operation ended ok".to_owned())),
             _ => doubt_if(longest.or(slowest).is_none(), unmeasured),
         }
+    }
+
+    /// The longest gap of each step that leaves a majority, with the window of its fault.
+    fn outages<'a>(
+        &self,
+        windows: &'a [Window],
+        events: &[RunEvent],
+    ) -> impl Iterator<Item = (Gap, Option<&'a Window>)> {
+        let steps = steps(windows, events);
+        steps.clone().into_iter().filter(|step| step.leaves_quorum).filter_map(move |step| {
+            let gap = self.longest_gap(step.from, step.to, &steps)?;
+            Some((gap, windows.iter().find(|window| window.fault == step.fault)))
+        })
+    }
+
+    /// The gap after each fault with its window, and the gap after the load.
+    fn recoveries<'a>(
+        &self,
+        windows: &'a [Window],
+        events: &[RunEvent],
+        limit: Duration,
+    ) -> impl Iterator<Item = (Gap, Option<&'a Window>)> {
+        let after_faults =
+            windows.iter().filter_map(move |of| Some((self.recovery(*of, windows, limit.into())?, Some(of))));
+        let after_load = self.last_recovery(events).map(|gap| (gap, None));
+        after_faults.chain(after_load).filter(|(gap, _)| !self.is_stalled(*gap))
     }
 
     /// The recovery after the load, when everything was healed, by the harness's own write.

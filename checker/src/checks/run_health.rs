@@ -12,6 +12,7 @@ use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
 pub(crate) use self::all::{has_ended, of_run};
+pub(crate) use self::exits::crashes;
 pub use self::exits::{NOT_STARTED, crash, failed_start, forbidden_log, unexplained_crashes};
 pub use self::moments::{Moment, moments};
 

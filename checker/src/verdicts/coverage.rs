@@ -128,7 +128,7 @@ pub fn measure_operations(
     events: &[RunEvent],
     required: &Requirements,
 ) -> Vec<Measured> {
-    measure_with_caveats(info, operations, events, required, &[])
+    measure_with_caveats(info, operations, events, required, &[], &[])
 }
 
 pub(super) fn measure_with_caveats(
@@ -136,6 +136,7 @@ pub(super) fn measure_with_caveats(
     operations: &Operations,
     events: &[RunEvent],
     required: &Requirements,
+    named_faults: &[String],
     caveats: &[Caveat],
 ) -> Vec<Measured> {
     let skipped = skipped_late(events);
@@ -152,7 +153,7 @@ pub(super) fn measure_with_caveats(
         measured.push(Measured::new(Need::Operations, load.ok, *least, &ended_ok(name, *load)));
     }
     if !info.nemesis.is_empty() {
-        measured.extend(effects(info, events, caveats));
+        measured.extend(effects(info, events, named_faults, caveats));
         if windows.iter().any(|window| window.leaves_quorum) {
             for Calls { name, least, inside, .. } in &functions {
                 let ended = ended_ok(name, *inside);

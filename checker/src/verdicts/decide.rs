@@ -1,7 +1,7 @@
 //! Combines all findings of a run into one verdict.
 //!
 //! Precedence: violation > infrastructure > unknown > valid. Exception: when the recorder or the adapter was
-//! faulty, the history proves nothing, so its violations are ignored.
+//! faulty, the history proves nothing, so its violations are ignored. Those of the nodes still count.
 //!
 //! `valid` needs evidence: every check of the history is satisfied, the run has reached its end, and its coverage is
 //! sufficient. A check of the nodes that had nothing to examine, such as an empty log, is only named.
@@ -13,13 +13,13 @@ use super::decision::{Cause, Decision};
 use super::lost_append;
 use super::order::{self, TimeSpan};
 use super::reason::followed_by;
-use crate::coverage::{Requirements, advice, measure_with_caveats, never_succeeded, tallies, without_effect};
+use crate::coverage::{Requirements, advice, never_succeeded, tallies, without_effect};
 use crate::events::{faults, is_client_replacement};
 use crate::text::{Precision, grouped};
 use crate::verdict::LOSSES;
 use crate::{
-    Anomaly, CheckError, CheckOutcome, CheckResult, Counts, Coverage, Finding, RunOutcome, Verdict,
-    run_health,
+    Anomaly, Assessed, Assessment, CheckError, CheckOutcome, CheckResult, Counts, Coverage, Finding,
+    RunOutcome, Verdict, run_health,
 };
 
 /// 25 nodes that each pass a message on to all others, which acknowledge it, need 1,200.
@@ -46,34 +46,37 @@ pub fn decide_with_caveats(
     required: &Requirements,
     caveats: &[Caveat],
 ) -> Verdict {
-    Decision::of_run(info, history, events, findings, required, caveats).render()
+    let assessment = Assessment { counts: required.clone(), ..Assessment::default() };
+    let (findings, error) = match findings {
+        Ok(findings) => (findings, None),
+        Err(error) => (Vec::new(), Some(error)),
+    };
+    Decision::of_run(info, history, events, findings, error, &assessment, caveats).render()
 }
 
 impl Decision {
-    /// See [`decide_with_caveats`].
+    /// See [`decide_with_caveats`]. `found` has the results of all checks that worked, and `error` that of one that did not.
     pub fn of_run(
         info: &RunInfo,
         history: &History,
         events: &[RunEvent],
-        findings: Result<Vec<Finding>, CheckError>,
-        required: &Requirements,
+        mut found: Vec<Finding>,
+        error: Option<CheckError>,
+        assessment: &Assessment,
         caveats: &[Caveat],
     ) -> Self {
         let caveats = Caveats(caveats);
+        let broken_check = error.map(|error| match error {
+            CheckError::Program(reason) => reason,
+            error => format!("the adapter of {} recorded an invalid history: {error}", info.target),
+        });
         let machine_failure = caveats.machine_failure().map(str::to_owned);
-        let mut infrastructure = machine_failure.or_else(|| infrastructure(info, events));
+        let infrastructure = broken_check.or(machine_failure).or_else(|| infrastructure(info, events));
 
         let mut health = run_health::of_run(&caveats.unexplained(events), &caveats.unexplained_caveats());
-        let mut found = findings.unwrap_or_else(|error| {
-            infrastructure = Some(match error {
-                CheckError::Program(reason) => reason,
-                error => {
-                    health.clear();
-                    format!("the adapter of {} recorded an invalid history: {error}", info.target)
-                }
-            });
-            Vec::new()
-        });
+        if assessment.was_unsteady {
+            health.iter_mut().for_each(withdraw_failed_recovery);
+        }
         let checks_of_history = found.len();
         found.append(&mut health);
         for anomaly in found.iter_mut().flat_map(|finding| &mut finding.anomalies) {
@@ -82,13 +85,15 @@ impl Decision {
         }
 
         let operations = &history.operations;
-        let mut measured = measure_with_caveats(info, operations, events, required, caveats.0);
+        let mut measured = assessment.measure(info, operations, events, caveats.0);
         measured.retain(|one| !caveats.replaces(&one.need));
         let mut coverage = Coverage::from(&measured[..]);
 
         // A function that never works also explains why a fault found nothing to disturb.
-        let is_function_first = never_succeeded(&measured) && caveats.first_untested().is_none();
+        let unmet = assessment.others.iter().find_map(Assessed::cause);
+        let is_function_first = never_succeeded(&measured) && caveats.first_untested().or(unmet).is_none();
         let place = usize::from(is_function_first);
+        coverage.add(&assessment.others, place);
         coverage.missing.splice(place..place, caveats.missing_coverage());
 
         let mut faults = tallies(info, events);
@@ -107,7 +112,8 @@ impl Decision {
             is_incomplete: !run_health::has_ended(events),
             has_failed_fast: events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. })),
             is_function_first,
-            advice: advice(info, operations, events, required, &measured, caveats.0),
+            unmet,
+            advice: advice(info, operations, events, &assessment.counts, &measured, caveats.0),
         };
         let RunInfo { run_id, plan_id, target, workload, nemesis, seed, repro, .. } = info.clone();
         let rest = of_history(None, Counts::of(history));
@@ -116,9 +122,37 @@ impl Decision {
         conclude(verdict, found, &context)
     }
 
+    /// The decision on a crash test. `verdict` has the anomalies of its states, which were judged one by one, and `summary` is the
+    /// reason if it is valid.
+    pub fn of_states(
+        mut verdict: Verdict,
+        error: Option<String>,
+        results: &[Assessed],
+        summary: String,
+    ) -> Self {
+        verdict.coverage.add(results, 0);
+
+        let unmet = results.iter().find_map(Assessed::cause);
+        let context = Context { infrastructure: error, unmet, ..Context::default() };
+        let (outcome, cause) = outcome(&verdict, &context);
+        verdict.outcome = outcome;
+
+        let cause = if outcome == RunOutcome::Valid { Cause::Stated(summary) } else { cause };
+        Self { verdict, conditions: Vec::new(), cause, remarks: Vec::new() }
+    }
+
     /// See [`decide_counted`].
     pub fn of_counted(header: Option<&Header>, operations: Counts, findings: Vec<Finding>) -> Self {
         conclude(of_history(header, operations), findings, &Context::default())
+    }
+}
+
+fn withdraw_failed_recovery(finding: &mut Finding) {
+    let (failed, others): (Vec<_>, Vec<_>) =
+        finding.anomalies.iter().cloned().partition(|anomaly| anomaly.kind == "not-recovered");
+    if !failed.is_empty() {
+        let doubt = "the system had not served steadily before the first fault".to_owned();
+        *finding = Finding::new(&finding.result.name, 0, others, Some(doubt));
     }
 }
 
@@ -142,6 +176,8 @@ struct Context<'a> {
     has_failed_fast: bool,
     /// Whether the first missing requirement is the cause, even if a fault is missing too.
     is_function_first: bool,
+    /// The first known cause of a requirement that was not met.
+    unmet: Option<&'a str>,
     /// What to change when the coverage is too low.
     advice: Option<String>,
 }
@@ -270,6 +306,9 @@ fn doubt(verdict: &Verdict, context: &Context<'_>) -> Option<Cause> {
         return stated(
             "The run has not reached its end: it was killed, or is still going on. Its records so far show no violation.",
         );
+    }
+    if let Some(sentences) = context.unmet {
+        return stated(sentences);
     }
     if let Some((_, check)) = open {
         let result = if check.is_untested() { "was not tested" } else { "could not decide" };

@@ -8,13 +8,13 @@ use checker::{Anomaly, CheckOutcome, CheckResult, Expect, RunOutcome, Verdict, r
 use formats::campaign::{Cell, Figures, FirstAnomaly, Goal, PlannedRun, Row, RunCoverage, RunResult, Status};
 use formats::crash_test::Sweep;
 use formats::known::first_of_each_kind;
-use history::{Caveat, MissingFault, RunPaths, read_history};
+use history::{RunPaths, read_history};
 use internal::lists::distinct;
 use serde_json::Value;
 
 use super::directory;
 use crate::store::{PARTIAL, Record, read_json};
-use crate::{exit, files, perform};
+use crate::{exit, files, judge, perform};
 
 /// The longest part of the output of a run that is read for its last error, in bytes.
 const OUTPUT_BYTES: usize = 4096;
@@ -29,29 +29,31 @@ pub(crate) fn result(campaign: &Path, planned: &PlannedRun, elapsed: Option<Dura
 
     let result = of_run(&paths, &planned.expect, elapsed)?;
     let directory = Some(format!("{store}/{}", files::name(&first)));
-    let coverage = planned.step.as_ref().and_then(|_| coverage(&paths));
+    let coverage = planned.step.as_ref().and_then(|step| coverage(&paths, step));
     Some(RunResult { run: planned.run, directory, coverage, ..result })
 }
 
 /// What a run adds to the coverage of an exploration.
-fn coverage(paths: &RunPaths) -> Option<RunCoverage> {
+fn coverage(paths: &RunPaths, step: &formats::campaign::Step) -> Option<RunCoverage> {
     let verdict: Verdict = read_json(&paths.verdict()).ok()?;
     let record = Record::read(paths).ok()?;
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
 
     // No other run makes up for a doubt about the system or its description, or for a check that gave up.
-    let is_doubt = |caveat: &Caveat| {
-        matches!(caveat, Caveat::Untested { .. } | Caveat::MissingFault(MissingFault { required: true, .. }))
-    };
+    let has_chosen_data = step.options.iter().any(|option| option.split('=').next() == Some("--vary"));
     let is_undecided = |check: &CheckResult| check.outcome == CheckOutcome::Unknown && !check.is_untested();
-    let has_doubt = record.all_caveats().iter().any(is_doubt)
-        || record.crashes.is_none() && verdict.checks.iter().any(is_undecided);
+    let has_doubt = || {
+        judge::leaves_doubt(&record, paths, has_chosen_data).unwrap_or(true)
+            || record.crashes.is_none() && verdict.checks.iter().any(is_undecided)
+    };
 
     let effective = verdict.faults.iter().filter(|tally| tally.effective > 0);
     let situations = metrics["situations"].as_array().into_iter().flatten();
     let reached = situations.filter(|situation| situation["completed"].as_u64() > Some(0));
     Some(RunCoverage {
-        is_low: verdict.outcome == RunOutcome::Unknown && !verdict.coverage.missing.is_empty() && !has_doubt,
+        is_low: verdict.outcome == RunOutcome::Unknown
+            && !verdict.coverage.missing.is_empty()
+            && !has_doubt(),
         faults: effective.map(|tally| tally.kind.clone()).collect(),
         situations: reached.filter_map(|situation| Some(situation["name"].as_str()?.to_owned())).collect(),
     })
@@ -169,7 +171,10 @@ fn shown_failure(paths: &RunPaths, verdict: &Verdict) -> Option<(String, String)
         return None;
     }
     let (events, _) = history::read_run_events(&paths.nemesis()).unwrap_or_default();
-    if run_health::failed_start(&events).is_some() {
+
+    // The recording of a crash test has no event for its first acknowledged write.
+    let has_started = history::RunPhase::Load.began(&events).is_some();
+    if !has_started && run_health::failed_start(&events).is_some() {
         return Some((run_health::NOT_STARTED.to_owned(), "node did not start".to_owned()));
     }
     let anomaly = verdict.anomalies.first()?;

@@ -130,6 +130,19 @@ impl Assertions {
         self.log.result()
     }
 
+    /// Stores what the processes have reported until now.
+    pub(crate) fn catch_up(&self) -> anyhow::Result<()> {
+        self.read(|_| true);
+        self.log.result()
+    }
+
+    /// Forgets all reports of the nodes, which must have ended. Each state of a crash test is judged by its own.
+    pub(crate) fn forget(&self) -> anyhow::Result<()> {
+        let sources = std::mem::take(&mut *self.of_nodes.lock());
+        sources.into_values().for_each(|source| self.close(source));
+        self.log.clear().context("cannot empty assertions.jsonl")
+    }
+
     /// The variables for a new process of a node. Its last one has ended.
     fn of_node(&self, node: &NodeId) -> std::io::Result<Vec<(String, String)>> {
         let (source, environment) = self.open(Reporter { node: Some(node.clone()), command: None })?;

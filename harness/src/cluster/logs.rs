@@ -4,6 +4,7 @@
 //!
 //! A log may have tens of megabytes. It is read in [`block_in_place`], or the links and clients on that thread would stand still.
 
+mod aborts;
 pub(crate) mod arrivals;
 mod crash_lines;
 mod sanitizer;

@@ -48,6 +48,7 @@ impl RunCluster {
     /// Forgets the logs and client sessions of earlier starts. Logs in `{data}` are part of a state.
     pub(crate) fn forget_starts(&self) -> anyhow::Result<()> {
         self.clients.end_sessions();
+        self.assertions.iter().try_for_each(|assertions| assertions.forget())?;
 
         for node in &self.nodes {
             // A state has only the volumes, as for a container that is created anew.

@@ -91,7 +91,7 @@ pub(super) enum Sign {
     Silence,
     /// Data is missing that a system may deliver late.
     Missing,
-    /// A line of a log.
+    /// A line of a log, or a failed assertion.
     Logged,
     /// A wrong response, or different replicas.
     Proof,

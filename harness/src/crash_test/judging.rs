@@ -2,7 +2,10 @@
 //! and the state of the test machine. This file adds no rule; it only picks the anomaly by which a failure is known.
 
 use anyhow::bail;
-use checker::{Budget, CheckOutcome, CheckResult, RunOutcome, Verdict, run_health};
+use checker::{
+    Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Sighting, Verdict, assertions, run_health,
+};
+use history::assertions::Entry;
 use history::operation::Pairing;
 use history::{Caveat, Event, Nanos, NodeId, RunEntry, RunEvent};
 use machine::guardian::{ExitClass, ExitStatus};
@@ -26,9 +29,13 @@ impl Period {
 }
 
 /// What is known about the nodes.
+#[derive(Default)]
 pub(super) struct NodeRecord {
     events: Vec<RunEvent>,
     pub(super) caveats: Vec<Caveat>,
+    /// Sentences on logs that could not be searched.
+    pub(super) problems: Vec<String>,
+    assertions: Option<Finding>,
 }
 
 /// The verdict on a trial so far.
@@ -50,7 +57,7 @@ impl Judgement {
     }
 
     pub(super) fn has_evidence(&self) -> bool {
-        self.checks.iter().any(|check| check.outcome == CheckOutcome::Valid)
+        self.checks.iter().any(|check| check.outcome == CheckOutcome::Valid && check.name != assertions::NAME)
     }
 
     fn first(&self, such: impl Fn(&CheckResult) -> bool) -> Option<String> {
@@ -123,7 +130,26 @@ impl Job<'_> {
 
         // The system had served before anything of this.
         events.insert(0, RunEvent::FirstAcknowledged { time: Nanos::default() });
-        Ok(NodeRecord { events, caveats })
+        Ok(NodeRecord { events, caveats, problems: found.problems, assertions: self.assertions(period)? })
+    }
+
+    /// The check of the assertions that the nodes have reported since their data was restored.
+    fn assertions(&self, period: Period) -> anyhow::Result<Option<Finding>> {
+        let Some(collected) = &self.cluster.assertions else { return Ok(None) };
+        collected.catch_up()?;
+
+        let mut entries = history::assertions::read(&self.paths)?;
+        for entry in &mut entries {
+            if let Entry::Assertion(report) = entry {
+                report.time = period.shift(report.time);
+            }
+        }
+
+        let finding = assertions::check_state(&entries);
+        let hit = finding.as_ref().map_or(0, |finding| finding.result.examined);
+        let most = &mut self.shared.tally.lock().sweep.assertions_hit;
+        *most = (*most).max(Some(hit));
+        Ok(finding)
     }
 
     /// The starts and exits since a time. They are all recorded when a later event has passed the same queue.
@@ -198,14 +224,26 @@ impl Job<'_> {
             let is_bug = is_explained || ExitStatus::parse(status)?.class() == ExitClass::Signal;
             let has_served = !matches!(halt, Some(Halt::Exit { has_served: false, .. }));
 
-            let of_node =
-                |anomaly: &&checker::Anomaly| anomaly.explanation.starts_with(&format!("Node {node} "));
-            let anomaly = verdict.anomalies.iter().filter(|anomaly| anomaly.kind == "crash").find(of_node);
-            Some(Failure::new(
-                Sign::Exit { is_bug, has_served },
-                anomaly?,
-                nodes.line_of(Some(node)).unwrap_or(status),
-            ))
+            let sightings =
+                Sighting::of_all(&verdict.anomalies, &history::History::default(), &nodes.events, None);
+            let of_node = |anomaly: &&checker::Anomaly| {
+                sightings.get(&anomaly.id).is_some_and(|sighting| sighting.node.as_ref() == Some(node))
+            };
+            let anomaly = verdict.anomalies.iter().filter(|anomaly| anomaly.kind == "crash").find(of_node)?;
+
+            let message = nodes.line_of(Some(node)).unwrap_or(status);
+            let mut failure = Failure::new(Sign::Exit { is_bug, has_served }, anomaly, message);
+            if self.cluster.processes.got_stop_signal(node) {
+                failure.anomaly.explanation += " It had just been sent its stop signal.";
+            }
+            Some(failure)
+        };
+        let asserted = || {
+            let failed = verdict
+                .anomalies
+                .iter()
+                .find(|anomaly| assertions::covers(assertions::FAILED, &anomaly.kind));
+            Some(Failure::new(Sign::Logged, failed?, ""))
         };
         let logged = || {
             let anomaly = of_kind("crash").or_else(|| of_kind("forbidden-log"))?;
@@ -223,7 +261,7 @@ impl Job<'_> {
 
         // One loss violates the checks of several workloads, so `lost` stands for all.
         let proof = || Some(Failure::new(Sign::Proof, of_kind("lost").or(verdict.anomalies.first())?, ""));
-        let failure = crash().or_else(logged).or_else(silence).or_else(proof);
+        let failure = asserted().or_else(crash).or_else(logged).or_else(silence).or_else(proof);
 
         let mut checks = verdict.checks;
         checks.retain(|check| !run_health::NAMES.contains(&&*check.name));
@@ -232,7 +270,7 @@ impl Job<'_> {
 
     /// The verdict on a history alone.
     pub(super) fn judge_history(&self, history: &[Event]) -> anyhow::Result<Verdict> {
-        self.verdict(history, FinalState::Incomplete, &NodeRecord { events: Vec::new(), caveats: Vec::new() })
+        self.verdict(history, FinalState::Incomplete, &NodeRecord::default())
     }
 
     /// Events are numbered by their position.
@@ -247,8 +285,9 @@ impl Job<'_> {
             pairing.push(Event { index, ..event.clone() })?;
         }
 
-        let observed =
+        let mut observed =
             Observed::new(pairing.finish(None), nodes.events.clone(), nodes.caveats.clone(), final_state);
+        observed.other_findings.extend(nodes.assertions.clone());
         Ok(self.judge.judge(&observed, &Budget::default()))
     }
 

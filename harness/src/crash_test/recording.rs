@@ -13,7 +13,7 @@ use machine::disk::recording::{DiskRecorder, Recording, without_numbers};
 use super::cut_history;
 use super::failure::Failure;
 use super::job::Job;
-use super::judging::Period;
+use super::judging::{NodeRecord, Period};
 use super::steps::Steps;
 use super::tally::Symptom;
 use crate::files;
@@ -200,10 +200,11 @@ impl Job<'_> {
     ) -> anyhow::Result<bool> {
         let mut nodes = self.observe(Period::default(), None).await?;
         if self.is_first {
-            nodes
-                .caveats
-                .extend(self.shared.limits.get().into_iter().flat_map(|found| found.caveats.clone()));
-            self.report_recording(recorded, &nodes.caveats, obstacle.as_deref());
+            if let Some(found) = self.shared.limits.get() {
+                nodes.caveats.extend_from_slice(&found.caveats);
+                nodes.problems.extend_from_slice(&found.problems);
+            }
+            self.report_recording(recorded, &nodes, obstacle.as_deref());
         }
 
         // A recording has no final reads.
@@ -223,7 +224,7 @@ impl Job<'_> {
         Ok(recorded.violated_from.is_some() && obstacle.is_none())
     }
 
-    fn report_recording(&self, recorded: &Recorded, caveats: &[Caveat], obstacle: Option<&str>) {
+    fn report_recording(&self, recorded: &Recorded, nodes: &NodeRecord, obstacle: Option<&str>) {
         let mut operations = Counts::default();
         for event in &recorded.history {
             match event.kind {
@@ -242,11 +243,10 @@ impl Job<'_> {
         tally.sweep.steps.clone_from(&recorded.steps);
         tally.sweep.operations = operations;
         obstacle.into_iter().for_each(|sentence| tally.untested(sentence.to_owned()));
-        for caveat in caveats {
-            match caveat {
-                Caveat::Untested { detail } => tally.untested(detail.clone()),
-                Caveat::Remark { detail } => tally.remark(detail.clone()),
-                _ => {}
+        nodes.problems.iter().for_each(|sentence| tally.untested(sentence.clone()));
+        for caveat in nodes.caveats.iter().chain(&self.sink.caveats()) {
+            if let Caveat::Remark { detail } = caveat {
+                tally.remark(detail.clone());
             }
         }
     }

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 
 use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
+use formats::requirement::Requirement;
 use internal::crash::Crash;
 use internal::lists::Order;
 use internal::text::count;
 use machine::disk::recording::Class;
 
-use crate::judge::crash_test::LEAST_STATES;
+use crate::judge::crash_test::lacking_states;
 
 /// Later recordings add no classes beyond this number. Random file names would add new ones for ever.
 const MOST_CLASSES: usize = 100_000;
@@ -161,12 +162,8 @@ impl Tally {
 
     /// Whether the sweep has tried what a verdict needs, or cannot be valid anyway.
     pub(super) fn has_enough_states(&self) -> bool {
-        let has_tried = |is_power_failure: bool| {
-            let rows = self.rows.values().filter(|row| row.crash.is_power_failure() == is_power_failure);
-            rows.map(|row| row.classes_tried).max() != Some(0)
-        };
-        let later = self.states() - self.sweep.first_start_states;
-        later >= LEAST_STATES && has_tried(false) && has_tried(true) || !self.sweep.untested.is_empty()
+        lacking_states(&self.summary(), Requirement::LEAST_STATES).is_empty()
+            || !self.sweep.untested.is_empty()
     }
 
     pub(super) fn is_violated(&self) -> bool {

@@ -1,25 +1,20 @@
 //! Sums up the states of a sweep from its `crashes.json`. Each of them was [judged](super::observed) when it was tried.
 
 use anyhow::ensure;
-use checker::{Anomaly, Claim, Coverage, Finding, RunOutcome, Verdict};
+use checker::{Anomaly, Assessed, Claim, Coverage, Decision, Finding, RunOutcome, Sightings, Verdict};
 use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
+use formats::requirement::{Requirement, Step};
 use history::{RunInfo, RunPaths, read_history};
 use internal::text::{count, grouped};
 
+use super::requirements::{shown_if, unless_any};
 use super::{Recorded, RunVerdict};
-use crate::store::read_json;
-
-/// The states from after the first acknowledged write that a valid sweep has tried at least.
-pub(crate) const LEAST_STATES: u64 = 10;
-/// The remark of a sweep that the user has ended.
-pub(crate) const INTERRUPTED: &str = "The crash test was interrupted before the end of its budget.";
-/// The same remark as `a36a935` stores it in `crashes.json`.
-const STORED_INTERRUPTED: &str = "The sweep was interrupted before the end of its budget.";
+use crate::store::{Record, read_json};
 
 /// The states are gone, so this repeats no check. Also returns the history of the first recording.
 pub(super) fn report(
     paths: &RunPaths,
-    info: RunInfo,
+    record: Record,
     claim: Option<Claim>,
 ) -> anyhow::Result<(RunVerdict, Recorded)> {
     ensure!(
@@ -27,18 +22,23 @@ pub(super) fn report(
         "--consistency: a crash test keeps only the histories of its findings; check one of those"
     );
 
-    let report = RunVerdict { verdict: verdict(paths, info)?, remarks: Vec::new() };
+    let report =
+        RunVerdict { verdict: verdict(paths, record)?, sightings: Sightings::new(), remarks: Vec::new() };
     let history = paths.history();
     Ok((report, if history.exists() { read_history(&history)? } else { Recorded::default() }))
 }
 
-fn verdict(paths: &RunPaths, info: RunInfo) -> anyhow::Result<Verdict> {
+fn verdict(paths: &RunPaths, Record { info, origin, .. }: Record) -> anyhow::Result<Verdict> {
     let path = Sweep::path(paths);
     let sweep: Sweep = read_json(&path)?;
     ensure!(sweep.schema == Sweep::SCHEMA, "{} was written by a later version of shakedown", path.display());
 
     let anomalies: Vec<Anomaly> = sweep.violations().map(anomaly).collect();
-    let missing = missing(&sweep);
+    let is_listed = origin.requirements.is_some();
+    let requirements = origin.requirements.unwrap_or_else(Requirement::of_crash_test);
+    let mut results = Vec::from_iter(requirements.iter().flat_map(|one| assess(one, &sweep)));
+    results.retain(|result| is_listed || !matches!(result, Assessed::Met(_)));
+
     let states = sweep.total(|row| row.states);
     let tried = format!(
         "{} from {} of {} kinds",
@@ -47,36 +47,32 @@ fn verdict(paths: &RunPaths, info: RunInfo) -> anyhow::Result<Verdict> {
         grouped(sweep.total(|row| row.classes))
     );
 
-    let (outcome, reason) = match (anomalies.first(), &sweep.error, missing.first()) {
-        (Some(first), ..) => (RunOutcome::Violation, first.explanation.clone()),
-        (_, Some(error), _) => (RunOutcome::Infrastructure, error.clone()),
-        (_, _, Some(first)) => (RunOutcome::Unknown, first.clone()),
-        _ => (
-            RunOutcome::Valid,
-            format!("No violation in {tried}{}.{}", limits(&sweep, &info), listed_apart(&sweep)),
-        ),
-    };
+    let summary = format!("No violation in {tried}{}.{}", limits(&sweep, &info), listed_apart(&sweep));
 
-    let doubt = sweep.error.clone().or_else(|| missing.first().cloned()).filter(|_| anomalies.is_empty());
-    let Finding { result, anomalies } = Finding::new("crash-states", states, anomalies, doubt);
     let RunInfo { run_id, plan_id, target, workload, nemesis, seed, repro, .. } = info;
-    Ok(Verdict {
+    let undecided = Verdict {
         schema: 1,
         run_id,
         plan_id,
-        outcome,
-        reason,
+        outcome: RunOutcome::Unknown,
+        reason: String::new(),
         target,
         workload,
         nemesis,
         seed,
         operations: sweep.operations,
-        checks: vec![result],
+        checks: Vec::new(),
         anomalies,
         faults: Vec::new(),
-        coverage: Coverage { met: Vec::from_iter((states > 0).then_some(tried)), missing },
+        coverage: Coverage { met: Vec::from_iter((states > 0).then_some(tried)), missing: Vec::new() },
         repro,
-    })
+    };
+    let mut verdict = Decision::of_states(undecided, sweep.error, &results, summary).render();
+
+    let is_open = matches!(verdict.outcome, RunOutcome::Unknown | RunOutcome::Infrastructure);
+    let doubt = is_open.then(|| verdict.reason.clone());
+    verdict.checks.push(Finding::new("crash-states", states, verdict.anomalies.clone(), doubt).result);
+    Ok(verdict)
 }
 
 /// Without the operations, which are not those of the run's history.
@@ -117,32 +113,53 @@ fn listed_apart(sweep: &Sweep) -> String {
     kinds.into_iter().filter_map(sentence).collect()
 }
 
-/// The reasons why the sweep cannot be valid.
-fn missing(sweep: &Sweep) -> Vec<String> {
-    let mut missing = sweep.untested.clone();
-    if !sweep.is_finished {
-        missing.push("The crash test did not finish.".to_owned());
-    }
-    for finding in sweep.findings.iter().filter(|finding| finding.standing == Standing::Unconfirmed) {
-        let CrashFinding { anomaly, directory, .. } = finding;
-        missing.push(format!("{} That did not happen again; see {directory}.", anomaly.explanation));
-    }
+fn assess(requirement: &Requirement, sweep: &Sweep) -> Vec<Assessed> {
+    let causes = match requirement {
+        Requirement::Step { step: Step::Recording } => sweep.untested.clone(),
+        Requirement::Step { step: Step::End } => {
+            Vec::from_iter((!sweep.is_finished).then(|| "The crash test did not finish.".to_owned()))
+        }
+        Requirement::Step { step: Step::Assertions } => {
+            return vec![shown_if(sweep.assertions_hit.is_some(), requirement)];
+        }
+        Requirement::Check { name } if name == checker::assertions::NAME => {
+            let cause = "No assertion was reported, neither in a recording nor after a crash; `shakedown run` names possible causes.";
+            Vec::from_iter((sweep.assertions_hit.unwrap_or(0) == 0).then(|| cause.to_owned()))
+        }
+        Requirement::Confirmation => {
+            let unconfirmed =
+                sweep.findings.iter().filter(|finding| finding.standing == Standing::Unconfirmed);
+            unconfirmed
+                .map(|CrashFinding { anomaly, directory, .. }| {
+                    format!("{} That did not happen again; see {directory}.", anomaly.explanation)
+                })
+                .collect()
+        }
+        // More time does not help a recording that has no states.
+        Requirement::CrashStates { least } if !sweep.crashes.is_empty() || sweep.untested.is_empty() => {
+            lacking_states(sweep, *least)
+        }
+        _ => return vec![shown_if(false, requirement)],
+    };
+    unless_any(causes, requirement)
+}
 
-    let was_interrupted =
-        sweep.remarks.iter().any(|remark| remark == INTERRUPTED || remark == STORED_INTERRUPTED);
-    let advice =
-        if was_interrupted { "Repeat the crash test, and let it end." } else { "Use a longer --budget." };
+/// Sentences on the states that a verdict still needs.
+pub(crate) fn lacking_states(sweep: &Sweep, least: u64) -> Vec<String> {
+    let advice = if sweep.is_interrupted() {
+        "Repeat the crash test, and let it end."
+    } else {
+        "Use a longer --budget."
+    };
 
-    // Without classes the reason is known already.
     let later = sweep.total(|row| row.states).saturating_sub(sweep.first_start_states);
-    if later < LEAST_STATES && (missing.is_empty() || !sweep.crashes.is_empty()) {
-        missing.push(format!(
-            "A verdict needs {LEAST_STATES} states from after the first acknowledged write, and has {later}. \
-             {advice}"
-        ));
-        return missing;
+    if later < least {
+        return vec![format!(
+            "A verdict needs {least} states from after the first acknowledged write, and has {later}. {advice}"
+        )];
     }
 
+    let mut missing = Vec::new();
     for (name, is_power_failure) in [("kill", false), ("power failure", true)] {
         let such = |row: &&CrashTally| row.crash.is_power_failure() == is_power_failure;
         if sweep.crashes.iter().filter(such).map(|row| row.classes_tried).max() == Some(0) {

@@ -8,18 +8,20 @@ use std::path::PathBuf;
 use anyhow::bail;
 use checker::coverage::faults_without_writes;
 use checker::wrong_bytes::wrong_bytes;
-use checker::{Budget, CheckError, Claim, Decision, Finding, Requirements, RunOutcome, Verdict};
+use checker::{
+    Assessment, Budget, CheckError, Claim, Decision, Finding, RunOutcome, Sighting, Sightings, Verdict,
+};
 use formats::known::KnownKinds;
+use formats::requirement::Requirement;
 use history::{Caveat, History, Nanos, Operation, Roles, RunEvent, RunInfo, RunPaths};
-use workloads::commands::Commands;
 use workloads::outcome::{self, unreadable_reads};
 use workloads::{Promised, Run, Variation, Workload};
 
 use super::criterion::Criterion;
-use super::untested::Gaps;
-use super::{commands, failover, hints, journal, losses, recorded_claim, recorded_workload, roles};
+use super::requirements::{self, Facts};
+use super::{commands, hints, journal, losses, not_started, recorded_claim, recorded_workload, roles};
 use crate::availability::Limits;
-use crate::store::{Evidence, Record};
+use crate::store::Record;
 
 /// Whether the final reads have shown what the system holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +39,7 @@ pub(crate) struct Observed {
     caveats: Vec<Caveat>,
     final_state: FinalState,
     /// The results of checks that read other files: traces, terms, the replicas of further roles.
-    pub(super) other_findings: Vec<Finding>,
+    pub(crate) other_findings: Vec<Finding>,
     /// The file with the messages between the nodes.
     pub(super) messages: Option<PathBuf>,
 }
@@ -70,20 +72,14 @@ pub(crate) struct Judge {
     needs_final_state: bool,
     known: KnownKinds,
     /// `None` for the states of a sweep.
-    load: Option<LoadDemands>,
+    load: Option<WholeRun>,
 }
 
-/// What only a whole load has to reach.
-struct LoadDemands {
-    required: Requirements,
+/// What only a whole run has.
+struct WholeRun {
+    record: Record,
+    requirements: Vec<Requirement>,
     promised: Option<Promised>,
-    evidence: Option<Evidence>,
-    commands: Option<Commands>,
-    chosen_faults: Vec<String>,
-    needs_failover: bool,
-    offers_registers: bool,
-    /// Whether clients compared the bytes of values.
-    has_texts: bool,
     /// Set if a time without a successful write is worth a remark.
     election_timeout: Option<Nanos>,
 }
@@ -93,11 +89,6 @@ impl Judge {
     pub(super) fn of_run(record: &Record, paths: &RunPaths, claim: Option<Claim>) -> anyhow::Result<Self> {
         let mut judge = Self::new(record, paths, claim)?;
 
-        let mut required = judge.workload.requirements(record.info.time_limit_ms as f64 / 1000.0);
-        required
-            .functions
-            .retain(|(function, _)| !record.unused_functions.iter().any(|unused| unused == function));
-
         let promised = record.info.availability.as_deref().map(str::parse::<Limits>).transpose();
         let promised = promised.map_err(|error| anyhow::anyhow!("run.json: availability: {error}"))?;
 
@@ -105,15 +96,10 @@ impl Judge {
         let pauses_writes =
             |name: &String| matches!(name.parse(), Ok(Variation::SplitClients | Variation::Bursts));
         let writes_steadily = !record.options.vary.iter().any(pauses_writes);
-        judge.load = Some(LoadDemands {
-            required,
+        judge.load = Some(WholeRun {
+            record: record.clone(),
+            requirements: requirements::of_record(record, &*judge.workload, judge.claim),
             promised: promised.map(|limits| limits.0),
-            evidence: record.evidence.clone(),
-            commands: record.commands.clone(),
-            chosen_faults: record.chosen_faults.clone(),
-            needs_failover: record.needs_failover,
-            offers_registers: record.offers_registers,
-            has_texts: record.limits.as_ref().is_some_and(workloads::bytes::Limits::has_texts),
             election_timeout: record
                 .origin
                 .election_timeout_ms
@@ -162,52 +148,93 @@ impl Judge {
     pub(crate) fn judge(&self, observed: &Observed, budget: &Budget) -> Verdict {
         let Observed { history, events, .. } = observed;
         let run = Run { history, events, promised: self.load.as_ref().and_then(|load| load.promised) };
-        let findings = self.findings(observed, &run, budget);
-
         let mut caveats = observed.caveats.clone();
-        let mut gaps = Gaps::default();
-        if let Some(load) = &self.load {
-            gaps = self.gaps(load, &run);
-            caveats.append(&mut gaps.caveats);
-            caveats.push(Caveat::ChosenFaults { faults: load.chosen_faults.clone() });
 
-            if let Some(findings) = findings.as_deref().ok().filter(|_| load.offers_registers) {
+        // With a node that never ran, commands fail and work is left undone. That says nothing about the system.
+        let not_started = self.not_started(&run);
+        let (findings, error) = if not_started.is_empty() {
+            self.findings(observed, &run, budget)
+        } else {
+            (observed.other_findings.clone(), None)
+        };
+        caveats.extend(not_started);
+
+        let mut assessment = Assessment::default();
+        let mut remarks = Vec::new();
+        if let Some(load) = &self.load {
+            let facts =
+                Facts { record: &load.record, workload: &*self.workload, run: &run, findings: &findings };
+            (assessment, remarks) = facts.assess(&load.requirements);
+            remarks.extend(
+                load.record.commands.iter().flat_map(|own| commands::remarks(own, &history.operations)),
+            );
+
+            caveats.extend(self.outages(load, &run, &assessment.counts.writers));
+            caveats.push(Caveat::ChosenFaults { faults: load.record.chosen_faults.clone() });
+            if load.record.offers_registers {
                 let nodes = self.roles.all().iter().map(|role| role.nodes.len()).sum();
-                caveats.splice(0..0, hints::for_stale_reads(findings, &history.operations, nodes));
+                caveats.splice(0..0, hints::for_stale_reads(&findings, &history.operations, nodes));
             }
         }
 
-        let required = self.load.as_ref().map(|load| load.required.clone()).unwrap_or_default();
-        let mut decision = Decision::of_run(&self.info, history, events, findings, &required, &caveats);
+        let mut decision =
+            Decision::of_run(&self.info, history, events, findings, error, &assessment, &caveats);
         self.known.sort_and_number(&mut decision.verdict);
 
-        // Without a client, only the commands after the load can show that the system serves again.
-        if self.load.as_ref().is_some_and(|load| load.commands.is_some()) {
+        // Without a client, the requirement of a command after the last heal takes the place of this check.
+        if self.load.as_ref().is_some_and(|load| load.record.commands.is_some()) {
             decision.verdict.checks.retain(|check| check.name != "recovery" || !check.is_untested());
         }
 
         // They would distract from the cause of any other outcome.
         if decision.verdict.outcome == RunOutcome::Valid {
-            decision.remarks.append(&mut gaps.remarks);
+            decision.remarks.append(&mut remarks);
         }
         decision.render()
     }
 
+    pub(super) fn sightings(&self, observed: &Observed, verdict: &Verdict) -> Sightings {
+        let limits = match self.load.as_ref().and_then(|load| load.promised) {
+            Some(Promised::Limits(limits)) => Some(limits),
+            Some(Promised::Share(_)) | None => None,
+        };
+        Sighting::of_all(&verdict.anomalies, &observed.history, &observed.events, limits)
+    }
+
+    fn not_started(&self, run: &Run<'_>) -> Vec<Caveat> {
+        let is_listed = self.load.as_ref().is_some_and(|load| load.record.origin.requirements.is_some());
+        if is_listed && !self.roles.is_uniform() {
+            not_started::find(&run.history.operations, run.events)
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// The results of all checks that have worked, and the error of the workload's check if that has not.
     fn findings(
         &self,
         observed: &Observed,
         run: &Run<'_>,
         budget: &Budget,
-    ) -> Result<Vec<Finding>, CheckError> {
+    ) -> (Vec<Finding>, Option<CheckError>) {
         let operations = &run.history.operations;
-        let mut findings = match observed.final_state {
+        let availability = || run.availability(budget).unwrap_or_default();
+
+        let checked = match observed.final_state {
             // A sweep also asks about its nodes alone.
-            _ if self.load.is_none() && operations.is_empty() => Vec::new(),
+            _ if self.load.is_none() && operations.is_empty() => Ok(Vec::new()),
             FinalState::Incomplete if self.needs_final_state => {
                 let lacking = "the final operations are incomplete".to_owned();
-                vec![Finding::new(self.workload.name(), 0, Vec::new(), Some(lacking))]
+                Ok([vec![Finding::new(self.workload.name(), 0, Vec::new(), Some(lacking))], availability()]
+                    .concat())
             }
-            _ => self.criterion.check(run, budget)?,
+            _ => self.criterion.check(run, budget),
+        };
+        let (mut findings, error) = match checked {
+            Ok(findings) => (findings, None),
+            Err(error @ CheckError::Program(_)) => (availability(), Some(error)),
+            // An invalid history proves nothing.
+            Err(error) => return (observed.other_findings.clone(), Some(error)),
         };
 
         losses::retitle(&mut findings, operations, run.events, &self.roles);
@@ -220,7 +247,7 @@ impl Judge {
         findings.extend(unreadable_reads(operations));
         findings.extend(self.bytes(observed, budget));
         findings.extend_from_slice(&observed.other_findings);
-        Ok(findings)
+        (findings, error)
     }
 
     /// Only a load with varied values has to show that bytes were compared.
@@ -231,28 +258,18 @@ impl Judge {
         });
         let finding = wrong_bytes(&observed.history, budget, outcome::wrong_bytes, before);
 
-        let is_required = self.load.as_ref().is_some_and(|load| load.has_texts);
+        let limits = self.load.as_ref().and_then(|load| load.record.limits.as_ref());
+        let is_required = limits.is_some_and(workloads::bytes::Limits::has_texts);
         (is_required || !finding.anomalies.is_empty()).then_some(finding)
     }
 
-    fn gaps(&self, load: &LoadDemands, run: &Run<'_>) -> Gaps {
-        let found = |evidence| Gaps::find(evidence, &*self.workload, run, self.claim);
-        let mut gaps = match &load.commands {
-            Some(own) => Gaps { remarks: commands::remarks(own, &run.history.operations), ..Gaps::default() },
-            None => load.evidence.as_ref().map(found).unwrap_or_default(),
-        };
+    /// A remark on faults that stopped all writes. A promise of availability has a check of its own.
+    fn outages(&self, load: &WholeRun, run: &Run<'_>, writers: &[&'static str]) -> Option<Caveat> {
+        let timeout = load.election_timeout.filter(|_| load.promised.is_none())?;
+        let writers = [writers, &self.workload.own_writers()].concat();
 
-        if load.needs_failover {
-            gaps.caveats.splice(0..0, failover::missing(run.events));
-        }
-
-        // A promise of availability has a check of its own.
-        if let Some(timeout) = load.election_timeout.filter(|_| load.promised.is_none()) {
-            let operations = &run.history.operations;
-            let writers = [&load.required.writers[..], &self.workload.own_writers()].concat();
-            let outages = faults_without_writes(&self.info, operations, run.events, &writers, timeout);
-            gaps.caveats.extend(outages.map(|detail| Caveat::Remark { detail }));
-        }
-        gaps
+        let detail =
+            faults_without_writes(&self.info, &run.history.operations, run.events, &writers, timeout)?;
+        Some(Caveat::Remark { detail })
     }
 }

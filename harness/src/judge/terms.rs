@@ -13,9 +13,9 @@ pub(super) fn check(roles: &[ObservedTerms], data_was_damaged: bool) -> (Option<
     let mut caveats = Vec::new();
 
     for role in roles {
-        if role.polls > 0 && role.readable == 0 {
-            let detail = unreadable(role);
-            caveats.push(if role.is_raft { Caveat::Untested { detail } } else { Caveat::Remark { detail } });
+        // Those of Raft are a requirement.
+        if role.polls > 0 && role.readable == 0 && !role.is_raft {
+            caveats.push(Caveat::Remark { detail: unreadable(role) });
         }
         if role.is_raft && !data_was_damaged {
             anomalies.extend(role.conflicts.iter().map(anomaly));
@@ -38,7 +38,7 @@ pub(super) fn check(roles: &[ObservedTerms], data_was_damaged: bool) -> (Option<
     ((examined > 0).then(|| Finding::new("terms", examined, anomalies, None)), caveats)
 }
 
-fn unreadable(role: &ObservedTerms) -> String {
+pub(super) fn unreadable(role: &ObservedTerms) -> String {
     let of_role = if role.role.is_empty() { String::new() } else { format!(" of `{}`", role.role) };
     format!(
         "The terms{of_role} were not checked: no response to [status] had a number after the text of `term`. \
@@ -109,13 +109,5 @@ mod tests {
             assert_eq!(finding.is_some_and(|finding| !finding.anomalies.is_empty()), is_violation);
             assert_eq!(matches!(caveats[..], [Caveat::Remark { .. }]), !is_violation);
         }
-    }
-
-    #[test]
-    fn terms_of_raft_that_were_never_read_are_untested() {
-        let (finding, caveats) =
-            check(&[ObservedTerms { is_raft: true, polls: 9, ..ObservedTerms::default() }], false);
-        assert!(finding.is_none());
-        assert!(matches!(caveats[..], [Caveat::Untested { .. }]));
     }
 }

@@ -3,6 +3,7 @@
 //! That real runs record these facts is tested in `tests/`.
 
 mod facts;
+mod requirements;
 
 use checker::RunOutcome::{self, Infrastructure, Unknown, Valid, Violation};
 use serde_json::{Value, json};
@@ -161,4 +162,44 @@ fn replicas_with_other_data_at_one_index_are_a_violation() {
 fn wrong_bytes_before_the_load_are_a_violation() {
     let facts = Facts::valid().with_caveat(json!({"kind": "wrong-bytes", "detail": "Other bytes."}));
     assert_verdict(facts, Violation, "Other bytes.");
+}
+
+#[test]
+fn crash_says_what_was_last_done_to_its_node() {
+    let mut exit = exit_of_n2("signal 11", false);
+    exit["node"] = "n3".into();
+    assert_verdict(Facts::valid().with_event(exit), Violation, "after `kill` was healed)");
+}
+
+#[test]
+fn failure_of_one_check_hides_no_violation_of_another() {
+    let crashed = || Facts::valid().with_event(exit_of_n2("signal 11", false));
+    let with_invalid_history = |mut facts: Facts| {
+        facts.history.iter_mut().filter(|line| line["f"] == "cas").for_each(|line| line["f"] = "fly".into());
+        facts
+    };
+    assert_verdict(with_invalid_history(Facts::valid()), Infrastructure, "invalid history");
+    assert_verdict(with_invalid_history(crashed()), Violation, "n2 crashed");
+
+    let with_damaged_file = |facts: Facts| Facts {
+        assertions: Some("?\n".to_owned()),
+        ..facts.with_entry("assertions", "collected".into())
+    };
+    assert_verdict(with_damaged_file(Facts::valid()), Infrastructure, "line 1 is damaged");
+    assert_verdict(with_damaged_file(Facts::valid().with_stale_read()), Violation, "out of date");
+}
+
+#[test]
+fn terms_of_raft_must_be_readable() {
+    let terms = |readable| {
+        json!([crate::store::terms::ObservedTerms {
+            is_raft: true,
+            polls: 9,
+            readable,
+            ..Default::default()
+        }])
+    };
+
+    assert_verdict(Facts::valid().with_entry("terms", terms(0)), Unknown, "The terms were not checked");
+    assert_verdict(Facts::valid().with_entry("terms", terms(9)), Valid, "terms");
 }

@@ -255,40 +255,41 @@ impl CommandLoad {
         }
         sleep(self.recovery.calm_in(period, self.sink.now())).await;
 
-        if !self.commands.is_template() {
-            self.repeat_until_served().await?;
+        if let Some(test) = self.test_after_healing() {
+            self.repeat_until_served(test).await?;
         }
 
         let Some(last) = self.choice.last_after(self.has_cut_one.load(Ordering::Relaxed)) else {
             return Ok(());
         };
         for node in self.nodes_of(last) {
-            self.demand_result(&self.alone(last, node, true).await?);
+            self.alone(last, node, true).await?;
         }
         Ok(())
     }
 
+    /// The command that shows whether the system serves again, unless a template has one for the end. A singleton never runs twice.
+    fn test_after_healing(&self) -> Option<&Command> {
+        if !self.commands.is_template() {
+            return self.choice.drivers.first();
+        }
+
+        let succeeded = self.succeeded.lock();
+        let is_repeatable = |driver: &&Command| {
+            driver.prefix != Some(Prefix::SingletonDriver) && succeeded.contains(&driver.name)
+        };
+        self.choice.drivers.iter().find(is_repeatable).filter(|_| self.choice.last.is_none())
+    }
+
     /// One more execution of the test. Where nothing else shows that the system serves again, it is repeated until it does.
-    async fn repeat_until_served(&self) -> anyhow::Result<()> {
+    async fn repeat_until_served(&self, test: &Command) -> anyhow::Result<()> {
         loop {
             let is_due = self.recovery.serves(self.sink.activity().period(), self.sink.now());
-            let execution = self.alone(&self.choice.drivers[0], None, true).await?;
+            let execution = self.alone(test, None, true).await?;
             if is_due || !matches!(execution.outcome, Outcome::Excused | Outcome::Inconclusive) {
-                self.demand_result(&execution);
                 return Ok(());
             }
             sleep(REPEAT_PAUSE).await;
-        }
-    }
-
-    /// What runs after the load has the last word, so a run is not valid without its result.
-    fn demand_result(&self, execution: &Execution) {
-        if !matches!(execution.outcome, Outcome::Success | Outcome::Failure) {
-            let Execution { command, status, .. } = execution;
-            let advice = execution.outcome.advice();
-            let detail =
-                format!("After all faults were healed, `{command}` had no result ({status}).{advice}");
-            self.sink.caveat(Caveat::Untested { detail });
         }
     }
 

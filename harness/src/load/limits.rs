@@ -28,17 +28,20 @@ pub(crate) struct FoundLimits {
     pub(crate) limits: Limits,
     /// Why they are below the stated ones.
     pub(crate) caveats: Vec<Caveat>,
+    /// Sentences on samples that were neither returned nor refused.
+    pub(crate) problems: Vec<String>,
 }
 
 impl FoundLimits {
     pub(crate) async fn probe(plan: &Plan, cluster: &RunCluster) -> Self {
-        let mut search = Search { plan, prober: Prober::new(plan, cluster), caveats: Vec::new() };
+        let mut search =
+            Search { plan, prober: Prober::new(plan, cluster), caveats: Vec::new(), problems: Vec::new() };
         let mut limits = plan.stated_limits();
 
         search.narrow(Part::Key, &mut limits.key_bytes, &mut limits.key_characters).await;
         search.narrow(Part::Value, &mut limits.value_bytes, &mut limits.value_characters).await;
         limits.empty_values = limits.empty_values && limits.has_texts() && search.allows_empty_values().await;
-        Self { limits, caveats: search.caveats }
+        Self { limits, caveats: search.caveats, problems: search.problems }
     }
 
     /// What the load has, as the object of a sentence.
@@ -75,6 +78,7 @@ impl Part {
 struct Search<'a> {
     plan: &'a Plan,
     prober: Prober<'a>,
+    problems: Vec<String>,
     caveats: Vec<Caveat>,
 }
 
@@ -159,12 +163,12 @@ impl Search<'_> {
                 let seen = format!("Before any fault, a write with {what} was acknowledged, but {how}.");
                 match is_built_in {
                     true => Caveat::WrongBytes { detail: clean(seen) },
-                    false => Caveat::Untested { detail: clean(format!("{seen} {advice}")) },
+                    false => return self.problems.push(clean(format!("{seen} {advice}"))),
                 }
             }
             Obstacle::Undecided(why) => {
                 let seen = format!("Before any fault, {what} was neither returned nor refused ({why}).");
-                Caveat::Untested { detail: clean(format!("{seen} {advice}")) }
+                return self.problems.push(clean(format!("{seen} {advice}")));
             }
             Obstacle::Skipped => return,
         });

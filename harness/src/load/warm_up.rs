@@ -69,35 +69,48 @@ impl WriteStreak {
     }
 }
 
-/// Waits until the first fault is due and writes are steady. Returns by how much the schedule has to be delayed.
-/// That time is taken from the extension, so no run gets longer than `--time-limit` and `--extend` allow.
-pub(crate) async fn wait(plan: &Plan, load: &Load, stop: &Stop, progress: &Progress) -> Duration {
+#[derive(Default)]
+pub(crate) struct WarmUp {
+    /// By how much the schedule has to be delayed.
+    pub(crate) delay: Duration,
+    /// A sentence, if the wait was in vain.
+    pub(crate) problem: Option<String>,
+}
+
+/// Waits until the first fault is due and writes are steady.
+/// The delay is taken from the extension, so no run gets longer than `--time-limit` and `--extend` allow.
+pub(crate) async fn wait(plan: &Plan, load: &Load, stop: &Stop, progress: &Progress) -> WarmUp {
     let limit = plan.extension().min(plan.target.start_timeout());
-    let Some(first) = plan.schedule.first().filter(|_| limit >= LEAST_DELAY) else { return Duration::ZERO };
+    let Some(first) = plan.schedule.first().filter(|_| limit >= LEAST_DELAY) else {
+        return WarmUp::default();
+    };
 
     let clock = load.recorder.clock;
     let due = load.start + first.at;
     let late = || Duration::from(clock.now() - due);
+    let is_steady = || load.writes.is_steady(clock.now(), Nanos(first.at.0 / 2));
     let steady = async {
         tokio::time::sleep_until(clock.instant(due).into()).await;
-        while !load.writes.is_steady(clock.now(), Nanos(first.at.0 / 2)) && late() < limit {
+        while !is_steady() && late() < limit {
             tokio::time::sleep(POLL_PERIOD).await;
         }
     };
     tokio::select! {
         () = steady => {}
-        () = stop.load_over() => return Duration::ZERO,
+        () = stop.load_over() => return WarmUp::default(),
     }
 
     let delay = late().min(limit);
     if delay < LEAST_DELAY {
-        return Duration::ZERO;
+        return WarmUp::default();
     }
     progress.line(
         "Delayed",
         &format!("the faults by {:.1} s, because writes did not succeed steadily", delay.as_secs_f64()),
     );
-    delay
+
+    let problem = format!("Writes were not steady after a wait of {:.1} s.", delay.as_secs_f64());
+    WarmUp { delay, problem: (!is_steady()).then_some(problem) }
 }
 
 /// By how much the schedule has to be delayed if commands took so long to reach a node.

@@ -233,9 +233,7 @@ pub(super) fn check(plan: &Plan) -> anyhow::Result<()> {
 impl Plan {
     /// Whether nodes and commands report assertions.
     pub(crate) fn assertions(&self) -> Option<AssertionMode> {
-        // A sweep starts its nodes from states that a run never has.
-        let described =
-            self.target.configuration().assertions(self.workload.name()).filter(|_| self.sweep.is_none());
+        let described = self.target.configuration().assertions(self.workload.name());
         self.options.commands.requires_assertions.then_some(AssertionMode::Required).or(described)
     }
 }

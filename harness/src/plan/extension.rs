@@ -4,22 +4,15 @@
 
 use std::time::Duration;
 
+use formats::requirement::Requirement;
 use history::{Nanos, ScheduledFault};
-use nemesis::schedule::{self, Demands, Quorum, Setting};
+use nemesis::schedule::{self, CaseQuota, Quorum, Setting};
 
 use super::Plan;
+use super::required_faults::required_fault;
 
 /// The length of a part in election timeouts: a few faults.
 const PART_UNITS: u32 = 20;
-
-/// What the faults of an extension have to add.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Missing {
-    /// The kinds of faults that have not been verified, or had no effect.
-    pub(crate) kinds: Vec<String>,
-    /// Whether too few operations succeeded while a fault was active that left a quorum.
-    pub(crate) operations: bool,
-}
 
 /// A part of an extension. Its times count from its start.
 pub(crate) struct ExtensionPart {
@@ -29,26 +22,35 @@ pub(crate) struct ExtensionPart {
 }
 
 impl Plan {
-    /// The part with this number, from 0: faults of the kinds that are missing, or of all.
-    pub(crate) fn extension_part(&self, number: u64, missing: &Missing) -> anyhow::Result<ExtensionPart> {
+    /// The part with this number, from 0: faults for the requirements that are not met yet, or of all kinds.
+    pub(crate) fn extension_part(&self, number: u64, unmet: &[Requirement]) -> anyhow::Result<ExtensionPart> {
         let mut nemeses = self.nemesis.clone();
         let seed = (!self.seed).wrapping_sub(number);
         let mut setting = Setting { seed, time_limit: self.extension(), ..self.setting()? };
         let timing = setting.timing;
 
-        // The two take turns, because a missing kind may never be applied, or leave no quorum.
-        let is_for_operations = missing.operations && (missing.kinds.is_empty() || !number.is_multiple_of(2));
+        let lacks_effect =
+            |nemesis: &nemesis::Nemesis| unmet.contains(&Requirement::Effect { fault: nemesis.to_string() });
+        let lacks_kinds = nemeses.iter().any(lacks_effect);
+        let lacks_operations = unmet.iter().any(|one| matches!(one, Requirement::Operations { .. }));
+        let mut required = Vec::from_iter(unmet.iter().filter_map(required_fault));
+
+        // They take turns, because a missing kind may never be applied, or leave no quorum.
+        if lacks_kinds && !number.is_multiple_of(3) {
+            required.clear();
+        }
+        let is_for_operations = lacks_operations && (!lacks_kinds || !number.is_multiple_of(2));
         if is_for_operations {
             // The system recovers more slowly than expected, so that a fault is over before an operation succeeds.
             setting.election_timeout *= 2;
             if timing.quorum == Quorum::AtMost {
                 setting.timing.quorum = Quorum::Never;
             }
-        } else if !missing.kinds.is_empty() {
-            nemeses.retain(|nemesis| missing.kinds.contains(&nemesis.to_string()));
+        } else if lacks_kinds && required.is_empty() {
+            nemeses.retain(lacks_effect);
         }
 
-        let mut faults = schedule::plan(&nemeses, &setting, Demands::default());
+        let mut faults = schedule::plan(&nemeses, &setting, &required, CaseQuota::default()).faults;
         if is_for_operations && timing.interval.is_some() {
             // At a given interval the longer faults would overlap, and together take the quorum.
             let pause = self.target.election_timeout().into();
@@ -84,8 +86,16 @@ mod tests {
     use super::*;
     use crate::plan::arguments::tests::plan_of;
 
-    fn missing(kinds: &[&str], operations: bool) -> Missing {
-        Missing { kinds: kinds.iter().map(ToString::to_string).collect(), operations }
+    fn missing(kinds: &[&str], operations: bool) -> Vec<Requirement> {
+        let effects = kinds.iter().map(|kind| Requirement::Effect { fault: (*kind).to_owned() });
+        effects.chain(operations.then_some(Requirement::Operations { least: Vec::new() })).collect()
+    }
+
+    #[test]
+    fn required_fault_that_has_missed_is_tried_again_first() {
+        let plan = plan_of("--faults kill,pause --availability 4s/4s --seed 7").unwrap();
+        let first = &plan.extension_part(0, &plan.requirements()).unwrap().faults[0];
+        assert!(first.selector == "leader" && first.duration > Duration::from_secs(4).into(), "{first:?}");
     }
 
     #[test]
@@ -105,7 +115,7 @@ mod tests {
     fn parts_keep_the_interval_and_the_quiet_times() {
         let length = |option: &str| {
             let plan = plan_of(&format!("--faults pause --seed 7 {option}")).unwrap();
-            plan.extension_part(0, &Missing::default()).unwrap().length.as_secs()
+            plan.extension_part(0, &[]).unwrap().length.as_secs()
         };
         assert_eq!(["", "--nemesis-interval fixed:9s", "--quiet 2s/7s"].map(length), [0, 10, 7]);
     }

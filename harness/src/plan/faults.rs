@@ -261,7 +261,10 @@ impl Plan {
                 self.nodes.len()
             )));
         }
-        self.schedule = nemesis::schedule::plan(&self.nemesis, &setting, self.demands());
+
+        let (schedule, extended) = self.planned(&setting);
+        self.schedule = schedule.faults;
+        self.extended_ms = self.extended_ms.max(extended.as_millis() as u64);
         self.every_nemesis_fits(&setting)?;
         Ok(self)
     }
@@ -273,7 +276,13 @@ impl Plan {
             names.iter().all(|name| schedule.iter().any(|fault| fault.kind == *name))
         };
         let of_seed = |seed| {
-            nemesis::schedule::plan(&self.nemesis, &Setting { seed, ..setting.clone() }, self.demands())
+            nemesis::schedule::plan(
+                &self.nemesis,
+                &Setting { seed, ..setting.clone() },
+                &[],
+                self.case_quota(),
+            )
+            .faults
         };
         if fits(&self.schedule) || (0..SEEDS_TRIED).any(|seed| fits(&of_seed(seed))) {
             return Ok(());

@@ -53,6 +53,7 @@ impl Plan {
         labels.extend(images.iter().map(|(name, id)| (format!("Image {name}"), id.clone())));
 
         let origin = Origin {
+            requirements: Some(self.requirements()),
             about: about::with(&labels),
             campaign: self.labels.campaign.clone(),
             election_timeout_ms: u64::try_from(target.election_timeout().as_millis()).ok(),
@@ -75,7 +76,7 @@ impl Plan {
             commands: self.commands.clone(),
             assertions: self.assertions(),
             unused_functions: unused.into_iter().map(str::to_owned).collect(),
-            needs_failover: target.properties().needs_failover && self.roles().serving_nodes().len() > 1,
+            needs_failover: self.needs_failover(),
             offers_registers: target.offers().contains(&Feature::Registers) && self.commands.is_none(),
             evidence: Some(self.evidence()),
             left_out: self.left_out.clone(),

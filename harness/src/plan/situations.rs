@@ -54,6 +54,9 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
         plan.options.min_cases.get_or_insert(MIN_CASES);
     }
 
+    if open.time_limit {
+        plan.take_needed_time()?;
+    }
     let mut plan = plan.with_schedule()?;
     if !plan.has_cases() {
         // A default that yields nothing deserves no warning. The report says why there is no case.

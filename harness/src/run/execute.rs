@@ -12,10 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use formats::requirement::{Step, StepEnd};
 use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
 use machine::EventSink;
 use nemesis::runner::Cases;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -58,12 +60,24 @@ pub(crate) async fn execute(
     let stop = Stop::default();
     tokio::spawn(watch_interrupts(interrupted.clone(), stop.clone()));
 
-    let all_phases = async |Recording { recorder, sink, machine }: &Recording| {
+    let all_phases = async |Recording { recorder, sink, machine, steps }: &Recording| {
         let cluster = RunCluster::start(plan, binaries, paths, sink).await?;
         let phases = Phases::new(progress.clone(), stop.clone());
         let commands = CommandLoad::new(plan, &cluster, (recorder, sink), &stop)?;
-        let run =
-            Run { plan, paths, record, recorder, sink, machine, progress, cluster, commands, phases, stop };
+        let run = Run {
+            plan,
+            paths,
+            record,
+            recorder,
+            sink,
+            machine,
+            steps,
+            progress,
+            cluster,
+            commands,
+            phases,
+            stop,
+        };
 
         let stalls = StallDetector::start(recorder.clone()).context("cannot start the stall detector")?;
         let result = run.prepare_and_test(&stalls).await;
@@ -82,6 +96,7 @@ struct Run<'a> {
     recorder: &'a Recorder,
     sink: &'a EventSink,
     machine: &'a Arc<Machine>,
+    steps: &'a Mutex<Vec<StepEnd>>,
     progress: &'a Progress,
     cluster: Arc<RunCluster>,
     /// Set if they make the load, in place of workers that send requests.
@@ -188,10 +203,12 @@ impl Run<'_> {
 
         let cluster = &self.cluster;
         cluster.ready().await?;
-        for detail in cluster.verify_joins().await? {
-            self.sink.caveat(Caveat::LossHint { detail: detail.clone() });
-            self.sink.caveat(Caveat::Untested { detail });
+        let outsiders = cluster.verify_joins().await?;
+        for detail in outsiders.clone() {
+            self.sink.caveat(Caveat::LossHint { detail });
         }
+        self.step_ended(Step::Joins, outsiders);
+
         if self.commands.is_none() {
             cluster.prepare_clients(self.plan.concurrency).await?;
         }
@@ -226,11 +243,12 @@ impl Run<'_> {
 
         let keys = internal::text::count(filled.keys as usize, "key");
         let detail = format!("The system took {keys} before the load.");
-        self.sink.caveat(if filled.keys == 0 && self.plan.options.keys.is_empty() {
-            Caveat::Untested { detail }
+        if filled.keys == 0 && self.plan.options.keys.is_empty() {
+            self.step_ended(Step::ManyKeys, [detail]);
         } else {
-            Caveat::Remark { detail }
-        });
+            self.step_ended(Step::ManyKeys, []);
+            self.sink.caveat(Caveat::Remark { detail });
+        }
         Ok(filled)
     }
 
@@ -254,7 +272,9 @@ impl Run<'_> {
             }
             None => {
                 let workers = JoinSet::from_iter([workers(load.clone(), stop.clone())]);
-                (workers, warm_up::wait(&plan, load, stop, progress).await)
+                let warm_up = warm_up::wait(&plan, load, stop, progress).await;
+                self.step_ended(Step::WarmUp, warm_up.problem);
+                (workers, warm_up.delay)
             }
         };
         let plan = plan.delayed(delay);
@@ -263,8 +283,8 @@ impl Run<'_> {
         // A load that has not covered enough at its planned end goes on, and asks the nemesis for more faults.
         let cases = Cases::new(&plan.schedule, plan.min_cases(), &plan.repeated_cases);
         let mut extension =
-            Extension::new(&plan, begin, &self.record.info, paths, progress, cases.clone(), reach.clone());
-        let nemesis = self.start_nemesis(plan, begin, cases.clone(), extension.missing());
+            Extension::new(&plan, begin, self.record, paths, progress, cases.clone(), reach.clone());
+        let nemesis = self.start_nemesis(plan, begin, cases.clone(), extension.unmet());
 
         tokio::select! {
             () = extension.over() => stop.request(Reason::LoadComplete),
@@ -343,7 +363,7 @@ impl Run<'_> {
             self.cluster.processes.freeze(&self.cluster.roles).await.context("cannot pause every node");
         let stopped = self.cluster.processes.shutdown().await.context("cannot stop every node");
         let asserted = match &self.cluster.assertions {
-            Some(assertions) => assertions.finish().await,
+            Some(assertions) => assertions.finish().await.map(|()| self.step_ended(Step::Assertions, [])),
             None => Ok(()),
         };
         let searched = self.search_logs().await;

@@ -1,8 +1,8 @@
 //! The end of a load. If the run has not covered enough after the planned time, the load is extended until it has, at most by
 //! `--extend`. The same holds for generated scenarios that have to be completed.
 //!
-//! The coverage is measured by the code that makes the verdict, from the files that the run writes. Each event of the history is
-//! read once.
+//! The requirements of the plan are assessed by the code that makes the verdict, from the files that the run writes. Each event
+//! of the history is read once.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -10,17 +10,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use checker::coverage::measure_operations;
-use checker::{Measured, Need, Requirements};
+use checker::{Assessed, Assessment, Measured, Need};
+use formats::requirement::Requirement;
 use history::operation::Pairing;
-use history::{RunInfo, RunPaths, read_run_events};
+use history::{RunEvent, RunInfo, RunPaths, read_run_events};
 use nemesis::runner::Cases;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::cluster::reach::Reach;
-use crate::plan::{Missing, Plan};
+use crate::judge::requirements::{counted, of_faults};
+use crate::plan::Plan;
 use crate::progress::Progress;
+use crate::store::Record;
 
 /// The time of the first measurement before the end of the load.
 const AHEAD: Duration = Duration::from_millis(200);
@@ -42,7 +44,7 @@ pub(super) struct Extension {
     cases: Cases,
     min_cases: usize,
     /// What the latest measurement has found missing, for the nemesis.
-    missing: watch::Sender<Option<Missing>>,
+    unmet: watch::Sender<Option<Vec<Requirement>>>,
     is_extended: bool,
 }
 
@@ -51,13 +53,19 @@ impl Extension {
     pub(super) fn new(
         plan: &Plan,
         begin: Instant,
-        info: &RunInfo,
+        record: &Record,
         paths: &RunPaths,
         progress: &Progress,
         cases: Cases,
         reach: Arc<Reach>,
     ) -> Self {
-        let meter = CoverageMeter::new(info.clone(), paths.clone(), of_the_load(plan));
+        // More time helps neither the phases after the load, nor a fault for which the planner has no place.
+        let unplaced = plan.unplaced();
+        let mut requirements = record.origin.requirements.clone().unwrap_or_default();
+        requirements.retain(|one| !matches!(one, Requirement::FinalReads | Requirement::Replicas));
+        requirements.retain(|one| unplaced.iter().all(|(other, _)| other != one));
+
+        let meter = CoverageMeter::new(record.info.clone(), paths.clone(), requirements, &*plan.workload);
         Self {
             meter: Some(CoverageMeter {
                 reach: Some(reach),
@@ -69,13 +77,13 @@ impl Extension {
             limit: plan.extension(),
             cases,
             min_cases: plan.min_cases(),
-            missing: watch::Sender::new(None),
+            unmet: watch::Sender::new(None),
             is_extended: false,
         }
     }
 
-    pub(super) fn missing(&self) -> watch::Receiver<Option<Missing>> {
-        self.missing.subscribe()
+    pub(super) fn unmet(&self) -> watch::Receiver<Option<Vec<Requirement>>> {
+        self.unmet.subscribe()
     }
 
     pub(super) fn is_extended(&self) -> bool {
@@ -90,7 +98,7 @@ impl Extension {
         sleep_until(self.end.checked_sub(AHEAD).unwrap_or(self.end)).await;
 
         self.until_covered().await;
-        self.missing.send_replace(None);
+        self.unmet.send_replace(None);
 
         if self.cases.are_pending() {
             let completed = self.cases.completed();
@@ -110,19 +118,18 @@ impl Extension {
             && let Some(mut meter) = self.meter.take()
         {
             let start = Instant::now();
-            let measured = tokio::task::spawn_blocking(move || (meter.measure(), meter)).await;
+            let measured = tokio::task::spawn_blocking(move || (meter.shortfall(), meter)).await;
             let pause = PERIOD.max(PERIOD_SHARE * start.elapsed());
             sleep_until(self.end).await;
 
             // A file that cannot be read ends the extension; the check after the run reports it.
-            let Ok((Ok(measured), meter)) = measured else { return };
-            let Some(missing) = measured.iter().find(|one| !one.is_met()) else { return };
+            let Ok((Ok(Some(shortfall)), meter)) = measured else { return };
             self.meter = Some(meter);
 
             if !self.is_extended {
-                self.extend(&missing.words);
+                self.extend(&shortfall.first);
             }
-            self.missing.send_replace(Some(missing_faults(&measured)));
+            self.unmet.send_replace(Some(shortfall.for_faults));
 
             // The faults of an extension follow the cases. The verdict needs them, and cases only add to its worth.
             if Instant::now() >= self.end + self.limit / 2 {
@@ -142,30 +149,19 @@ impl Extension {
     }
 }
 
-/// The requirements for the load, without those for the phases after it.
-fn of_the_load(plan: &Plan) -> Requirements {
-    let mut required = plan.workload.requirements(plan.time_limit().as_secs_f64());
-    let unused = plan.workload.unused(&plan.target.strict_features());
-    required.functions.retain(|(function, _)| !unused.contains(function));
-    Requirements { final_reads: false, replicas: false, ..required }
-}
-
-/// What the faults of an extension have to add.
-fn missing_faults(measured: &[Measured]) -> Missing {
-    let kind = |one: &Measured| match &one.need {
-        Need::Verified(kind) | Need::Effect(kind) => Some(kind.clone()),
-        _ => None,
-    };
-    let missing: Vec<&Measured> = measured.iter().filter(|one| !one.is_met()).collect();
-    let mut kinds: Vec<String> = missing.iter().copied().filter_map(kind).collect();
-    kinds.dedup();
-    Missing { kinds, operations: missing.iter().any(|one| one.need == Need::OperationsUnderFaults) }
+/// What a load has not shown yet.
+struct Shortfall {
+    /// The first requirement, as a clause.
+    first: String,
+    /// Those that depend on the choice of faults. The others only need time.
+    for_faults: Vec<Requirement>,
 }
 
 struct CoverageMeter {
     info: RunInfo,
     paths: RunPaths,
-    required: Requirements,
+    requirements: Vec<Requirement>,
+    counted: Assessment,
     history: Option<BufReader<File>>,
     /// The line that is being read. Its end may not be written yet.
     line: Vec<u8>,
@@ -175,11 +171,17 @@ struct CoverageMeter {
 }
 
 impl CoverageMeter {
-    fn new(info: RunInfo, paths: RunPaths, required: Requirements) -> Self {
+    fn new(
+        info: RunInfo,
+        paths: RunPaths,
+        requirements: Vec<Requirement>,
+        workload: &dyn workloads::Workload,
+    ) -> Self {
         Self {
             info,
             paths,
-            required,
+            counted: counted(&requirements, workload),
+            requirements,
             history: None,
             line: Vec::new(),
             pairing: Pairing::default(),
@@ -188,10 +190,43 @@ impl CoverageMeter {
         }
     }
 
-    /// Measures the events up to the end of the file, or up to the first ones that are sufficient: coverage never decreases.
-    fn measure(&mut self) -> anyhow::Result<Vec<Measured>> {
-        let (run_events, _) = read_run_events(&self.paths.nemesis())?;
+    /// `None` if the load has shown all that it can.
+    fn shortfall(&mut self) -> anyhow::Result<Option<Shortfall>> {
+        let (events, _) = read_run_events(&self.paths.nemesis())?;
+        let measured = self.measure(&events)?;
+        let low = Vec::from_iter(measured.into_iter().filter(|one| !one.is_met()));
 
+        let mut for_faults = self.unmet_by_faults(&events);
+        let unshown = for_faults.first().map(|one| format!("not shown yet: {one}"));
+        for one in &low {
+            match &one.need {
+                Need::Verified(fault) | Need::Effect(fault) => {
+                    for_faults.push(Requirement::Effect { fault: fault.clone() })
+                }
+                Need::OperationsUnderFaults => for_faults.extend(
+                    self.requirements
+                        .iter()
+                        .find(|one| matches!(one, Requirement::Operations { .. }))
+                        .cloned(),
+                ),
+                _ => {}
+            }
+        }
+
+        let first = low.first().map(|one| one.words.clone()).or(unshown);
+        Ok(first.map(|first| Shortfall { first, for_faults }))
+    }
+
+    fn unmet_by_faults(&self, events: &[RunEvent]) -> Vec<Requirement> {
+        let is_unmet = |one: &&Requirement| {
+            of_faults(one, self.pairing.operations(), events)
+                .is_some_and(|result| !matches!(result, Assessed::Met(_)))
+        };
+        self.requirements.iter().filter(is_unmet).cloned().collect()
+    }
+
+    /// Measures the events up to the end of the file, or up to the first ones that are sufficient: coverage never decreases.
+    fn measure(&mut self, events: &[RunEvent]) -> anyhow::Result<Vec<Measured>> {
         // More time does not help a fault that does not reach the server.
         let unreached = self.reach.as_ref().map(|reach| reach.unreached_faults()).unwrap_or_default();
         let is_futile = |need: &Need| match need {
@@ -203,10 +238,10 @@ impl CoverageMeter {
             // Reading as much again as before limits the time of all measurements to twice that of the last one.
             let is_end = !self.read(FIRST_EVENTS.max(2 * self.pairing.operations().len()))?;
             let operations = self.pairing.operations();
-            let mut measured = measure_operations(&self.info, operations, &run_events, &self.required);
+            let mut measured = self.counted.measure(&self.info, operations, events, &[]);
             measured.retain(|one| !is_futile(&one.need));
             self.forget_unnoticed(&mut measured);
-            if is_end || measured.iter().all(Measured::is_met) {
+            if is_end || measured.iter().all(Measured::is_met) && self.unmet_by_faults(events).is_empty() {
                 return Ok(measured);
             }
         }
@@ -252,10 +287,6 @@ mod tests {
 
     use super::*;
 
-    fn measured(need: Need, found: u64) -> Measured {
-        Measured { need, found, least: 25, words: String::new() }
-    }
-
     /// The history of a load that is still running.
     struct Recording {
         dir: tempfile::TempDir,
@@ -291,13 +322,18 @@ mod tests {
 
         fn meter(&self, least: u64) -> CoverageMeter {
             let required =
-                Requirements { functions: vec![("read", least), ("write", 1)], ..Requirements::default() };
-            CoverageMeter::new(RunInfo::default(), RunPaths::new(self.dir.path()), required)
+                vec![Requirement::Operations { least: vec![("read".into(), least), ("write".into(), 1)] }];
+            CoverageMeter::new(
+                RunInfo::default(),
+                RunPaths::new(self.dir.path()),
+                required,
+                &workloads::register::Register,
+            )
         }
     }
 
     fn found(meter: &mut CoverageMeter) -> Vec<u64> {
-        meter.measure().unwrap().iter().map(|one| one.found).collect()
+        meter.measure(&[]).unwrap().iter().map(|one| one.found).collect()
     }
 
     #[test]
@@ -331,7 +367,7 @@ mod tests {
             limit: Duration::from_secs(3600),
             cases,
             min_cases: 1,
-            missing: watch::Sender::new(None),
+            unmet: watch::Sender::new(None),
             is_extended: false,
         }
     }
@@ -342,7 +378,7 @@ mod tests {
         let text = recording.operations("read", 19) + &recording.operations("write", 1);
         recording.write(&text);
         let mut extension = extension(recording.meter(20), Cases::default());
-        let mut missing = extension.missing();
+        let mut missing = extension.unmet();
 
         let over = tokio::spawn(async move { extension.over().await });
         for _measurement in 0..2 {
@@ -356,13 +392,23 @@ mod tests {
     }
 
     #[test]
-    fn only_missing_faults_are_added() {
-        let all = [
-            measured(Need::Verified("kill".into()), 25),
-            measured(Need::Verified("transfer".into()), 0),
-            measured(Need::Effect("transfer".into()), 0),
-            measured(Need::Overlaps, 0),
-        ];
-        assert_eq!(missing_faults(&all), Missing { kinds: vec!["transfer".into()], operations: false });
+    fn only_missing_faults_are_added_and_a_named_one_has_to_meet_its_event() {
+        let recording = Recording::start();
+        let paths = RunPaths::new(recording.dir.path());
+        let step = |phase| {
+            format!(
+                "{{\"event\":\"fault\",\"time\":1,\"fault\":0,\"kind\":\"kill\",\"phase\":\"{phase}\"}}\n"
+            )
+        };
+        std::fs::write(paths.nemesis(), ["injected", "evidenced", "effect"].map(step).concat()).unwrap();
+
+        let info = RunInfo { nemesis: vec!["kill".into(), "kill@bulk".into()], ..RunInfo::default() };
+        let effects =
+            Vec::from_iter(info.nemesis.iter().map(|fault| Requirement::Effect { fault: fault.clone() }));
+        let mut meter = CoverageMeter::new(info, paths, effects.clone(), &workloads::register::Register);
+
+        let mut added = meter.shortfall().unwrap().unwrap().for_faults;
+        added.dedup();
+        assert_eq!(added, effects[1..]);
     }
 }

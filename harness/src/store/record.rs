@@ -9,6 +9,7 @@ use std::ops::Not;
 use std::path::PathBuf;
 
 use formats::origin::Origin;
+use formats::requirement::StepEnd;
 use history::{Caveat, MissingFault, RunInfo, RunPaths};
 use serde::{Deserialize, Serialize};
 use workloads::bytes::Limits;
@@ -79,7 +80,7 @@ pub struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unused_functions: Vec<String>,
 
-    /// Whether the run can be valid only if the leader changed.
+    /// Whether the leader had to change. The judge reads it only if the run has no list of requirements.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) needs_failover: bool,
 
@@ -103,7 +104,11 @@ pub struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) begun_cases: Vec<usize>,
 
-    /// What the run itself could not test.
+    /// The steps that have ended. They are stored when the run is over, so a killed one has none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) steps: Vec<StepEnd>,
+
+    /// Missing faults, failures of the machine, and remarks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) caveats: Vec<Caveat>,
 

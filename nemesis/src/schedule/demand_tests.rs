@@ -8,7 +8,7 @@ use super::*;
 use crate::situations::{ALL, Situation};
 
 const DEFAULT: &str = "kill,pause,partition,idle,black-hole,power@acked";
-const HALF: Demands = Demands { long_fault: false, failover: false, case_share: 50, min_cases: 0 };
+const HALF: CaseQuota = CaseQuota { case_share: 50, min_cases: 0 };
 
 fn faults(names: &str) -> Vec<Nemesis> {
     names.split(',').map(|name| name.parse().unwrap()).collect()
@@ -16,6 +16,10 @@ fn faults(names: &str) -> Vec<Nemesis> {
 
 fn setting(nodes: usize) -> Setting {
     tests::setting(1, Duration::from_secs(30), Duration::from_millis(200), nodes)
+}
+
+fn plan(nemeses: &[Nemesis], setting: &Setting, cases: CaseQuota) -> Vec<ScheduledFault> {
+    super::plan(nemeses, setting, &[], cases).faults
 }
 
 /// The cases, and the random faults.
@@ -32,7 +36,7 @@ fn consecutive_seeds_plan_every_case_before_they_repeat_one() {
     for (election_timeout, regular) in [(Duration::from_millis(200), 11), (Duration::from_secs(2), 3)] {
         let of_seed = |seed| {
             let setting = Setting { seed, election_timeout, ..setting(5) };
-            let schedule = plan(&faults(DEFAULT), &setting, Demands { min_cases: 3, ..HALF });
+            let schedule = plan(&faults(DEFAULT), &setting, CaseQuota { min_cases: 3, ..HALF });
             schedule.into_iter().filter(|fault| is_case(&fault.kind)).take(regular)
         };
         let walked = (7..).flat_map(of_seed).take(size);
@@ -95,8 +99,8 @@ fn cases_leave_the_quiet_times_free() {
 fn cases_without_a_share_leave_the_random_faults_as_they_are() {
     for seed in 0..50 {
         let setting = Setting { seed, election_timeout: Duration::from_secs(2), ..setting(3) };
-        let alone = plan(&faults(DEFAULT), &setting, Demands::default());
-        let schedule = plan(&faults(DEFAULT), &setting, Demands { min_cases: 3, ..Demands::default() });
+        let alone = plan(&faults(DEFAULT), &setting, CaseQuota::default());
+        let schedule = plan(&faults(DEFAULT), &setting, CaseQuota { min_cases: 3, ..CaseQuota::default() });
 
         let (random, cases) = schedule.split_at(alone.len());
         assert_eq!((random, cases.len()), (&alone[..], 9), "seed {seed}");
@@ -106,7 +110,7 @@ fn cases_without_a_share_leave_the_random_faults_as_they_are() {
 
 #[test]
 fn system_that_may_have_no_leader_gets_enough_cases_that_need_none() {
-    let demands = Demands { min_cases: 3, ..Demands::default() };
+    let demands = CaseQuota { min_cases: 3, ..CaseQuota::default() };
     for seed in 0..50 {
         let setting = Setting { seed, has_leader: false, ..setting(3) };
         let schedule = plan(&faults("kill,pause,partition"), &setting, demands);
@@ -120,7 +124,7 @@ fn system_that_may_have_no_leader_gets_enough_cases_that_need_none() {
 fn cases_wait_for_every_kind_at_a_fixed_interval() {
     for seed in 0..50 {
         let timing = Timing { interval: "fixed:3s".parse().ok(), ..Timing::default() };
-        let demands = Demands { case_share: 90, ..HALF };
+        let demands = CaseQuota { case_share: 90, ..HALF };
         let schedule =
             plan(&faults("kill,pause,partition"), &Setting { seed, timing, ..setting(3) }, demands);
 
@@ -130,20 +134,55 @@ fn cases_wait_for_every_kind_at_a_fixed_interval() {
     }
 }
 
+fn long_fault(name: &str, victim: Victim) -> RequiredFault {
+    RequiredFault::Long { faults: vec![name.to_owned()], victim, limit: Duration::from_secs(2) }
+}
+
 #[test]
-fn required_step_comes_first_and_alone_and_keeps_its_length() {
-    let long_fault = Demands { long_fault: true, case_share: 90, ..HALF };
-    let failover = Demands { failover: true, case_share: 90, ..HALF };
+fn required_steps_come_first_and_alone_and_keep_their_lengths() {
+    let required =
+        [long_fault("pause", Victim::Leader), long_fault("partition", Victim::Any), RequiredFault::Failover];
+    let timings = [
+        Timing::default(),
+        Timing { interval: "fixed:1s".parse().ok(), ..Timing::default() },
+        Timing { quiet: "1s/5s".parse().ok(), ..Timing::default() },
+    ];
 
-    for (demands, millis) in [(long_fault, 6000), (failover, 500)] {
-        for seed in 0..50 {
-            let setting = Setting { seed, time_limit: Duration::from_secs(12), ..setting(3) };
-            let schedule = plan(&faults(DEFAULT), &setting, demands);
+    for (seed, timing) in (0..60).zip(timings.into_iter().cycle()) {
+        let mut setting = Setting { seed, timing, ..setting(3) };
+        setting.time_limit = required_time(&faults(DEFAULT), &setting, &required) + Duration::from_secs(3);
+        let schedule =
+            super::plan(&faults(DEFAULT), &setting, &required, CaseQuota { case_share: 90, ..HALF });
+        assert!(schedule.unplaced.is_empty(), "seed {seed}");
 
-            assert_eq!(Duration::from(schedule[0].duration).as_millis(), millis, "seed {seed}");
-            assert!(schedule[0].at + schedule[0].duration < schedule[1].at, "seed {seed}");
-            assert!(DEFAULT.split(',').all(|kind| schedule.iter().any(|fault| fault.kind == kind)));
-            assert!(schedule.is_sorted_by_key(|fault| is_case(&fault.kind)), "seed {seed}");
+        let planned = schedule.faults;
+        for (position, millis) in [3000, 3000, 500].into_iter().enumerate() {
+            let fault = &planned[position];
+            assert!(Duration::from(fault.duration).as_millis().abs_diff(millis) <= 1, "seed {seed}");
+            assert!(
+                planned[position + 1..].iter().all(|next| fault.at + fault.duration < next.at),
+                "seed {seed}"
+            );
         }
+        assert!(
+            !timing.is_free()
+                || DEFAULT.split(',').all(|kind| planned.iter().any(|fault| fault.kind == kind))
+        );
+        assert!(planned.is_sorted_by_key(|fault| is_case(&fault.kind)), "seed {seed}");
     }
+}
+
+#[test]
+fn required_fault_without_a_place_is_returned_with_its_obstacle() {
+    let required = [RequiredFault::Failover, long_fault("pause", Victim::Leader)];
+    let unplaced =
+        |names, setting| Vec::from_iter(super::plan(&faults(names), &setting, &required, HALF).unplaced);
+    let timing = Timing { quiet: "1s/3s".parse().ok(), ..Timing::default() };
+
+    assert_eq!(unplaced("kill", setting(3)), [(1, Obstacle::Kinds)]);
+    assert_eq!(unplaced("pause", Setting { timing, ..setting(3) }), [(1, Obstacle::Quiet)]);
+    assert_eq!(
+        unplaced("pause", Setting { time_limit: Duration::from_secs(5), ..setting(3) }),
+        [(1, Obstacle::Time)]
+    );
 }

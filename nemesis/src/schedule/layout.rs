@@ -75,10 +75,14 @@ pub(super) struct DraftedStep {
 
 /// The part of a load in which random faults can be, in seconds.
 pub(super) fn random_time(setting: &Setting) -> Range<f64> {
-    let Setting { time_limit, election_timeout, .. } = *setting;
+    let time_limit = setting.time_limit;
     let head = QUIET_HEAD.min(time_limit / 10);
-    let tail = QUIET_TAIL.max(election_timeout * QUIET_TAIL_UNITS).min(time_limit / 4);
+    let tail = quiet_tail(setting).min(time_limit / 4);
     head.as_secs_f64()..(time_limit - tail).as_secs_f64()
+}
+
+pub(super) fn quiet_tail(setting: &Setting) -> Duration {
+    QUIET_TAIL.max(setting.election_timeout * QUIET_TAIL_UNITS)
 }
 
 pub(super) fn lay_out(

@@ -5,6 +5,7 @@
 //!
 //! | module | |
 //! |---|---|
+//! | `required` | finds a step for each fault that the verdict depends on |
 //! | `rounds` | lists the steps: the required ones, then rounds in random order with every kind at every place |
 //! | `steps` | draws the faults of one step |
 //! | `layout` | gives the list its times, once. The priorities decide what is shortened or left out |
@@ -17,6 +18,7 @@ mod aims;
 #[cfg(test)]
 mod demand_tests;
 mod layout;
+mod required;
 mod resolved;
 #[cfg(test)]
 mod role_tests;
@@ -39,6 +41,7 @@ use crate::quorum::{majority, minority};
 use crate::{Event, Kind, Nemesis};
 
 pub use aims::Offers;
+pub use required::{Obstacle, RequiredFault, Victim, required_time};
 pub use resolved::resolved;
 pub(crate) use timing::length;
 pub use timing::{Interval, Quiet, Quorum, Timing};
@@ -69,34 +72,47 @@ pub struct Setting {
     pub scripts: Scripts,
 }
 
-/// What a schedule has to contain beside random faults, as far as its faults and its cluster allow.
+/// How much of a load is for generated scenarios.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Demands {
-    /// A fault of one node that outlasts the usual limit of an outage.
-    pub long_fault: bool,
-    /// A fault that stops the leader of the main role until another node leads.
-    pub failover: bool,
+pub struct CaseQuota {
     /// The share of the load for generated scenarios, in percent.
     pub case_share: u32,
     /// The number of them that have to be completed, if necessary after the planned load.
     pub min_cases: u32,
 }
 
-/// Plans the faults of a load.
+#[derive(Debug, Default)]
+pub struct Schedule {
+    pub faults: Vec<ScheduledFault>,
+    /// The required faults that it lacks, by their positions.
+    pub unplaced: BTreeMap<usize, Obstacle>,
+}
+
+/// Plans the faults of a load, the `required` ones first.
 ///
 /// Kinds that need more nodes than the cluster has do not occur. The order of `nemeses` has no effect.
-pub fn plan(nemeses: &[Nemesis], setting: &Setting, demands: Demands) -> Vec<ScheduledFault> {
-    let mut possible: Vec<Nemesis> =
-        nemeses.iter().filter(|nemesis| setting.allows(nemesis)).cloned().collect();
-    possible.sort();
-    possible.dedup();
+pub fn plan(
+    nemeses: &[Nemesis],
+    setting: &Setting,
+    required: &[RequiredFault],
+    cases: CaseQuota,
+) -> Schedule {
+    let possible = possible(nemeses, setting);
+    let (first, unplaced) = required::choose(required, &possible, setting);
     if possible.is_empty() {
-        return Vec::new();
+        return Schedule { faults: Vec::new(), unplaced };
     }
 
-    let steps = rounds::list(&possible, setting, demands);
-    let walk = crate::situations::Walk::new(nemeses, setting, demands);
-    layout::lay_out(steps, walk.as_ref(), setting)
+    let steps = rounds::list(&possible, setting, first);
+    let walk = crate::situations::Walk::new(nemeses, setting, cases);
+    Schedule { faults: layout::lay_out(steps, walk.as_ref(), setting), unplaced }
+}
+
+fn possible(nemeses: &[Nemesis], setting: &Setting) -> Vec<Nemesis> {
+    let mut possible = Vec::from_iter(nemeses.iter().filter(|nemesis| setting.allows(nemesis)).cloned());
+    possible.sort();
+    possible.dedup();
+    possible
 }
 
 impl Setting {

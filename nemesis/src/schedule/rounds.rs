@@ -1,7 +1,7 @@
 //! Lists the steps of a schedule, and gives each its priority.
 //!
-//! The required step comes first, so that no other fault can explain or prevent what it causes. Rounds follow until the load
-//! is full. A round has each kind of fault once at every place: the whole cluster, or with roles each role and each busy link.
+//! The required steps come first. Rounds follow until the load is full.
+//! A round has each kind of fault once at every place: the whole cluster, or with roles each role and each busy link.
 //! A place with elections also gets the compositions.
 
 use std::collections::BTreeSet;
@@ -9,21 +9,10 @@ use std::collections::BTreeSet;
 use internal::lists::Order;
 
 use super::layout::{DraftedStep, Priority, random_time};
-use super::steps::{Draft, ELECTION_UNITS, Step};
-use super::{Demands, Quorum, Setting, Visit};
+use super::steps::{Draft, Step};
+use super::{Setting, Visit};
 use crate::{Kind, Nemesis};
 
-/// The length of the long fault in election timeouts: about three times the usual limit of an outage. Other faults end
-/// before that limit, so a system that waits for their end would pass.
-const LONG_FAULT_UNITS: u32 = 30;
-/// What the seeds choose among in turn: a kind, and its selector for systems with and without a known leader.
-const LONG_FAULTS: [(Kind, &str, &str); 5] = [
-    (Kind::Partition, "isolate-leader", "isolate-one"),
-    (Kind::Partition, "deaf-one", "deaf-one"),
-    (Kind::Partition, "deaf-leader", "mute-one"),
-    (Kind::Pause, "leader", "one"),
-    (Kind::Kill, "leader", "one"),
-];
 /// The additional pauses of a round for a role whose nodes coordinate through other roles. A lock or lease expires
 /// only if a pause begins while the node holds it, so several pauses find more than a long one.
 const EXTRA_PAUSES: usize = 3;
@@ -35,23 +24,23 @@ const FIRST_LINK_LIMIT: usize = 60;
 const FAULTS_LIMIT: usize = 200_000;
 
 /// A step, and where it is applied unless its fault says that itself.
-type Placed = (Step, Option<Visit>);
+pub(super) type Placed = (Step, Option<Visit>);
 
 /// Enough steps for the whole load, in the order in which they are to happen.
-pub(super) fn list(nemeses: &[Nemesis], setting: &Setting, demands: Demands) -> Vec<DraftedStep> {
+pub(super) fn list(nemeses: &[Nemesis], setting: &Setting, required: Vec<Placed>) -> Vec<DraftedStep> {
     let mut rounds = Rounds {
         nemeses,
         setting,
         draft: Draft::new(setting),
         number: 0,
         next_link: None,
-        kinds: BTreeSet::new(),
-        places: BTreeSet::new(),
+        kinds: required.iter().filter_map(|(step, _)| step.own_fault()).collect(),
+        places: required.iter().filter_map(tested_place).collect(),
     };
     let load = random_time(setting);
     let mut left = load.end - load.start;
 
-    let mut ranked = Vec::from_iter(rounds.required(demands, left));
+    let mut ranked = Vec::from_iter(required.into_iter().map(|placed| (Priority::Required, placed)));
     let mut steps = Vec::new();
     let mut faults = 0;
     while rounds.number == 0 || left > 0.0 && faults < FAULTS_LIMIT {
@@ -82,47 +71,6 @@ struct Rounds<'a> {
 }
 
 impl Rounds<'_> {
-    /// The long fault or the failover, in a load with so many seconds for faults.
-    fn required(&mut self, demands: Demands, seconds: f64) -> Option<(Priority, Placed)> {
-        let long_fault = demands.long_fault.then(|| self.long_fault()).flatten();
-        let placed = long_fault.or_else(|| demands.failover.then(|| self.failover(seconds)).flatten())?;
-
-        self.kinds.extend(placed.0.own_fault());
-        self.places.extend(placed.1.clone());
-        Some((Priority::Required, placed))
-    }
-
-    fn long_fault(&self) -> Option<Placed> {
-        let Setting { seed, election_timeout, timing, time_limit, has_leader, .. } = *self.setting;
-        let has_room = time_limit >= 2 * election_timeout * LONG_FAULT_UNITS && timing.is_free();
-        let keeps_quorum = self.setting.roles.main()?.spare() > 0 && timing.quorum != Quorum::Break;
-
-        let mut choices = LONG_FAULTS.to_vec();
-        choices.retain(|(kind, ..)| has_room && keeps_quorum && self.nemeses.contains(&(*kind).into()));
-        let (kind, of_leader, of_any) = choices[seed.checked_rem(choices.len() as u64)? as usize];
-
-        let selector = if has_leader { of_leader } else { of_any };
-        Some((Step::Exact(kind, selector, LONG_FAULT_UNITS.into()), None))
-    }
-
-    fn failover(&mut self, seconds: f64) -> Option<Placed> {
-        let setting = self.setting;
-        let main = setting.roles.main().filter(|main| setting.elects(main) && !main.is_spared)?;
-        let visit = (!setting.roles.is_uniform()).then(|| Visit::Role(main.name.clone()));
-        self.draft.enter(visit.clone(), setting);
-
-        let mut kinds = vec![Kind::Kill, Kind::Pause];
-        kinds.retain(|kind| {
-            let nemesis = Nemesis::from(*kind);
-            self.nemeses.contains(&nemesis) && self.draft.selectors(&nemesis).contains(&"leader")
-        });
-        let kind = *self.draft.rng.pick(&kinds)?;
-
-        // The other kinds need some time, too.
-        let units = ELECTION_UNITS.min(seconds / 2.0 / setting.election_timeout.as_secs_f64());
-        Some((Step::Exact(kind, "leader", units), visit))
-    }
-
     /// The steps of the next round, in random order.
     fn next(&mut self) -> Vec<(Priority, Placed)> {
         let steps = self.placed_steps();

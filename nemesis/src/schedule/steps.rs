@@ -44,7 +44,7 @@ const WATCH_UNITS: (f64, f64) = (8.0, 16.0);
 /// The gap after a step, and between the death of the leader and the return of a *stale minority*.
 const GAP_UNITS: (f64, f64) = (0.3, 1.5);
 /// The time in which a cluster elects a leader, repairs its logs and serves again.
-const RECOVERY_UNITS: (f64, f64) = (ELECTION_UNITS, 4.0);
+pub(super) const RECOVERY_UNITS: (f64, f64) = (ELECTION_UNITS, 4.0);
 /// The time between two faults that have to come in their order, but before any election.
 const LEAD_UNITS: f64 = 0.5;
 /// The time between the cut of an *uncommitted tail* and the kill of the successor. An early kill comes before the
@@ -64,7 +64,7 @@ const KINDS_PER_COMPOSITION: usize = 4;
 pub(super) enum Step {
     Single(Nemesis),
     /// One fault with this selector, for so many election timeouts.
-    Exact(Kind, &'static str, f64),
+    Exact(Nemesis, String, f64),
     StaleMinority(Kind, &'static str),
     UncommittedTail(&'static str),
     IdleSuccessor,
@@ -78,8 +78,7 @@ impl Step {
     /// The fault that a round has this step for; `None` for compositions of faults that also occur alone.
     pub(super) fn own_fault(&self) -> Option<Nemesis> {
         match self {
-            Self::Single(nemesis) => Some(nemesis.clone()),
-            Self::Exact(kind, ..) => Some((*kind).into()),
+            Self::Single(nemesis) | Self::Exact(nemesis, ..) => Some(nemesis.clone()),
             Self::IdleSuccessor => Some(Kind::Idle.into()),
             Self::Both(nemesis, _) if nemesis.waits_long() => Some(nemesis.clone()),
             _ => None,
@@ -211,7 +210,7 @@ impl Draft {
 
         let length = match step {
             Step::Single(kind) => self.single(0.0, kind),
-            Step::Exact(kind, selector, units) => self.add(0.0, (units, units), kind.into(), selector),
+            Step::Exact(nemesis, selector, units) => self.add(0.0, (units, units), nemesis, &selector),
             Step::StaleMinority(kind, selector) => self.stale_minority(kind, selector),
             Step::UncommittedTail(selector) => self.uncommitted_tail(selector),
             Step::IdleSuccessor => self.idle_successor(),
@@ -221,6 +220,7 @@ impl Draft {
             Step::Both(first, second) => self.both(first, second),
         };
         let until_next = match self.setting.timing.interval {
+            _ if priority == Priority::Required => length + RECOVERY_UNITS.1 * self.election_timeout,
             Some(interval) => interval.draw(&mut self.rng),
             None => length + after + self.seconds(GAP_UNITS),
         };

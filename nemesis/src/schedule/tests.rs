@@ -22,7 +22,7 @@ fn plan(kinds: &[Kind], seed: u64, limit: Duration, unit: Duration, nodes: usize
 }
 
 pub(super) fn random_faults(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
-    super::plan(nemeses, setting, Demands::default())
+    super::plan(nemeses, setting, &[], CaseQuota::default()).faults
 }
 
 pub(super) fn setting(seed: u64, time_limit: Duration, election_timeout: Duration, nodes: usize) -> Setting {

@@ -16,7 +16,7 @@ use machine::SeededRng;
 
 use super::{ALL, may_lack_leader};
 use crate::Nemesis;
-use crate::schedule::{Demands, Setting};
+use crate::schedule::{CaseQuota, Setting};
 
 /// The position of a run is its seed modulo this, so that a campaign can choose it and still draw its seeds.
 pub const POSITIONS: u64 = 100_000;
@@ -42,21 +42,21 @@ pub fn usual_duration(election_timeout: Duration, roles: &Roles) -> Duration {
 pub(crate) struct Walk<'a> {
     cycle: Vec<(&'static str, String)>,
     setting: &'a Setting,
-    demands: Demands,
+    quota: CaseQuota,
 }
 
 impl<'a> Walk<'a> {
     /// `None` if no case is demanded, or none is possible.
-    pub(crate) fn new(faults: &[Nemesis], setting: &'a Setting, demands: Demands) -> Option<Self> {
-        let is_demanded = demands.case_share > 0 || demands.min_cases > 0;
+    pub(crate) fn new(faults: &[Nemesis], setting: &'a Setting, quota: CaseQuota) -> Option<Self> {
+        let is_demanded = quota.case_share > 0 || quota.min_cases > 0;
         let cycle = is_demanded.then(|| cycle(faults, setting)).filter(|cycle| !cycle.is_empty())?;
-        Some(Self { cycle, setting, demands })
+        Some(Self { cycle, setting, quota })
     }
 
     /// The start of their share of the load, of which so many seconds are not shared. In seconds.
     pub(crate) fn start_after(&self, reserved: f64) -> f64 {
         let load = self.setting.time_limit.as_secs_f64();
-        load - (load - reserved).max(0.0) * f64::from(self.demands.case_share) / 100.0
+        load - (load - reserved).max(0.0) * f64::from(self.quota.case_share) / 100.0
     }
 
     /// The cases from `start` to the end of the load; none if there is no time for one. Cases with the same times share
@@ -73,7 +73,7 @@ impl<'a> Walk<'a> {
         }
 
         // Those that have to be completed may outlast the last window.
-        let least = self.demands.min_cases as usize;
+        let least = self.quota.min_cases as usize;
         let regular = slots.len().max(least);
         let per_tried = if may_lack_leader(self.setting) { CASES_PER_LEADERLESS } else { 1 };
         let spare = regular.max(least * ATTEMPTS) * per_tried - regular;

@@ -522,7 +522,7 @@ pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing)
         timing,
         scripts,
     };
-    schedule::plan(nemeses, &setting, schedule::Demands::default())
+    schedule::plan(nemeses, &setting, &[], schedule::CaseQuota::default()).faults
 }
 
 pub(crate) fn scenario(script: &str, duration: Duration) -> ScheduledFault {

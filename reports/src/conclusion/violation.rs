@@ -49,7 +49,9 @@ pub(super) fn of_run(run: &Run, anomaly: &Anomaly, proof: &[Operation]) -> Concl
     {
         conclusion.rows.extend((!remarks.is_empty()).then(|| ("note", remarks.to_owned())));
     }
-    let Some(sighting) = of_operations(&evidence).or_else(|| of_events(run, &evidence)) else {
+    let sighting =
+        stated(run, anomaly).or_else(|| of_operations(&evidence)).or_else(|| of_events(run, &evidence));
+    let Some(sighting) = sighting else {
         conclusion.headline +=
             &prefixed(" in a run with ", &shortened(&super::by_kind(run), 2 * NAME_CHARACTERS));
         return conclusion;
@@ -131,6 +133,20 @@ pub(super) fn extent(verdict: &Verdict) -> String {
     joined(&[&affected, &proven], " ")
 }
 
+/// As the check has stated it. Runs of earlier versions lack that.
+fn stated<'a>(run: &'a Run, anomaly: &Anomaly) -> Option<Sighting<'a>> {
+    let checker::Sighting { node, from, to } = run.sightings.get(&anomaly.id)?;
+    let what =
+        if from < to { format!("{} until {to}", name(anomaly)) } else { event_at(run, *from, anomaly) };
+    Some(Sighting { from: *from, to: *to, node: node.as_ref(), steps: vec![(*from, what)] })
+}
+
+fn event_at(run: &Run, time: Nanos, anomaly: &Anomaly) -> String {
+    let mut events = run.events.iter().filter(|event| event.time() == time);
+    let what = events.find_map(crate::events::incident).unwrap_or_else(|| name(anomaly));
+    shortened(&what, SCRIPT_CHARACTERS)
+}
+
 fn of_operations<'a>(evidence: &Evidence<'a>) -> Option<Sighting<'a>> {
     let failing = evidence.failing?;
 
@@ -178,9 +194,7 @@ fn of_events<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Option<Sighting<'a>> 
         return Some(at(failure.time, None, format!("the assertion failed in {}", failure.reporter)));
     }
     if let Some(incident) = evidence.incident(&run.events) {
-        let mut events = run.events.iter().filter(|event| event.time() == incident.time);
-        let what = events.find_map(crate::events::incident).unwrap_or_else(|| name(evidence.anomaly));
-        return Some(at(incident.time, incident.node, shortened(&what, SCRIPT_CHARACTERS)));
+        return Some(at(incident.time, incident.node, event_at(run, incident.time, evidence.anomaly)));
     }
 
     let traced = run.traced.moments(evidence.anomaly, &run.events, run.wall_origin_ms);

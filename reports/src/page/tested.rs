@@ -1,5 +1,6 @@
 //! What a valid run has and has not tested. It takes the place of a proof on the first screen.
 
+use formats::requirement::Requirement;
 use formats::text::fault_name;
 use history::MissingFault;
 
@@ -38,12 +39,24 @@ impl Tested {
             prefixed("No fault hit ", &spared(run).join(", ")),
             "Other workloads, faults and timings".to_owned(),
         ];
-        Self { tested: items(&tested), untested: items(&untested) }
+
+        Self { tested: [items(&tested), items(&requirements(run))].concat(), untested: items(&untested) }
     }
 
     pub(super) fn columns(&self) -> [(&'static str, &[String]); 2] {
         [("Tested", &self.tested), ("Not tested", &self.untested)]
     }
+}
+
+/// What the plan required. The run is valid, so it has met all but those on faults that may be missing. The items on the
+/// workload and the faults have the real numbers, and the section on coverage has the steps of the run.
+fn requirements(run: &Run) -> Vec<String> {
+    use Requirement::{AnyEffect, Effect, Operations, Step};
+
+    let all = run.origin.requirements.iter().flatten();
+    let others =
+        all.filter(|one| !matches!(one, Operations { .. } | Effect { .. } | AnyEffect { .. } | Step { .. }));
+    others.map(|one| internal::text::capitalized(&one.to_string().replace('`', ""))).collect()
 }
 
 fn items(texts: &[String]) -> Vec<String> {

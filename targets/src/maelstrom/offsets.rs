@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use history::{Caveat, NodeId};
+use history::NodeId;
 use internal::text::count;
 
 use crate::ClientFinding;
@@ -84,22 +84,22 @@ impl CommittedOffsets {
     }
 
     pub(super) fn into_findings(self) -> Vec<ClientFinding> {
-        let mut caveats = Vec::new();
+        let mut findings = Vec::new();
         for (function, Requests { sent, failed, first_error }) in self.requests {
             if function == LIST && failed < sent && !self.has_listed_offset {
-                caveats.push(Caveat::Remark { detail: format!("`{LIST}` never returned an offset.") });
+                findings.push(ClientFinding::Remark(format!("`{LIST}` never returned an offset.")));
             }
 
             let Some(error) = first_error else { continue };
             let requests = count(sent, "request");
             let detail = format!("`{function}` failed in {failed} of {requests}, first with: {error}.");
-            caveats.push(if failed == sent {
-                Caveat::Untested { detail }
+            findings.push(if failed == sent {
+                ClientFinding::AlwaysFailed(detail)
             } else {
-                Caveat::Remark { detail }
+                ClientFinding::Remark(detail)
             });
         }
-        caveats.into_iter().map(ClientFinding::Caveat).chain(self.first_violation).collect()
+        findings.into_iter().chain(self.first_violation).collect()
     }
 }
 

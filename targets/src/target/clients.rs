@@ -124,13 +124,12 @@ pub struct ClientOptions {
 /// Something that clients have seen, and that a history cannot express.
 #[derive(Debug)]
 pub enum ClientFinding {
-    Caveat(history::Caveat),
+    /// A sentence for the verdict that does not change its outcome.
+    Remark(String),
+    /// A sentence about a request that is not in the history, and that has always failed.
+    AlwaysFailed(String),
     /// A sentence about a response that is described both as a result and as an error. It may contain secrets.
     AmbiguousResponse(String),
     /// A response that the protocol forbids. The sentence in `detail` begins with the node.
-    ProtocolViolation {
-        time: std::time::Instant,
-        node: NodeId,
-        detail: String,
-    },
+    ProtocolViolation { time: std::time::Instant, node: NodeId, detail: String },
 }

@@ -70,11 +70,8 @@ fn running_commands_are_killed_before_eventually() {
 fn finally_is_left_out_if_a_command_did_not_end_by_itself() {
     let dir =
         template(&[("serial_driver_s", "./add; true"), ("anytime_t", "sleep 600"), ("finally_f", "false")]);
-    let verdict = dir.judged(RunOutcome::Valid, &format!("run counter.toml {KILLS} --test-timeout 5s"));
-    assert_has(
-        &verdict.reason,
-        &["`anytime_t` had no result", "No command ran after", "not tested: `anytime_t`, `finally_f`"],
-    );
+    let verdict = dir.judged(RunOutcome::Unknown, &format!("run counter.toml {KILLS} --test-timeout 5s"));
+    assert_has(&verdict.reason, &["`anytime_t` had no result", "Rename it to `eventually_f`"]);
 }
 
 #[test]

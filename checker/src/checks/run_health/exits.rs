@@ -1,11 +1,11 @@
 //! Nodes that ended by themselves, and what their logs say about it. All exits and forbidden lines of a node are one finding.
 
-use history::{Nanos, NodeId, RunEvent};
+use history::{FaultPhase, Nanos, NodeId, RunEvent};
 
 use super::{anomaly, first_acknowledged, show};
 use crate::grouping::Keyed;
-use crate::text::{count, joined};
-use crate::{Anomaly, CheckOutcome, Finding};
+use crate::text::{count, duration, joined};
+use crate::{Anomaly, CheckOutcome, Finding, Sighting};
 
 /// How many exits of a node are listed.
 const MOST_EXITS: usize = 3;
@@ -49,13 +49,16 @@ struct EndedNode<'a> {
 
 impl EndedNode<'_> {
     /// When and how it exited, and what its log says. All of it is one finding.
-    fn anomaly(&self, kind: &str) -> Anomaly {
-        let mut exits = self.exits.iter().enumerate().map(|(i, (time, status))| match i {
-            1.. if self.exits[i - 1].1 == *status => format!("again at {}", show(*time)),
-            _ => format!("with {status} at {}", show(*time)),
+    fn anomaly(&self, kind: &str, events: &[RunEvent]) -> Anomaly {
+        let mut exits = self.exits.iter().enumerate().map(|(i, (time, status))| {
+            let when = show(*time) + &last_action(events, self.node, *time);
+            match i {
+                1.. if self.exits[i - 1].1 == *status => format!("again at {when}"),
+                _ => format!("with {status} at {when}"),
+            }
         });
         let first = exits.by_ref().take(MOST_EXITS).collect::<Vec<_>>().join(", and ");
-        let more = exits.count();
+        let more = exits.len();
         let more = if more > 0 { format!(", and {}", count(more, "more time")) } else { String::new() };
         let log = match self.lines.last() {
             Some(line) => format!(". Its log says: {line}"),
@@ -65,6 +68,27 @@ impl EndedNode<'_> {
         let details = if self.lines.len() > 1 { self.lines.clone() } else { Vec::new() };
         Anomaly { details, ..anomaly(kind, text) }
     }
+}
+
+/// What was last done to a node before a time, in parentheses after a space. It is empty if nothing was.
+fn last_action(events: &[RunEvent], node: &NodeId, time: Nanos) -> String {
+    let action = |event: &RunEvent| match event {
+        RunEvent::Started { node: started, generation: 1.., .. } if started == node => {
+            Some("its restart".to_owned())
+        }
+        RunEvent::Fault { kind, phase, nodes, .. } if nodes.contains(node) => match phase {
+            FaultPhase::Injected if kind == "term" => Some("the stop signal of `term`".to_owned()),
+            FaultPhase::Injected => Some(format!("`{kind}` began")),
+            FaultPhase::Acted => Some(format!("a step of `{kind}`")),
+            FaultPhase::Healed => Some(format!("`{kind}` was healed")),
+            _ => None,
+        },
+        _ => None,
+    };
+
+    let mut earlier = events.iter().rev().filter(|event| event.time() <= time);
+    let last = earlier.find_map(|event| Some((action(event)?, time - event.time())));
+    last.map(|(action, delay)| format!(" ({} after {action})", duration(delay))).unwrap_or_default()
 }
 
 /// The nodes with unexpected exits or forbidden lines, in the order of the events.
@@ -97,23 +121,33 @@ pub fn unexplained_crashes(events: &[RunEvent]) -> Vec<&NodeId> {
 /// Finds nodes that exited unexpectedly, or did not start again after a restart, after the first acknowledged
 /// write.
 pub fn crash(events: &[RunEvent]) -> Finding {
-    let first = first_acknowledged(events);
-    let crashed = ended_nodes(events).into_iter().filter(|ended| ended.has_crashed);
-    let mut anomalies: Vec<Anomaly> = crashed.map(|ended| ended.anomaly("crash")).collect();
+    let number = |is_such: fn(&&RunEvent) -> bool| events.iter().filter(is_such).count();
+    let starts = number(|event| matches!(event, RunEvent::Started { .. }));
+    let exits = number(|event| matches!(event, RunEvent::Exited { .. }));
+    let failed_restarts = number(|event| matches!(event, RunEvent::RestartFailed { .. }));
 
     // In a run that was killed, the last processes have no exit.
-    let starts = events.iter().filter(|event| matches!(event, RunEvent::Started { .. })).count();
-    let exits = events.iter().filter(|event| matches!(event, RunEvent::Exited { .. })).count();
-    let mut examined = starts.max(exits) as u64;
+    let examined = starts.max(exits) + failed_restarts;
+    let anomalies = crashes(events).into_iter().map(|(anomaly, _)| anomaly).collect();
+    Finding::new("crash", examined as u64, anomalies, None)
+}
+
+/// The anomalies of [`crash`], each with its node and the time of its first failure.
+pub(crate) fn crashes(events: &[RunEvent]) -> Vec<(Anomaly, Sighting)> {
+    let crashed = ended_nodes(events).into_iter().filter(|ended| ended.has_crashed);
+    let sighted =
+        |ended: EndedNode| (ended.anomaly("crash", events), Sighting::at(ended.exits[0].0, ended.node));
+    let mut found = Vec::from_iter(crashed.map(sighted));
+
+    let first = first_acknowledged(events);
     for event in events {
         let RunEvent::RestartFailed { time, node, detail } = event else { continue };
-        examined += 1;
         if first.is_some_and(|first| *time >= first) {
             let text = format!("Node {node} did not start again at {}: {detail}", show(*time));
-            anomalies.push(anomaly("restart-failed", text));
+            found.push((anomaly("restart-failed", text), Sighting::at(*time, node)));
         }
     }
-    Finding::new("crash", examined, anomalies, None)
+    found
 }
 
 /// Finds lines in the nodes' logs that the target must never write, such as panics. Those of a node that has crashed are part of
@@ -131,7 +165,7 @@ pub fn forbidden_log(events: &[RunEvent]) -> Finding {
             true => anomalies.extend(ended.lines.iter().map(|line| {
                 anomaly("forbidden-log", format!("Node {} logged a forbidden line: {line}", ended.node))
             })),
-            false => anomalies.push(ended.anomaly("forbidden-log")),
+            false => anomalies.push(ended.anomaly("forbidden-log", events)),
         }
     }
     let searched = events.iter().find_map(|event| match event {

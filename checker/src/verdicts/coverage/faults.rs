@@ -13,11 +13,16 @@ use crate::grouping::Keyed;
 use crate::text::joined;
 
 /// The requirements on faults. An event that a fault waits for may not come, or come at a bad moment, so such faults are
-/// required only if the run has no others.
-pub(super) fn effects(info: &RunInfo, events: &[RunEvent], caveats: &[Caveat]) -> Vec<Measured> {
+/// required only if they are `named`, or if the run has no others.
+pub(super) fn effects(
+    info: &RunInfo,
+    events: &[RunEvent],
+    named: &[String],
+    caveats: &[Caveat],
+) -> Vec<Measured> {
     let has_others = info.nemesis.iter().any(|kind| !waits_for_event(kind));
     let mut required = tallies(info, events);
-    required.retain(|tally| !has_others || !waits_for_event(&tally.kind));
+    required.retain(|tally| !has_others || !waits_for_event(&tally.kind) || named.contains(&tally.kind));
 
     let is_chosen = |tally: &FaultTally| {
         caveats

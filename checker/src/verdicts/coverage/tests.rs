@@ -60,11 +60,12 @@ fn maintenance_does_not_narrow_the_coverage_of_a_single_node() {
 #[test]
 fn faults_at_events_are_required_only_if_there_are_no_others() {
     let needs = |nemesis: &[&str]| {
-        let needed =
-            effects(&info(nemesis, 0.0), &[], &[]).into_iter().filter_map(|measured| match measured.need {
+        let needed = effects(&info(nemesis, 0.0), &[], &[], &[]).into_iter().filter_map(|measured| {
+            match measured.need {
                 Need::Verified(kind) => Some(kind),
                 _ => None,
-            });
+            }
+        });
         needed.collect::<Vec<_>>()
     };
     assert_eq!(needs(&["power@acked:3"]), ["power@acked:3"]);
@@ -256,7 +257,7 @@ fn named_faults_need_an_effect_each_and_chosen_ones_only_one() {
     let effective = faults("kill", &[(0, Injected), (0, Verified), (0, Effect)]);
     let is_covered = |events: &[RunEvent], chosen: &[&str]| {
         let chosen = Caveat::ChosenFaults { faults: chosen.iter().map(ToString::to_string).collect() };
-        effects(&info(&["kill", "starve"], 0.0), events, &[chosen]).iter().all(Measured::is_met)
+        effects(&info(&["kill", "starve"], 0.0), events, &[], &[chosen]).iter().all(Measured::is_met)
     };
 
     assert!(is_covered(&effective, &["kill", "starve"]));

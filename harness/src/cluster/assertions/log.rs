@@ -4,11 +4,11 @@
 
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
 
 use anyhow::Context;
+use history::RunPaths;
 use history::assertions::{self, Entry, FORMAT, Gap, GapKind, Header, Kind, Report, Reporter, State};
-use history::{Caveat, RunPaths};
 use internal::text::{grouped, quoted, shortened};
 use machine::EventSink;
 use parking_lot::Mutex;
@@ -75,6 +75,17 @@ impl Log {
     pub(super) async fn setup_complete(&self) {
         // The sender lives as long as `self`.
         let _ = self.is_set_up.subscribe().wait_for(|is_set_up| *is_set_up).await;
+    }
+
+    /// Empties the file, so that every report is new again.
+    pub(super) fn clear(&self) -> io::Result<()> {
+        let Stored { file, assertions, gaps, .. } = &mut *self.stored.lock();
+        assertions.clear();
+        gaps.clear();
+
+        file.set_len(0)?;
+        file.rewind()?;
+        write_line(file, &Header { format: FORMAT })
     }
 
     /// An error if something could not be stored.
@@ -196,7 +207,6 @@ impl Log {
             && let Err(error) = write_line(&mut stored.file, entry)
         {
             let error = format!("cannot write assertions.jsonl: {error}");
-            self.sink.caveat(Caveat::Untested { detail: format!("Assertions were lost: {error}.") });
             stored.error = Some(error);
         }
     }

@@ -1,7 +1,8 @@
 //! Lines that show a bug in any server, whatever its description forbids.
 //!
 //! A process manager or a shell replaces a child that has died, so the node goes on, and only their log tells. Only
-//! signals count that a program causes itself. Managers send `SIGABRT` and `SIGKILL` to workers that a pause has made late.
+//! signals count that a program causes itself. Managers send `SIGKILL` to workers that a pause has made late; for `SIGABRT`,
+//! see [`super::aborts`].
 
 use std::sync::LazyLock;
 
@@ -28,6 +29,8 @@ pub(super) const CHILD_HINTS: [&str; 18] = [
     "loating-point exception",
     "code 139",
 ];
+/// A signal's name alone may be about a handler, so one of these has to say that the process ended.
+pub(super) const VERBS: &str = r"\b(?:was sent|terminated|exited|exit signal|killed|died|reaped|crashed)\b";
 /// How Go, Rust and Go's HTTP server begin a panic. The last two let the process go on.
 pub(super) const PANICS: [&str; 3] = ["panic: ", "panicked at ", "panic serving "];
 
@@ -38,10 +41,8 @@ pub(super) fn is_child_crash(line: &str) -> bool {
             "(?:[Ss]egmentation fault|[Bb]us error|[Ii]llegal instruction|[Ff]loating[ -]point exception)";
         let named = r"(?:SIG|\d/)(?:SEGV|BUS|ILL|FPE)\b";
 
-        // A signal's name alone may be about a handler, so a verb has to say that the process ended.
-        let verbs = r"\b(?:was sent|terminated|exited|exit signal|killed|died|reaped|crashed)\b";
         let of_managers =
-            format!(r"(?i:{verbs}).{{0,60}}(?:{named}|signal (?:11|7|4|8)\b)|was sent code 139\b");
+            format!(r"(?i:{VERBS}).{{0,60}}(?:{named}|signal (?:11|7|4|8)\b)|was sent code 139\b");
         let of_libraries = format!("(?:exit signal|signal:|Fatal Python error:) {described}");
         let of_shells =
             format!(r"^(?:.*: line \d+: +\d+ {described}\b|{described}(?: \(core dumped\))?\s*$)");

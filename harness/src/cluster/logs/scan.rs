@@ -10,6 +10,7 @@ use history::Nanos;
 use machine::process::KeptLog;
 use memchr::{memchr, memchr_iter, memrchr};
 
+use super::aborts::{self, Sender};
 use super::crash_lines::{self, CHILD_HINTS, PANICS};
 use super::sanitizer::{self, Report};
 use crate::any_of::AnyOf;
@@ -18,6 +19,8 @@ use crate::logs::{BLOCK_BYTES, plain, read_lines, without_escapes};
 
 /// The maximum number of findings per log.
 const FINDINGS_LIMIT: usize = 10;
+/// The same for aborts, most of which faults may explain.
+const ABORTS_LIMIT: usize = 10_000;
 /// How much these parts overlap.
 const OVERLAP_BYTES: usize = 1024;
 /// `ENOSPC` in the words of the C library, Go, Node.js and SQLite.
@@ -38,6 +41,8 @@ pub(super) struct Found {
     pub(super) forbidden: Vec<Line>,
     /// Other lines that say that a child process has crashed.
     pub(super) child_crashes: Vec<Line>,
+    /// Those that say that one was aborted, perhaps by its manager.
+    pub(super) aborts: Vec<Line>,
     /// The first other line that begins a panic.
     pub(super) panic: Option<Line>,
     /// When the node said that its disk is full, without a fault that explains it.
@@ -61,7 +66,9 @@ impl Rules {
         };
         Ok(Self {
             forbidden: any_of(&[forbidden, &sanitizer::HEADERS].concat())?,
-            noteworthy: any_of(&[forbidden, &sanitizer::HEADERS, &CHILD_HINTS, &PANICS].concat())?,
+            noteworthy: any_of(
+                &[forbidden, &sanitizer::HEADERS, &CHILD_HINTS, &aborts::HINTS, &PANICS].concat(),
+            )?,
             allowed: any_of(allowed)?,
             headers: any_of(&sanitizer::HEADERS)?,
             no_space: any_of(&NO_SPACE)?,
@@ -190,9 +197,14 @@ impl Scan<'_> {
 
     /// Looks at a line that the description does not forbid.
     fn note(&mut self, line: Line) {
-        let Found { child_crashes, panic, .. } = &mut self.found;
-        if child_crashes.len() < FINDINGS_LIMIT && crash_lines::is_child_crash(&line.text) {
+        let sender = aborts::sender(&line.text);
+        let is_crash = sender == Some(Sender::Child) || crash_lines::is_child_crash(&line.text);
+
+        let Found { child_crashes, aborts, panic, .. } = &mut self.found;
+        if child_crashes.len() < FINDINGS_LIMIT && is_crash {
             child_crashes.push(line);
+        } else if aborts.len() < ABORTS_LIMIT && sender == Some(Sender::ChildOrManager) {
+            aborts.push(line);
         } else if PANICS.iter().any(|beginning| line.text.contains(beginning)) {
             panic.get_or_insert(line);
         }

@@ -12,7 +12,7 @@ use targets::Server;
 
 use super::arrivals::Arrivals;
 use super::scan::{Line, Rules};
-use super::{BUFFERING, own};
+use super::{BUFFERING, aborts, own};
 use crate::logs::{plain, shown};
 use crate::plan::Plan;
 use crate::store::redact;
@@ -41,7 +41,9 @@ pub(crate) struct RunLogs {
 pub(crate) struct SearchResult {
     /// The forbidden lines, and the number of all lines.
     pub(crate) events: Vec<RunEvent>,
-    /// What could not be searched, and what lines mean.
+    /// Sentences on what could not be searched.
+    pub(crate) problems: Vec<String>,
+    /// What lines mean.
     pub(crate) caveats: Vec<Caveat>,
     /// When nodes said that their disk is full.
     pub(crate) no_space: Vec<(Nanos, NodeId)>,
@@ -86,9 +88,14 @@ impl RunLogs {
     }
 
     /// Searches everything that the nodes have logged. They must have exited.
-    pub(crate) fn search(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
+    pub(crate) fn search(
+        &self,
+        processes: &Processes,
+        events: &[RunEvent],
+        now: Nanos,
+    ) -> anyhow::Result<SearchResult> {
         let mut arrivals = Arrivals::default();
-        let mut result = self.search_in(processes, now, |node| {
+        let mut result = self.search_in(processes, events, now, |node| {
             let logs = processes.finish_logs(node);
             logs.iter().for_each(|log| arrivals.add(&self.paths, log));
             logs
@@ -97,13 +104,13 @@ impl RunLogs {
         let _optional = arrivals.write(&self.paths);
         let _not_empty = std::fs::remove_dir(self.paths.dir.join(KEPT_LOGS));
 
-        result.caveats.extend(self.unmatched_now().into_iter().map(|detail| Caveat::Untested { detail }));
+        result.problems.extend(self.unmatched_now());
         Ok(result)
     }
 
     /// The same for the files that the nodes have now, if their logs are not kept.
     pub(crate) fn search_present(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
-        self.search_in(processes, now, |node| {
+        self.search_in(processes, &[], now, |node| {
             let files = super::of_node(&self.paths, node, Some(&*self.servers[node]));
             files.into_iter().map(|path| KeptLog { path, ..KeptLog::default() }).collect()
         })
@@ -112,6 +119,7 @@ impl RunLogs {
     fn search_in(
         &self,
         processes: &Processes,
+        events: &[RunEvent],
         now: Nanos,
         mut logs: impl FnMut(&NodeId) -> Vec<KeptLog>,
     ) -> anyhow::Result<SearchResult> {
@@ -122,7 +130,7 @@ impl RunLogs {
 
         for (node, server) in &self.servers {
             let (own_lines, own_panic) =
-                self.search_node(node, logs(node), &*self.rules(node)?, now, &mut result);
+                self.search_node(node, logs(node), &*self.rules(node)?, events, now, &mut result);
             lines += own_lines;
 
             // The crash of a node quotes its panic.
@@ -167,6 +175,7 @@ impl RunLogs {
         node: &NodeId,
         logs: Vec<KeptLog>,
         rules: &Rules,
+        events: &[RunEvent],
         now: Nanos,
         result: &mut SearchResult,
     ) -> (u64, Option<String>) {
@@ -188,7 +197,7 @@ impl RunLogs {
                 Err(error) => {
                     let detail =
                         format!("{file} was not searched: {error}. A node must not remove this file.");
-                    result.caveats.push(Caveat::Untested { detail });
+                    result.problems.push(detail);
                     continue;
                 }
             };
@@ -201,7 +210,16 @@ impl RunLogs {
                 )
             }));
 
-            let of_children = found.child_crashes.into_iter().map(|line| (line, true));
+            let (excused, aborted): (Vec<_>, Vec<_>) =
+                found.aborts.into_iter().partition(|line| aborts::may_be_late(node, line.time, events));
+            if let Some(Line { number, .. }) = excused.first() {
+                let detail = format!(
+                    "A process of node {node} was aborted ({file}:{number}); a fault may have made its manager do that."
+                );
+                result.caveats.push(Caveat::Remark { detail });
+            }
+
+            let of_children = found.child_crashes.into_iter().chain(aborted).map(|line| (line, true));
             for (Line { time, number: line, text }, is_of_child) in
                 found.forbidden.into_iter().map(|line| (line, false)).chain(of_children)
             {

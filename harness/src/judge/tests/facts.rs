@@ -26,6 +26,8 @@ pub(super) struct Facts {
     pub(super) events: Vec<Value>,
     /// The lines of the history, without their indices.
     pub(super) history: Vec<Value>,
+    /// `assertions.jsonl`.
+    pub(super) assertions: Option<String>,
 }
 
 impl Facts {
@@ -39,7 +41,7 @@ impl Facts {
             "nodes": NODES, "concurrency": 2, "rate": 200.0, "time_limit_ms": 2000,
             "nemesis": ["kill"], "schedule": [], "evidence": {"unsent": []}, "caveats": [],
         });
-        Self { run, events: events(), history: history() }
+        Self { run, events: events(), history: history(), assertions: None }
     }
 
     pub(super) fn with_event(mut self, event: Value) -> Self {
@@ -65,6 +67,11 @@ impl Facts {
         self
     }
 
+    /// Makes it a run that has a list of requirements.
+    pub(super) fn requiring(self, requirement: Value) -> Self {
+        self.with_entry("requirements", json!([requirement]))
+    }
+
     /// Lets the read at 1 s return the first value.
     pub(super) fn with_stale_read(mut self) -> Self {
         let read = self.history.iter_mut().find(|line| line["f"] == "read" && line["value"] == 100);
@@ -84,6 +91,10 @@ impl Facts {
         fs::write(paths.run(), self.run.to_string()).unwrap();
         fs::write(paths.nemesis(), lines(&self.events)).unwrap();
         fs::write(paths.history_plain(), format!("{HEADER}\n{}", lines(&self.history))).unwrap();
+
+        if let Some(text) = self.assertions {
+            fs::write(history::assertions::path(&paths), text).unwrap();
+        }
 
         let (judged, _) = run_as(&paths, None, &Budget::default(), &Unrecorded::default()).unwrap();
         judged.verdict

@@ -178,7 +178,7 @@ impl Group for CommandOptions {
         adder.flag("expects-faults", &[Commands], expects_faults, other.expects_faults);
         adder.list("inconclusive", &[Commands], inconclusive, &other.inconclusive);
         adder.single("test-timeout", &[Commands], test_timeout, &other.test_timeout);
-        adder.flag("assertions", &[RunOnly], requires_assertions, other.requires_assertions);
+        adder.flag("assertions", &[], requires_assertions, other.requires_assertions);
     }
 }
 

@@ -1,5 +1,6 @@
 //! Varied values and names of keys in a run: the limits before the load, and what was sent after it.
 
+use formats::requirement::Step;
 use history::Caveat;
 use internal::text::count;
 
@@ -27,6 +28,7 @@ impl Run<'_> {
             }
             sink.caveat(caveat);
         }
+        self.step_ended(Step::Samples, found.problems);
         Record::update(self.paths, |record| record.limits = Some(found.limits))
     }
 

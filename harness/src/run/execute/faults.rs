@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use formats::requirement::Requirement;
 use history::ScheduledFault;
 use nemesis::runner::{self, Cases, Part, Rules};
 use nemesis::{Hits, Kind};
@@ -11,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::Run;
-use crate::plan::{Missing, Plan};
+use crate::plan::Plan;
 
 /// In one run of so many, faults last as planned although no client is served: some bugs need a long outage.
 const LONG_OUTAGE_EVERY: u64 = 10;
@@ -32,13 +33,13 @@ pub(super) struct Injected {
 }
 
 impl Run<'_> {
-    /// Injects the faults of the schedule, and more as long as `missing` tells what a longer load lacks.
+    /// Injects the faults of the schedule, and more as long as `unmet` tells what a longer load lacks.
     pub(super) fn start_nemesis(
         &self,
         plan: Plan,
         begin: Instant,
         cases: Cases,
-        mut missing: watch::Receiver<Option<Missing>>,
+        mut unmet: watch::Receiver<Option<Vec<Requirement>>>,
     ) -> RunningNemesis {
         let cluster = self.cluster.clone();
         let sink = self.sink.clone();
@@ -65,7 +66,7 @@ impl Run<'_> {
             for number in 0.. {
                 let wanted = async {
                     sleep_until(next_start).await;
-                    missing.wait_for(Option::is_some).await.ok()?.clone()
+                    unmet.wait_for(Option::is_some).await.ok()?.clone()
                 };
                 let wanted = tokio::select! {
                     biased;

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use formats::hits::{HitRow, Hits};
+use formats::requirement::{Step, StepEnd};
 use history::{Caveat, RunEvent, ScheduledFault};
 use internal::situations::is_case;
 use nemesis::HitCounts;
@@ -15,6 +16,11 @@ use crate::load::stop::Reason;
 use crate::store::{Record, redact};
 
 impl Run<'_> {
+    /// Records the end of a step, with sentences on what went wrong in it. The judge decides what that means.
+    pub(super) fn step_ended(&self, step: Step, problems: impl IntoIterator<Item = String>) {
+        self.steps.lock().push(StepEnd { step, problems: problems.into_iter().collect() });
+    }
+
     /// Records the actual load time and faults.
     pub(super) fn record_load(
         &self,
@@ -113,9 +119,11 @@ impl Run<'_> {
         let secrets = self.plan.secrets();
         let clients = &self.cluster.clients;
 
+        let mut failures = Vec::new();
         for finding in clients.take_findings() {
             match finding {
-                ClientFinding::Caveat(caveat) => self.sink.caveat(caveat),
+                ClientFinding::Remark(detail) => self.sink.caveat(Caveat::Remark { detail }),
+                ClientFinding::AlwaysFailed(sentence) => failures.push(sentence),
                 ClientFinding::AmbiguousResponse(sentence) => {
                     self.sink.caveat(Caveat::Remark { detail: redact::text(&sentence, &secrets) });
                 }
@@ -125,6 +133,7 @@ impl Run<'_> {
                 }
             }
         }
+        self.step_ended(Step::Clients, failures);
 
         let errors = clients.protocol_errors();
         for problem in clients.problems().iter().filter(|problem| !errors.contains(problem)) {
@@ -142,17 +151,18 @@ impl Run<'_> {
             self.recorder.run_event(RunEvent::Interrupted { time: self.recorder.clock.now() }).await;
         }
 
+        let mut omissions = Vec::new();
         if is_cut_off && is_interrupted {
-            let detail = "The interrupt came before the checks after the load were complete.".to_owned();
-            self.sink.caveat(Caveat::Untested { detail });
+            omissions.push("The interrupt came before the checks after the load were complete.".to_owned());
         } else if is_cut_off {
             self.sink.caveat(Caveat::FinalReadsInconclusive);
         }
 
         if let Some(kind) = &self.plan.sought_kind {
-            let detail = format!("This attempt of --shrink left out what was not needed to show `{kind}`.");
-            self.sink.caveat(Caveat::Untested { detail });
+            omissions
+                .push(format!("This attempt of --shrink left out what was not needed to show `{kind}`."));
         }
+        self.step_ended(Step::End, omissions);
     }
 
     pub(super) async fn search_logs(&self) -> anyhow::Result<()> {
@@ -162,10 +172,16 @@ impl Run<'_> {
         }
 
         self.progress.now("Searching", "the logs of the nodes");
+        recorder.flush().await;
+        // The judge reports a file that cannot be read.
+        let (events, _) = history::read_run_events(&self.paths.nemesis()).unwrap_or_default();
+
         let began = Instant::now();
-        let found = block_in_place(|| cluster.logs.search(&cluster.processes, recorder.clock.now()))?;
+        let found =
+            block_in_place(|| cluster.logs.search(&cluster.processes, &events, recorder.clock.now()))?;
         let duration_ms = began.elapsed().as_millis() as u64;
 
+        self.step_ended(Step::Logs, found.problems);
         self.machine.set_no_space(found.no_space);
         found.caveats.into_iter().for_each(|caveat| self.sink.caveat(caveat));
         for event in found.events {

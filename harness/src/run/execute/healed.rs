@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use formats::requirement::Step;
 use history::{Caveat, NodeId, Role, RunEvent, RunPhase, read_history};
 use targets::Replica;
 use tokio::task::block_in_place;
@@ -93,14 +94,13 @@ impl Run<'_> {
                 format!("`{function}` could not be sent after the faults, so its recovery was not tested.");
             self.sink.caveat(Caveat::Remark { detail });
         }
-        for (function, error) in &recovery.refused {
-            let detail = format!(
+        let refusals = recovery.refused.iter().map(|(function, error)| { format!(
                 "`{function}` succeeded during the load, but not after all faults were healed ({error}). The system may \
                  not have recovered. If that refusal is a result, such as \"sold out\", name the response in `mismatch` of \
                  the function, or let the client program answer `ok` with false."
-            );
-            self.sink.caveat(Caveat::Untested { detail });
-        }
+) });
+        self.step_ended(Step::OwnFunctions, refusals);
+
         let served = if recovery.refused.is_empty() { recovery.served } else { Vec::new() };
         Ok((served, Ok(())))
     }
@@ -197,12 +197,14 @@ impl Run<'_> {
         if !matches!(ended, Ok(Ok(_))) || self.stop.has(Reason::Broken) {
             self.sink.caveat(Caveat::FinalReadsInconclusive);
         }
-        ended?.unwrap_or_else(|_| {
-            let what = format!("The final reads did not end within {} s", deadline.as_secs());
-            let detail = format!("{what}. Look for a slow node in the report, or use a lower --rate.");
-            self.sink.caveat(Caveat::Untested { detail });
-            Ok(())
-        })
+
+        let read = ended?;
+        let overrun = format!(
+            "The final reads did not end within {} s. Look for a slow node in the report, or use a lower --rate.",
+            deadline.as_secs()
+        );
+        self.step_ended(Step::FinalReads, read.is_err().then_some(overrun));
+        read.unwrap_or(Ok(()))
     }
 
     async fn final_templates(&self, load: &Load, used: u64) -> anyhow::Result<Vec<Template>> {
@@ -238,7 +240,7 @@ impl Run<'_> {
         let patience = if reads.has_recovered { self.plan.recovery_limit() } else { Duration::ZERO };
         if !read_back::perform(load, reads, nodes, &history, many_keys::changed, patience).await? {
             let detail = "Not every key of `--vary many-keys` could be read through every node at the end.";
-            self.sink.caveat(Caveat::Untested { detail: detail.to_owned() });
+            self.step_ended(Step::FinalReads, [detail.to_owned()]);
         }
         Ok(())
     }

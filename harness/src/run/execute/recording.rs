@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
+use formats::requirement::StepEnd;
 use history::{Caveat, Clock, RunEntry, RunEvent, RunPaths, RunPhase};
 use machine::EventSink;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use crate::judge::Unrecorded;
@@ -20,6 +22,7 @@ pub(super) struct Recording {
     pub(super) recorder: Recorder,
     pub(super) sink: EventSink,
     pub(super) machine: Arc<Machine>,
+    pub(super) steps: Mutex<Vec<StepEnd>>,
 }
 
 /// Records a run, and also its error. Returns what could not be written.
@@ -40,7 +43,8 @@ pub(super) async fn record(
     let machine = Machine::watch(&paths.dir, clock);
     let (events, forwarded) = mpsc::channel(SINK_EVENTS);
     let forward = tokio::spawn(forward(forwarded, recorder.clone(), progress.clone(), machine.clone()));
-    let recording = Recording { recorder, sink: EventSink::new(clock, events), machine };
+    let recording =
+        Recording { recorder, sink: EventSink::new(clock, events), machine, steps: Mutex::default() };
 
     recording.recorder.phase(RunPhase::Start).await;
     if let Err(error) = run(&recording).await {
@@ -48,7 +52,7 @@ pub(super) async fn record(
     }
 
     // Each task ends when its last sender is dropped. The others went with the tasks of the cluster.
-    let Recording { recorder, sink, machine } = recording;
+    let Recording { recorder, sink, machine, steps } = recording;
     let caveats = sink.caveats();
     drop(sink);
     let log_events = forward.await.unwrap_or_default();
@@ -59,7 +63,7 @@ pub(super) async fn record(
     // On a full disk, this makes room for the verdict.
     drop(reserve);
 
-    let mut unrecorded = store_caveats(paths, &machine, caveats, clock);
+    let mut unrecorded = store_caveats(paths, &machine, caveats, steps.into_inner(), clock);
     if let Err(error) = recorded {
         // Forbidden lines are found last, and may be older than the failure of the recorder.
         let (stored, _) = history::read_run_events(&paths.nemesis()).unwrap_or_default();
@@ -69,20 +73,24 @@ pub(super) async fn record(
     unrecorded
 }
 
-/// Adds the caveats that turned up during the run to those of its plan. If that fails, as on a full disk,
+/// Adds the caveats that turned up during the run to those of its plan, and stores the steps. If that fails, as on a full disk,
 /// returns them with the error.
-fn store_caveats(paths: &RunPaths, machine: &Machine, others: Vec<Caveat>, clock: Clock) -> Unrecorded {
+fn store_caveats(
+    paths: &RunPaths,
+    machine: &Machine,
+    others: Vec<Caveat>,
+    steps: Vec<StepEnd>,
+    clock: Clock,
+) -> Unrecorded {
     machine.measure();
     let disk_failures = machine.disk_failures();
     let lacked_space = !disk_failures.is_empty();
     let caveats = [disk_failures, machine.memory_failures(), others].concat();
-    if caveats.is_empty() {
-        return Unrecorded::default();
-    }
 
     let stored = Record::update(paths, |record| {
         record.caveats.extend_from_slice(&caveats);
         record.lacked_space = lacked_space;
+        record.steps = steps;
     });
     let Err(error) = stored else { return Unrecorded::default() };
 
@@ -122,7 +130,7 @@ mod tests {
         let failure = Caveat::MachineFailure { time: clock.now(), node: None, detail: "any words".into() };
         let caveats = vec![failure, Caveat::FinalReadsInconclusive];
 
-        let unrecorded = store_caveats(&paths, &machine, caveats.clone(), clock);
+        let unrecorded = store_caveats(&paths, &machine, caveats.clone(), Vec::new(), clock);
 
         assert_eq!(unrecorded.caveats, caveats);
         assert!(matches!(unrecorded.events[..], [RunEvent::Infrastructure { .. }]));

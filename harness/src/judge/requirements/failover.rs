@@ -1,10 +1,10 @@
 //! `needs_failover` of a description: a promise about failovers is tested only by a run that had one.
 
-use history::{Caveat, FaultPhase, RunEvent};
+use history::{FaultPhase, RunEvent};
 
-/// The caveat of a run in which no other node became the leader after the first fault. A run without faults has
+/// The sentences on a run in which no other node became the leader after the first fault. A run without faults has
 /// none, because its verdict says so.
-pub(super) fn missing(events: &[RunEvent]) -> Option<Caveat> {
+pub(super) fn missing(events: &[RunEvent]) -> Option<String> {
     let is_fault = |event: &RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Injected, .. });
     let (before, after) = events.split_at(events.iter().position(is_fault)?);
 
@@ -27,7 +27,7 @@ pub(super) fn missing(events: &[RunEvent]) -> Option<Caveat> {
         ),
         _ => return None,
     };
-    Some(Caveat::Untested { detail })
+    Some(detail)
 }
 
 #[cfg(test)]

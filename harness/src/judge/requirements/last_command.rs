@@ -1,0 +1,48 @@
+//! Whether a command has shown that the system works after its faults.
+
+use history::{FaultPhase, Operation, Operations, Outcome, RunEvent};
+use workloads::commands::Prefix;
+
+/// Sentences with the cause and the fix, unless so many executions of these commands began after the last heal and succeeded.
+pub(super) fn missing(
+    names: &[String],
+    executions: usize,
+    operations: &Operations,
+    events: &[RunEvent],
+) -> Option<String> {
+    let heals =
+        events.iter().filter(|event| matches!(event, RunEvent::Fault { phase: FaultPhase::Healed, .. }));
+    let last_heal = heals.map(RunEvent::time).max().unwrap_or_default();
+
+    // A singleton cannot run again, and the load ends with it.
+    let is_last = |one: &Operation| {
+        one.is_final && one.call >= last_heal || Prefix::of(&one.f) == Some(Prefix::SingletonDriver)
+    };
+    let last = operations.iter().filter(|one| names.contains(&one.f) && is_last(one));
+    let (succeeded, others): (Vec<_>, Vec<_>) = last.partition(|one| one.outcome == Outcome::Ok);
+    if succeeded.len() >= executions {
+        return None;
+    }
+
+    if let Some(Operation { f, error, outcome, .. }) = others.last() {
+        let status = error.as_deref().and_then(|error| error.lines().next()).unwrap_or("it did not end");
+        return Some(match outcome {
+            Outcome::Fail => format!("After all faults were healed, `{f}` failed ({status})."),
+            _ => format!(
+                "After all faults were healed, `{f}` had no result ({status}). If it needs longer, raise --test-timeout, or `timeout` of the workload."
+            ),
+        });
+    }
+
+    let name = names.first().map_or("", String::as_str);
+    let finally = Prefix::Finally.text();
+    Some(match name.strip_prefix(finally) {
+        Some(rest) if names.iter().all(|name| name.starts_with(finally)) => format!(
+            "`{name}` did not run, because a fault or a time limit had ended another command. So nothing has examined the final state. \
+    Rename it to `eventually_{rest}`, which always runs."
+        ),
+        _ => format!(
+            "`{name}` did not run after all faults were healed, so nothing shows that the system has recovered."
+        ),
+    })
+}

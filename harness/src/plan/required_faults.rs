@@ -1,0 +1,226 @@
+//! Gives the faults that the requirements of a plan need their place in the schedule, and their time in the load.
+
+use std::time::Duration;
+
+use formats::requirement::{Requirement, Victim};
+use nemesis::schedule::{self, CaseQuota, Obstacle, RequiredFault, Schedule, Setting};
+
+use super::Plan;
+
+/// The other faults get half of the time limit, but need no more than this time or so many election timeouts.
+const OTHERS_TIME: Duration = Duration::from_secs(15);
+const OTHERS_UNITS: u32 = 15;
+
+/// The fault that the planner has to place for a requirement. Random faults are enough for the others.
+pub(super) fn required_fault(requirement: &Requirement) -> Option<RequiredFault> {
+    match requirement {
+        Requirement::Failover => Some(RequiredFault::Failover),
+        Requirement::LongFault { faults, victim, limit_ms } => {
+            let victim = match victim {
+                Victim::Any => schedule::Victim::Any,
+                Victim::Leader => schedule::Victim::Leader,
+                Victim::Node(node) => schedule::Victim::Node(node.clone()),
+            };
+            Some(RequiredFault::Long {
+                faults: faults.clone(),
+                victim,
+                limit: Duration::from_millis(*limit_ms),
+            })
+        }
+        _ => None,
+    }
+}
+
+impl Plan {
+    fn required_faults(&self) -> Vec<RequiredFault> {
+        self.requirements().iter().filter_map(required_fault).collect()
+    }
+
+    pub(super) fn case_quota(&self) -> CaseQuota {
+        CaseQuota {
+            case_share: self.options.situations.unwrap_or(0),
+            min_cases: self.options.min_cases.unwrap_or(0),
+        }
+    }
+
+    /// The load that has room for the required faults and the others, in whole seconds, if the plan has this time limit.
+    fn needed_load(&self, setting: &Setting, time_limit: Duration) -> Duration {
+        let required = schedule::required_time(&self.nemesis, setting, &self.required_faults());
+        if required.is_zero() {
+            return required;
+        }
+
+        let others = OTHERS_TIME.max(setting.election_timeout * OTHERS_UNITS).min(time_limit / 2);
+        Duration::from_secs((required + others).as_secs_f64().ceil() as u64)
+    }
+
+    /// Raises a time limit that the user has left open to what the requirements need.
+    pub(super) fn take_needed_time(&mut self) -> anyhow::Result<()> {
+        let setting = self.setting()?;
+        if self.needed_load(&setting, self.time_limit()) > self.time_limit() {
+            self.time_limit_ms = self.needed_load(&setting, Duration::MAX).as_millis() as u64;
+        }
+        Ok(())
+    }
+
+    /// The schedule, and the part of the extension that it uses for required faults.
+    pub(super) fn planned(&self, setting: &Setting) -> (Schedule, Duration) {
+        let required = self.required_faults();
+        let longer_by = |time| {
+            let setting = Setting { time_limit: self.time_limit() + time, ..setting.clone() };
+            (schedule::plan(&self.nemesis, &setting, &required, self.case_quota()), time)
+        };
+
+        let lacking = self.needed_load(setting, self.time_limit()).saturating_sub(self.time_limit());
+        let (schedule, used) = longer_by(lacking.min(Duration::from_millis(self.extend_ms)));
+        let is_in_vain = !used.is_zero() && schedule.unplaced.len() == required.len();
+        if is_in_vain { longer_by(Duration::ZERO) } else { (schedule, used) }
+    }
+
+    /// The requirements for which the planner has found no fault.
+    pub(crate) fn unplaced(&self) -> Vec<(Requirement, Obstacle)> {
+        let mut needing = self.requirements();
+        needing.retain(|requirement| required_fault(requirement).is_some());
+
+        let Some(Ok(setting)) = (!needing.is_empty()).then(|| self.setting()) else { return Vec::new() };
+        let (schedule, _) = self.planned(&setting);
+        schedule
+            .unplaced
+            .into_iter()
+            .map(|(position, obstacle)| (needing[position].clone(), obstacle))
+            .collect()
+    }
+
+    /// What the user reads about the required faults before the run: lines with their first words.
+    pub fn required_fault_notes(&self) -> Vec<(&'static str, String)> {
+        let Ok(setting) = self.setting() else { return Vec::new() };
+        let unplaced = self.unplaced();
+        let mut notes = Vec::new();
+
+        if let placed @ 1.. = self.required_faults().len() - unplaced.len() {
+            let load = self.load_time().as_secs_f64();
+            let faults = internal::text::count(placed, "fault");
+            let source = if self.extended_ms > 0 { " (with a part of --extend)" } else { "" };
+            notes.push((
+                "note:",
+                format!(
+                    "the load lasts {load} s{source}, and begins with {faults} that the verdict requires"
+                ),
+            ));
+        }
+
+        for (requirement, obstacle) in unplaced {
+            let warning = match obstacle {
+                Obstacle::Kinds => format!(
+                    "No fault of this run can be planned so that {requirement}; add `kill` or `pause` to --faults."
+                ),
+                Obstacle::Quiet => format!("The period of --quiet is too short to show that {requirement}."),
+                Obstacle::Time => {
+                    let needed = self.needed_load(&setting, Duration::MAX).as_secs();
+                    format!("The time is too short to show that {requirement}; use --time-limit {needed}s.")
+                }
+            };
+            notes.push(("Warning", warning));
+        }
+        notes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::plan::arguments::tests::{description, plan_of};
+
+    #[test]
+    fn every_seed_stops_the_leader_for_longer_than_an_election() {
+        let dir = tempfile::tempdir().unwrap();
+        let keys = "needs_failover = true
+            election_timeout = '20s'
+            command = ['true', '{data}']
+            port = 1
+            status = { ask = ['true'], leader = 'yes' }
+            role.locks = { nodes = 3 }
+            role.db = { nodes = 3, after = ['locks'] }";
+        let file = description(dir.path(), keys);
+
+        for seed in 1..=10 {
+            let plan =
+                plan_of(&format!("{} --net links --time-limit 5m --seed {seed}", file.display())).unwrap();
+
+            let of_leader = plan.schedule.iter().filter(|fault| fault.selector == "leader of db");
+            let longest = of_leader.map(|fault| fault.duration).max();
+            assert!(longest >= Some(Duration::from_secs(30).into()), "seed {seed}: {:?}", plan.schedule);
+        }
+
+        let single = plan_of(&format!("{} --net links --time-limit 5m --nodes 1", file.display())).unwrap();
+        assert!(!single.to_record().needs_failover, "no other node can take over");
+    }
+
+    #[test]
+    fn first_fault_outlasts_the_limit_alone() {
+        for seed in 0..5 {
+            let plan =
+                plan_of(&format!("etcd --workload availability --faults kill,pause --seed {seed}")).unwrap();
+            let (first, others) = plan.schedule.split_first().unwrap();
+            assert!(first.duration > plan.target.availability().gap.into() && first.kind != "partition");
+
+            assert!(others[0].at > first.at + first.duration);
+            assert!(others.iter().all(|fault| fault.at + fault.duration < plan.time_limit().into()));
+        }
+    }
+
+    #[test]
+    fn default_run_takes_the_time_to_stop_each_node_if_no_leader_is_known() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = description(dir.path(), "command = ['true']\nport = 8001\nnodes = 3");
+        let line = format!("{} --net links --workload availability --faults pause --seed 1", file.display());
+        let plan = plan_of(&line).unwrap();
+
+        let limit = plan.target.availability().gap;
+        let long = plan.schedule.iter().filter(|fault| fault.duration > limit.into());
+        assert_eq!(Vec::from_iter(long.map(|fault| &fault.selector)), ["nodes n1", "nodes n2", "nodes n3"]);
+        assert!(plan.time_limit() > 3 * limit && plan.extended_ms == 0);
+
+        let repeated = plan_of(&format!("{line} --time-limit {}ms", plan.time_limit_ms)).unwrap();
+        assert_eq!(repeated.schedule, plan.schedule);
+    }
+
+    #[test]
+    fn typed_time_limit_grows_only_by_the_extension_and_the_user_reads_what_is_left_out() {
+        let notes = |options: &str| {
+            let plan = plan_of(&format!("etcd --availability 8s/8s {options}")).unwrap();
+            assert!(plan.extended_ms <= plan.extend_ms);
+            let lines =
+                plan.required_fault_notes().into_iter().map(|(word, text)| format!("  {word} {text}\n"));
+            format!("{options}\n{}", String::from_iter(lines))
+        };
+        let options = [
+            "--faults kill,partition",
+            "--faults kill --time-limit 12s",
+            "--faults kill --time-limit 12s --extend 0",
+            "--faults kill --quiet 1s/10s",
+            "--faults kill --clients n1 --nodes 3",
+            "--faults kill --nodes 2",
+            "--faults latency",
+            "--faults kill@acked",
+        ];
+        expect_test::expect![[r#"
+            --faults kill,partition
+              note: the load lasts 46 s, and begins with 2 faults that the verdict requires
+            --faults kill --time-limit 12s
+              note: the load lasts 23 s (with a part of --extend), and begins with 1 fault that the verdict requires
+            --faults kill --time-limit 12s --extend 0
+              Warning The time is too short to show that `kill` of the leader leaves a quorum and outlasts the limit of 8 s; use --time-limit 32s.
+            --faults kill --quiet 1s/10s
+              Warning The period of --quiet is too short to show that `kill` of the leader leaves a quorum and outlasts the limit of 8 s.
+            --faults kill --clients n1 --nodes 3
+              note: the load lasts 46 s, and begins with 2 faults that the verdict requires
+            --faults kill --nodes 2
+            --faults latency
+              note: the load lasts 32 s, and begins with 1 fault that the verdict requires
+            --faults kill@acked
+              Warning No fault of this run can be planned so that `kill@acked` leaves a quorum and outlasts the limit of 8 s; add `kill` or `pause` to --faults.
+        "#]].assert_eq(&options.map(notes).concat());
+    }
+}

@@ -1,0 +1,163 @@
+//! The faults that a verdict depends on. Each gets a step of its full length, or the caller learns why it has none.
+//!
+//! These steps come first and alone, so that no other fault can explain or prevent what they cause.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use history::NodeId;
+
+use super::layout::{QUIET_HEAD, quiet_tail, random_time};
+use super::rounds::Placed;
+use super::steps::{ELECTION_UNITS, RECOVERY_UNITS, Step};
+use super::{Quorum, Setting, Timing, Visit};
+use crate::fault::NODES_PREFIX;
+use crate::{Kind, Nemesis};
+
+/// The length of a long fault as a multiple of the limit, so that an outage until its end clearly exceeds the limit.
+const LIMIT_FACTOR: f64 = 1.5;
+/// The shapes of long partitions that the seeds choose in turn, for systems with and without a known leader.
+const SHAPES: [(&str, &str); 3] =
+    [("isolate-leader", "isolate-one"), ("deaf-one", "deaf-one"), ("deaf-leader", "mute-one")];
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RequiredFault {
+    /// Stops the leader of the main role for the time of an election.
+    Failover,
+    /// One of the faults with these names that leaves a quorum, and outlasts the limit.
+    Long { faults: Vec<String>, victim: Victim, limit: Duration },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Victim {
+    Any,
+    Leader,
+    Node(NodeId),
+}
+
+/// Why a schedule lacks a required fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// None of its kinds of faults can do that.
+    Kinds,
+    /// It is longer than the time between two fault-free times.
+    Quiet,
+    /// The load is too short.
+    Time,
+}
+
+/// A step for a required fault.
+struct Candidate {
+    nemesis: Nemesis,
+    selector: String,
+    visit: Option<Visit>,
+    length: Duration,
+}
+
+impl Candidate {
+    /// The most that it takes from the load, with the recovery after it.
+    fn time(&self, setting: &Setting) -> Duration {
+        // It may have to wait for the end of a fault-free time.
+        let wait = setting.timing.quiet.map_or(Duration::ZERO, |quiet| quiet.quiet + self.length);
+        wait + self.length + setting.election_timeout.mul_f64(RECOVERY_UNITS.1)
+    }
+}
+
+/// The shortest load that is certain to have room for the required faults, as far as they are possible. Zero if none is.
+pub fn required_time(nemeses: &[Nemesis], setting: &Setting, required: &[RequiredFault]) -> Duration {
+    let nemeses = super::possible(nemeses, setting);
+    let candidates = required.iter().filter_map(|fault| candidate(fault, &nemeses, setting).ok());
+
+    let time: Duration = candidates.map(|candidate| candidate.time(setting)).sum();
+    if time.is_zero() { time } else { QUIET_HEAD + time + quiet_tail(setting) }
+}
+
+/// The steps that fit into the load, and the obstacles of the others by their positions.
+pub(super) fn choose(
+    required: &[RequiredFault],
+    nemeses: &[Nemesis],
+    setting: &Setting,
+) -> (Vec<Placed>, BTreeMap<usize, Obstacle>) {
+    let load = random_time(setting);
+    let mut left = Duration::from_secs_f64(load.end - load.start);
+
+    let mut steps = Vec::new();
+    let mut unplaced = BTreeMap::new();
+    for (position, fault) in required.iter().enumerate() {
+        match candidate(fault, nemeses, setting) {
+            Ok(candidate) if candidate.time(setting) < left => {
+                left -= candidate.time(setting);
+                let units = candidate.length.div_duration_f64(setting.election_timeout);
+                steps.push((Step::Exact(candidate.nemesis, candidate.selector, units), candidate.visit));
+            }
+            Ok(_) => _ = unplaced.insert(position, Obstacle::Time),
+            Err(obstacle) => _ = unplaced.insert(position, obstacle),
+        }
+    }
+    (steps, unplaced)
+}
+
+fn candidate(fault: &RequiredFault, nemeses: &[Nemesis], setting: &Setting) -> Result<Candidate, Obstacle> {
+    let election = setting.election_timeout.mul_f64(ELECTION_UNITS);
+    let length = match fault {
+        RequiredFault::Failover => election,
+        RequiredFault::Long { limit, .. } => limit.mul_f64(LIMIT_FACTOR).max(*limit + election),
+    };
+
+    let of_kind = |nemesis: &Nemesis| {
+        let (selector, visit) = match fault {
+            RequiredFault::Failover => for_failover(nemesis, setting)?,
+            RequiredFault::Long { faults, .. } if !faults.contains(&nemesis.to_string()) => return None,
+            RequiredFault::Long { victim, .. } => for_long_fault(nemesis, victim, setting)?,
+        };
+        Some(Candidate { nemesis: nemesis.clone(), selector, visit, length })
+    };
+    let mut candidates = Vec::from_iter(nemeses.iter().filter_map(of_kind));
+    let chosen = setting.seed.checked_rem(candidates.len() as u64).ok_or(Obstacle::Kinds)?;
+
+    if setting.timing.quiet.is_some_and(|quiet| quiet.period - quiet.quiet < length) {
+        return Err(Obstacle::Quiet);
+    }
+    Ok(candidates.swap_remove(chosen as usize))
+}
+
+fn for_failover(nemesis: &Nemesis, setting: &Setting) -> Option<(String, Option<Visit>)> {
+    let main = setting.roles.main().filter(|main| setting.elects(main) && !main.is_spared)?;
+    let visit = setting.visits(nemesis).then(|| Visit::Role(main.name.clone()));
+
+    let stops = [Kind::Kill, Kind::Pause].map(Nemesis::from).contains(nemesis);
+    (stops && selectors(nemesis, visit.as_ref(), setting).contains(&"leader"))
+        .then(|| ("leader".to_owned(), visit))
+}
+
+fn for_long_fault(nemesis: &Nemesis, victim: &Victim, setting: &Setting) -> Option<(String, Option<Visit>)> {
+    // A script has its own times, and an event may come at any time.
+    if setting.scripts.get(nemesis).is_some() || nemesis.trigger().is_some() || nemesis.waits_long() {
+        return None;
+    }
+
+    let role = match victim {
+        Victim::Leader => setting.roles.main(),
+        Victim::Node(node) => setting.roles.of(node),
+        Victim::Any => setting.roles.all().iter().find(|role| role.spare() > 0 && !role.is_spared),
+    }?;
+    let visit = setting.visits(nemesis).then(|| Visit::Role(role.name.clone()));
+
+    let sparing = Setting { timing: Timing { quorum: Quorum::Never, ..setting.timing }, ..setting.clone() };
+    let selector = match victim {
+        _ if selectors(nemesis, visit.as_ref(), setting).is_empty() => return None,
+        Victim::Leader => "leader".to_owned(),
+        Victim::Node(node) => format!("{NODES_PREFIX}{node}"),
+        Victim::Any => {
+            let allowed = selectors(nemesis, visit.as_ref(), &sparing);
+            let (of_leader, of_any) = SHAPES[(setting.seed % SHAPES.len() as u64) as usize];
+            let shape = [of_leader, of_any].into_iter().find(|shape| allowed.contains(shape));
+            shape.or(allowed.first().copied())?.to_owned()
+        }
+    };
+    Some((selector, visit))
+}
+
+fn selectors(nemesis: &Nemesis, visit: Option<&Visit>, setting: &Setting) -> Vec<&'static str> {
+    visit.map_or_else(|| setting.selectors(nemesis), |visit| setting.selectors_of_visit(nemesis, visit))
+}
