@@ -5,7 +5,7 @@ use checker::RunOutcome::{self, Infrastructure, Valid, Violation};
 use crate::common::{Folder, assert_has};
 
 /// Answers every request with its own fields.
-const ECHO: &str = r#"#!/usr/bin/env python3
+pub(crate) const ECHO: &str = r#"#!/usr/bin/env python3
 import json, sys
 
 for line in sys.stdin:
@@ -16,7 +16,7 @@ for line in sys.stdin:
 "#;
 
 /// Does everything that Maelstrom's workloads ask for, and keeps it to itself.
-const ALONE: &str = r#"#!/usr/bin/env python3
+pub(crate) const ALONE: &str = r#"#!/usr/bin/env python3
 import json, sys
 
 is_counter = "counter" in sys.argv

@@ -48,6 +48,9 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     step("the rest of the matrix of servers, starts and modes", || {
         cargo::run(&format!("test --workspace --release --test zoo -- --ignored --skip {LONG_TESTS}"))
     })?;
+    step("stores that break one promise each", || {
+        cargo::run("test --workspace --release --features mutants --test runs promises:: -- --ignored")
+    })?;
     step("programs of the benchmarks", || benchmarks::test(root))?;
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("simulated disks and real file systems", || compare_disks(root, seed))?;
