@@ -4,6 +4,7 @@
 
 mod assertions;
 pub(crate) mod check_progress;
+pub(crate) mod command_end;
 mod commands;
 pub(crate) mod crash_test;
 mod crashes;
@@ -169,7 +170,11 @@ fn load(
     unrecorded: &Unrecorded,
     remarks: &mut Vec<String>,
 ) -> anyhow::Result<(Observed, Option<Truncation>)> {
-    let (history, truncation) = read_history(&paths.history())?;
+    let (mut history, truncation) = read_history(&paths.history())?;
+    if let Some(commands) = &record.commands {
+        history.operations = command_end::judge(commands, &history.operations, &paths.history())?;
+    }
+
     let (entries, events_truncation) = read_run_entries(&paths.nemesis())?;
     remarks.extend(truncation_remark(&paths.history(), truncation.as_ref()));
     remarks.extend(truncation_remark(&paths.nemesis(), events_truncation.as_ref()));

@@ -100,13 +100,15 @@ fn final_command_finds_lost_data_and_the_run_can_be_repeated() {
 }
 
 #[test]
-fn test_for_faults_fails_during_one_unless_it_could_not_tell() {
+fn test_for_faults_fails_during_one_and_its_exit_is_recorded() {
     let dir = with_script("./ask add || exit 75", "expects_faults = true");
     let verdict = dir.judged(RunOutcome::Violation, &format!("run counter.toml {KILLS} --fail-fast"));
     assert_has(&verdict.reason, &["exit status 75", "During it: `kill` of n1"]);
 
-    let verdict = dir.judged(RunOutcome::Valid, &format!("run counter.toml {KILLS} --inconclusive 2,75"));
-    assert_has(&verdict.reason, &["could not tell"]);
+    assert_has(
+        &dir.bash(0, "zcat -f store/latest/history.jsonl*"),
+        &[r#""code":75"#, r#""is_undisturbed":false"#],
+    );
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! That real runs record these facts is tested in `tests/`.
 
+mod commands;
 mod facts;
 mod requirements;
 

@@ -1,13 +1,13 @@
 //! A workload of commands from above: what runs before the load, during it, and after it. `docs/commands.md` has the rules.
 //!
-//! Each execution is one operation of the history. [`execution`] starts and records it, [`outcome`] decides what its end
-//! means, and [`choice`] says which command runs when. Whether a run is valid is left to `checker::commands`.
+//! Each execution is one operation of the history. [`execution`] starts and records it, and [`choice`] says which command
+//! runs when. The load asks the judge what an end means, but only to decide how to go on.
 
 mod choice;
 mod execution;
 mod launch;
-mod outcome;
 mod output;
+mod recovery;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,11 +28,11 @@ use self::choice::{Choice, Command};
 pub(crate) use self::execution::Execution;
 use self::execution::Job;
 use self::launch::Launch;
-pub(crate) use self::outcome::Outcome;
-use self::outcome::{Cut, Recovery};
+use self::recovery::Recovery;
 use super::join;
 use super::stop::{Reason, Stop};
 use crate::cluster::RunCluster;
+use crate::judge::command_end::{Cut, Outcome};
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 

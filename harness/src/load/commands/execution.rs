@@ -12,10 +12,10 @@ use serde_json::json;
 use workloads::Rng;
 
 use super::choice::Command;
-use super::outcome::{Cut, Exit, Outcome};
 use super::output::Output;
 use super::{CommandLoad, POLL_PERIOD};
 use crate::cluster::assertions::AssertionFiles;
+use crate::judge::command_end::{Cut, Exit, Outcome};
 
 /// Separates the seeds of executions from the choice of commands.
 const SEED_STREAM: u64 = 0x7365_6564;
@@ -111,7 +111,8 @@ impl CommandLoad {
         let open = self.cluster.links.operations().begin(process, &started.node, true);
         let end = started.end(cut).await?;
         let time = self.sink.now();
-        let outcome = end.map_or_else(Outcome::Cut, |status| self.outcome(job.command, status, &started));
+        let exit = end.map(|status| self.exit(job.command, status, &started));
+        let outcome = exit.map_or_else(Outcome::Cut, |exit| exit.outcome(&self.commands));
         open.end(outcome == Outcome::Success);
 
         let secrets = Vec::from_iter(self.secrets.iter().map(String::as_str));
@@ -120,7 +121,7 @@ impl CommandLoad {
         drop(started.assertions);
 
         let execution = Execution { command, outcome, status, output };
-        self.record_end(&execution, Event { time, ..event }, slot).await;
+        self.record_end(&execution, Event { time, value: json!(exit.ok()), ..event }, slot).await;
         Ok(execution)
     }
 
@@ -163,24 +164,24 @@ impl CommandLoad {
         Ok(Some(Started { running, output, node, assertions, time, period, is_served }))
     }
 
-    fn outcome(&self, command: &Command, status: ExitStatus, started: &Started) -> Outcome {
+    fn exit(&self, command: &Command, status: ExitStatus, started: &Started) -> Exit {
         let period = self.sink.activity().period();
         let is_same_period = period == started.period;
         let exit = Exit {
-            status,
+            code: if let ExitStatus::Code(code) = status { Some(code) } else { None },
+            step: command.step,
             is_undisturbed: started.is_served && is_same_period,
             is_before_faults: period == FaultPeriod::BeforeFaults,
             has_worked: self.succeeded.lock().contains(&command.name),
         };
 
-        let outcome = exit.outcome(&self.commands, command);
-        if outcome == Outcome::Success {
+        if status == ExitStatus::Code(0) {
             self.succeeded.lock().insert(command.name.clone());
             if is_same_period {
                 self.recovery.served(period);
             }
         }
-        outcome
+        exit
     }
 
     async fn record_end(&self, execution: &Execution, mut event: Event, slot: usize) {

@@ -1,0 +1,72 @@
+//! Which ends of commands count, and what a run of commands has to show.
+
+use super::*;
+
+/// When the executions of a valid run begin: before, during and after the kill, and after the last heal.
+const STARTS_MS: [u64; 4] = [100, 700, 1800, 2210];
+
+fn run_of_commands(starts_ms: &[u64]) -> Facts {
+    let commands = json!({
+        "name": "test", "about": "", "folder": ".", "source": {"shell": "./test"},
+        "expects_faults": false, "inconclusive": [75], "timeout_ms": 1000,
+    });
+    let mut facts = Facts::valid()
+        .with_entry("workload", json!("test"))
+        .with_entry("claim", json!("commands"))
+        .with_entry("commands", commands)
+        .requiring(json!({"kind": "command", "names": ["run"], "executions": 1}));
+
+    facts.history.clear();
+    for (process, start) in starts_ms.iter().enumerate() {
+        for (kind, time) in [("invoke", *start), ("ok", start + 50)] {
+            let event =
+                json!({"time": ms(time), "type": kind, "process": process, "f": "run", "final": time > 2200});
+            facts.history.push(event);
+        }
+    }
+    facts
+}
+
+/// The third execution has ended with an error status, and was recorded as `kind`.
+fn with_failure(kind: &str, exit: Value) -> Facts {
+    let mut facts = run_of_commands(&STARTS_MS);
+    let completion = &mut facts.history[5];
+    completion["type"] = kind.into();
+    completion["error"] = "exit status 1".into();
+    completion["value"] = exit;
+    facts
+}
+
+fn exit(code: i32, is_undisturbed: bool) -> Value {
+    json!({"code": code, "step": "run", "is_undisturbed": is_undisturbed, "is_before_faults": false, "has_worked": true})
+}
+
+#[test]
+fn ordinary_test_counts_only_if_no_fault_disturbed_it_whatever_was_recorded() {
+    for kind in ["fail", "info"] {
+        assert_verdict(with_failure(kind, exit(1, true)), Violation, "No fault was active during it");
+        assert_verdict(with_failure(kind, exit(1, false)), Valid, "failed around a fault");
+    }
+}
+
+#[test]
+fn test_that_expects_faults_always_counts_unless_it_could_not_tell() {
+    for (code, outcome, fragment) in [(1, Violation, "exit status 1"), (75, Valid, "could not tell")] {
+        let mut facts = with_failure("info", exit(code, false));
+        facts.run["commands"]["expects_faults"] = true.into();
+        assert_verdict(facts, outcome, fragment);
+    }
+}
+
+#[test]
+fn run_of_an_earlier_version_keeps_its_outcomes() {
+    assert_verdict(with_failure("fail", Value::Null), Violation, "exit status 1");
+    assert_verdict(with_failure("info", Value::Null), Valid, "failed around a fault");
+}
+
+#[test]
+fn execution_has_to_meet_a_fault_and_another_to_follow_the_last_heal() {
+    assert_verdict(run_of_commands(&STARTS_MS), Valid, "no consistency level");
+    assert_verdict(run_of_commands(&[100, 2210]), Unknown, "no fault with an effect");
+    assert_verdict(run_of_commands(&[100, 700]), Unknown, "after the last heal");
+}
