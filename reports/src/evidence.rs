@@ -12,7 +12,7 @@ pub(crate) mod terms;
 mod tests;
 pub(crate) mod traced;
 
-use checker::{Anomaly, run_health};
+use checker::{Anomaly, Sighting, Sightings, run_health};
 use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
 
 use self::terms::{Terms, find_word, written};
@@ -59,7 +59,22 @@ impl<'a> Evidence<'a> {
     }
 
     /// The run event behind the anomaly. For anomalies in Raft traces, see [`traced`].
-    pub(crate) fn incident<'e>(&self, events: &'e [RunEvent]) -> Option<Incident<'e>> {
+    pub(crate) fn incident<'e>(
+        &self,
+        events: &'e [RunEvent],
+        sightings: &'e Sightings,
+    ) -> Option<Incident<'e>> {
+        let Some(Sighting { node, from, .. }) = sightings.get(&self.anomaly.id) else {
+            return self.incident_without_sighting(events);
+        };
+
+        let mut moments = run_health::moments(events).into_iter().filter_map(|(_, moment)| moment);
+        let moment = moments.find(|moment| moment.time == *from && Some(moment.node) == node.as_ref());
+        Some(Incident { time: *from, node: node.as_ref(), what: moment.map(|moment| moment.what) })
+    }
+
+    /// For the verdicts of earlier versions.
+    fn incident_without_sighting<'e>(&self, events: &'e [RunEvent]) -> Option<Incident<'e>> {
         let Anomaly { kind, explanation, .. } = self.anomaly;
 
         // The only candidate needs no comparison, so another version may have worded it differently.

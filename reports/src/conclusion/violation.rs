@@ -193,7 +193,7 @@ fn of_events<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Option<Sighting<'a>> 
     if let Some(failure) = run.assertions.failure(evidence.anomaly) {
         return Some(at(failure.time, None, format!("the assertion failed in {}", failure.reporter)));
     }
-    if let Some(incident) = evidence.incident(&run.events) {
+    if let Some(incident) = evidence.incident(&run.events, &run.sightings) {
         return Some(at(incident.time, incident.node, event_at(run, incident.time, evidence.anomaly)));
     }
 

@@ -17,9 +17,13 @@ const MAX_FAULTS: usize = 3;
 const LABEL_CHARACTERS: usize = 80;
 
 /// The facts about the contradicted operation, about the time in between, and about the failing operation.
-pub(crate) fn of(evidence: &Evidence<'_>, run: Background<'_>) -> Vec<String> {
+pub(crate) fn of(
+    evidence: &Evidence<'_>,
+    run: Background<'_>,
+    sightings: &checker::Sightings,
+) -> Vec<String> {
     let Some(failing) = evidence.failing else {
-        let incident = evidence.incident(run.events);
+        let incident = evidence.incident(run.events, sightings);
         return Vec::from_iter(incident.and_then(|incident| before_incident(run.faults, &incident)));
     };
 

@@ -26,7 +26,8 @@ pub(crate) fn read_logs(run: &Run, anomalies: &[&Anomaly], proof: &Proof) {
 
 /// The first facts, and the log line that matches best.
 pub(crate) fn lines(run: &Run, evidence: &Evidence<'_>, width: Option<usize>) -> String {
-    let mut lines = facts::of(evidence, Background { faults: &run.faults, events: &run.events });
+    let mut lines =
+        facts::of(evidence, Background { faults: &run.faults, events: &run.events }, &run.sightings);
     lines.truncate(MAX_FACTS);
 
     lines.extend(mentions::find(&run.logs, evidence, 1).lines.iter().map(|line| {

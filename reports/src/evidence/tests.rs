@@ -47,7 +47,12 @@ fn kill_of_n2(from: u64, to: u64) -> Vec<RunEvent> {
 
 fn facts_of(anomaly: &Anomaly, proof: &[Operation], events: &[RunEvent]) -> String {
     let faults = faults::without_scopes(events, Nanos::from_millis(60_000));
-    facts::of(&Evidence::of(anomaly, proof), Background { faults: &faults, events }).join("\n")
+    facts::of(
+        &Evidence::of(anomaly, proof),
+        Background { faults: &faults, events },
+        &checker::Sightings::new(),
+    )
+    .join("\n")
 }
 
 #[test]

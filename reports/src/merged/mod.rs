@@ -50,6 +50,7 @@ pub struct Recording {
     faults: Vec<Fault>,
     /// `None` without a verdict.
     anomalies: Option<Vec<Anomaly>>,
+    sightings: checker::Sightings,
     traced: Traced,
     assertions: Assertions,
     wall_origin_ms: u64,
@@ -103,6 +104,7 @@ impl Recording {
             leaders: LeaderTrack::all(&origin.roles, &entries),
             entries,
             events,
+            sightings: stored.as_ref().map(|stored| stored.sightings.clone()).unwrap_or_default(),
             anomalies: stored.map(|stored| stored.anomalies),
             traced,
             assertions,
@@ -148,7 +150,7 @@ impl Recording {
         if let Some(failure) = self.assertions.failure(anomaly) {
             return vec![failure.time];
         }
-        if let Some(incident) = Evidence::of(anomaly, &[]).incident(&self.events) {
+        if let Some(incident) = Evidence::of(anomaly, &[]).incident(&self.events, &self.sightings) {
             return vec![incident.time];
         }
         let traced = self.traced.moments(anomaly, &self.events, self.wall_origin_ms);
@@ -180,6 +182,8 @@ struct Stored {
     anomalies: Vec<Anomaly>,
     #[serde(default)]
     checks: Vec<CheckResult>,
+    #[serde(default)]
+    sightings: checker::Sightings,
 }
 
 /// The anomalies of a run's verdict.

@@ -178,7 +178,8 @@ fn in_run<'a>(
         anomaly.operations.iter().copied().filter(|index| run.operation(*index).is_none()).collect();
     let evidence = Evidence::of(anomaly, found);
 
-    let mut facts = facts::of(&evidence, Background { faults: &run.faults, events: &run.events });
+    let mut facts =
+        facts::of(&evidence, Background { faults: &run.faults, events: &run.events }, &run.sightings);
     facts.extend(later_reads::fact(&evidence, &run.history.operations));
 
     let mut moments = Vec::new();

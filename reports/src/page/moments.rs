@@ -96,7 +96,9 @@ fn of_incident(run: &Run, evidence: &Evidence<'_>) -> Vec<(String, Focus)> {
         return vec![(format!("the report of the failure ({})", failure.time), Focus::at(failure.time))];
     }
 
-    let Some(incident) = evidence.incident(&run.events) else { return of_trace(run, evidence) };
+    let Some(incident) = evidence.incident(&run.events, &run.sightings) else {
+        return of_trace(run, evidence);
+    };
     let heading = match incident.what.zip(incident.node) {
         Some((what, node)) => format!("{what} of {node} ({})", incident.time),
         None => incident.time.to_string(),
