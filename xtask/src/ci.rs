@@ -1,6 +1,6 @@
 //! `cargo xtask ci`: everything that continuous integration does beside the tests.
 //!
-//! Real runs wait more than they compute, so the lints run at the same time, with a low priority.
+//! Real runs wait more than they compute, so the lints and the long searches run at the same time, with a low priority.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,8 +16,6 @@ pub(crate) const LONG_TESTS: &str = "::long::";
 
 /// With the features of the README's command, so that nothing is compiled again.
 const BUILD_TESTS: &str = "test --workspace --features mutants --no-run";
-/// The folders of the packages that have long tests.
-const WITH_LONG_TESTS: [&str; 2] = ["", "node"];
 
 /// As in `nice(1)`: far below that of servers.
 const LOW_PRIORITY: i32 = 12;
@@ -30,7 +28,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
         let other = scope.spawn(|| {
             // On Linux this is an attribute of the thread, which its child processes inherit.
             rustix::process::nice(LOW_PRIORITY)?;
-            lints(root)
+            lints(root).and_then(|()| searches())
         });
         let runs = real_runs(root);
         runs.and(other.join().expect("a step panicked"))
@@ -48,18 +46,28 @@ fn real_runs(root: &Path) -> anyhow::Result<()> {
 
 fn long_tests(root: &Path) -> anyhow::Result<Vec<Command>> {
     let mut commands = Vec::new();
-    for folder in WITH_LONG_TESTS {
-        for program in cargo::programs(folder, BUILD_TESTS)? {
-            // As Cargo would start it.
-            let package = root.join(folder);
-            let mut command = Command::new(program);
-            command.env("CARGO_MANIFEST_DIR", &package).current_dir(&package);
+    for program in cargo::programs("", BUILD_TESTS)? {
+        // As Cargo would start it.
+        let mut command = Command::new(program);
+        command.env("CARGO_MANIFEST_DIR", root).current_dir(root);
 
-            command.args(["--ignored", LONG_TESTS]);
-            commands.push(command);
-        }
+        command.args(["--ignored", LONG_TESTS]);
+        commands.push(command);
     }
     Ok(commands)
+}
+
+fn searches() -> anyhow::Result<()> {
+    step("simulation and model checker", || {
+        cargo::run("test --release --workspace --features mutants --test model")
+    })?;
+    step("property tests of the checkers at full size", || {
+        execute(
+            cargo::command()
+                .args(["test", "--release", "-p", "checker", "--lib"])
+                .env("SHAKEDOWN_FULL_SIZE", "1"),
+        )
+    })
 }
 
 fn lints(root: &Path) -> anyhow::Result<()> {
@@ -73,10 +81,9 @@ fn lints(root: &Path) -> anyhow::Result<()> {
     }
 
     // In the profile of the tests, the macros and build scripts of all dependencies are already built.
-    let clippy = |features| {
-        cargo::run(&format!("clippy --release --workspace --all-targets{features} -- -D warnings"))
-    };
-    step("clippy", || clippy(" --all-features"))?;
-    step("clippy without mutants", || clippy(""))?;
+    let clippy = |what| cargo::run(&format!("clippy --release --workspace {what} -- -D warnings"));
+    step("clippy", || clippy("--all-targets --all-features"))?;
+    step("clippy of the model checker", || clippy("--test model --all-features"))?;
+    step("clippy without mutants", || clippy("--all-targets"))?;
     step("documentation", || cargo::run("doc --release --workspace --no-deps --document-private-items"))
 }

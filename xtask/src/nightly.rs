@@ -55,7 +55,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("simulated disks and real file systems", || compare_disks(root, seed))?;
     step("larger scopes of the model checker", || {
-        cargo::run(&format!("test --workspace --release --test model -- --ignored --skip {LONG_TESTS}"))
+        cargo::run("test --workspace --release --test model -- --include-ignored")
     })?;
     step("acceptance", || acceptance::run(root))?;
     step("systems", || {
@@ -110,7 +110,7 @@ fn test_safe_servers(root: &Path, work: &Path) -> anyhow::Result<()> {
 fn compare_checkers(root: &Path, seed: u64) -> anyhow::Result<()> {
     for test in crate::cargo::programs("checker", "test --package checker --lib --no-run")? {
         let mut command = Command::new(test);
-        command.args(COMPARISONS).current_dir(root.join("checker"));
+        command.args(COMPARISONS).env("SHAKEDOWN_FULL_SIZE", "1").current_dir(root.join("checker"));
         command.env("SHAKEDOWN_CASES", HISTORIES).env("PROPTEST_RNG_SEED", seed.to_string());
         ensure!(
             command.status()?.success(),

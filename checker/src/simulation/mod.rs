@@ -51,7 +51,7 @@ use transactions::Transactions;
 #[cfg(test)]
 pub(crate) use steps::{
     Draw, Step, StepSimulation, cases, corrupt, corrupted, corruption, invocation, long, play, script,
-    sequence,
+    sequence, sized,
 };
 pub use transactions::Database;
 

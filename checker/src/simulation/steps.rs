@@ -199,11 +199,16 @@ pub(crate) fn corrupted(mut rows: Rows, corruption: Corruption) -> Rows {
     rows
 }
 
-/// The configuration of property tests with this many cases in a debug and in a release build, or with `SHAKEDOWN_CASES`.
-pub(crate) fn cases(in_debug: u32, in_release: u32) -> ProptestConfig {
+/// The size of a test under `cargo test`, or with `SHAKEDOWN_FULL_SIZE`, which `cargo xtask ci` sets.
+pub(crate) fn sized<T>(quick: T, full: T) -> T {
+    if std::env::var_os("SHAKEDOWN_FULL_SIZE").is_some() { full } else { quick }
+}
+
+/// The configuration of property tests with one of these [sizes](sized), or with `SHAKEDOWN_CASES`.
+pub(crate) fn cases(quick: u32, full: u32) -> ProptestConfig {
     let asked = std::env::var("SHAKEDOWN_CASES").ok().map(|cases| cases.parse().expect("a number of cases"));
     ProptestConfig {
-        cases: asked.unwrap_or(if cfg!(debug_assertions) { in_debug } else { in_release }),
+        cases: asked.unwrap_or(sized(quick, full)),
         max_global_rejects: u32::MAX,
         failure_persistence: None,
         ..ProptestConfig::default()

@@ -9,10 +9,10 @@
 //! Not covered: snapshots, leadership transfers, steps with several inputs, and liveness. The simulation
 //! (`simulation`) covers them, with random runs instead of all states. Both are in this program, because they need optimization.
 //!
-//! `cargo xtask ci` adds the scopes of the module `long`, and `cargo xtask nightly` still larger ones. This runs both:
+//! `cargo xtask ci` runs this program, and `cargo xtask nightly` adds larger scopes. This runs both:
 //!
 //! ```text
-//! cargo test --release -p node --test model -- --ignored --nocapture
+//! cargo test --release -p node --test model -- --include-ignored --nocapture
 //! ```
 
 mod cluster;

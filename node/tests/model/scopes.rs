@@ -106,42 +106,33 @@ fn two_concurrent_writes_with_slow_disks_and_a_crash_are_safe() {
     check_all_states(Scope { clients: &[&[Write(1)], &[Write(2)]], ..scope }, &[CRASH, RESPONSES]);
 }
 
-mod long {
-    use super::*;
+#[test]
+fn elections_in_three_terms_with_a_crash_are_safe() {
+    let scope = Scope { crashes: 1, old_requests: false, ..Scope::elections(3, 3) };
+    check_all_states(scope, &[CRASH]);
+}
 
-    #[test]
-    #[ignore = "part of `cargo xtask ci`"]
-    fn elections_in_three_terms_with_a_crash_are_safe() {
-        let scope = Scope { crashes: 1, old_requests: false, ..Scope::elections(3, 3) };
-        check_all_states(scope, &[CRASH]);
-    }
+#[test]
+fn replication_of_two_writes_with_a_crash_is_safe() {
+    let scope = Scope { crashes: 1, clients: &[&[Write(1), Write(2)]], ..Scope::led(3, 2) };
+    check_all_states(scope, &[CRASH, FOUR_ENTRIES, RESPONSES]);
+}
 
-    #[test]
-    #[ignore = "part of `cargo xtask ci`"]
-    fn replication_of_two_writes_with_a_crash_is_safe() {
-        let scope = Scope { crashes: 1, clients: &[&[Write(1), Write(2)]], ..Scope::led(3, 2) };
-        check_all_states(scope, &[CRASH, FOUR_ENTRIES, RESPONSES]);
-    }
+#[test]
+fn read_beside_a_write_is_linearizable_through_a_crash() {
+    let scope = Scope { crashes: 1, clients: &[&[Write(1)], &[Read]], ..Scope::led(3, 2) };
+    check_all_states(scope, &[CRASH, RESPONSES]);
+}
 
-    #[test]
-    #[ignore = "part of `cargo xtask ci`"]
-    fn read_beside_a_write_is_linearizable_through_a_crash() {
-        let scope = Scope { crashes: 1, clients: &[&[Write(1)], &[Read]], ..Scope::led(3, 2) };
-        check_all_states(scope, &[CRASH, RESPONSES]);
-    }
+#[test]
+fn lost_disk_is_safe() {
+    let scope = Scope { damages: 1, one_by_one: true, old_requests: false, ..Scope::led(3, 2) };
+    check_all_states(scope, &[RESTORED, TWO_TERMS]);
+}
 
-    #[test]
-    #[ignore = "part of `cargo xtask ci`"]
-    fn lost_disk_is_safe() {
-        let scope = Scope { damages: 1, one_by_one: true, old_requests: false, ..Scope::led(3, 2) };
-        check_all_states(scope, &[RESTORED, TWO_TERMS]);
-    }
-
-    /// Voter 3 is removed, and the lost disk may be one that the new majority needs.
-    #[test]
-    #[ignore = "part of `cargo xtask ci`"]
-    fn lost_disk_while_a_voter_leaves_is_safe() {
-        let scope = Scope { damages: 1, heartbeats: true, old_requests: false, ..Scope::led(3, 1) };
-        check_all_states(Scope { change: Some("-3"), ..scope }, &[RESTORED, CHANGE]);
-    }
+/// Voter 3 is removed, and the lost disk may be one that the new majority needs.
+#[test]
+fn lost_disk_while_a_voter_leaves_is_safe() {
+    let scope = Scope { damages: 1, heartbeats: true, old_requests: false, ..Scope::led(3, 1) };
+    check_all_states(Scope { change: Some("-3"), ..scope }, &[RESTORED, CHANGE]);
 }

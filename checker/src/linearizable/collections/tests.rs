@@ -12,6 +12,7 @@ use crate::linearizable::numbers::{Numbered, Numbers};
 use crate::linearizable::objects::collection::{CollectionObject, value};
 use crate::linearizable::orders::{Orders, orders};
 use crate::meter::Meter;
+use crate::simulation::sized;
 use crate::simulation::{Random, StepSimulation, cases};
 use crate::{Budget, Spec};
 
@@ -169,7 +170,9 @@ fn decisions_about_concurrent_operations_agree_with_all_orders() {
     assert_agreement(Kind::Stack, concurrent);
 }
 
-const SIZES: [usize; 2] = [1_000, if cfg!(debug_assertions) { 5_000 } else { 100_000 }];
+fn sizes() -> [usize; 2] {
+    [1_000, sized(5_000, 100_000)]
+}
 
 /// A legal history of 8 clients. About one operation in `unknown_one_in` has an unknown outcome, or none if this is 0. Below
 /// the depth there are more inserts than removes, above it fewer.
@@ -190,7 +193,7 @@ fn simulate((kind, spec): (Kind, Spec), operations: usize, depth: usize, unknown
 
 /// Simulated histories of several sizes and depths.
 fn simulations(kind: (Kind, Spec), unknown_one_in: u64) -> impl Iterator<Item = History> {
-    let shapes = SIZES.into_iter().flat_map(|size| [0, 3, 50, 5000].map(|depth| (size, depth)));
+    let shapes = sizes().into_iter().flat_map(|size| [0, 3, 50, 5000].map(|depth| (size, depth)));
     shapes.map(move |(size, depth)| simulate(kind, size, depth, unknown_one_in))
 }
 
@@ -250,7 +253,7 @@ fn few_operations_prove_a_violation_of_a_large_history() {
 
 #[test]
 fn deep_stack_does_not_overflow_the_call_stack() {
-    let depth: u32 = if cfg!(debug_assertions) { 20_000 } else { 500_000 };
+    let depth: u32 = sized(20_000, 500_000);
     let times = |at: u32| (3 * u64::from(at), 3 * u64::from(at) + 4);
     let mut history = History::default();
     for value in 0..depth {

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::linearizable::stream::tests::streamed;
 use crate::rows::Rows;
+use crate::simulation::sized;
 use crate::simulation::{Random, corrupt, long, sequence};
 use crate::{Budget, CheckOutcome, Finding, Spec, linearizable};
 
@@ -18,7 +19,9 @@ use crate::{Budget, CheckOutcome, Finding, Spec, linearizable};
 const INJECTED: u32 = 1_000_000;
 
 /// Operations per history.
-const SIZES: &[usize] = if cfg!(debug_assertions) { &[1000] } else { &[1000, 10_000, 100_000] };
+fn sizes() -> Vec<usize> {
+    sized(vec![1000], vec![1000, 10_000, 100_000])
+}
 
 /// From this length on a history is checked only once.
 const LONG: usize = 50_000;
@@ -178,7 +181,7 @@ fn assert_streamed(spec: Spec, mut rows: Rows, expected: CheckOutcome, what: &st
 #[test]
 fn valid_history_stays_valid_under_changes() {
     for spec in Spec::OBJECTS {
-        for &size in SIZES {
+        for size in sizes() {
             let mut random = Random::new(size as u64);
             let rows = large(spec, size, &mut random);
             let unknown = rows.iter().filter(|row| row.outcome == Outcome::Info).count();
@@ -196,7 +199,7 @@ fn valid_history_stays_valid_under_changes() {
 #[test]
 fn violation_stays_a_violation_under_changes() {
     for spec in Spec::OBJECTS {
-        for &size in SIZES {
+        for size in sizes() {
             let mut random = Random::new(size as u64);
             let mut rows = large(spec, size, &mut random);
             inject(spec, &mut rows);
@@ -217,7 +220,7 @@ fn violation_stays_a_violation_under_changes() {
 
 #[test]
 fn operations_of_an_explanation_are_a_violation_by_themselves() {
-    let seeds = if cfg!(debug_assertions) { 20 } else { 300 };
+    let seeds = sized(20, 300);
     for spec in Spec::OBJECTS {
         let mut violations = 0;
         for seed in 0..seeds {
