@@ -81,7 +81,9 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
 fn repeat(args: &Args, paths: &RunPaths, mut record: Record) -> anyhow::Result<u8> {
     if let Some(image) = &args.image {
         // Tonight's image may have the name of the recorded one.
-        record.images.remove(image);
+        for (_, name) in targets::ImageChoice::parts(image) {
+            record.images.remove(name);
+        }
         record.options.image = Some(image.clone());
     }
     let mut before: Verdict = read_json(&paths.verdict()).map_err(usage)?;

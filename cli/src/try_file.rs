@@ -39,6 +39,7 @@ pub(super) struct Args {
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let target = args.target.with_choice(args.setting.as_deref(), None).map_err(usage)?;
     let target = target.reached_by(&args.access).map_err(usage)?;
+    let target = target.tested_by(&args.commands).map_err(usage)?;
     let target = target.loaded(args.image.as_deref(), [].into()).map_err(usage)?;
     let shell = args.commands.shell(None)?;
     if !target.properties().clients.declares_functions && args.access.at.is_empty() && shell.is_none() {

@@ -7,8 +7,6 @@ if [ "$1" = postgres ] && [ ! -s "$PGDATA/PG_VERSION" ]; then
     initdb --username postgres --auth trust --encoding UTF8 --no-locale --no-instructions
     echo "host all all all trust" >> "$PGDATA/pg_hba.conf"
     echo "listen_addresses = '*'" >> "$PGDATA/postgresql.conf"
-    # A power failure would lose these lines.
-    sync "$PGDATA/pg_hba.conf" "$PGDATA/postgresql.conf"
 
     for file in /docker-entrypoint-initdb.d/*.sql; do
         [ -e "$file" ] || continue

@@ -41,7 +41,7 @@ pub fn raft_traces(paths: &RunPaths, nodes: &[NodeId]) -> Vec<Trace> {
 /// The node of each exit that `restart` excused.
 pub fn excused_nodes(entries: &[RunEntry]) -> impl Iterator<Item = &NodeId> {
     entries.iter().filter_map(|entry| match &entry.event {
-        RunEvent::Exited { node, .. } => entry.excused_by.and(Some(node)),
+        RunEvent::Exited { node, .. } if entry.excused_by.is_some() || entry.is_restarted => Some(node),
         _ => None,
     })
 }

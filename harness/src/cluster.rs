@@ -30,6 +30,7 @@ mod ready_logs;
 mod replicas;
 pub(crate) mod restarts;
 mod retries;
+mod services;
 mod shell;
 mod short_path;
 mod startup;
@@ -52,7 +53,7 @@ use nemesis::{KeyStep, Kind, async_trait};
 use parking_lot::Mutex;
 use rustix::process::Signal;
 use targets::access::Hosts;
-use targets::maelstrom::services::services;
+
 use targets::{Clients, Inside, Launch, NODE_LIMIT, Node, Routes, Server, StackSignal, Target, maelstrom};
 use tokio::task::JoinSet;
 use workloads::Request;
@@ -161,7 +162,7 @@ impl RunCluster {
         guardian.env(RUN_VARIABLE, &paths.dir);
         let processes = Processes::start(guardian, sink.clone())?;
         let assertions = Assertions::start(plan, paths, &processes, sink)?;
-        let launcher = Launcher::open(plan, binaries, paths, &processes).await?;
+        let mut launcher = Launcher::open(plan, binaries, paths, &processes).await?;
 
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
@@ -177,10 +178,9 @@ impl RunCluster {
             network.intercept_clients(&links, &addresses).await?;
         }
 
+        launcher.host_names = services::host_names(plan, &network, &links);
         if links.are_switched() {
-            let addresses =
-                network.listens.iter().map(|(node, listens)| (node.clone(), listens.clients.ip()));
-            launcher.name_hosts(&host_names::lines(&plan.nodes, &addresses.collect())).await?;
+            launcher.name_hosts().await?;
         }
 
         let insides = insides(plan, &network, &processes);
@@ -362,9 +362,15 @@ async fn links(
         Net::Router => Links::routed(processes, &plan.node_ids(), messaging(plan, paths), sink.clone())
             .context("cannot set up the router")?,
         Net::Links => Links::new(processes.registry().clone()).context("cannot set up links")?,
-        Net::Switch => Links::switched_for(processes, &plan.node_ids(), plan.seed, has_commands)
-            .await
-            .context("cannot set up the switch (--net switch; see `shakedown doctor`)")?,
+        Net::Switch => Links::switched_for(
+            processes,
+            &plan.node_ids(),
+            plan.seed,
+            has_commands,
+            &services::fixed_addresses(plan),
+        )
+        .await
+        .context("cannot set up the switch (--net switch; see `shakedown doctor`)")?,
     };
     if plan.has_faults(Kind::needs_framing)
         && let Some(framing) = plan.target.properties().framing
@@ -385,7 +391,7 @@ fn messaging(plan: &Plan, paths: &RunPaths) -> Messaging {
             mean: latency.as_deref().map_or(Duration::ZERO, |mean| mean.0),
             distribution: latency_dist.as_deref().copied().unwrap_or_default(),
         },
-        services: services(plan.seed),
+        services: maelstrom::services::services(plan.seed),
         journal: paths.messages(),
         greeting: maelstrom::greeting(plan.workload.name(), topology, &nodes),
     }

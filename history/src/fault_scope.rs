@@ -24,12 +24,15 @@ pub struct RunEntry {
     /// For an exit that a restart policy excuses: the position of the fault in the schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excused_by: Option<u32>,
+    /// Marks an exit with status 0 that the restart policy `always` tolerates. It needs no fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restarted: bool,
 }
 
 impl RunEntry {
     /// An event with its scope.
     pub fn new(event: RunEvent, scope: Option<FaultScope>) -> Self {
-        Self { event, scope, other_role: None, excused_by: None }
+        Self { event, scope, other_role: None, excused_by: None, is_restarted: false }
     }
 
     /// Copies the events of some entries, with the leaders and replicas of the followed role.

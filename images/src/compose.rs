@@ -11,6 +11,7 @@
 mod health;
 mod keys;
 mod mounts;
+mod network;
 mod program;
 mod remarks;
 mod service;
@@ -28,6 +29,16 @@ use crate::Service;
 const SAVED_LIMIT_MIB: u64 = 16;
 /// The keys of the top level, beside extensions.
 const TOP_KEYS: [&str; 7] = ["name", "version", "services", "networks", "volumes", "configs", "secrets"];
+
+/// The names that `docker compose up` finds by itself, and those of the file that it then adds, in the order of its preference
+/// (`cli/options.go` in compose-go).
+const DEFAULT_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+const OVERRIDE_NAMES: [&str; 4] = [
+    "compose.override.yml",
+    "compose.override.yaml",
+    "docker-compose.override.yml",
+    "docker-compose.override.yaml",
+];
 
 /// A resolved Compose file.
 #[derive(Clone, derive_more::Debug)]
@@ -54,24 +65,33 @@ pub fn is_file_name(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ["yaml", "yml", "json"].iter().any(|known| ending == *known))
 }
 
+/// The file that `docker compose up` would merge into this one.
+pub fn override_of(file: &Path) -> Option<PathBuf> {
+    DEFAULT_NAMES.iter().find(|name| file.ends_with(name))?;
+    OVERRIDE_NAMES.iter().map(|name| file.with_file_name(name)).find(|file| file.is_file())
+}
+
 impl Project {
-    /// Reads a Compose file, or the saved output of `docker compose config --format json` if the name ends in `.json`.
+    /// Reads Compose files, of which later ones override earlier ones. A single file whose name ends in `.json` is the saved
+    /// output of `docker compose config --format json`.
     ///
     /// # Errors
     /// What is wrong, without the path.
-    pub fn read(path: &Path) -> Result<Self, String> {
+    pub fn read(files: &[PathBuf]) -> Result<Self, String> {
+        let (path, others) = files.split_first().ok_or("name at least one file")?;
+
         // Compose finds `.env` and the name of the project by the folder of a link, not by that of its target.
         let folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
         let folder = folder.canonicalize().map_err(|error| error.to_string())?;
         let path = folder.join(path.file_name().unwrap_or_default());
 
-        if path.extension().is_some_and(|ending| ending == "json") {
+        if others.is_empty() && path.extension().is_some_and(|ending| ending == "json") {
             let text =
                 internal::files::read_text(&path, SAVED_LIMIT_MIB).map_err(|error| error.to_string())?;
             return Self::parse(&text, folder);
         }
 
-        let resolved = program::resolve(&path)?;
+        let resolved = program::resolve(&[&[path], others].concat())?;
         Ok(Self { unset_variables: resolved.unset_variables, ..Self::parse(&resolved.json, folder)? })
     }
 
@@ -132,6 +152,7 @@ impl Project {
         }
 
         mounts::find_shared(&mut services, &mut remarks);
+        network::refuse_equal_addresses(&services, &mut remarks);
         self.note_networks(&mut remarks);
         if !self.unset_variables.is_empty() {
             remarks.note(format!(

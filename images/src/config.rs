@@ -11,12 +11,7 @@ use internal::lists;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-use crate::{Config, HealthCheck, paths};
-
-/// Docker's defaults for `HEALTHCHECK`.
-const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
-const HEALTH_RETRIES: u32 = 3;
+use crate::{Config, HealthSettings, paths};
 
 #[derive(Deserialize)]
 pub(crate) struct ConfigFile {
@@ -132,7 +127,8 @@ impl From<Execution> for Config {
             volumes: lists::distinct(volumes.keys().map(|path| absolute(path)).filter(|path| path != "/")),
             exposed_ports: lists::distinct(ports.keys().filter_map(|port| tcp_port(port))),
             stop_signal: stated(stored.stop_signal),
-            health_check: stored.healthcheck.and_then(|health| health.check(stored.shell)),
+            health: stored.healthcheck.map(HealthSettings::from).unwrap_or_default(),
+            shell: stored.shell.unwrap_or_default(),
         }
     }
 }
@@ -145,24 +141,15 @@ fn tcp_port(text: &str) -> Option<u16> {
     text.strip_suffix("/tcp").unwrap_or(text).parse().ok()
 }
 
-impl Health {
-    fn check(self, shell: Option<Vec<String>>) -> Option<HealthCheck> {
-        let test = self.test?;
-        let shell =
-            shell.filter(|shell| !shell.is_empty()).unwrap_or_else(|| vec!["/bin/sh".into(), "-c".into()]);
-        let (kind, arguments) = test.split_first()?;
-        let command = match kind.as_str() {
-            "CMD" => arguments.to_vec(),
-            "CMD-SHELL" => [&shell, arguments].concat(),
-            _ => Vec::new(),
-        };
-
+impl From<Health> for HealthSettings {
+    fn from(stored: Health) -> Self {
         let time = |time_ns: Option<u64>| time_ns.filter(|time_ns| *time_ns > 0).map(Duration::from_nanos);
-        let timeout = time(self.timeout).unwrap_or(HEALTH_TIMEOUT);
-        let interval = time(self.interval).unwrap_or(HEALTH_INTERVAL);
-        let retries = self.retries.filter(|retries| *retries > 0).unwrap_or(HEALTH_RETRIES);
-        let patience =
-            time(self.start_period).unwrap_or_default().saturating_add(interval.saturating_mul(retries));
-        Some(HealthCheck { command, timeout, patience })
+        Self {
+            test: stored.test.unwrap_or_default(),
+            interval: time(stored.interval),
+            timeout: time(stored.timeout),
+            start_period: time(stored.start_period),
+            retries: stored.retries.filter(|retries| *retries > 0),
+        }
     }
 }

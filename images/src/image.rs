@@ -5,10 +5,9 @@ use std::io::ErrorKind::{InvalidInput, NotADirectory, NotFound};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::account::Owners;
-use crate::paths;
+use crate::{HealthSettings, paths};
 
 #[derive(Clone, derive_more::Debug)]
 pub struct Image {
@@ -37,18 +36,9 @@ pub struct Config {
     pub exposed_ports: Vec<u16>,
     /// As it is written, such as `SIGINT`.
     pub stop_signal: Option<String>,
-    pub health_check: Option<HealthCheck>,
-}
-
-/// A command that succeeds inside a container when that is ready.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HealthCheck {
-    /// The program and its arguments; empty if the check is switched off.
-    pub command: Vec<String>,
-    /// The time limit of one execution.
-    pub timeout: Duration,
-    /// How long after the start an engine would call the container unhealthy.
-    pub patience: Duration,
+    pub health: HealthSettings,
+    /// What runs a line of `CMD-SHELL`; empty for `/bin/sh -c`.
+    pub shell: Vec<String>,
 }
 
 impl Image {

@@ -179,8 +179,12 @@ impl Search<'_> {
         let Some((manifest, _)) = self.read::<Manifest>(&file)? else { return Ok(None) };
         let Some(config) = manifest.config else { return Ok(Some(file)) };
 
-        // Signatures and other artifacts have manifests too.
-        if config.media_type.as_deref().is_none_or(|kind| CONFIG_TYPES.contains(&kind)) {
+        // Signatures and other artifacts have manifests too. The older ones of cosign differ only in their layers.
+        let is_archive =
+            |layer: &Descriptor| layer.media_type.as_deref().is_none_or(|kind| kind.contains(".tar"));
+        if config.media_type.as_deref().is_none_or(|kind| CONFIG_TYPES.contains(&kind))
+            && manifest.layers.iter().flatten().all(is_archive)
+        {
             let layers = manifest.layers.iter().flatten().map(Descriptor::file).collect::<Result<_>>()?;
             self.visit_config(&config.file()?, layers)?;
         }

@@ -64,3 +64,18 @@ pub struct CustomFault {
     /// Whether the node loses its data on purpose.
     pub loses_data: bool,
 }
+
+/// An address on the switch, with the length of the prefix of its subnet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct HostAddress {
+    pub ip: std::net::Ipv4Addr,
+    pub prefix: u8,
+}
+
+impl HostAddress {
+    /// The numbers of all addresses of its subnet.
+    pub fn subnet(self) -> std::ops::RangeInclusive<u32> {
+        let host_bits = u32::MAX.checked_shr(self.prefix.into()).unwrap_or(0);
+        self.ip.to_bits() & !host_bits..=self.ip.to_bits() | host_bits
+    }
+}

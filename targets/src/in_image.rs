@@ -28,7 +28,7 @@ where
     let process = target.process();
     let container = Container::adopting(name, image, process)?;
 
-    let program = container.program(target.name())?;
+    let program = container.find_server(target.name())?;
     let container = Arc::new(container.starting(&program, process.start)?);
     Ok(Some(Arc::new(InImage { target, container })))
 }

@@ -278,6 +278,11 @@ pub trait Target: Send + Sync {
         None
     }
 
+    /// The target as `--test` uses it; `None` if it stays the same.
+    fn for_test(&self) -> Result<Option<Arc<dyn Target>>, String> {
+        Ok(None)
+    }
+
     /// The target as `shakedown crashes` uses it; `None` if it stays the same.
     fn for_sweep(&self) -> Result<Option<Arc<dyn Target>>, String> {
         Ok(None)

@@ -51,7 +51,7 @@ print("disks", len(set(line.split()[2] for line in open("/proc/self/mountinfo") 
         ready = "http://{{ip}}:80/"
         init  = ["python3", "-c", '''{inspect}''']
         logs  = ["/srv/output/*.txt"]
-        env   = {{ ALSO_WRITES = "/srv/output/requests.txt /var/log/kv /opt/kv/logs/gc.log /tmp/hsperfdata_kv/1 /tmp/sessions" }}
+        env   = {{ ALSO_WRITES = "/srv/output/requests.txt /var/log/kv/kv.log /opt/kv/logs/gc.log /tmp/hsperfdata_kv/1 /tmp/sessions" }}
         scratch = ["/tmp/sess*"]
         status  = {{ ask = ["python3", "-c", "print(open('/etc/hostname').read())"], leader = "kv1" }}"#
     );
@@ -64,6 +64,7 @@ print("disks", len(set(line.split()[2] for line in open("/proc/self/mountinfo") 
         &["name kv1 of 1234", "other is True", "servers 1", "disks 1"],
     );
     assert_eq!(machine.missing_faults(), [""; 0]);
+    assert_has(&machine.dir.verdict().reason, &["taken to hold no data", "`/var/log/kv/kv.log`"]);
     assert!(machine.dir.events().iter().any(|event| matches!(event, RunEvent::Leader { node: Some(_), .. })));
     assert!(machine.dir.join("store/latest/nodes/kv1/logs/srv/output").is_dir());
 }
@@ -174,13 +175,13 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
-    fn server_that_writes_to_a_shared_volume_makes_disk_faults_missing() {
-        let Some(machine) = composed("/state/index/keys") else { return };
+    fn data_among_the_logs_makes_disk_faults_missing() {
+        let Some(machine) = composed("/var/log/index/keys") else { return };
         let text = machine.run(3, &format!("run kv.toml {SHORT} --rate 3 --nemesis power"));
 
         assert_eq!(machine.missing_faults(), ["power"]);
         assert!(!text.contains("/state/calls"), "{text}");
-        assert_has(&machine.dir.verdict().reason, &["role `db`", "the folder `/state/index`"]);
+        assert_has(&machine.dir.verdict().reason, &["role `db`", "the folder `/var/log/index`"]);
     }
 
     #[test]

@@ -25,7 +25,7 @@ const FILES: [(&str, &str); 5] = [
 ];
 
 /// A machine with `SERVER.toml` and `SERVER.tar`, unless the test has to be skipped.
-fn with_image(rights: Rights, server: &str) -> Option<Machine> {
+pub(crate) fn with_image(rights: Rights, server: &str) -> Option<Machine> {
     let is_installed = match server {
         "etcd" => has_server("etcd", "etcd-server"),
         "redis" => has_server("redis-server", "redis-server"),

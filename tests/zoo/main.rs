@@ -8,10 +8,12 @@
 mod common;
 
 mod bytes;
+mod compose;
 mod container_harm;
 mod containers;
 mod crashes;
 mod endings;
+mod engine;
 mod evidence;
 mod exploring;
 mod harm;

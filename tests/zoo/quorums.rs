@@ -100,6 +100,13 @@ fn roles_are_killed_and_restarted_in_an_order_that_none_notices() {
 }
 
 #[test]
+fn always_restarts_after_status_0_without_a_fault() {
+    let batch = "[role.batch]\ncommand = ['sleep', '0.2']\nrestart = 'always'\nmin_up = 0";
+    let dir = run(0, &[ROLES, batch], "", "--nemesis none");
+    assert_has(&dir.verdict().reason, &["`restart` excused", "exits of batch1"]);
+}
+
+#[test]
 fn stopping_a_worker_has_an_effect() {
     let dir = run(0, &[ROLES, "min_up = 0"], "", "--nemesis 'kill worker,pause worker'");
     assert_eq!(leaves_quorum(&dir, "kill worker"), Some(true));

@@ -45,6 +45,9 @@ pub struct Commands {
     /// Whether the first command waits for the setup message of a process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_setup: bool,
+    /// Whether its command only lets time pass, because the nodes make their own load.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_waits: bool,
 }
 
 /// Where the commands come from.
@@ -110,6 +113,11 @@ impl Prefix {
     pub fn is_driver(self) -> bool {
         matches!(self, Self::ParallelDriver | Self::SerialDriver | Self::SingletonDriver)
     }
+
+    /// Whether it runs during the load.
+    pub fn is_load(self) -> bool {
+        self.is_driver() || self == Self::Anytime
+    }
 }
 
 impl Commands {
@@ -126,6 +134,7 @@ impl Commands {
             inconclusive: Vec::new(),
             timeout_ms: DEFAULT_TIMEOUT.as_millis() as u64,
             waits_for_setup: false,
+            only_waits: false,
         }
     }
 

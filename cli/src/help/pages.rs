@@ -108,6 +108,7 @@ pub(super) const HEADINGS: &[(&str, &[&str])] = &[
             "situations",
             "min-cases",
             "disk",
+            "first-start",
         ],
     ),
     ("Your own tests", &["test", "expects-faults", "inconclusive", "test-timeout", "assertions"]),

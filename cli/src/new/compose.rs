@@ -1,12 +1,12 @@
 //! `shakedown new --from compose.yaml`: the short description that refers to a Compose file. It needs no images.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use harness::exit::usage;
 use harness::plan::Named;
 use harness::print;
-use images::compose::Project;
+use images::compose::{Project, override_of};
 use targets::Target;
 use targets::system::{check_name, role_name_like};
 
@@ -17,14 +17,15 @@ const FALLBACK_NAME: &str = "stack";
 
 /// The description, and its path.
 pub(super) fn draft(file: &Path, name: Option<&str>) -> anyhow::Result<(Draft, String)> {
+    let files = Vec::from_iter([file.to_owned()].into_iter().chain(override_of(file)));
     let project =
-        Project::read(file).map_err(|reason| usage(format!("--from {}: {reason}", file.display())))?;
+        Project::read(&files).map_err(|reason| usage(format!("--from {}: {reason}", file.display())))?;
     let name = name.map_or_else(|| system_name(project.name()), str::to_owned);
     check_name(&name).map_err(usage)?;
 
     let path = format!("{name}/{name}.toml");
     let mut draft = Draft::default();
-    let text = description(&name, &Path::new("..").join(file), &project.images());
+    let text = description(&name, &files, &project.images());
     draft.add_with_schema(&path, &text, Schema::DESCRIPTION);
     draft.steps = vec![
         "make sure that Docker or Podman has the images; shakedown does not pull or build them".to_owned(),
@@ -51,12 +52,17 @@ fn system_name(project: &str) -> String {
 }
 
 /// `images` has the image of each service.
-fn description(name: &str, file: &Path, images: &BTreeMap<&str, String>) -> String {
+fn description(name: &str, files: &[PathBuf], images: &BTreeMap<&str, String>) -> String {
     // A string of JSON is also one of TOML.
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
-    let file: std::path::PathBuf = file.components().collect();
+    let from_folder =
+        |file| quoted(&Path::new("..").join(file).components().collect::<PathBuf>().to_string_lossy());
+    let files = match files {
+        [file] => from_folder(file),
+        _ => format!("[{}]", Vec::from_iter(files.iter().map(from_folder)).join(", ")),
+    };
 
-    let mut text = format!("name    = {}\ncompose = {}\n", quoted(name), quoted(&file.to_string_lossy()));
+    let mut text = format!("name    = {}\ncompose = {files}\n", quoted(name));
     let groups = groups(images);
     if !groups.is_empty() {
         text += "\n# Replicas are one role, so that faults know their majority.\n";
@@ -124,7 +130,14 @@ mod tests {
             role.node-svc.services = ["node1", "node2"]
             role.pd-node.services = ["pd0", "pd1"]
         "#]]
-        .assert_eq(&description("shop", Path::new(".././compose.yaml"), &images));
+        .assert_eq(&description("shop", &["./compose.yaml".into()], &images));
+    }
+
+    #[test]
+    fn override_is_listed_after_its_file() {
+        let text =
+            description("shop", &["compose.yaml".into(), "compose.override.yaml".into()], &BTreeMap::new());
+        assert!(text.contains(r#"compose = ["../compose.yaml", "../compose.override.yaml"]"#), "{text}");
     }
 
     #[test]

@@ -22,8 +22,10 @@ use parking_lot::Mutex;
 use targets::Container;
 
 use self::changes::Watched;
-pub(super) use self::changes::holds_no_data;
+pub(super) use self::changes::{holds_no_data, is_of_command};
+use self::copies::Copies;
 use self::folder::PrivateFolder;
+use super::host_names::HostNames;
 use super::{COMMAND_STATE, assertions};
 use crate::files;
 
@@ -32,6 +34,7 @@ const RESOLVER: &str = "nameserver 127.0.0.1\n";
 
 pub(super) struct Containers {
     private: PrivateFolder,
+    copies: Mutex<Copies>,
     root: Root,
     paths: RunPaths,
     /// Each node has one, and another for an upgrade.
@@ -48,15 +51,11 @@ struct Prepared {
 impl Containers {
     pub(super) fn new(paths: &RunPaths, root: Root) -> anyhow::Result<Self> {
         let private = PrivateFolder::create()?;
-        files::write(&private.path().join("resolv.conf"), RESOLVER)?;
 
         let paths = RunPaths::new(std::path::absolute(&paths.dir)?);
-        Ok(Self { private, root, paths, prepared: Mutex::default() })
-    }
-
-    /// The file that all containers have as `/etc/hosts`.
-    pub(super) fn hosts_file(&self) -> PathBuf {
-        self.private.path().join("hosts")
+        let store = paths.dir.parent().unwrap_or(&paths.dir);
+        let copies = Mutex::new(Copies::new(private.path().join("copies"), &[store, private.path()]));
+        Ok(Self { private, copies, root, paths, prepared: Mutex::default() })
     }
 
     /// Creates all files of a container but its volumes. `given` are those of the key `files`.
@@ -64,12 +63,13 @@ impl Containers {
         &self,
         node: &NodeId,
         container: &Container,
+        names: &HostNames,
         given: &BTreeMap<PathBuf, String>,
         starts_in_data: bool,
     ) -> anyhow::Result<guardian::Container> {
         let mut prepared = self.prepared.lock();
         let of_node = prepared.entry(node.clone()).or_default();
-        let hostname = container.hostname.clone().unwrap_or_else(|| node.to_string());
+        let hostname = names.hostname(node);
         let own_directory = self.seen().node(node);
         let usual_directory = if starts_in_data { own_directory.join("data") } else { own_directory };
 
@@ -80,6 +80,9 @@ impl Containers {
             folder: self.private.path().join(format!("{node}.{}", of_node.len())),
             mounts: Vec::new(),
             hostname,
+            domainname: container.service.domainname.clone(),
+            hosts: names.file(node),
+            has_input: container.service.has_input,
             account: (container.account.uid, container.account.gid),
             entrypoint: container.entrypoint.clone(),
             environment: environment.into_iter().collect(),
@@ -94,7 +97,7 @@ impl Containers {
 
         let mut watched = vec![Watched::new(&layer, "/".as_ref())];
         started.mounts = self.usual_mounts(node, &started)?;
-        started.mounts.extend(self.own_mounts(node, container, &started.folder, &mut watched)?);
+        started.mounts.extend(self.own_mounts(node, container, &mut watched)?);
         for (number, (target, text)) in given.iter().filter(|(path, _)| path.is_absolute()).enumerate() {
             let file = started.folder.join(format!("file-{number}"));
             copies::write_script_or_text(&file, text)?;
@@ -116,13 +119,9 @@ impl Containers {
         node: &NodeId,
         started: &guardian::Container,
     ) -> anyhow::Result<Vec<ContainerMount>> {
-        let hostname = started.folder.join("hostname");
-        files::write(&hostname, &format!("{}\n", started.hostname))?;
-        let mut mounts = vec![
-            mount(hostname, "/etc/hostname"),
-            mount(self.hosts_file(), "/etc/hosts"),
-            mount(self.private.path().join("resolv.conf"), "/etc/resolv.conf"),
-        ];
+        let resolver = started.folder.join("resolv.conf");
+        files::write(&resolver, RESOLVER)?;
+        let mut mounts = vec![mount(resolver, "/etc/resolv.conf")];
 
         let of_commands = [COMMAND_STATE, assertions::FOLDER].map(|name| self.paths.dir.join(name));
         for folder in of_commands.into_iter().filter(|folder| folder.is_dir()).chain([self.paths.node(node)])
@@ -136,13 +135,11 @@ impl Containers {
         &self,
         node: &NodeId,
         container: &Container,
-        folder: &Path,
         watched: &mut Vec<Watched>,
     ) -> anyhow::Result<Vec<ContainerMount>> {
         let directory = self.paths.node(node);
-        let volumes = container.volumes().into_iter();
-        let mut mounts =
-            Vec::from_iter(volumes.map(|(target, name)| mount(directory.join("data").join(name), target)));
+        let mut volumes = container.volumes().into_iter().map(|(_, name)| directory.join("data").join(name));
+        let mut mounts = Vec::new();
 
         for inner in &container.log_folders {
             let logs = Container::log_path(inner, &directory);
@@ -151,9 +148,15 @@ impl Containers {
             mounts.push(mount(logs, inner));
         }
 
-        for (number, images::Mount { target, source }) in container.mounts.iter().enumerate() {
+        for images::Mount { target, source, is_read_only } in &container.mounts {
+            let is_watched =
+                !is_read_only && matches!(source, MountSource::Shared(_) | MountSource::Copy { .. });
+            let mut owner = None;
             let source = match source {
-                MountSource::Volume => continue,
+                MountSource::Volume => volumes.next(),
+                MountSource::OfNode { node, path } => {
+                    Some(self.paths.node(owner.insert(NodeId(node.clone()))).join("data").join(path))
+                }
                 MountSource::Memory => None,
                 MountSource::Shared(name) => {
                     let shared = self.private.path().join("shared").join(name.replace('/', "%"));
@@ -161,15 +164,17 @@ impl Containers {
                         .with_context(|| format!("cannot create the volume {name}"))?;
                     Some(shared)
                 }
-                MountSource::Copy { path, .. } => {
-                    let copy = folder.join(format!("copy-{number}"));
-                    let store = self.paths.dir.parent().unwrap_or(&self.paths.dir);
-                    copies::copy(path, &copy, &[store, self.private.path()])?;
-                    Some(copy)
-                }
+                MountSource::Copy { path } => Some(self.copies.lock().of(path)?),
             };
-            watched.extend(source.iter().map(|source| Watched::new(source, target)));
-            mounts.push(ContainerMount { source, target: target.clone() });
+            watched.extend(source.iter().filter(|_| is_watched).map(|source| Watched::new(source, target)));
+
+            let owner = owner.filter(|owner| owner != node);
+            mounts.push(ContainerMount {
+                source,
+                target: target.clone(),
+                is_read_only: *is_read_only,
+                owner,
+            });
         }
         Ok(mounts)
     }
@@ -201,7 +206,7 @@ impl Containers {
 }
 
 fn mount(source: PathBuf, target: impl Into<PathBuf>) -> ContainerMount {
-    ContainerMount { source: Some(source), target: target.into() }
+    ContainerMount { source: Some(source), target: target.into(), ..ContainerMount::default() }
 }
 
 fn renew_layer(layer: &Path, image: &Image, root: Root) -> io::Result<()> {

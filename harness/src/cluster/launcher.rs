@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use targets::{Container, Launch, NodeCommand, Server, Start, StopSignal, Transport};
 
 use super::containers::{Containers, fill_volumes};
+use super::host_names::HostNames;
 use super::short_path::ShortPath;
 use crate::files;
 use crate::plan::binary::{Binaries, interpreter};
@@ -25,8 +26,6 @@ use crate::plan::{Plan, containers};
 pub(crate) const RUN_VARIABLE: &str = "SHAKEDOWN_RUN_DIR";
 /// The interpreter of the launchers of targets.
 pub(crate) const SHELL: &str = "/bin/sh";
-/// The lines of `/etc/hosts` that every container has.
-const LOCAL_HOSTS: &str = "127.0.0.1 localhost\n::1 localhost ip6-localhost\n";
 
 pub(super) struct Launcher {
     processes: Arc<Processes>,
@@ -44,6 +43,7 @@ pub(super) struct Launcher {
     short_path: ShortPath,
     /// Set if any node runs from an image.
     containers: Option<Containers>,
+    pub(super) host_names: HostNames,
 }
 
 struct StartedNode {
@@ -82,12 +82,10 @@ impl Launcher {
         let variables = plan.options.node_env.iter();
         let needs_short_path = plan.nodes.iter().any(|node| node.process().needs_short_path);
         let containers = containers::check(plan)?.map(|root| Containers::new(paths, root)).transpose()?;
-        if let Some(containers) = &containers {
-            files::write(&containers.hosts_file(), LOCAL_HOSTS)?;
-        }
 
         Ok(Self {
             containers,
+            host_names: HostNames::default(),
             processes: processes.clone(),
             nodes,
             next: Mutex::default(),
@@ -105,11 +103,9 @@ impl Launcher {
         })
     }
 
-    /// Gives all nodes these lines of `/etc/hosts`, before their first start.
-    pub(super) async fn name_hosts(&self, lines: &str) -> anyhow::Result<()> {
-        if let Some(containers) = &self.containers {
-            files::write(&containers.hosts_file(), &format!("{LOCAL_HOSTS}{lines}"))?;
-        }
+    /// Gives plain programs the host names, before their first start.
+    pub(super) async fn name_hosts(&self) -> anyhow::Result<()> {
+        let lines = self.host_names.lines();
 
         // The mount outlives the name of the file.
         let file = tempfile::NamedTempFile::new_in(&self.paths.dir).context("cannot write the host names")?;
@@ -162,6 +158,9 @@ impl Launcher {
         if let Some(container) = container {
             fill_volumes(container, &launch.data)
                 .with_context(|| format!("cannot create the volumes of {}", launch.node))?;
+            self.lent_folders(&launch.node)
+                .iter()
+                .try_for_each(|path| files::create_folder(&launch.data.join(path)))?;
         }
 
         let options = started.server.process();
@@ -178,6 +177,16 @@ impl Launcher {
         })
     }
 
+    /// The folders in the volumes of a node that other mounts show.
+    fn lent_folders(&self, owner: &NodeId) -> Vec<PathBuf> {
+        let containers = self.nodes.values().filter_map(|started| started.server.container());
+        let lent = |mount: &images::Mount| match &mount.source {
+            images::MountSource::OfNode { node, path } if *node == owner.0 => Some(path.clone()),
+            _ => None,
+        };
+        containers.flat_map(|container| &container.mounts).filter_map(lent).collect()
+    }
+
     fn prepare_container(
         &self,
         launch: &Launch,
@@ -187,7 +196,13 @@ impl Launcher {
         let starts_in_data = self.nodes[node].server.process().starts_in_data;
         let containers = self.containers.as_ref().expect("invariant: the plan has an image");
 
-        let prepared = containers.prepare(node, container, &self.command(launch).files, starts_in_data);
+        let prepared = containers.prepare(
+            node,
+            container,
+            &self.host_names,
+            &self.command(launch).files,
+            starts_in_data,
+        );
         prepared.with_context(|| format!("cannot prepare the container of {node}"))
     }
 
@@ -204,6 +219,7 @@ impl Launcher {
     /// What gives a node that has lost its data the files of its first start.
     pub(super) fn refill(&self, launch: &Launch) -> nemesis::Refill {
         let given = self.files_in_data(launch);
+        let lent = self.lent_folders(&launch.node);
         let container = self.nodes[&launch.node].server.container().cloned();
         let renew_layers = self.containers.as_ref().map(|containers| containers.renewal(&launch.node));
 
@@ -213,6 +229,7 @@ impl Launcher {
                 .try_for_each(|(name, text)| files::write(&data.join(name), text))
                 .map_err(io::Error::other)?;
             container.iter().try_for_each(|container| fill_volumes(container, data))?;
+            lent.iter().try_for_each(|path| std::fs::create_dir_all(data.join(path)))?;
             renew_layers.map_or(Ok(()), |renew| renew())
         })
     }
@@ -231,8 +248,8 @@ impl Launcher {
         self.next.lock().insert(node.clone(), launch.clone());
         self.processes.add(node.clone(), command);
         self.processes.set_stop(node, signal(options.stop_signal));
-        if options.restart == targets::Restart::OnFailure {
-            self.processes.restart_on_failure(node);
+        if options.restart != targets::Restart::No {
+            self.processes.restart_on_failure(node, options.restart == targets::Restart::Always);
         }
 
         if launch.loses_power {

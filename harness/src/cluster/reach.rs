@@ -130,7 +130,7 @@ impl Reach {
         for (name, Unreached { cause, fix }) in self.unreached(&storage) {
             sink.caveat(Caveat::unreached(name, cause, fix));
         }
-        storage.remarks().for_each(|remark| sink.caveat(remark));
+        storage.remarks().chain(storage.exemptions()).for_each(|remark| sink.caveat(remark));
         if self.expects_maintenance
             && let Some(remark) = maintenance::missing(&self.cluster, self.load_began)
         {

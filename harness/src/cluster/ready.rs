@@ -72,7 +72,14 @@ impl RunCluster {
                 let why = self.why_not_ready(node).await;
                 let option =
                     self.target.hint(Situation::SlowStart).map(|key| format!(" ({key})")).unwrap_or_default();
-                let instead = self.wrong_address(node).map(|why| format!(". {why}")).unwrap_or_default();
+                let exited = self
+                    .processes
+                    .last_end(node)
+                    .map(|(_, status)| format!("It was restarted, last after {status}"));
+                let instead = exited
+                    .or_else(|| self.wrong_address(node))
+                    .map(|why| format!(". {why}"))
+                    .unwrap_or_default();
                 let buffering = self.buffering_hint(node).map(|hint| format!(". {hint}")).unwrap_or_default();
                 bail!("{node}: {why} after {limit} s{option}{instead}{buffering}; {}", self.log_end(node));
             }
@@ -94,8 +101,10 @@ impl RunCluster {
         };
 
         let name = &words[0];
-        if let Some(inside) = self.insides.get(node).filter(|inside| inside.container.is_place_of(words)) {
-            let ended = inside.shell.run(words, deadline.saturating_duration_since(Instant::now())).await;
+        if let Some(inside) = self.insides.get(node)
+            && let Some(words) = inside.container.own_command(words)
+        {
+            let ended = inside.shell.run(&words, deadline.saturating_duration_since(Instant::now())).await;
             let output = ended.map_err(|error| anyhow!("{key}: {error}"))?;
             return crate::files::write(&self.paths.dir.join(&log_name), &output);
         }
@@ -127,6 +136,11 @@ impl RunCluster {
     pub(super) async fn is_ready(&self, node: &NodeId) -> bool {
         if let Some(has_started) = self.links.has_started(node) {
             return has_started;
+        }
+
+        // A worker may have done its work before anybody looks.
+        if self.processes.has_completed(node) && self.is_silent(node) {
+            return true;
         }
 
         let has_to_listen = matches!(self.planned[node].readiness, Readiness::Listening { .. });
@@ -215,16 +229,15 @@ impl RunCluster {
         occupied.or_else(|| self.advice_on_order(node)).unwrap_or_default()
     }
 
-    /// A container has one account, so an entrypoint that runs as root cannot change to another, or give files to it.
+    /// A container has one account, so an entrypoint cannot change to another, or give files to it.
     fn advice_on_account(&self, node: &NodeId) -> Option<String> {
         const CHANGES: [&str; 8] =
             ["chown", "gosu", "su-exec", "setpriv", "setuid", "setgid", "setgroups", "failed switching to"];
-        self.insides.get(node).filter(|inside| inside.container.account.uid == 0)?;
+        let uid = self.insides.get(node)?.container.account.uid;
 
         let log = self.log_end(node);
         CHANGES.iter().any(|change| log.contains(change)).then(|| {
-            "It runs as root, and a container has no second account to change to; name the account of the server in `user`. "
-                .to_owned()
+            format!("It runs as UID {uid}, and a container has no second account to change to; name the account of the server in `user`. ")
         })
     }
 

@@ -29,6 +29,7 @@ pub(crate) struct NodeStart {
     /// The files of the description, and the text of `/etc/hosts` in a container.
     pub(crate) files: BTreeMap<PathBuf, String>,
     pub(crate) hosts: String,
+    pub(crate) hostname: String,
 }
 
 impl RunCluster {
@@ -88,6 +89,7 @@ impl RunCluster {
 
                 server.initialization(first).or_else(|| server.preparation(first)).is_some()
                     || self.control_of(node).joins().is_some()
+                    || self.has_hooks(node)
                     || server.command(first) != server.command(&later)
             })
     }
@@ -157,12 +159,12 @@ impl RunCluster {
         let start = |first: &Launch| {
             let launch = Launch { is_empty: false, ..first.clone() };
             let command = self.launcher.command(&launch);
-            let hosts = self.launcher.containers().and_then(|all| fs::read_to_string(all.hosts_file()).ok());
             NodeStart {
                 directory: command.directory,
                 container: self.planned[&launch.node].container().cloned(),
                 files: command.files,
-                hosts: hosts.unwrap_or_default(),
+                hosts: self.launcher.host_names.file(&launch.node),
+                hostname: self.launcher.host_names.hostname(&launch.node),
                 arguments: self.launcher.arguments(&launch),
                 environment: self.launcher.environment(&launch),
                 run_directory: self.launcher.run_directory().to_owned(),

@@ -30,7 +30,9 @@ impl<'a> Retries<'a> {
         let cluster = self.0;
 
         // Without these, every wait of the start is one for a node, and looks for exits itself.
-        if cluster.jobs.is_empty() && cluster.retried_nodes().next().is_none() {
+        if cluster.jobs.is_empty()
+            && !cluster.nodes.iter().any(|node| cluster.processes.has_restart_policy(node))
+        {
             return std::future::pending().await;
         }
 
@@ -58,8 +60,11 @@ impl RunCluster {
         self.nodes.iter().filter(|node| self.planned[node].first_start.is_retried)
     }
 
-    /// Whether a node has failed, and will be started again.
+    /// Whether a node has ended, and will be started again.
     pub(super) fn awaits_retry(&self, node: &NodeId) -> bool {
+        if self.processes.has_completed(node) {
+            return true;
+        }
         let last_exit = self.processes.last_end(node).map(|(_, status)| status.class());
 
         self.is_retrying.load(Ordering::Relaxed)

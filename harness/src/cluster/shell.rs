@@ -29,9 +29,15 @@ pub(super) struct NodeShell {
 #[async_trait]
 impl ContainerShell for NodeShell {
     async fn run(&self, words: &[String], limit: Duration) -> Reply<String> {
-        let program = words.first().ok_or("the command is empty")?.clone();
+        self.execute(SpawnCommand::new(OpenExecutable::default(), words.to_vec()), limit).await
+    }
+}
+
+impl NodeShell {
+    pub(super) async fn execute(&self, command: SpawnCommand, limit: Duration) -> Reply<String> {
+        let program = command.arguments.first().ok_or("the command is empty")?.clone();
         let name = NodeId(format!("tool-{}", NEXT.fetch_add(1, Ordering::Relaxed)));
-        let command = SpawnCommand::new(OpenExecutable::default(), words.to_vec());
+        let is_outlived = command.is_outlived;
         let processes = self.processes.clone();
         let node = self.node.clone();
 
@@ -42,9 +48,15 @@ impl ContainerShell for NodeShell {
             let (running, pipe) = started.ok_or_else(|| format!("{node} is down or paused"))?;
             let pipe = Receiver::from_owned_fd(pipe).map_err(|error| error.to_string())?;
 
-            let ended =
-                tokio::time::timeout(limit, async { tokio::join!(running.ended(), read(pipe)) }).await;
-            match ended {
+            // What a command leaves running keeps the pipe open, and needs a reader.
+            let output = tokio::spawn(read(pipe));
+            let ended = async {
+                match running.ended().await {
+                    status @ Some(ExitStatus::Code(0)) if is_outlived => (status, String::new()),
+                    status => (status, output.await.unwrap_or_default()),
+                }
+            };
+            match tokio::time::timeout(limit, ended).await {
                 Ok((Some(ExitStatus::Code(0)), output)) => Ok(output),
                 Ok((Some(status), output)) if !running.has_lost_its_node() => {
                     Err(format!("{program}: {status}: {output}").into())

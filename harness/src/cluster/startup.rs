@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use futures_util::future::{Either, select, try_join, try_join_all};
 use history::{NodeId, Role};
+use machine::guardian::ExitStatus;
 use targets::{Milestone, Node, Readiness};
 use tokio::sync::{Mutex, watch};
 
@@ -120,7 +121,10 @@ impl RunCluster {
 
             self.wait_for_all(&of_others, progress).await?;
             self.launch_in_order(role, joins).await?;
-            role.nodes.iter().for_each(|node| progress.reach(Milestone::Started(node.clone())));
+            for node in &role.nodes {
+                self.run_hooks(node).await?;
+                progress.reach(Milestone::Started(node.clone()));
+            }
             return Ok(());
         }
 
@@ -129,8 +133,11 @@ impl RunCluster {
         let launch = async |node: &NodeId| {
             self.wait_for_all(awaited(node), progress).await?;
 
-            let _lock = launching.lock().await;
+            let lock = launching.lock().await;
             self.launch_node(node).await?;
+            drop(lock);
+
+            self.run_hooks(node).await?;
             progress.reach(Milestone::Started(node.clone()));
             anyhow::Ok(())
         };
@@ -153,7 +160,9 @@ impl RunCluster {
                 self.until(node, deadline, async || self.is_ready(node).await).await?;
             }
 
-            let mut pairs = nodes.iter().zip(processes);
+            let has_failed =
+                |node| self.processes.last_end(node).is_some_and(|(_, status)| status != ExitStatus::Code(0));
+            let mut pairs = nodes.iter().zip(processes).filter(|(node, _)| has_failed(node));
             let Some((node, _)) = pairs.find(|(node, before)| self.processes.identity(node) != *before)
             else {
                 return Ok(());
@@ -174,7 +183,7 @@ impl RunCluster {
     }
 
     /// Whether a node has neither a port nor a log line by which it is ready.
-    fn is_silent(&self, node: &NodeId) -> bool {
+    pub(super) fn is_silent(&self, node: &NodeId) -> bool {
         let node = &self.planned[node];
         node.readiness == Readiness::Listening { log: None }
             && node.fixed_ports().is_some_and(|ports| ports.clients.is_empty() && ports.status.is_empty())

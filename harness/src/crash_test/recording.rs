@@ -133,6 +133,9 @@ impl Job<'_> {
         let Self { cluster, plan, .. } = self;
         cluster.ready().await?;
         disks.end_set_up();
+        if !plan.options.first_start && !cluster.nodes_with_entrypoints().is_empty() {
+            disks.save_all();
+        }
         if !self.is_first {
             self.shared.can_share_machine.get_or_init(|| true);
         }

@@ -11,6 +11,13 @@ const LIST_CHARS: usize = 400;
 
 /// The remarks of a valid verdict.
 pub(super) fn remarks(commands: &Commands, operations: &Operations) -> Vec<String> {
+    if commands.only_waits {
+        return vec![
+            "The services made the load. Only their assertions, exits, logs and health checks were judged."
+                .to_owned(),
+        ];
+    }
+
     let mut remarks = vec!["The commands judged the system; no consistency level was checked.".to_owned()];
     let with_outcome = |outcome| (0..operations.len()).filter(move |at| operations.outcome(*at) == outcome);
 

@@ -123,6 +123,7 @@ impl CommandLoad {
 
     /// Everything before the load. An ordinary test has to pass without faults, alone and then beside itself.
     pub(crate) async fn prepare(self: &Arc<Self>) -> anyhow::Result<()> {
+        self.cluster.publish_ports().await?;
         self.wait_for_setup().await?;
         if let Some(first) = &self.choice.first {
             for node in self.nodes_of(first) {
@@ -295,6 +296,7 @@ impl CommandLoad {
 
     /// Runs each command once, for `try`.
     pub(crate) async fn each_once(&self, show: impl Fn(&Execution)) -> anyhow::Result<bool> {
+        self.cluster.publish_ports().await?;
         self.wait_for_setup().await?;
 
         let mut is_watching = false;
@@ -350,7 +352,7 @@ impl CommandLoad {
     fn watch_contact(&self) {
         let mut contact = self.contact.lock();
         contact.traffic_before = self.cluster.links.client_traffic_to(&self.cluster.nodes);
-        contact.is_seen = !self.launch.inside.is_empty();
+        contact.is_seen = !self.launch.inside.is_empty() || self.commands.only_waits;
     }
 
     fn has_contact(&self) -> bool {

@@ -158,9 +158,8 @@ fn template(place: &Place, folder: &Path, seed: u64) -> anyhow::Result<Source> {
     }
     found.retain(|(_, names)| !names.is_empty());
 
-    let drivers = "a name that begins with parallel_driver_, serial_driver_ or singleton_driver_";
-    let has_driver =
-        |names: &[String]| names.iter().filter_map(|name| Prefix::of(name)).any(Prefix::is_driver);
+    let drivers = "a name that begins with parallel_driver_, serial_driver_, singleton_driver_ or anytime_";
+    let has_driver = |names: &[String]| names.iter().filter_map(|name| Prefix::of(name)).any(Prefix::is_load);
     ensure!(!found.is_empty(), "no file in {} has {drivers}", folder.display());
     if let Some((path, _)) = found.iter().find(|(_, names)| !has_driver(names)) {
         bail!("no file in {} has {drivers}", path.display());
@@ -271,8 +270,9 @@ mod tests {
             ["serial_driver_b*", "first_a*", "first_a~*", "helper_c*", "README.md", "helper_d/anytime_e*"];
         assert_eq!(names(&files, 1), "first_a serial_driver_b");
         assert_eq!(names(&["serial_driver_b"], 1), "DIR/serial_driver_b is not executable; use `chmod +x`");
+        assert_eq!(names(&["anytime_a*"], 1), "anytime_a");
         assert!(
-            names(&["anytime_a*"], 1).starts_with("no file in DIR has a name that begins with parallel_")
+            names(&["finally_a*"], 1).starts_with("no file in DIR has a name that begins with parallel_")
         );
     }
 

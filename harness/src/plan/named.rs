@@ -101,6 +101,11 @@ impl Named<dyn Target> {
         Ok(self.replaced(loaded?))
     }
 
+    /// The target as `--test` uses it, or unchanged.
+    pub fn tested_by(&self, commands: &super::commands::CommandOptions) -> Result<Self, String> {
+        Ok(self.replaced(if commands.test.is_some() { self.for_test()? } else { None }))
+    }
+
     /// The target as a sweep uses it, or unchanged.
     pub(crate) fn swept(&self, is_sweep: bool) -> Result<Self, String> {
         Ok(self.replaced(if is_sweep { self.for_sweep()? } else { None }))

@@ -28,8 +28,8 @@ pub struct Options {
     /// settings SYSTEM`)
     #[arg(long, value_name = "NAME")]
     pub setting: Option<String>,
-    /// A container image with the server: an archive, an OCI layout, or a name that Docker, Podman or skopeo knows [default:
-    /// the `image` of the description]
+    /// A container image with the server: an archive, an OCI layout, or a name that Docker, Podman or skopeo knows. For
+    /// several roles, write `ROLE=IMAGE,ROLE=IMAGE` [default: the `image` of the description]
     #[arg(long, value_name = "IMAGE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
@@ -85,6 +85,11 @@ pub struct Options {
     /// (nothing) [default: ordered]
     #[arg(long, value_name = "GUARANTEES")]
     pub disk: Option<Named<Promises>>,
+    /// Test the first start too: do not save the volumes of an image after it. In a crash test, also count failures after a
+    /// crash before the first acknowledged write as violations
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub first_start: bool,
     /// The longest time without service while a majority is up, and the longest time until service after a fault has healed, such
     /// as `3s/2s`; or the share of operations that must succeed, such as 0.99 or `total` [default: what the target promises, and
     /// only the workload `availability` checks that]

@@ -113,6 +113,7 @@ impl Plan {
             .filter(|_| options.access.at.is_empty() && options.image.is_none());
         let target = target.with_choice(options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
         let target = target.reached_by(&options.access).map_err(usage)?;
+        let target = target.tested_by(&options.commands).map_err(usage)?;
         let target = target.swept(record.crashes.is_some()).map_err(usage)?;
         let target = target.loaded(options.image.as_deref(), record.images.clone()).map_err(usage)?;
 
@@ -229,6 +230,7 @@ impl Options {
             situations,
             min_cases,
             disk,
+            first_start,
             availability,
             settle,
             keys,
@@ -269,6 +271,7 @@ impl Options {
             accept_missing,
             settle: name(settle),
             situations,
+            first_start,
             min_cases,
             vary: vary.iter().map(ToString::to_string).collect(),
             latency: name(latency),
@@ -279,7 +282,7 @@ impl Options {
         (info, others)
     }
 
-    fn of_record(Record { info, options, .. }: &Record) -> Result<Self, String> {
+    fn of_record(Record { info, options, crashes, .. }: &Record) -> Result<Self, String> {
         Ok(Self {
             setting: options.setting.clone(),
             image: options.image.clone(),
@@ -301,6 +304,7 @@ impl Options {
             quorum: optional(info.quorum.as_deref())?,
             situations: options.situations,
             min_cases: options.min_cases,
+            first_start: options.first_start || crashes.is_some_and(|test| test.first_start),
             disk: optional(info.disk.as_deref())?,
             availability: optional(info.availability.as_deref())?,
             settle: optional(options.settle.as_deref())?,

@@ -113,7 +113,8 @@ impl Plan {
                     Vec::from_iter(names.iter().filter(|name| Prefix::of(name).is_some_and(is_such)).cloned())
                 };
                 let last = such(|prefix| matches!(prefix, Prefix::Eventually | Prefix::Finally));
-                let names = if last.is_empty() { such(Prefix::is_driver) } else { last };
+                let kinds = [last, such(Prefix::is_driver), such(Prefix::is_load)];
+                let names = kinds.into_iter().find(|names| !names.is_empty()).unwrap_or_default();
                 vec![Requirement::Command { names, executions: 1 }]
             }
         }
@@ -166,6 +167,7 @@ impl Plan {
             quiet: _,
             quorum: _,
             disk: _,
+            first_start: _,
             // shakedown chooses generated scenarios, and a correct system may never reach their states. The verdict names a lack.
             situations: _,
             min_cases: _,

@@ -41,16 +41,13 @@ pub struct SweepArguments {
     /// Stop after so many distinct states, also before the end of the budget
     #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) states: Option<u64>,
-    /// Count failures after a crash before the first acknowledged write as violations
-    #[arg(long, hide = true)]
-    pub first_start: bool,
 }
 
 /// An option of `run` as `crashes --help` shows it.
 pub fn for_help(option: Arg) -> Arg {
     let is_foreign = |scope: &Scope| matches!(scope, Scope::RunOnly | Scope::Commands);
     match option.get_long().unwrap_or_default() {
-        "budget" | "jobs" | "states" | "first-start" => option.hide(false).display_order(0),
+        "budget" | "jobs" | "states" => option.hide(false).display_order(0),
         "nemesis" => {
             option.help("The crashes: `kill`, or `power` too [default: those among the faults of a run]")
         }

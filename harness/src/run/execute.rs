@@ -203,6 +203,10 @@ impl Run<'_> {
 
         let cluster = &self.cluster;
         cluster.ready().await?;
+        if !self.plan.options.first_start {
+            cluster.save_volumes().await;
+        }
+
         let outsiders = cluster.verify_joins().await?;
         for detail in outsiders.clone() {
             self.sink.caveat(Caveat::LossHint { detail });

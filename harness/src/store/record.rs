@@ -153,6 +153,9 @@ pub struct RecordedOptions {
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) requires_assertions: bool,
 
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) first_start: bool,
+
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) clients: Vec<String>,
 

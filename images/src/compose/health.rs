@@ -3,52 +3,39 @@
 use std::time::Duration;
 
 use super::keys::{Keys, MALFORMED};
-use crate::HealthCheck;
-
-/// Docker's defaults.
-const INTERVAL: Duration = Duration::from_secs(30);
-const TIMEOUT: Duration = Duration::from_secs(30);
-const RETRIES: u32 = 3;
-/// Longer times are cut to this, so that they can be added to any instant.
-const TIME_LIMIT: Duration = Duration::from_secs(24 * 60 * 60);
+use crate::HealthSettings;
+use crate::health::TIME_LIMIT;
 
 /// The units of Go's durations, in seconds.
 const UNITS: [(&str, f64); 7] =
     [("h", 3600.0), ("m", 60.0), ("s", 1.0), ("ms", 1e-3), ("us", 1e-6), ("µs", 1e-6), ("ns", 1e-9)];
 
-/// `None` if the check of the image applies.
-pub(super) fn read(keys: &mut Keys<'_>) -> Option<HealthCheck> {
-    let check = keys.take("healthcheck")?;
+pub(super) fn read(keys: &mut Keys<'_>) -> HealthSettings {
+    let check = keys.take_all("healthcheck");
     keys.inside("healthcheck", check, |check| {
-        let interval = time(check, "interval").unwrap_or(INTERVAL);
-        let timeout = time(check, "timeout").unwrap_or(TIMEOUT);
-        let start_period = time(check, "start_period").unwrap_or_default();
-        let retries = check.take("retries").filter(|retries| *retries > 0).unwrap_or(RETRIES);
-
         // A run asks as often as it needs to.
         check.accept(&["start_interval"]);
 
-        let patience = (start_period + (interval + timeout) * retries).min(TIME_LIMIT);
-        Some(HealthCheck { command: command(check)?, timeout, patience })
+        HealthSettings {
+            test: test(check),
+            interval: time(check, "interval"),
+            timeout: time(check, "timeout"),
+            start_period: time(check, "start_period"),
+            retries: check.take("retries").filter(|retries| *retries > 0),
+        }
     })
 }
 
-fn command(check: &mut Keys<'_>) -> Option<Vec<String>> {
+fn test(check: &mut Keys<'_>) -> Vec<String> {
     let test: Vec<String> = check.take_all("test");
     if check.take("disable") == Some(true) {
-        return Some(Vec::new());
+        return vec!["NONE".to_owned()];
     }
 
-    let (kind, words) = test.split_first()?;
-    match kind.as_str() {
-        "NONE" => Some(Vec::new()),
-        "CMD" => Some(words.to_vec()),
-        "CMD-SHELL" => Some([&["/bin/sh", "-c"].map(str::to_owned), words].concat()),
-        _ => {
-            check.refuse("test", MALFORMED);
-            None
-        }
+    if test.first().is_some_and(|kind| !["NONE", "CMD", "CMD-SHELL"].contains(&kind.as_str())) {
+        check.refuse("test", MALFORMED);
     }
+    test
 }
 
 /// For Docker, zero means the default.

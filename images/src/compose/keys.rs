@@ -14,8 +14,7 @@ pub(super) const MALFORMED: &str = "is not as `docker compose config --format js
 const NO_PRIVILEGES: &str = "needs privileges, which nodes do not have";
 const NO_DEVICES: &str = "needs devices or sockets of this machine, which nodes do not get";
 const OWN_NAMESPACES: &str = "is not possible, because each node has its own namespaces";
-const NO_FIXED_ADDRESS: &str = "is not possible, because a run chooses the addresses; use host names";
-const NO_OTHER_HOSTS: &str = "names other hosts, which nodes cannot reach";
+pub(super) const NO_OTHER_HOSTS: &str = "names other hosts, which nodes cannot reach";
 
 /// A key also stands for those that continue it with `_`, as `cpu` does for `cpu_shares`.
 const IGNORED: &[&str] = &[
@@ -28,9 +27,7 @@ const IGNORED: &[&str] = &[
     "logging",
     "platform",
     "pull",
-    "stdin_open",
     "stop_grace_period",
-    "tty",
     // Limits of resources.
     "blkio_config",
     "cgroup_parent",
@@ -48,6 +45,7 @@ const IGNORED: &[&str] = &[
     // Restrictions, and groups: all files belong to the one account of a node.
     "cap_drop",
     "group_add",
+    "post_start.user",
     "read_only",
     "security_opt",
     "userns_mode",
@@ -70,12 +68,15 @@ const IGNORED: &[&str] = &[
 ];
 
 const REFUSED: &[(&str, &[&str])] = &[
-    (NO_PRIVILEGES, &["privileged", "cap_add"]),
+    (NO_PRIVILEGES, &["privileged", "post_start.privileged", "cap_add"]),
     (NO_DEVICES, &["devices", "device_cgroup_rules", "gpus", "runtime", "use_api_socket"]),
     (OWN_NAMESPACES, &["network_mode", "pid", "ipc", "uts", "cgroup"]),
-    (NO_FIXED_ADDRESS, &["networks.ipv4_address", "networks.ipv6_address", "networks.link_local_ips"]),
-    (NO_OTHER_HOSTS, &["extra_hosts", "external_links"]),
-    ("is not supported; use a service that runs once", &["post_start", "pre_stop"]),
+    (
+        "is not supported; use `ipv4_address` or host names",
+        &["networks.ipv6_address", "networks.link_local_ips"],
+    ),
+    (NO_OTHER_HOSTS, &["external_links"]),
+    ("is not supported; use a service that runs once", &["pre_stop"]),
     ("is not supported; use a named volume", &["volumes_from"]),
     ("is not resolved; save the output without `--no-env-resolution`", &["env_file"]),
 ];
@@ -196,8 +197,6 @@ fn is_harmless(key: &str, value: &Value) -> bool {
 
     match key {
         "cap_add" => all(|name| OPTIONAL_CAPABILITIES.contains(&name.trim_start_matches("CAP_"))),
-        // Many files name the machine of the developer, for debuggers and the like.
-        "extra_hosts" => all(|entry| entry.ends_with("host-gateway")),
         "network_mode" => value == "bridge" || value == "default",
         "ipc" | "cgroup" => value == "private" || value == "shareable",
         _ => false,

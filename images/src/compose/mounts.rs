@@ -1,6 +1,6 @@
 //! The keys `volumes`, `tmpfs`, `configs` and `secrets`, and which folders several containers share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use serde::Deserialize;
@@ -43,12 +43,12 @@ struct File {
 pub(super) fn read(project: &Project, keys: &mut Keys<'_>) -> (Vec<Mount>, Vec<PathBuf>) {
     let mut found = Vec::new();
     for volume in keys.take_all::<Vec<Volume>>("volumes") {
-        found.push(("volumes", source_of(project, &volume, keys.remarks), volume.target));
+        found.push(("volumes", source_of(project, &volume, keys.remarks), volume.target, volume.read_only));
     }
 
     for entry in keys.take_all::<Vec<String>>("tmpfs") {
         let target = entry.split_once(':').map_or(&*entry, |(target, _options)| target);
-        found.push(("tmpfs", Ok(MountSource::Memory), target.into()));
+        found.push(("tmpfs", Ok(MountSource::Memory), target.into(), false));
     }
 
     let mut secret_files = Vec::new();
@@ -58,16 +58,18 @@ pub(super) fn read(project: &Project, keys: &mut Keys<'_>) -> (Vec<Mount>, Vec<P
                 project.definition(key, &source)["file"].as_str().map(|path| project.folder.join(path));
             secret_files.extend(path.clone().filter(|_| key == "secrets"));
 
-            let copy = path.map(|path| MountSource::Copy { path, is_writable: false });
+            let copy = path.map(|path| MountSource::Copy { path });
             let copy = copy.ok_or("is supported only with `file`");
-            found.push((key, copy, Path::new(folder).join(target.unwrap_or(source))));
+            found.push((key, copy, Path::new(folder).join(target.unwrap_or(source)), true));
         }
     }
 
     let mut mounts = Vec::new();
-    for (key, source, target) in found {
+    for (key, source, target, is_read_only) in found {
         match (source, below_root(&target)) {
-            (Ok(source), Some(inner)) => mounts.push(Mount { target: Path::new("/").join(inner), source }),
+            (Ok(source), Some(inner)) => {
+                mounts.push(Mount { target: Path::new("/").join(inner), source, is_read_only })
+            }
             (Err(reason), _) => keys.refuse(key, reason),
             (_, None) => {
                 keys.refuse(key, "has a target that is not an absolute path below `/`, without `..`")
@@ -89,8 +91,7 @@ fn descending(path: &Path) -> Option<PathBuf> {
 }
 
 fn source_of(project: &Project, volume: &Volume, remarks: &mut Remarks) -> Result<MountSource, &'static str> {
-    let copy =
-        |path: &Path| MountSource::Copy { path: project.folder.join(path), is_writable: !volume.read_only };
+    let copy = |path: &Path| MountSource::Copy { path: project.folder.join(path) };
     let name = match (volume.kind.as_str(), volume.source.as_deref()) {
         ("tmpfs", _) => return Ok(MountSource::Memory),
         ("bind", Some(path)) => return Ok(copy(path.as_ref())),
@@ -121,7 +122,11 @@ fn source_of(project: &Project, volume: &Volume, remarks: &mut Remarks) -> Resul
 
 /// Gives each volume that is mounted only once to its container, where disk faults reach it.
 pub(super) fn find_shared(services: &mut [Service], remarks: &mut Remarks) {
-    note_copies(services, remarks);
+    let is_written_copy =
+        |mount: &Mount| matches!(mount.source, MountSource::Copy { .. }) && !mount.is_read_only;
+    if services.iter().flat_map(|service| &service.mounts).any(is_written_copy) {
+        remarks.note("bind mounts are copies, and their sources are never written".to_owned());
+    }
 
     let mut uses: BTreeMap<String, usize> = BTreeMap::new();
     for mount in services.iter().flat_map(|service| &service.mounts) {
@@ -130,7 +135,6 @@ pub(super) fn find_shared(services: &mut [Service], remarks: &mut Remarks) {
         }
     }
 
-    let mut shared = BTreeSet::new();
     for service in services {
         for mount in &mut service.mounts {
             let MountSource::Shared(name) = &mount.source else { continue };
@@ -144,40 +148,9 @@ pub(super) fn find_shared(services: &mut [Service], remarks: &mut Remarks) {
 
             mount.source = match uses[name] {
                 1 => MountSource::Volume,
-                _ => {
-                    shared.insert(name.clone());
-                    // The name is that of one folder, and no name of a volume has a `+`.
-                    MountSource::Shared(name.replace('/', "+"))
-                }
+                // The name is that of one folder, and no name of a volume has a `+`.
+                _ => MountSource::Shared(name.replace('/', "+")),
             };
         }
-    }
-
-    if !shared.is_empty() {
-        remarks.note(format!("shared volumes get no disk faults: {}", Vec::from_iter(shared).join(", ")));
-    }
-}
-
-/// Clusters often keep the data of all nodes below one folder of the machine. As a shared folder it would get no
-/// disk faults, so each container has its own copy.
-fn note_copies(services: &[Service], remarks: &mut Remarks) {
-    let mut users: BTreeMap<&Path, usize> = BTreeMap::new();
-    let mut written = BTreeSet::new();
-    for mount in services.iter().flat_map(|service| &service.mounts) {
-        if let MountSource::Copy { path, is_writable } = &mount.source {
-            *users.entry(path).or_default() += 1;
-            written.extend(is_writable.then_some(path.as_path()));
-        }
-    }
-
-    if !written.is_empty() {
-        remarks.note("bind mounts are copies, and their sources are never written".to_owned());
-    }
-
-    let separate = written.iter().filter(|path| users[*path] > 1 && !path.is_file());
-    let names: Vec<_> = separate.filter_map(|path| Some(path.file_name()?.to_string_lossy())).collect();
-    if !names.is_empty() {
-        let names = names.join(", ");
-        remarks.note(format!("each service has its own copy of {names}; only a named volume is shared"));
     }
 }

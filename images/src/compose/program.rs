@@ -1,7 +1,7 @@
 //! Asks Docker Compose to resolve a file. That needs no engine, and pulls nothing.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::sync::Mutex;
 
@@ -13,7 +13,7 @@ const PROGRAMS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 const WARNING_PREFIXES: [&str; 2] = ["time=", "WARN"];
 
 /// A process reads its description several times, and has to find the same services each time.
-static RESOLVED: Mutex<BTreeMap<PathBuf, Resolved>> = Mutex::new(BTreeMap::new());
+static RESOLVED: Mutex<BTreeMap<Vec<PathBuf>, Resolved>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone)]
 pub(super) struct Resolved {
@@ -21,18 +21,21 @@ pub(super) struct Resolved {
     pub(super) unset_variables: Vec<String>,
 }
 
-pub(super) fn resolve(path: &Path) -> Result<Resolved, String> {
+pub(super) fn resolve(files: &[PathBuf]) -> Result<Resolved, String> {
     let mut known = RESOLVED.lock().expect("invariant: no holder of the lock panics");
-    if !known.contains_key(path) {
-        known.insert(path.to_owned(), ask(path)?);
+    if !known.contains_key(files) {
+        known.insert(files.to_vec(), ask(files)?);
     }
-    Ok(known[path].clone())
+    Ok(known[files].clone())
 }
 
-fn ask(path: &Path) -> Result<Resolved, String> {
+fn ask(files: &[PathBuf]) -> Result<Resolved, String> {
     for program in PROGRAMS {
         let mut config = command(program);
-        config.arg("--file").arg(path).args(["config", "--format", "json"]);
+        for file in files {
+            config.arg("--file").arg(file);
+        }
+        config.args(["config", "--format", "json"]);
         let Ok(Output { status, stdout, stderr }) = config.output() else { continue };
 
         let messages = String::from_utf8_lossy(&stderr);

@@ -27,8 +27,11 @@ fn supported_keys_keep_their_meaning() {
 
     let mut lines = selection.notes.clone();
     for service in &selection.services {
-        let Service { entrypoint, command, environment, .. } = service;
-        lines.push(format!("\n{service:?}\n{entrypoint:?} {command:?} {environment:?}"));
+        let Service { entrypoint, command, environment, health, .. } = service;
+        lines.push(format!(
+            "\n{service:?}\n{entrypoint:?} {command:?} {environment:?} {:?}",
+            health.own_check()
+        ));
     }
     expect_file!["snapshots/shop.txt"].assert_eq(&(lines.join("\n") + "\n"));
 }
@@ -48,7 +51,7 @@ fn all_refusals_name_their_key_and_services() {
     let services = json!({
         "a": { "image": "a", "privileged": true, "cap_add": ["NET_ADMIN"], "volumes": in_volume("") },
         "b": { "image": "b", "privileged": true, "network_mode": "host", "volumes": in_volume("b") },
-        "c": { "image": "c", "networks": { "n": { "ipv4_address": "10.0.0.2" } }, "future": 1 },
+        "c": { "image": "c", "networks": { "n": { "ipv4_address": "127.0.0.2" } }, "future": 1 },
         "d": { "environment": [SECRET], "extra_hosts": ["h=10.0.0.1"], "secrets": [{ "source": "s" }] },
         "e": { "image": "e", "depends_on": { "e": { "condition": "service_started" } }, "tmpfs": ["/../x"] },
         "skipped": { "image": "f", "pid": "host" },
@@ -84,6 +87,33 @@ fn harmless_values_of_refused_keys_are_ignored() {
     assert_eq!(
         remarks(&json!({ "a": service }), &[]),
         "these keys are ignored: cap_add, extra_hosts, network_mode"
+    );
+}
+
+#[test]
+fn fixed_address_has_its_subnet_and_belongs_to_one_container() {
+    let service = json!({ "image": "a", "networks": { "n": { "ipv4_address": "10.1.2.3" } }, "extra_hosts": ["old=10.1.2.3"] });
+    let pools = json!([{ "subnet": "fd00::/64" }, { "subnet": "10.9.0.0/20" }, { "subnet": "10.1.0.10/16" }]);
+    let file = json!({ "services": { "a": service }, "networks": { "n": { "ipam": { "config": pools } } } });
+
+    let read = project(&file.to_string()).unwrap().select(&[]).unwrap().services.remove(0);
+    assert_eq!(read.addresses, [internal::cluster::HostAddress { ip: [10, 1, 2, 3].into(), prefix: 16 }]);
+    assert_eq!(read.extra_hosts, [("old".to_owned(), [10, 1, 2, 3].into())]);
+    assert_eq!(
+        remarks(&json!({ "a": service, "b": service }), &[]),
+        "`networks.ipv4_address` of b is the address of another container too"
+    );
+}
+
+#[test]
+fn only_a_file_with_a_default_name_has_an_override() {
+    let dir = tempfile::tempdir().unwrap();
+    let added = dir.path().join("compose.override.yaml");
+    std::fs::write(&added, "").unwrap();
+
+    assert_eq!(
+        ["docker-compose.yml", "ci-compose.yaml"].map(|name| override_of(&dir.path().join(name))),
+        [Some(added), None]
     );
 }
 

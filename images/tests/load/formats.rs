@@ -160,6 +160,20 @@ fn tag_chooses_an_image_of_a_layout() {
 
 /// As Docker with the containerd store saves an image of which one platform was pulled.
 #[test]
+fn signature_with_the_configuration_of_an_image_is_skipped() {
+    let mut files = Files::default();
+    let image = files.image(ARCHITECTURE, &marked("signed"), gzip);
+    let other = files.image(ARCHITECTURE, &marked("signature"), plain);
+    let mut manifest: Value = serde_json::from_slice(&files.0[&blob_name(&other)]).unwrap();
+    manifest["layers"][0]["mediaType"] = "application/vnd.dev.cosign.simplesigning.v1+json".into();
+    let signature = files.blob(manifest.to_string());
+
+    let sandbox = Sandbox::new();
+    sandbox.write("oci.tar", files.with_index(&[image, signature]).tar());
+    assert_eq!(mark(&sandbox, "oci.tar"), "signed");
+}
+
+#[test]
 fn native_platform_is_chosen_among_absent_ones_and_attestations() {
     let mut files = Files::default();
     let absent = Files::default().image("s390x", &marked("absent"), gzip);

@@ -16,6 +16,7 @@ mod sync_threads;
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -29,7 +30,7 @@ use rustix::io::Errno;
 pub(super) use self::metadata::{Attributes, NewEntry, Owner};
 use self::sync_threads::SyncThreads;
 use super::failure::{Failures, Operation, PROBE_FILE, Subject};
-use super::image;
+use super::image::{self, Part};
 use super::inodes::{Inode, Inodes};
 use super::journal::{Change, Mark, Place};
 use super::recording::DiskLog;
@@ -53,6 +54,8 @@ pub(super) struct DiskFilesystem {
     listings: Mutex<HashMap<u64, Vec<DirEntry>>>,
     next_listing: AtomicU64,
     sync_threads: SyncThreads,
+    /// The bytes of the writes with `O_DSYNC` whose fsync is still to come, by thread and inode. FUSE passes it on without a range.
+    synchronous_writes: Mutex<HashMap<(u32, u64), Range<u64>>>,
 }
 
 impl DiskFilesystem {
@@ -64,6 +67,7 @@ impl DiskFilesystem {
             listings: Mutex::default(),
             next_listing: AtomicU64::new(1),
             sync_threads: SyncThreads::default(),
+            synchronous_writes: Mutex::default(),
         }
     }
 
@@ -180,6 +184,16 @@ impl DiskFilesystem {
         Ok(data.len())
     }
 
+    /// These bytes were just written with `O_DIRECT`.
+    pub(super) fn written_directly(&self, number: INodeNo, bytes: Range<u64>) -> io::Result<()> {
+        if self.inodes.journal.is_ordered() {
+            let inode = self.inodes.get(number.0)?;
+            let layers = inode.image().begin_sync();
+            self.inodes.journal.add_direct(inode.shared_image(), Part { layers, bytes });
+        }
+        Ok(())
+    }
+
     pub(super) fn allocate(&self, inode: &Inode, offset: u64, length: u64, mode: i32) -> io::Result<()> {
         let known = FallocateFlags::KEEP_SIZE | FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE;
         let flags = u32::try_from(mode).ok().and_then(FallocateFlags::from_bits);
@@ -194,6 +208,7 @@ impl DiskFilesystem {
         let now = self.inodes.journal.now();
         if flags.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE) && offset < size {
             inode.image().before_change(file, size, offset..end.min(size), now)?;
+            inode.image().has_punched_holes = true;
         }
 
         rustix::fs::fallocate(file, flags, offset, length)?;
@@ -235,7 +250,7 @@ impl DiskFilesystem {
         let until = journal.begin_sync(number.0, data_only, written);
         let layers = inode.image().begin_sync();
         inode.image().has_synced = true;
-        Ok(PendingSync { number: number.0, inode, layers, until, data_only })
+        Ok(PendingSync { number: number.0, inode, layers, until, data_only, bytes: None })
     }
 
     /// The same with its simulated duration and faults; the returned function waits for its end.
@@ -243,8 +258,9 @@ impl DiskFilesystem {
         &self,
         number: INodeNo,
         data_only: bool,
+        bytes: Option<Range<u64>>,
     ) -> io::Result<impl FnOnce() -> io::Result<()> + use<>> {
-        let sync = self.begin_sync(number, data_only)?;
+        let sync = self.begin_sync(number, data_only)?.limited_to(bytes);
         let (written_at, end) = (self.failures.written_at(), Instant::now() + self.failures.delay());
         let (failures, inodes) = (Arc::clone(&self.failures), Arc::clone(&self.inodes));
         Ok(move || {
@@ -289,18 +305,31 @@ pub(super) struct PendingSync {
     layers: image::Sync,
     until: Mark,
     data_only: bool,
+    /// `None` for the whole file.
+    bytes: Option<Range<u64>>,
 }
 
 impl PendingSync {
+    /// The fsync of a write with `O_DSYNC` saves only the bytes of that write.
+    pub(super) fn limited_to(self, bytes: Option<Range<u64>>) -> Self {
+        Self { bytes, ..self }
+    }
+
     /// Fails with `EIO` unless it goes `well`.
     pub(super) fn end(self, inodes: &Inodes, well: bool) -> io::Result<()> {
-        if well {
-            inodes.journal.end_sync(self.number, self.data_only, self.until);
+        let size = size_of_file(&self.inode.stat()?);
+        if !well {
+            self.inode.image().end_sync(self.layers, false, size);
+            return Err(Errno::IO.into());
         }
 
-        let size = size_of_file(&self.inode.stat()?);
-        self.inode.image().end_sync(self.layers, well, size);
-        if well { Ok(()) } else { Err(Errno::IO.into()) }
+        inodes.journal.end_sync(self.number, self.data_only, self.until);
+        match self.bytes {
+            Some(bytes) => self.inode.image().sync_part(&Part { layers: self.layers, bytes }),
+            None => self.inode.image().end_sync(self.layers, true, size),
+        }
+        inodes.journal.save_writes(self.until);
+        Ok(())
     }
 }
 

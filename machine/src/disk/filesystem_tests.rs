@@ -90,7 +90,7 @@ fn fsync_fails_and_saves_nothing_if_the_power_fails_before_its_end() {
         let file = disk.number("a/old");
         disk.write_file(file, 0, b"A/NEW", true).unwrap();
         disk.failures.set_pace(at_begin);
-        let finish = disk.begin_save(file, false).unwrap();
+        let finish = disk.begin_save(file, false, None).unwrap();
         disk.failures.set_pace(at_end);
         assert_eq!(finish().map_err(|error| error.raw_os_error()), expected, "{at_begin:?}, {at_end:?}");
         cut_files(&disk.inodes, None).unwrap();
@@ -172,7 +172,7 @@ fn file_that_was_saved_and_renamed_is_corrupted_until_it_is_written_again() {
         let file = disk.number("a/old");
         let save = |offset, length| {
             disk.write_file(file, offset, &vec![1; length], true).unwrap();
-            disk.begin_save(file, false).unwrap()().unwrap();
+            disk.begin_save(file, false, None).unwrap()().unwrap();
         };
         save(0, 9000);
         assert_eq!(flippable(&disk, Some(".")), [0; 0]);

@@ -11,6 +11,7 @@
 //! apart. So only *settled* pages are ever corrupted: later fsyncs of the same file saved other pages and not these.
 //! A snapshot gets only one fsync. It is *sealed* instead: saved as a whole, renamed, and not written since.
 
+mod parts;
 mod power_failure;
 
 use std::collections::btree_map::Entry;
@@ -23,6 +24,7 @@ use std::os::unix::fs::FileExt;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
+pub(super) use self::parts::Part;
 pub use self::power_failure::Loss;
 use super::Promises;
 use super::journal::Mark;
@@ -59,12 +61,15 @@ struct Layer {
     is_resize: bool,
     /// The writes in it that made the file longer.
     growths: Vec<Growth>,
+    /// The number of the last layer whose change of the size is saved.
+    truncated_by: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Growth {
-    /// The size before it.
+    /// The sizes before and after it.
     from: u64,
+    to: u64,
     at: Mark,
 }
 
@@ -80,6 +85,8 @@ pub(super) struct Image {
     unflushed: u64,
     /// The pages that got their blocks from `fallocate`.
     preallocated: Range<u64>,
+    /// Whether `fallocate` has taken blocks from saved pages.
+    pub(super) has_punched_holes: bool,
     written_at: Option<Mark>,
     /// Whether it has had an fsync since the disk was mounted.
     pub(super) has_synced: bool,
@@ -104,10 +111,6 @@ pub(super) struct Resize {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sync(u64);
 
-/// The layers that the kernel has begun to write, and the size of the file then.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Flush(Sync, u64);
-
 impl Image {
     /// Whether a power failure would leave the file unchanged.
     pub(super) fn is_clean(&self) -> bool {
@@ -115,6 +118,11 @@ impl Image {
     }
 
     /// Whether a power failure that keeps the journal can lose a write.
+    pub(super) fn has_unsaved_writes(&self) -> bool {
+        self.layers.iter().any(|layer| !layer.is_resize)
+    }
+
+    /// Whether the kernel has not even begun to save one of them.
     pub(super) fn has_unflushed_writes(&self) -> bool {
         self.unflushed_layers().next().is_some()
     }
@@ -128,11 +136,13 @@ impl Image {
         self.layers.iter().filter(|layer| layer.number >= self.unflushed && !layer.is_resize)
     }
 
-    /// The pages for which ext4 has to change the map of blocks. Zeros are taken for a hole.
+    /// The pages for which ext4 has to change the map of blocks. Zeros are taken for a hole, unless they were written
+    /// since the disk was mounted.
     fn new_pages(&self, size: u64) -> impl Iterator<Item = u64> {
         let pages =
             self.unflushed_layers().flat_map(move |layer| layer.pages.range(..size.div_ceil(PAGE_BYTES)));
-        pages.filter(|(_, before)| **before == Page::Zero).map(|(page, _)| *page)
+        let has_block = |page| self.saved.contains_key(page) && !self.has_punched_holes;
+        pages.filter(move |(page, before)| **before == Page::Zero && !has_block(*page)).map(|(page, _)| *page)
     }
 
     /// When the writes that an fsync saves have last changed the metadata of the file. An `fdatasync` ignores its times.
@@ -193,7 +203,7 @@ impl Image {
         self.written_at = Some(now);
         let layer = self.present_layer(size);
         if bytes.end > size {
-            layer.growths.push(Growth { from: size, at: now });
+            layer.growths.push(Growth { from: size, to: bytes.end, at: now });
         }
 
         for page in pages_of(bytes) {
@@ -236,6 +246,7 @@ impl Image {
                 Promises::Strict => _ = layer.pages.split_off(&length.div_ceil(PAGE_BYTES)),
             }
             layer.size = length;
+            layer.truncated_by = number;
             layer.is_resize = false;
             layer.growths.clear();
             !layer.pages.is_empty()
@@ -251,20 +262,6 @@ impl Image {
     /// Whether the file was truncated to zero since this was last asked.
     pub(super) fn take_emptied(&mut self) -> bool {
         std::mem::take(&mut self.emptied)
-    }
-
-    /// Begins to write the file. ext4 does so only if a page has no block yet (`ext4_alloc_da_blocks`).
-    pub(super) fn flush(&mut self, size: u64) -> Option<Flush> {
-        let needs_blocks = self.new_pages(size).any(|page| !self.preallocated.contains(&page));
-        let layers = self.begin_sync();
-        needs_blocks.then(|| {
-            self.unflushed = layers.0;
-            Flush(layers, size)
-        })
-    }
-
-    pub(super) fn keep_flush(&mut self, Flush(layers, size): Flush) {
-        self.end_sync(layers, true, size);
     }
 
     /// Everything was saved.
@@ -363,7 +360,15 @@ impl Image {
 
 impl Layer {
     fn new(number: u64, size: u64) -> Self {
-        Self { number, size, pages: BTreeMap::new(), lost: false, is_resize: false, growths: Vec::new() }
+        Self {
+            number,
+            size,
+            pages: BTreeMap::new(),
+            lost: false,
+            is_resize: false,
+            growths: Vec::new(),
+            truncated_by: 0,
+        }
     }
 
     /// Forgets the previous contents from an offset on.

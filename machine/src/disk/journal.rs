@@ -7,6 +7,7 @@
 mod change;
 mod dependencies;
 mod trash;
+mod writes;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -18,6 +19,9 @@ use parking_lot::Mutex;
 pub(super) use self::change::{Cause, Change, Place};
 use self::trash::Remade;
 pub(super) use self::trash::{Trash, Trashed};
+use self::writes::{Write, Writes};
+use super::image::Part;
+use super::inodes::SharedImage;
 use super::usage::Access;
 use super::{Inodes, Promises};
 use crate::rng::SeededRng;
@@ -46,6 +50,7 @@ struct Entry {
 struct State {
     /// The oldest first.
     entries: VecDeque<Entry>,
+    writes: Writes,
     now: Mark,
     /// The time in a recording, while that is replayed.
     replayed_time: Option<Instant>,
@@ -81,7 +86,29 @@ impl Journal {
         let time = self.commit_old_changes(&mut state);
         state.now.calls += 1;
         let mark = state.now;
-        state.entries.extend(changes.map(|change| Entry { mark, time, change }));
+        for change in changes {
+            if let Change::Flushed { image, flush, .. } = &change {
+                let due = Mark { commits: mark.commits + 1, ..mark };
+                state.writes.add(Write { due, time, image: image.clone(), part: flush.clone() });
+            }
+            state.entries.push_back(Entry { mark, time, change });
+        }
+    }
+
+    /// Notes a write with `O_DIRECT`.
+    pub(super) fn add_direct(&self, image: SharedImage, part: Part) {
+        let mut state = self.state.lock();
+        let time = self.commit_old_changes(&mut state);
+        let due = state.now;
+        state.writes.add(Write { due, time, image, part });
+    }
+
+    /// Saves the data of other files that the commit of a successful fsync has brought along.
+    pub(super) fn save_writes(&self, until: Mark) {
+        self.state
+            .lock()
+            .writes
+            .save_while(|write| write.due.commits <= until.commits && write.due.calls <= until.calls);
     }
 
     /// Starts an fsync, and returns the moment up to which it saves. `written` is the last moment at which the contents of
@@ -114,6 +141,10 @@ impl Journal {
         self.save(&mut self.state.lock(), is_saved);
     }
 
+    pub(super) fn save_all(&self) {
+        self.save(&mut self.state.lock(), |_| true);
+    }
+
     /// Sets the time during a replay.
     pub(super) fn replay_time(&self, time: Instant) {
         let mut state = self.state.lock();
@@ -127,6 +158,7 @@ impl Journal {
         let Some(end) = state.replayed_time.take() else { return };
         let passed = end.elapsed();
         state.entries.iter_mut().for_each(|entry| entry.time += passed);
+        state.writes.0.iter_mut().for_each(|write| write.time += passed);
     }
 
     /// Whether a change is saved by its age at this time.
@@ -163,6 +195,7 @@ impl Journal {
         let mut state = self.state.lock();
         self.save(&mut state, |entry| !lost.contains(&entry.mark.calls));
         let entries = std::mem::take(&mut state.entries);
+        state.writes = Writes::default();
         drop(state);
 
         let mut undone = BTreeSet::new();
@@ -197,6 +230,7 @@ impl Journal {
     fn commit_old_changes(&self, state: &mut State) -> Instant {
         let time = state.replayed_time.unwrap_or_else(Instant::now);
         self.save_oldest(state, |entry| self.is_old(entry, time));
+        state.writes.save_while(|write| write.time + COMMIT_INTERVAL <= time);
         time
     }
 

@@ -62,7 +62,7 @@ pub struct DiskError(String);
 #[strum(serialize_all = "kebab-case")]
 pub enum Promises {
     /// Like ext4 in ordered mode: changes of names and sizes are saved in their order, and an fsync saves all of them.
-    /// A file is written before it replaces another.
+    /// A file that replaces another brings its size, and its data with a later commit.
     #[default]
     Ordered,
     /// Nothing: a created, moved or removed name needs an fsync of its directory, or of the file itself, and so does a
@@ -126,6 +126,22 @@ impl Disk {
             None => *mounted = Some(self.begin(guardian, self.inodes()?).await?),
         }
         Ok(())
+    }
+
+    /// Mounts it for another container that has one of its folders.
+    pub(crate) async fn provide(&self, guardian: &Guardian) -> Result<(), DiskError> {
+        let mut mounted = self.mounted.lock().await;
+        if mounted.is_none() {
+            *mounted = Some(self.begin(guardian, self.inodes()?).await?);
+        }
+        Ok(())
+    }
+
+    /// Saves all that it has received, as `sync` would.
+    pub async fn save(&self) {
+        if let Some(mounted) = &*self.mounted.lock().await {
+            save_files(&mounted.inodes);
+        }
     }
 
     async fn begin(&self, guardian: &Guardian, inodes: Arc<Inodes>) -> Result<Mounted, DiskError> {
@@ -219,6 +235,11 @@ impl Disk {
     fn mount_error(&self, source: GuardianError) -> DiskError {
         DiskError(format!("cannot mount or unmount {}: {source}", self.mount_point.display()))
     }
+}
+
+fn save_files(inodes: &Inodes) {
+    inodes.journal.save_all();
+    inodes.images().iter().for_each(|(_, image)| image.lock().settle());
 }
 
 /// Applies a power failure to an unmounted disk: unsaved changes are lost, as decided by the seed, or all of them without one.

@@ -3,40 +3,32 @@
 //! The child mounts everything with the rights of the guardian, and only then enters a user namespace with one account. So
 //! the program has no say over its mounts, its host name or its network, also as root. This is not a sandbox.
 
+mod groups;
 mod kernel;
+mod mounts;
 
 use std::ffi::CString;
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 
-use internal::lists::Order;
-use rustix::fs::{CWD, Mode};
+use history::NodeId;
+use rustix::fs::Mode;
 use rustix::io::Errno;
 use rustix::mount::{
-    FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags,
-    OpenTreeFlags, UnmountFlags, fsconfig_create, fsmount, fsopen, mount, mount_bind, mount_change,
-    move_mount, open_tree, unmount,
+    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount,
 };
 use rustix::process::{chdir, pivot_root, umask};
 use rustix::thread::{ThreadNameSpaceType, UnshareFlags, move_into_thread_name_spaces};
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::mounts::{add_mounts, remove_mounts};
 use super::{Context, sys};
 use crate::disk::tree;
 
 /// The error of a command whose node has ended before the command could join it.
 pub(super) const NODE_HAS_ENDED: &str = "its node has ended";
-/// The devices that the OCI runtime specification promises, without terminals.
-const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom"];
-const DEVICE_LINKS: [(&str, &str); 4] = [
-    ("/dev/fd", "/proc/self/fd"),
-    ("/dev/stdin", "/proc/self/fd/0"),
-    ("/dev/stdout", "/proc/self/fd/1"),
-    ("/dev/stderr", "/proc/self/fd/2"),
-];
 
 /// The mask of new files, as in Docker.
 const SERVER_UMASK: u32 = 0o022;
@@ -52,6 +44,11 @@ pub struct Container {
     pub folder: PathBuf,
     pub mounts: Vec<ContainerMount>,
     pub hostname: String,
+    pub domainname: Option<String>,
+    /// What `/etc/hosts` has at each start.
+    pub hosts: String,
+    /// Whether its standard input stays open, without data.
+    pub has_input: bool,
     /// The only user and group. Both stand for the calling account.
     pub account: (u32, u32),
     /// What the arguments of its node are added to. With neither, the container is only entered and left again.
@@ -63,11 +60,14 @@ pub struct Container {
     pub run: PathBuf,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerMount {
     /// A file or folder of this machine; `None` for a folder in memory, which is empty at every start.
     pub source: Option<PathBuf>,
     pub target: PathBuf,
+    pub is_read_only: bool,
+    /// The other node in whose data directory the source is.
+    pub owner: Option<NodeId>,
 }
 
 impl Container {
@@ -120,6 +120,13 @@ impl Container {
         mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC).context(STEP)?;
         rustix::system::sethostname(self.hostname.as_bytes()).context("cannot set the host name")?;
 
+        if let Some(name) = &self.domainname {
+            rustix::system::setdomainname(name.as_bytes()).context("cannot set the domain name")?;
+        }
+        if self.has_input {
+            open_endless_input().context("cannot open standard input")?;
+        }
+
         let root = self.mount_root()?;
         let mounts = self.detached_mounts()?;
 
@@ -130,23 +137,14 @@ impl Container {
         changed.context("cannot change the root directory")?;
 
         // From here on no link of the image leads out of it.
-        for (source, target) in &mounts {
-            attach(source, target).context(&format!("cannot mount {}", target.display()))?;
-        }
-
-        // In a sticky folder, `> /dev/null` fails because another account owns the device.
-        fs::set_permissions("/dev", Permissions::from_mode(0o755))
-            .context("cannot change the mode of /dev")?;
-        for (link, target) in DEVICE_LINKS {
-            symlink(target, link).context(&format!("cannot create {link}"))?;
-        }
-
+        mounts::attach_all(&mounts)?;
+        mounts::furnish()?;
         self.protect_kernel()?;
 
         umask(Mode::from_raw_mode(SERVER_UMASK));
         let (uid, gid) = self.account;
         sys::leave_as(UnshareFlags::NEWUSER, uid, gid).context("cannot enter a user namespace")?;
-        self.enter_directory()
+        self.finish()
     }
 
     /// Enters the namespaces of its running main process, apart from that of pids.
@@ -164,10 +162,13 @@ impl Container {
         }
 
         umask(Mode::from_raw_mode(COMMAND_UMASK));
-        self.enter_directory()
+        self.finish()
     }
 
-    fn enter_directory(&self) -> Result<(), String> {
+    fn finish(&self) -> Result<(), String> {
+        // Where filters are forbidden, only an entrypoint that changes its groups fails, with a message of its own.
+        let _ = groups::ignore_changes();
+
         let entered = fs::create_dir_all(&self.directory).and_then(|()| Ok(chdir(&self.directory)?));
         entered.context(&format!("cannot enter the working directory {}", self.directory.display()))
     }
@@ -199,58 +200,14 @@ impl Container {
             format!("userxattr,volatile,index=off,lowerdir={lower},upperdir={upper},workdir={work}");
         Ok(mount("overlay", root, "overlay", MountFlags::empty(), &*CString::new(options)?)?)
     }
-
-    /// All mounts with their targets, outer ones first. They are made while the files of the machine can still be named.
-    fn detached_mounts(&self) -> Result<Vec<(OwnedFd, PathBuf)>, String> {
-        let of_machine =
-            DEVICES.into_iter().chain(["/sys"]).map(|path| (Some(Path::new(path)), Path::new(path)));
-        let in_memory = ["/dev", "/dev/shm"].map(|path| (None, Path::new(path)));
-        let label = self.label();
-        let own = self.mounts.iter().map(|mount| (mount.source.as_deref(), &*mount.target));
-        let all = of_machine.chain(in_memory).chain([(Some(&*label), Path::new(Self::LABEL))]).chain(own);
-
-        let mut mounts = vec![(new_file_system("proc").context("cannot mount /proc")?, "/proc".into())];
-        for (source, target) in all {
-            let flags = OpenTreeFlags::OPEN_TREE_CLONE
-                | OpenTreeFlags::OPEN_TREE_CLOEXEC
-                | OpenTreeFlags::AT_RECURSIVE;
-            let mount =
-                source.map_or_else(|| new_file_system("tmpfs"), |source| open_tree(CWD, source, flags));
-            mounts.push((mount.context(&format!("cannot mount {}", target.display()))?, target.to_owned()));
-        }
-
-        mounts.order_by_key(|(_, target): &(_, PathBuf)| target.components().count());
-        Ok(mounts)
-    }
 }
 
-fn new_file_system(kind: &str) -> rustix::io::Result<OwnedFd> {
-    let context = fsopen(kind, FsOpenFlags::FSOPEN_CLOEXEC)?;
-    fsconfig_create(&context)?;
-
-    // In a user namespace, a new /proc may have no fewer restrictions than that of the machine.
-    let mut attributes = MountAttrFlags::MOUNT_ATTR_NOSUID | MountAttrFlags::MOUNT_ATTR_NODEV;
-    attributes.set(MountAttrFlags::MOUNT_ATTR_NOEXEC, kind == "proc");
-    fsmount(&context, FsMountFlags::FSMOUNT_CLOEXEC, attributes)
-}
-
-/// Creates the mount point if the image lacks it.
-fn attach(mount: &OwnedFd, target: &Path) -> io::Result<()> {
-    if !target.exists() {
-        // Some images have a link to a file that only a booted system has, such as /etc/resolv.conf.
-        if target.is_symlink() {
-            fs::remove_file(target)?;
-        }
-
-        let is_folder = rustix::fs::FileType::from_raw_mode(rustix::fs::fstat(mount)?.st_mode).is_dir();
-        fs::create_dir_all(target.parent().filter(|_| !is_folder).unwrap_or(target))?;
-        if !is_folder {
-            File::create_new(target)?;
-        }
-    }
-
-    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_SYMLINKS;
-    Ok(move_mount(mount, "", CWD, target, flags)?)
+/// A pipe that is open for reading and writing never ends.
+fn open_endless_input() -> io::Result<()> {
+    let (pipe, _writer) = io::pipe()?;
+    let both_ends =
+        File::options().read(true).write(true).open(format!("/proc/self/fd/{}", pipe.as_raw_fd()))?;
+    Ok(rustix::stdio::dup2_stdin(both_ends)?)
 }
 
 #[cfg(test)]

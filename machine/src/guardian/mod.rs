@@ -31,13 +31,13 @@ mod wire;
 
 use std::fmt::Display;
 use std::io;
-use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use history::NodeId;
+use internal::cluster::HostAddress;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -201,15 +201,28 @@ impl Guardian {
         self.ask(Request::Unmount { target: target.to_owned() }).await.map(|(answer, [])| answer)
     }
 
+    /// Removes mounts from the running container of a node, which fails if they are in use, or adds them again.
+    pub(crate) async fn set_mounts(
+        &self,
+        node: &NodeId,
+        mounts: &[ContainerMount],
+        are_present: bool,
+    ) -> Result<(), GuardianError> {
+        let request = Request::SetMounts { node: node.clone(), mounts: mounts.to_vec(), are_present };
+        self.ask(request).await.map(|(answer, [])| answer)
+    }
+
     /// Gives a host a network namespace, in which the node of this name is started. Returns a packet socket at the
     /// other end of its only cable: frames that are sent into it reach the host, and the frames of the host arrive
     /// there. A UDP socket and a `NETLINK_SOCK_DIAG` socket in the namespace follow.
     pub(crate) async fn attach(
         &self,
         host: &NodeId,
-        address: Ipv4Addr,
+        addresses: &[HostAddress],
     ) -> Result<[OwnedFd; 3], GuardianError> {
-        self.ask(Request::Attach { host: host.clone(), address }).await.map(|((), sockets)| sockets)
+        self.ask(Request::Attach { host: host.clone(), addresses: addresses.to_vec() })
+            .await
+            .map(|((), sockets)| sockets)
     }
 
     /// Opens TCP sockets in the network namespace of a host. Each call costs a process, and each socket little.

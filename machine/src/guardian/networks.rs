@@ -11,10 +11,10 @@
 use std::fs::File;
 use std::io;
 use std::mem;
-use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 
 use history::NodeId;
+use internal::cluster::HostAddress;
 use rustix::net::{AddressFamily, Protocol, SocketFlags, SocketType, netlink, socket_with, sockopt};
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 
@@ -25,7 +25,6 @@ const INTERFACE: &str = "eth0";
 /// The hardware address of every host: locally administered. Without ARP the kernel sends to its own address, so all
 /// hosts have the same one.
 const MAC: Mac = [0x02, 0, 0, 0, 0, 0x01];
-const PREFIX: u8 = 24;
 /// The receive buffer for frames of a host, in bytes; an ordinary user gets less (`net.core.rmem_max`).
 const BACKLOG_BYTES: usize = 8 << 20;
 
@@ -38,7 +37,7 @@ pub(super) struct Networks {
 
 impl Networks {
     /// Creates the namespace of a host; returns the sockets that [`super::Guardian::attach`] describes.
-    pub(super) fn attach(&mut self, host: NodeId, address: Ipv4Addr) -> Result<Vec<OwnedFd>, String> {
+    pub(super) fn attach(&mut self, host: NodeId, addresses: &[HostAddress]) -> Result<Vec<OwnedFd>, String> {
         if self.of(&host).is_some() {
             return Err(format!("{host} is attached already"));
         }
@@ -50,7 +49,7 @@ impl Networks {
         let namespace = new_namespace()?;
         let sockets = sys::open_in_child(3, &|| {
             enter(&namespace)?;
-            furnish(address, &far_name, hub)?;
+            furnish(addresses, &far_name, hub)?;
             let udp = open_socket(AddressFamily::INET, SocketType::DGRAM, None)?;
             let diag = open_socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::SOCK_DIAG))?;
             enter(hub)?;
@@ -98,7 +97,7 @@ fn enter(namespace: &OwnedFd) -> Result<(), String> {
 }
 
 /// Configures the current namespace.
-fn furnish(address: Ipv4Addr, far_name: &str, hub: &OwnedFd) -> Result<(), String> {
+fn furnish(addresses: &[HostAddress], far_name: &str, hub: &OwnedFd) -> Result<(), String> {
     let interfaces = Interfaces::open().context("cannot open NETLINK_ROUTE")?;
     let up = |name: &str, flags| interfaces.set_flags(interfaces.index(name)?, libc::IFF_UP | flags);
     up("lo", 0).context("cannot bring up lo")?;
@@ -111,7 +110,9 @@ fn furnish(address: Ipv4Addr, far_name: &str, hub: &OwnedFd) -> Result<(), Strin
         .context("cannot create a pair of interfaces (kernel module veth)")?;
     leave_no_checksums_to_hardware().context("cannot turn off checksum offload")?;
     let index = interfaces.index(INTERFACE).context("cannot find the new interface")?;
-    interfaces.add_address(index, address, PREFIX).context("cannot set an address")?;
+    for address in addresses {
+        interfaces.add_address(index, address.ip, address.prefix).context("cannot set an address")?;
+    }
     up(INTERFACE, libc::IFF_NOARP).context("cannot bring up the new interface")
 }
 

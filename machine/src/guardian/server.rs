@@ -16,7 +16,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{getpid, set_child_subreaper, setsid};
 use serde_json::{Value, json};
 
-use super::container::NODE_HAS_ENDED;
+use super::container::{NODE_HAS_ENDED, add_mounts, remove_mounts};
 use super::inits::Inits;
 use super::mounts::{Mounts, detach, replace_hosts};
 use super::networks::Networks;
@@ -167,7 +167,12 @@ impl Server {
             }
             Request::Unmount { target } => (self.mounts.unmount(&target)?.into(), Vec::new()),
             Request::ReplaceHosts { file } => (replace_hosts(&file)?.into(), Vec::new()),
-            Request::Attach { host, address } => (Value::Null, self.networks.attach(host, address)?),
+            Request::SetMounts { node, mounts, are_present } => {
+                let main = self.nodes.main_process(&node).ok_or(NODE_HAS_ENDED)?;
+                let set = if are_present { add_mounts } else { remove_mounts };
+                (set(main.as_fd(), &mounts)?.into(), Vec::new())
+            }
+            Request::Attach { host, addresses } => (Value::Null, self.networks.attach(host, &addresses)?),
             Request::Sockets { host, count } => (Value::Null, self.networks.sockets(&host, count)?),
         })
     }

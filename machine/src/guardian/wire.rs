@@ -8,12 +8,12 @@
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use history::NodeId;
+use internal::cluster::HostAddress;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
     SendFlags, recvmsg, sendmsg,
@@ -21,7 +21,7 @@ use rustix::net::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Container, Context, GuardianEvent};
+use super::{Container, ContainerMount, Context, GuardianEvent};
 use crate::clock::ClockFile;
 
 /// The maximum length of a line on the control socket, in bytes; environment and arguments of a node fit.
@@ -76,6 +76,8 @@ pub struct SpawnCommand {
     /// The container that it starts, or that it joins if it has a `host`. Its program is then looked up in there, and it
     /// starts in the container's directory.
     pub container: Option<Container>,
+    /// Its working directory in the container of its `host`, if that is not the usual one.
+    pub inner_directory: Option<PathBuf>,
 }
 
 /// Where commands run that are inside no node. A switch has a port for it, whose links are those of the clients.
@@ -217,6 +219,12 @@ pub(super) enum Request {
     Unmount {
         target: PathBuf,
     },
+    /// Removes mounts from the running container of a node, or adds them again.
+    SetMounts {
+        node: NodeId,
+        mounts: Vec<ContainerMount>,
+        are_present: bool,
+    },
     /// Mounts a file over `/etc/hosts`.
     ReplaceHosts {
         file: PathBuf,
@@ -224,7 +232,7 @@ pub(super) enum Request {
     /// Gives a host a network namespace, and sends the other end of its cable and two sockets in it.
     Attach {
         host: NodeId,
-        address: Ipv4Addr,
+        addresses: Vec<HostAddress>,
     },
     /// Opens TCP sockets in the network namespace of a host, and sends them.
     Sockets {

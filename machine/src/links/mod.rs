@@ -46,6 +46,7 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
+pub use self::switch::Addresses;
 use crate::process::{Processes, Registry};
 use proxy::{Attribution, Proxy, Upstream};
 use router::Network;
@@ -102,7 +103,7 @@ impl Links {
     /// # Errors
     /// When this machine does not allow it.
     pub async fn switched(processes: &Arc<Processes>, nodes: &[NodeId], seed: u64) -> io::Result<Self> {
-        Self::switched_for(processes, nodes, seed, false).await
+        Self::switched_for(processes, nodes, seed, false, &Addresses::new()).await
     }
 
     /// The same, if wanted with a host for the commands of a workload. They reach the nodes at [`Links::address`] too, and the
@@ -112,9 +113,10 @@ impl Links {
         nodes: &[NodeId],
         seed: u64,
         has_commands: bool,
+        fixed: &Addresses,
     ) -> io::Result<Self> {
         let table = Table::default();
-        let switch = Switch::start(Arc::clone(processes), nodes, seed, has_commands, &table).await?;
+        let switch = Switch::start(Arc::clone(processes), nodes, seed, has_commands, fixed, &table).await?;
         Self::with(processes.registry().clone(), table, Some(Arc::new(switch)), None)
     }
 
@@ -196,6 +198,15 @@ impl Links {
         };
         let upstream = self.upstream(upstream);
         self.serve_each(at, move |client| relay(client, upstream.clone())).await
+    }
+
+    /// Lets commands reach a port of a node at `localhost`, if they have a network of their own.
+    pub async fn publish(&self, port: u16, upstream: SocketAddr) -> io::Result<()> {
+        if let Some(switch) = self.0.switch.clone() {
+            let serve = switch.publish(port, upstream).await?;
+            self.0.tasks.lock().spawn(serve);
+        }
+        Ok(())
     }
 
     /// The address of a node in the network of the switch, if there is one: other nodes reach it there, at any port.

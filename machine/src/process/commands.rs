@@ -72,6 +72,7 @@ impl Processes {
                 // As with `docker exec`, it gets the variables of the node.
                 command.container = own.container.map(|container| Container {
                     environment: container.environment_with(&own.environment),
+                    directory: command.inner_directory.clone().unwrap_or(container.directory),
                     ..container
                 });
                 Some((node.clone(), identity))

@@ -34,7 +34,7 @@ pub(super) enum NoExcuse {
     Signal,
     #[display("status {_0} is how a shell reports a signal")]
     SignalBehindShell(i32),
-    #[display("status 0 is not a failure, so a service manager would not restart it")]
+    #[display("status 0 is not a failure, so only `always` would restart it")]
     Success,
     #[display("no fault had hit it, its links or a role that it needs in the {_0:?} before")]
     NoFault(Duration),

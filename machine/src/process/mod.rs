@@ -11,6 +11,7 @@
 mod commands;
 mod excuses;
 mod grace;
+mod guests;
 mod logs;
 mod on_failure;
 mod registry;
@@ -101,6 +102,8 @@ pub struct Processes {
     pipes: OnceLock<mpsc::UnboundedSender<(NodeId, Pipes)>>,
     #[debug(skip)]
     start_variables: OnceLock<StartVariables>,
+    /// Held while the mounts of [`guests`] change, and while one starts.
+    guests: tokio::sync::Mutex<()>,
 }
 
 impl Processes {
@@ -123,6 +126,7 @@ impl Processes {
             state,
             pipes: OnceLock::new(),
             start_variables: OnceLock::new(),
+            guests: tokio::sync::Mutex::default(),
         });
         tokio::spawn(follow(events, sink, processes.state.clone(), processes.registry.clone()));
         Ok(processes)
@@ -193,10 +197,7 @@ impl Processes {
     /// # Errors
     /// When there is no disk, or it is in use, or cannot be mounted again.
     pub async fn cut_power(&self, node: &NodeId, seed: Option<u64>) -> Result<Loss, ProcessError> {
-        let loss = self.offline(node, move |inodes| cut_files(inodes, seed)).await?;
-        // The power returns before the node: a probe of another fault may write to the disk meanwhile.
-        self.set_pace(node, Pace::Usual);
-        Ok(loss)
+        self.offline(node, move |inodes| cut_files(inodes, seed)).await
     }
 
     /// Changes the data on the disk of a node that has no process, below the simulated disk; see `Disk::offline`.
@@ -206,7 +207,13 @@ impl Processes {
         change: impl FnOnce(&Inodes) -> io::Result<T> + Send + 'static,
     ) -> Result<T, ProcessError> {
         let disk = self.disk(node).ok_or_else(|| ProcessError::Unknown(node.clone()))?;
-        disk.offline(&self.guardian, change).await.map_err(|error| ProcessError::Disk(node.clone(), error))
+        let work = async {
+            let changed = disk.offline(&self.guardian, change).await;
+            // The power returns before the node: a guest, or a probe of another fault, may write to the disk meanwhile.
+            self.set_pace(node, Pace::Usual);
+            changed.map_err(|error| ProcessError::Disk(node.clone(), error))
+        };
+        self.without_guests(node, Box::pin(work)).await
     }
 
     fn set_pace(&self, node: &NodeId, pace: Pace) {
@@ -260,6 +267,7 @@ impl Processes {
     ) -> Result<Option<ExitStatus>, ProcessError> {
         let end = |state: &State| state.commands.get(name).copied().flatten();
         let run = async {
+            self.provide_disks(&command).await?;
             let identity = self.guardian.spawn(name, command).await.map_err(|error| failed(name, error))?.0;
             if let Some(status) = self.exit_within(limit, &end).await {
                 return Ok(Some(status));
@@ -283,7 +291,14 @@ impl Processes {
     /// # Errors
     /// When it is already running or cannot be executed.
     pub async fn launch(&self, node: &NodeId) -> Result<Identity, ProcessError> {
+        let is_guest = self.get(node, |state| state.command.is_of_guest())?;
+        let _lock = if is_guest { Some(self.guests.lock().await) } else { None };
+        self.spawn(node).await
+    }
+
+    async fn spawn(&self, node: &NodeId) -> Result<Identity, ProcessError> {
         let mut command = self.get(node, NodeState::next_command)?;
+        self.provide_disks(&command).await?;
         self.add_start_variables(node, &mut command)?;
         self.end_grace(node);
         self.modify(node, NodeState::set_starting);

@@ -1,5 +1,5 @@
 //! The state of the restart policy `on-failure`: whether a node is due to be started again after an
-//! [excused](super::excuses) exit, and after which pause.
+//! [excused](super::excuses) exit, and after which pause. The policy `always` is the same, but also restarts after status 0.
 
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ pub(super) struct OnFailure {
     /// Whether its last process has failed by itself, with an excuse, and none was started since.
     is_due: bool,
     has_failed: bool,
+    pub(super) restarts_after_success: bool,
     last_start: Option<Instant>,
     pause: Duration,
 }
@@ -33,11 +34,11 @@ impl OnFailure {
         self.last_start = Some(Instant::now());
     }
 
-    pub(super) fn failed(&mut self) {
+    pub(super) fn ended(&mut self, has_failed: bool) {
         let pause = if self.has_run_for(EXCUSED_PERIOD) { FIRST_PAUSE } else { 2 * self.pause };
         self.pause = pause.clamp(FIRST_PAUSE, LONGEST_PAUSE);
         self.is_due = true;
-        self.has_failed = true;
+        self.has_failed = has_failed;
     }
 
     fn has_run_for(&self, time: Duration) -> bool {
@@ -53,8 +54,16 @@ impl NodeState {
 
 impl Processes {
     /// Gives a node this policy. It takes effect with [`Self::excuse_exits`].
-    pub fn restart_on_failure(&self, node: &NodeId) {
-        self.modify(node, |state| state.on_failure = Some(OnFailure::default()));
+    pub fn restart_on_failure(&self, node: &NodeId, restarts_after_success: bool) {
+        self.modify(node, |state| {
+            state.on_failure = Some(OnFailure { restarts_after_success, ..OnFailure::default() })
+        });
+    }
+
+    /// Whether a node is down after status 0, and its policy starts it again.
+    pub fn has_completed(&self, node: &NodeId) -> bool {
+        self.get(node, |state| state.on_failure.is_some_and(|policy| policy.is_due && !policy.has_failed))
+            .unwrap_or(false)
     }
 
     /// Begins to excuse the exits of nodes with this policy. The caller starts them again.

@@ -137,6 +137,14 @@ impl NodeState {
         Some(format!("Node {node} responded to its stop signal with {status}. {end}."))
     }
 
+    /// Whether this is an exit of its own that the policy `always` tolerates without any fault.
+    fn completes_with(&self, status: ExitStatus) -> bool {
+        let is_requested = self.kill_expected || self.term_expected;
+        status == ExitStatus::Code(0)
+            && !is_requested
+            && self.on_failure.is_some_and(|policy| policy.restarts_after_success)
+    }
+
     /// The exit status of a process, if it was the last one that exited.
     pub(super) fn status_of(&self, process: Identity) -> Option<ExitStatus> {
         self.last_end.filter(|(ended, _)| *ended == process).map(|(_, status)| status)
@@ -207,7 +215,8 @@ async fn record_exit(
 ) {
     let time = sink.now();
     let refusal = state.borrow().nodes[node].refusal();
-    let is_expected = refusal.is_some() || state.borrow().expects(node, status);
+    let has_completed = state.borrow().nodes[node].completes_with(status);
+    let is_expected = has_completed || refusal.is_some() || state.borrow().expects(node, status);
     let excused_by = if is_expected { None } else { state.borrow().excuse(sink, node, status) };
     let licensed = is_expected || excused_by.is_some();
 
@@ -226,6 +235,7 @@ async fn record_exit(
         RunEvent::Exited { time, node: node.clone(), pid: process.pid, status: status.to_string(), licensed };
     let mut entry = RunEntry::from(exit);
     entry.excused_by = excused_by;
+    entry.is_restarted = has_completed;
     sink.record_entry(entry).await;
 
     state.send_modify(|State { nodes, excuses, .. }| {
@@ -239,8 +249,8 @@ async fn record_exit(
             state.keep_newer(refusal);
         }
 
-        if let Some(policy) = state.on_failure.as_mut().filter(|_| excused_by.is_some()) {
-            policy.failed();
+        if let Some(policy) = state.on_failure.as_mut().filter(|_| has_completed || excused_by.is_some()) {
+            policy.ended(!has_completed);
         }
 
         // Such an exit can come late, and disturb other roles after its fault is healed.

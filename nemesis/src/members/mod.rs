@@ -269,7 +269,10 @@ impl Member<'_> {
         let failed = |source| ProcessError::Data(node.clone(), source);
         let (held, left) = match processes.disk(node) {
             Some(_) => processes.offline(node, move |disk| empty(&disk.directory)).await?,
-            None => blocking(move || empty(&directory)).await.map_err(failed)?,
+            None => {
+                let work = async { blocking(move || empty(&directory)).await.map_err(failed) };
+                processes.without_guests(node, work).await?
+            }
         };
         let not_empty = NotVerified(format!("the data directory of {node} still holds {left}"));
         if left == Contents::default() { Ok(held) } else { Err(not_empty) }

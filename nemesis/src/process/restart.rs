@@ -142,6 +142,10 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
             {
                 return Err(FaultError::Alone(node.clone(), reason));
             }
+            // Status 0 needs no excuse, so nothing else would end the loop of a server that never gets ready.
+            (Err(error), _) if processes.has_completed(node) && Instant::now() > deadline => {
+                return Err(error);
+            }
             (Err(FaultError::NotReady(..)), Some(pause)) => sleep(pause).await,
             (answering, _) => return answering,
         }
@@ -169,6 +173,7 @@ async fn start_once(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, Fa
     let silent =
         if is_alone() && processes.is_running(node) { FaultError::Alone } else { FaultError::NotReady };
     match processes.status_of(node, identity) {
+        Some(_) if ready.is_ok() && processes.has_completed(node) => Ok(identity),
         Some(status) => Err(FaultError::NotReady(node.clone(), format!("its process ended with {status}"))),
         None => ready.map(|()| identity).map_err(|reason| silent(node.clone(), reason)),
     }

@@ -143,7 +143,13 @@ impl System {
         // Servers in images often advertise host names, which resolve only on the switch.
         for (node, inside) in routes.containers.iter().filter(|(_, inside)| !inside.container.is_adopted) {
             let Some(reached) = routes.endpoints.get(node) else { continue };
-            let names = distinct(inside.container.names().chain([&node.0]));
+            let further = Vec::from_iter(
+                inside.container.service.addresses.iter().skip(1).map(|address| address.ip.to_string()),
+            );
+            let is_taken =
+                routes.containers.values().any(|other| other.container.names().any(|name| *name == node.0));
+            let names =
+                distinct(inside.container.names().chain(&further).chain((!is_taken).then_some(&node.0)));
             addresses.extend(names.into_iter().map(|name| format!("{name}={}", reached.ip())));
         }
 

@@ -160,6 +160,7 @@ impl System {
             timeout_ms: u64::try_from(workload.timeout.unwrap_or(DEFAULT_TIMEOUT).as_millis())
                 .unwrap_or(u64::MAX),
             waits_for_setup: workload.wait_for_setup,
+            only_waits: workload.only_waits,
         }
     }
 

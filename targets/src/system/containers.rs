@@ -3,21 +3,24 @@
 //! The keys of a role are laid over its service, and a role with `image` is a service without any settings. So both have one
 //! meaning. Images are loaded only for a run, because `--image` may replace one that does not exist.
 
+mod adopted;
 mod copies;
 mod secrets;
+mod sharing;
 mod templates;
 
+use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use images::{Image, ImageError, Mount, MountSource, Service};
-use toml::Spanned;
+use images::{Image, ImageError, Mount, Service};
+use internal::spelling;
 
 use super::System;
 use super::file::{Description, TextError};
 use super::joins::Workdir;
 use super::template::Values;
-use crate::{Configuration, Container, ImageChoice, Server};
+use crate::{Container, ImageChoice};
 
 /// The characters of a pattern that match more than themselves.
 const WILDCARDS: [char; 3] = ['*', '?', '['];
@@ -113,19 +116,32 @@ impl System {
         if self.addresses().is_some() {
             return Err("--image: shakedown starts no nodes of an existing cluster".to_owned());
         }
-        let replacement = choice.load_replacement()?;
+        let mut replacements = BTreeMap::new();
+        for (role, name) in choice.replacement.iter().flat_map(|value| ImageChoice::parts(value)) {
+            if let Some(role) = role.filter(|role| self.of_role(role).is_none()) {
+                return Err(format!(
+                    "--image: {}",
+                    spelling::unknown("role", role, &self.role_names(), None)
+                ));
+            }
+            replacements.insert(role, (name, choice.load_typed(name)?));
+        }
         let mut others = std::mem::take(&mut self.other_roles);
 
         // As with --binary, other roles that run the same image or server get the other one too.
         let replaced = self.what_runs();
         for role in std::iter::once(&mut *self).chain(&mut others) {
-            let load = |role: &Self| role.loaded_containers(choice, replacement.as_ref(), &replaced);
+            let load = |role: &Self| match replacements.get(&Some(role.role_name())) {
+                Some(own) => role.loaded_containers(choice, Some(own), &role.what_runs()),
+                None => role.loaded_containers(choice, replacements.get(&None), &replaced),
+            };
             role.containers = load(role).map_err(|reason| role.about_role(&reason))?;
             role.adapt_start_timeout();
         }
 
         self.other_roles = others;
         self.add_templates();
+        self.share_folders();
         self.choice.images = Some(choice.clone());
         Ok(())
     }
@@ -198,8 +214,7 @@ impl System {
             }
 
             let volumes = description.volumes.iter().flatten().map(|volume| PathBuf::from(volume.get_ref()));
-            let mut mounts =
-                Vec::from_iter(volumes.map(|target| Mount { target, source: MountSource::Volume }));
+            let mut mounts = Vec::from_iter(volumes.map(Mount::volume));
             service.mounts.retain(|own| mounts.iter().all(|volume| volume.target != own.target));
             mounts.append(&mut service.mounts);
             service.mounts = mounts;
@@ -253,46 +268,6 @@ impl System {
             folders.push(folder.ok_or_else(|| format!("logs: {pattern} has to be in a folder"))?.to_owned());
         }
         Ok(internal::lists::distinct(folders))
-    }
-
-    /// The name of the program that is tested, if its nodes are plain programs.
-    fn server_name(&self) -> String {
-        let first = self.description.server.as_ref().or(self.description.command.get_ref().first());
-        let program = first.map(|word| self.basic().fill(Spanned::get_ref(word))).unwrap_or_default();
-        program.rsplit('/').next().unwrap_or_default().to_owned()
-    }
-
-    /// The container that runs its command with the server of an image. Scripts beside the description keep their paths.
-    fn adopted_container(&self, name: &str, image: Image) -> Result<Container, String> {
-        let refused = |reason| {
-            format!(
-                "{reason}. --image can replace a server that is one program; for others, describe the image in a file of \
-                 your own, with the key `image`"
-            )
-        };
-        let process = self.process();
-        let mut container = Container::adopting(name, image, process)?;
-
-        let server = container.program(&self.server_name()).map_err(refused)?;
-        let copy = |file: PathBuf| {
-            let path = self.here.join(file);
-            Mount { target: path.clone(), source: MountSource::Copy { path, is_writable: false } }
-        };
-        container.mounts.extend(self.kept_files().into_iter().skip(1).map(copy));
-
-        let first =
-            self.words(self.description.command.get_ref(), &self.basic().with("server", server.display()));
-        let program = match self.description.server.is_some() && self.description.role.built_in.is_none() {
-            true => container.program(&first[0]).map_err(refused)?,
-            false => server,
-        };
-        container.starting(&program, process.start)
-    }
-
-    /// The path of the server in the image that has replaced it.
-    pub(super) fn adopted_server(&self) -> Option<String> {
-        let container = self.own_container().filter(|container| container.is_adopted)?;
-        Some(container.program(&self.server_name()).ok()?.display().to_string())
     }
 
     /// A node gets the time that its health check allows, unless the description has a limit of its own.

@@ -225,7 +225,7 @@ pub(super) struct Description {
     /// The signal that makes an unresponsive server log its stacks: `QUIT` for Go and Java.
     pub(super) stack_signal: Option<StackSignal>,
     /// With `on-failure`, a node that exits with a failure status because of a fault is started again, and that exit
-    /// is not a violation. Default: `no`.
+    /// is not a violation. `always` also restarts and tolerates status 0, without a fault. Default: `no`.
     #[serde(default)]
     pub(super) restart: crate::Restart,
     /// The time limit for the start of the cluster, and of a node. Default: `30s`, or longer if the health check of
@@ -503,6 +503,9 @@ pub(super) struct OwnWorkload {
     /// Whether commands wait until a process has reported `setup_complete`. This needs assertions.
     #[serde(default)]
     pub(super) wait_for_setup: bool,
+    /// Whether the services of a Compose file are the load.
+    #[serde(skip)]
+    pub(super) only_waits: bool,
 }
 
 /// How clients talk to the system.

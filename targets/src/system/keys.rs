@@ -26,9 +26,11 @@ pub(super) mod top {
     /// The main role, to which clients connect. Default: the only role with a `port` that no other role with a `port`
     /// uses; of several such roles, the only one without `from`.
     pub(in crate::system) const CLIENTS: Key<Spanned<String>> = Key::new("clients");
-    /// A Compose file, whose services become roles. On a machine without Compose, name the saved output of
+    /// A Compose file, whose services become roles, or several, of which later ones override earlier ones.
+    /// On a machine without Compose, name the saved output of
     /// `docker compose config --format json`, in a file whose name ends in `.json`.
-    pub(in crate::system) const COMPOSE: Key<Spanned<String>> = Key::new("compose");
+    pub(in crate::system) const COMPOSE: Key<Spanned<crate::system::roles::ComposeFiles>> =
+        Key::new("compose");
     /// What changes when `--at` names an existing cluster.
     pub(in crate::system) const EXISTING: Key<ExistingTable> = Key::new("existing");
 }

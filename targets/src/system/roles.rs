@@ -9,6 +9,7 @@
 mod built_in;
 mod compose;
 mod draft;
+mod fixed_addresses;
 mod main_role;
 mod names;
 mod order;
@@ -25,6 +26,7 @@ use toml::Spanned;
 use toml::de::DeTable;
 
 pub(super) use self::built_in::{BuiltIn, PartControl};
+pub(super) use self::compose::ComposeFiles;
 use self::draft::Draft;
 pub use self::names::derived as role_name_like;
 pub(super) use self::part::template;
@@ -122,6 +124,15 @@ impl RoleContext {
         self.all.iter().filter(|role| !role.is_job).map(|role| role.name.as_str()).collect()
     }
 
+    /// The name of the node at a position.
+    pub(super) fn node(&self, position: usize) -> history::NodeId {
+        names::node(&self.name, position + 1)
+    }
+
+    pub(super) fn is_job(&self) -> bool {
+        self.all.iter().any(|role| role.name == self.name && role.is_job)
+    }
+
     /// Whether any role needs the one with this name.
     pub(super) fn is_needed(&self, name: &str) -> bool {
         self.all.iter().any(|role| role.needs.iter().any(|needed| needed == name))
@@ -138,10 +149,19 @@ impl RoleContext {
 impl System {
     /// The system of a file that has the key `role` or `compose`.
     pub(super) fn with_roles(source: &DescriptionFile<'_>, top: &DeTable<'_>) -> Result<Self, TextError> {
-        let compose::Composition { roles, notes } = compose::roles(source, top)?;
+        let compose::Composition { roles, mut notes } = compose::roles(source, top)?;
         let drafts = order::by_start(Draft::all(source, top, roles)?)?;
-        let main = main_role::position(top, &drafts)?;
-        let all = sizes::outlines(top, &drafts, main)?;
+        fixed_addresses::check(top, &drafts)?;
+
+        let guess = main_role::for_test(top, &drafts).filter(|_| source.choice.has_test);
+        let main = guess.map_or_else(|| main_role::position(top, &drafts), Ok)?;
+        notes.extend(guess.map(|role| {
+            format!(
+                "the test gets the address of {}; the key `clients` names another role",
+                drafts[role].name
+            )
+        }));
+        let all = sizes::outlines(top, &drafts, main, source.choice.has_test)?;
 
         let mut systems = Vec::new();
         for (position, draft) in drafts.iter().enumerate() {
@@ -215,7 +235,7 @@ fn describe(
             && draft
                 .services
                 .iter()
-                .any(|service| service.ports.is_empty() && service.health_check.is_none()),
+                .any(|service| service.ports.is_empty() && service.health.test.is_empty()),
         is_spared: false,
     };
 

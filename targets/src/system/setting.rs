@@ -17,6 +17,8 @@ pub(super) struct Choice {
     pub(super) access: AccessOptions,
     /// Whether `[crashes]` applies.
     pub(super) is_sweep: bool,
+    /// Whether the load is the command of `--test`.
+    pub(super) has_test: bool,
     /// Set once its images are loaded.
     pub(super) images: Option<crate::ImageChoice>,
 }

@@ -190,10 +190,10 @@ pub(super) async fn run_about(
     folder: &Path,
     limit: Duration,
 ) -> Reply<String> {
-    let filled = values.words(words);
-    match inside.filter(|inside| inside.container.is_place_of(&filled)) {
-        Some(inside) => inside.shell.run(&values.clone().at(inside.address).words(words), limit).await,
-        None => run(&filled, folder, limit).await,
+    let own = |inside: &Inside| inside.container.own_command(&values.clone().at(inside.address).words(words));
+    match inside.zip(inside.and_then(own)) {
+        Some((inside, words)) => inside.shell.run(&words, limit).await,
+        None => run(&values.words(words), folder, limit).await,
     }
 }
 

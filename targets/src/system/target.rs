@@ -175,6 +175,13 @@ impl Target for System {
         Some(Arc::new(system))
     }
 
+    fn for_test(&self) -> Result<Option<Arc<dyn Target>>, String> {
+        if !self.names_images() {
+            return Ok(None);
+        }
+        Ok(Some(Arc::new(self.with_choice(Choice { has_test: true, ..self.choice.clone() })?)))
+    }
+
     fn for_sweep(&self) -> Result<Option<Arc<dyn Target>>, String> {
         Ok(Some(Arc::new(self.with_choice(Choice { is_sweep: true, ..self.choice.clone() })?)))
     }

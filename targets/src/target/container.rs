@@ -36,10 +36,8 @@ pub struct Container {
     pub directory: Option<PathBuf>,
     /// The first volume among them is `{data}`.
     pub mounts: Vec<Mount>,
-    /// What it calls itself, if not by the name of its node.
-    pub hostname: Option<String>,
-    /// Further names by which other nodes reach it.
-    pub host_names: Vec<String>,
+    /// What the image has no say in: its names, addresses, published ports, input and hooks.
+    pub service: Service,
     pub health_check: Option<HealthCheck>,
     pub stop_signal: Option<StopSignal>,
     /// The folders with the logs that the description names outside the volumes.
@@ -50,6 +48,8 @@ pub struct Container {
     pub is_stateless: bool,
     /// Whether it runs a server in the way of a plain program, and not as the image says.
     pub is_adopted: bool,
+    /// The path of that server in the image.
+    pub server: Option<PathBuf>,
     /// The folder of the description, which it does not see.
     pub here: Option<PathBuf>,
 }
@@ -57,7 +57,7 @@ pub struct Container {
 /// What a run chooses about images.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImageChoice {
-    /// The image of the main role, relative to the current folder.
+    /// The image of the main role, relative to the current folder; or a list such as `pd=pd.tar,tikv=tikv.tar`.
     pub replacement: Option<String>,
     /// The ids that names had in an earlier run. They count as long as the cache has them.
     pub earlier: BTreeMap<String, String>,
@@ -95,11 +95,29 @@ impl ImageChoice {
 
     /// The image of [`Self::replacement`], with its name.
     pub(crate) fn load_replacement(&self) -> Result<Option<(&str, Image)>, String> {
-        let Some(name) = &self.replacement else { return Ok(None) };
+        self.replacement.as_deref().map(|name| Ok((name, self.load_typed(name)?))).transpose()
+    }
+
+    /// An image that the command line names.
+    pub(crate) fn load_typed(&self, name: &str) -> Result<Image, String> {
         let folder =
             std::env::current_dir().map_err(|error| format!("cannot find the current folder: {error}"))?;
-        let image = self.load(name, &folder).map_err(|error| error.to_string())?;
-        Ok(Some((name, image)))
+        self.load(name, &folder).map_err(|error| error.to_string())
+    }
+
+    /// The names in a value of `--image`, each with its role unless that is the main one. Names of images have neither `=` nor `,`.
+    pub fn parts(value: &str) -> Vec<(Option<&str>, &str)> {
+        let is_path = |text: &str| Path::new(text).exists();
+        if !value.contains('=')
+            || is_path(value)
+            || value.match_indices(':').any(|(at, _)| is_path(&value[..at]))
+        {
+            return vec![(None, value)];
+        }
+        value
+            .split(',')
+            .map(|part| part.split_once('=').map_or((None, part), |(role, name)| (Some(role), name)))
+            .collect()
     }
 }
 
@@ -108,7 +126,9 @@ impl Container {
     pub(crate) fn of_service(service: &Service, image: Image) -> Result<Self, String> {
         let config = &image.config;
         let mounts = with_volumes(&service.mounts, &config.volumes);
-        let volumes = mounts.iter().filter(|mount| mount.source == MountSource::Volume);
+        let volumes = mounts
+            .iter()
+            .filter(|mount| mount.source == MountSource::Volume || config.volumes.contains(&mount.target));
         let volumes = Vec::from_iter(volumes.map(|mount| mount.target.clone()));
         let account = image.account(service.user.as_deref(), &volumes)?;
 
@@ -119,9 +139,9 @@ impl Container {
 
         let usual = [("PATH", USUAL_PATH.to_owned()), ("HOME", account.home.display().to_string())];
         let mut environment = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value)));
-        environment.extend(config.environment.iter().chain(&service.environment).cloned());
+        let inherited = config.environment.iter().filter(|(name, _)| !service.unset_variables.contains(name));
+        environment.extend(inherited.chain(&service.environment).cloned());
 
-        let health_check = service.health_check.as_ref().or(config.health_check.as_ref());
         let directory = service.working_dir.as_ref().or(config.working_dir.as_ref());
         Ok(Self {
             name: service.image.clone(),
@@ -130,9 +150,8 @@ impl Container {
             account,
             directory: Some(directory.cloned().unwrap_or_else(|| "/".into())),
             mounts,
-            hostname: service.hostname.clone(),
-            host_names: service.host_names.clone(),
-            health_check: health_check.filter(|check| !check.command.is_empty()).cloned(),
+            service: service.clone(),
+            health_check: service.health.check(config),
             stop_signal: service
                 .stop_signal
                 .as_deref()
@@ -142,6 +161,7 @@ impl Container {
             scratch: Vec::new(),
             is_stateless: false,
             is_adopted: false,
+            server: None,
             here: None,
             image,
         })
@@ -190,26 +210,47 @@ impl Container {
         self.resolve(&path).map(|_| path).ok_or_else(|| format!("{} has no program {name}", self.name))
     }
 
-    /// Whether a command of the description is for this container: it has the program, and no argument is a file beside the
-    /// description.
-    pub fn is_place_of(&self, words: &[String]) -> bool {
-        let is_beside = |word: &String| {
-            self.here
-                .as_ref()
-                .is_some_and(|here| here.join(word).starts_with(here) && here.join(word).is_file())
+    /// The same for a server, which an image may also have only as its entrypoint, or in its working directory.
+    pub(crate) fn find_server(&self, name: &str) -> Result<PathBuf, String> {
+        let config = &self.image.config;
+        let directory = config.working_dir.as_deref().unwrap_or("/".as_ref());
+        let started =
+            config.entrypoint.first().or(config.command.first()).map(|program| directory.join(program));
+
+        let mut folders = started.iter().filter_map(|program| program.parent()).chain([directory]);
+        let elsewhere = folders.find_map(|folder| self.image.find_program(name, &folder.to_string_lossy()));
+        self.program(name).or_else(|lack| elsewhere.ok_or(lack))
+    }
+
+    /// A command of the description as it runs in this container, if it is meant for that. The container must have the program.
+    /// A command with a file beside the description runs on the machine, unless it needs the server of the image.
+    pub fn own_command(&self, words: &[String]) -> Option<Vec<String>> {
+        let beside = |word: &String| {
+            let here = self.here.as_ref()?;
+            Some(here.join(word)).filter(|file| file.starts_with(here) && file.is_file())
         };
-        words.first().is_some_and(|name| self.program(name).is_ok()) && !words.iter().any(is_beside)
+        let names_server = |word: &String| {
+            self.server.as_ref().is_some_and(|server| word.contains(&*server.to_string_lossy()))
+        };
+        if words.iter().any(|word| beside(word).is_some()) && !words.iter().any(names_server) {
+            return None;
+        }
+
+        let absolute =
+            |word: &String| beside(word).map_or_else(|| word.clone(), |file| file.display().to_string());
+        let words = Vec::from_iter(words.iter().map(absolute));
+        self.program(words.first()?).ok().map(|_| words)
     }
 
     /// The host names that it has beside that of its node.
     pub fn names(&self) -> impl Iterator<Item = &String> {
-        self.hostname.iter().chain(&self.host_names)
+        self.service.hostname.iter().chain(&self.service.host_names)
     }
 
     /// Where this machine has the file that the container has at a path when it starts.
     pub fn resolve(&self, inner: &Path) -> Option<PathBuf> {
         let copies = self.mounts.iter().filter_map(|mount| match &mount.source {
-            MountSource::Copy { path, .. } => Some((path, inner.strip_prefix(&mount.target).ok()?)),
+            MountSource::Copy { path } => Some((path, inner.strip_prefix(&mount.target).ok()?)),
             _ => None,
         });
         match copies.min_by_key(|(_, rest)| rest.components().count()) {
@@ -239,8 +280,12 @@ impl Container {
 
     /// The path of each volume, and the name of its folder in the data directory of the node.
     pub fn volumes(&self) -> Vec<(&Path, String)> {
+        Self::volumes_among(&self.mounts)
+    }
+
+    pub(crate) fn volumes_among(mounts: &[Mount]) -> Vec<(&Path, String)> {
         let mut volumes: Vec<(&Path, String)> = Vec::new();
-        for mount in self.mounts.iter().filter(|mount| mount.source == MountSource::Volume) {
+        for mount in mounts.iter().filter(|mount| mount.source == MountSource::Volume) {
             let mut name = mount.target.to_string_lossy().trim_matches('/').replace('/', "-");
             while volumes.iter().any(|(_, taken)| *taken == name) {
                 name.push('-');
@@ -271,16 +316,22 @@ fn with_volumes(mounts: &[Mount], volumes: &[PathBuf]) -> Vec<Mount> {
     // Compose files keep data in folders such as `./data`. Only one without files goes on the disk, because that is in the run
     // directory.
     for mount in &mut all {
-        if let MountSource::Copy { path, is_writable: true } = &mount.source
-            && (!path.exists() || std::fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none()))
-        {
+        if matches!(&mount.source, MountSource::Copy { path } if is_empty(path)) && !mount.is_read_only {
             mount.source = MountSource::Volume;
         }
     }
 
     let unmounted = volumes.iter().filter(|volume| mounts.iter().all(|mount| mount.target != **volume));
-    all.extend(unmounted.map(|target| Mount { target: target.clone(), source: MountSource::Volume }));
+    all.extend(unmounted.cloned().map(Mount::volume));
     all
+}
+
+/// Git keeps an empty folder only with a file in it.
+fn is_empty(folder: &Path) -> bool {
+    let is_marker = |entry: std::fs::DirEntry| {
+        [".gitkeep", ".gitignore", ".keep"].iter().any(|name| entry.file_name() == *name)
+    };
+    !folder.exists() || std::fs::read_dir(folder).is_ok_and(|entries| entries.flatten().all(is_marker))
 }
 
 /// `None` for the signals by which shakedown cannot stop a node.

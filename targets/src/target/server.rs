@@ -96,6 +96,8 @@ pub enum Restart {
     No,
     /// It is started again if it has a failure status that a fault explains.
     OnFailure,
+    /// It is also started again after status 0, at any time.
+    Always,
 }
 
 /// The signal for an orderly stop.

@@ -13,7 +13,6 @@ endpoint_snitch: SimpleSnitch
 
 # Starts on any file system, without the checks of a server in production.
 developer_mode: true
-skip_wait_for_gossip_to_settle: 0
 ring_delay_ms: 0
 auto_snapshot: false
 

@@ -95,7 +95,8 @@ pub(super) fn parse(json: &str) -> Option<Message<'_>> {
             Message::Assertion(assertion)
         });
     }
-    if line.antithesis_setup.is_some_and(|setup| setup["status"] == "complete") {
+    // The second form is that of the SDK for JavaScript.
+    if line.antithesis_setup.is_some_and(|setup| setup["status"] == "complete" || setup == "complete") {
         return Some(Message::SetupComplete);
     }
     Some(

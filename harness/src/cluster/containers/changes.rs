@@ -16,11 +16,10 @@ const COMPARED_BYTES: u64 = 1 << 20;
 /// So much of a file shows whether it is text.
 const SAMPLE_BYTES: u64 = 4096;
 
-/// What is there need not survive a reboot, by the Filesystem Hierarchy Standard; or it is a log.
-const VOLATILE_FOLDERS: [&str; 5] = ["/run", "/var/run", "/var/lock", "/var/cache", "/var/log"];
-/// How the folders begin in which runtimes keep compiled code and counters.
-const CACHE_FOLDERS: [&str; 6] =
-    [".cache", "__pycache__", "hsperfdata_", ".npm", "node-compile-cache", "v8-compile-cache"];
+/// How the folders begin that belong to one runtime, which keeps compiled code or counters there. A general name such as
+/// `/var/cache` or `/var/log` says nothing: servers are configured to keep their write-ahead logs there.
+const CACHE_FOLDERS: [&str; 5] =
+    ["go-build", "hsperfdata_", ".npm", "node-compile-cache", "v8-compile-cache"];
 /// Java unpacks native libraries at each start.
 const CACHE_EXTENSIONS: [&str; 2] = ["pyc", "so"];
 
@@ -100,26 +99,30 @@ fn small_digest(file: &Path) -> Option<String> {
         .and_then(|_| digest::of_file(file).ok())
 }
 
-/// Whether a file is a log, a cache or the state of a command, or the description says that it is scratch.
+/// Whether a file is a log or a cache, or the description says that it is scratch.
 /// `stored` is its path on this machine.
 pub(in crate::cluster) fn holds_no_data(container: &Container, inner: &Path, stored: &Path) -> bool {
     let is_cache_folder =
         |name: &std::ffi::OsStr| CACHE_FOLDERS.iter().any(|cache| name.to_string_lossy().starts_with(cache));
 
-    VOLATILE_FOLDERS.iter().any(|folder| inner.starts_with(folder))
-        || inner.iter().any(is_cache_folder)
+    inner.iter().any(is_cache_folder)
         || inner.extension().is_some_and(|extension| CACHE_EXTENSIONS.iter().any(|cache| extension == *cache))
         || container.scratch.iter().any(|pattern| pattern.matches(inner))
         || is_log(inner, stored)
-        || stored.metadata().is_ok_and(|file| guardian::Container::is_mode_of_command(file.mode()))
+}
+
+/// Whether a test command has created a file.
+pub(in crate::cluster) fn is_of_command(stored: &Path) -> bool {
+    stored.metadata().is_ok_and(|file| guardian::Container::is_mode_of_command(file.mode()))
 }
 
 /// The name alone does not tell: write-ahead logs end in `.log` too. But these are binary, or lie beside other data.
 fn is_log(inner: &Path, stored: &Path) -> bool {
     let name = crate::files::name(inner);
     let is_in_log_folder =
-        inner.parent().is_some_and(|folder| folder.ends_with("logs") || folder.ends_with("log"));
-    let has_log_name = name.contains(".log") || [".out", ".err"].iter().any(|end| name.ends_with(end));
+        inner.ancestors().skip(1).any(|folder| folder.ends_with("logs") || folder.ends_with("log"));
+    let has_log_name =
+        name.contains(".log") || [".out", ".err", "_log", "syslog"].iter().any(|end| name.ends_with(end));
 
     let mut sample = Vec::new();
     let is_read =
@@ -165,6 +168,8 @@ mod tests {
             ("/opt/kafka/logs/server.log", "started\n", true),
             ("/opt/kafka/logs/000000.log", "\0\0\0\x01", false),
             ("/tmp/kraft-combined-logs/000000.log", "text", false),
+            ("/var/log/nginx/access.log", "GET /\n", true),
+            ("/var/log/db/appendonly.aof", "set a 1\n", false),
             ("/srv/wal.log", "set a 1\n", false),
         ] {
             std::fs::write(&file, contents).unwrap();

@@ -3,25 +3,54 @@
 use std::fs::{self, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
 use crate::exit::usage;
 use crate::files;
 
-/// Each node gets a copy of its own.
+/// The limits of one mount.
 const LIMIT_MIB: u64 = 512;
 const ENTRIES_LIMIT: usize = 200_000;
 
-/// Copies a file or a folder, without sockets, devices and the folders in `skipped`. Links stay links.
-pub(super) fn copy(source: &Path, target: &Path, skipped: &[&Path]) -> anyhow::Result<()> {
-    // Docker creates a missing source as a folder.
-    let Ok(source) = source.canonicalize() else { return files::create_folder(target) };
-    let skipped = Vec::from_iter(skipped.iter().filter_map(|folder| folder.canonicalize().ok()));
+/// A mirror of the parts of this machine that are mounted. So mounts of one folder, or of folders inside each other, stay that.
+pub(super) struct Copies {
+    root: PathBuf,
+    /// The folders that no copy of an outer folder includes.
+    skipped: Vec<PathBuf>,
+    copied: Vec<PathBuf>,
+}
 
-    for (path, metadata) in entries(&source, &skipped)? {
-        let rest = path.strip_prefix(&source).expect("invariant: it is below it");
+impl Copies {
+    pub(super) fn new(root: PathBuf, skipped: &[&Path]) -> Self {
+        Self { root, skipped: skipped.iter().copied().map(images::real_path).collect(), copied: Vec::new() }
+    }
+
+    /// The copy of a source, which is made at the first call.
+    pub(super) fn of(&mut self, source: &Path) -> anyhow::Result<PathBuf> {
+        let source = images::real_path(source);
+        let names = source.components().filter(|part| matches!(part, Component::Normal(_)));
+        let target: PathBuf = self.root.components().chain(names).collect();
+
+        if !target.exists() || !self.copied.iter().any(|outer| source.starts_with(outer)) {
+            files::create_folder(target.parent().unwrap_or(&self.root))?;
+            copy(&source, &target, &[&self.skipped[..], &self.copied].concat())?;
+            self.copied.push(source);
+        }
+        Ok(target)
+    }
+}
+
+/// Copies a file or a folder, without sockets, devices and the entries in `skipped`. Links stay links.
+fn copy(source: &Path, target: &Path, skipped: &[PathBuf]) -> anyhow::Result<()> {
+    // Docker creates a missing source as a folder.
+    if !source.exists() {
+        return files::create_folder(target);
+    }
+
+    for (path, metadata) in entries(source, skipped)? {
+        let rest = path.strip_prefix(source).expect("invariant: it is below it");
         let copy: PathBuf = target.components().chain(rest.components()).collect();
         copy_entry(&path, &copy, &metadata).with_context(|| format!("cannot copy {}", path.display()))?;
     }
@@ -50,7 +79,7 @@ fn entries(source: &Path, skipped: &[PathBuf]) -> anyhow::Result<Vec<(PathBuf, M
         ensure!(
             bytes <= LIMIT_MIB << 20 && all.len() + unread.len() <= ENTRIES_LIMIT,
             usage(format!(
-                "the bind mount {} has more than {LIMIT_MIB} MiB or {ENTRIES_LIMIT} files, and each node gets a copy; \
+                "the bind mount {} has more than {LIMIT_MIB} MiB or {ENTRIES_LIMIT} files, and each run makes a copy; \
                  mount less, or put the files into the image",
                 source.display()
             ))
@@ -96,10 +125,26 @@ mod tests {
         symlink("/etc", source.join("link")).unwrap();
         let _socket = UnixListener::bind(source.join("socket")).unwrap();
 
-        copy(&source, &target, &[&source.join("store")]).unwrap();
+        copy(&source, &target, &[source.join("store")]).unwrap();
 
         let copied = machine::disk::tree::entries(&target).unwrap().into_keys();
         assert_eq!(Vec::from_iter(copied), ["a", "a/b.conf", "link"].map(PathBuf::from));
+    }
+
+    #[test]
+    fn mounts_inside_each_other_are_one_copy_and_no_link_leads_back_to_a_source() {
+        let dir = tempfile::tempdir().unwrap();
+        let source = dir.path().join("source");
+        files::write(&source.join("a/file"), "old").unwrap();
+        symlink(source.join("a"), source.join("link")).unwrap();
+        let mut copies = Copies::new(dir.path().join("copies"), &[]);
+
+        fs::write(copies.of(&source.join("a/file")).unwrap(), "new").unwrap();
+        let outer = copies.of(&source).unwrap();
+
+        assert_eq!(fs::read_to_string(outer.join("a/file")).unwrap(), "new");
+        assert_eq!(copies.of(&source.join("link/absent")).unwrap(), outer.join("a/absent"));
+        assert!(!source.join("a/absent").exists());
     }
 
     #[test]

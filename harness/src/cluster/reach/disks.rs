@@ -52,6 +52,12 @@ impl Disks {
         })
     }
 
+    pub(super) fn exemptions(&self) -> impl Iterator<Item = Caveat> {
+        self.0
+            .iter()
+            .filter_map(|(role, storage)| Some(Caveat::Remark { detail: about(role, storage.exemptions()?) }))
+    }
+
     /// Names the files that disk faults have missed.
     pub(super) fn remarks(&self) -> impl Iterator<Item = Caveat> {
         self.0.iter().filter_map(|(role, storage)| {

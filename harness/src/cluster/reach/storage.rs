@@ -16,11 +16,13 @@ use nemesis::{Kind, Nemesis};
 use targets::Container;
 
 use super::Unreached;
-use crate::cluster::containers::holds_no_data;
+use crate::cluster::containers::{holds_no_data, is_of_command};
 use crate::cluster::{RunCluster, logs};
 
 /// The number of files that a message names.
 const NAMED_FILES: usize = 4;
+/// The same for a list that the user should check.
+const LISTED_FILES: usize = 20;
 /// The descriptors of standard output and standard error.
 const OUTPUTS: [i32; 2] = [1, 2];
 /// The entries of a node's directory that belong to shakedown.
@@ -41,6 +43,8 @@ pub(super) struct Storage {
     beside: BTreeSet<PathBuf>,
     /// Those that containers have changed outside their volumes, by their paths in there.
     escaped: BTreeSet<PathBuf>,
+    /// The same for those that were taken for logs, caches and locks.
+    exempted: BTreeSet<PathBuf>,
 }
 
 impl Storage {
@@ -139,8 +143,14 @@ impl Storage {
             );
             changed.extend(all.changed_files(node));
 
-            changed.retain(|(inner, stored)| !is_lock(inner) && !holds_no_data(container, inner, stored));
-            self.escaped.extend(changed.into_iter().map(|(inner, _)| inner));
+            for (inner, stored) in changed.into_iter().filter(|(_, stored)| !is_of_command(stored)) {
+                let is_exempt = is_lock(&inner) || holds_no_data(container, &inner, &stored);
+                if is_exempt {
+                    self.exempted.insert(inner)
+                } else {
+                    self.escaped.insert(inner)
+                };
+            }
         }
         self.beside.extend(beside.iter().map(|file| relative(file, &directory)));
     }
@@ -166,6 +176,12 @@ impl Storage {
         let is_split = self.why_unused().is_none() && !self.beside.is_empty();
         let files = names(&self.beside);
         is_split.then(|| format!("Disk faults did not affect what changed outside {{data}}: {files}."))
+    }
+
+    pub(super) fn exemptions(&self) -> Option<String> {
+        let files = first_names(&self.exempted, LISTED_FILES);
+        (!self.exempted.is_empty())
+            .then(|| format!("Outside the volumes, these changed files were taken to hold no data: {files}."))
     }
 
     pub(super) fn loss_hint(&self) -> Option<String> {
@@ -236,9 +252,13 @@ pub(super) fn relative(file: &Path, directory: &Path) -> PathBuf {
 }
 
 pub(super) fn names(files: &BTreeSet<PathBuf>) -> String {
+    first_names(files, NAMED_FILES)
+}
+
+fn first_names(files: &BTreeSet<PathBuf>, limit: usize) -> String {
     let quoted = |file: &PathBuf| format!("`{}`", file.to_string_lossy().escape_debug());
-    let named = Vec::from_iter(files.iter().take(NAMED_FILES).map(quoted)).join(", ");
-    match files.len().saturating_sub(NAMED_FILES) {
+    let named = Vec::from_iter(files.iter().take(limit).map(quoted)).join(", ");
+    match files.len().saturating_sub(limit) {
         0 => named,
         more => format!("{named} and {more} more"),
     }

@@ -15,7 +15,7 @@ pub(super) fn lines(node: &NodeId, start: &NodeStart, container: &Container, wor
         Some(directory) => quoted_path(directory),
         None => format!("{own}{}", if start.options.starts_in_data { "/data" } else { "" }),
     };
-    let hostname = quoted(container.hostname.as_ref().unwrap_or(&node.0));
+    let hostname = quoted(&start.hostname);
 
     let root = format!("root-{node}");
     let mut lines = vec![
@@ -36,7 +36,14 @@ pub(super) fn lines(node: &NodeId, start: &NodeStart, container: &Container, wor
     for mount in &container.mounts {
         match &mount.source {
             MountSource::Volume => {}
-            MountSource::Copy { path, .. } => {
+            MountSource::OfNode { node, path } => {
+                mounts.push(format!(
+                    "--bind nodes/{node}/data/{} {}",
+                    quoted_path(path),
+                    inner(&mount.target)
+                ));
+            }
+            MountSource::Copy { path } => {
                 mounts.push(format!(
                     "--ro-bind {} {}",
                     words.of(&path.to_string_lossy()),

@@ -73,6 +73,11 @@ impl Choice {
         ways.push(such(&is_shared));
         ways.retain(|drivers| !drivers.is_empty());
 
+        // A template may consist of checks alone.
+        if ways.is_empty() {
+            ways.push(with_prefix(Prefix::Anytime));
+        }
+
         Self {
             drivers: pick(&ways, &mut rng).expect("invariant: a plan has a driver").clone(),
             first: pick(&such(&|command| command.step == Step::Setup), &mut rng).cloned(),

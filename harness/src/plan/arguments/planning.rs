@@ -199,9 +199,9 @@ fn draft(Merged { target, all: mut args, .. }: Merged) -> anyhow::Result<Plan> {
 }
 
 fn sweep_options(args: &Arguments) -> anyhow::Result<Option<SweepOptions>> {
-    let SweepArguments { crashes, budget, jobs, states, first_start } = &args.sweep;
+    let SweepArguments { crashes, budget, jobs, states } = &args.sweep;
     if !crashes {
-        let message = "--budget, --jobs, --states and --first-start are options of `shakedown crashes`";
+        let message = "--budget, --jobs and --states are options of `shakedown crashes`";
         ensure!(args.sweep == SweepArguments::default(), usage(message));
         return Ok(None);
     }
@@ -212,7 +212,7 @@ fn sweep_options(args: &Arguments) -> anyhow::Result<Option<SweepOptions>> {
         budget_ms,
         jobs: *jobs,
         states: *states,
-        first_start: *first_start,
+        first_start: args.options.first_start,
         has_guessed_nodes: args.nodes.is_none(),
     }))
 }

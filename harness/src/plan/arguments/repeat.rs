@@ -43,7 +43,6 @@ impl Plan {
             budget: Some(time(sweep.budget_ms)),
             jobs: sweep.jobs,
             states: sweep.states,
-            first_start: sweep.first_start,
         });
 
         let (target, binary) = self.target.arguments(self.binary.as_deref());
@@ -125,6 +124,7 @@ mod tests {
         ("accept-missing", &["clock", "clock, power"]),
         ("clients", &["n1"]),
         ("assertions", &[""]),
+        ("first-start", &[""]),
     ];
     const OF_CRASH_TESTS: Choices = &[
         ("faults", &["kill", "kill,power"]),

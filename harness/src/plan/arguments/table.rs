@@ -110,6 +110,7 @@ impl Group for Options {
             situations,
             min_cases,
             disk,
+            first_start,
             availability,
             settle,
             keys,
@@ -143,6 +144,7 @@ impl Group for Options {
         adder.single("situations", &[RunOnly], situations, &other.situations);
         adder.single("min-cases", &[RunOnly], min_cases, &other.min_cases);
         adder.single("disk", &[StartedNodes], disk, &other.disk);
+        adder.flag("first-start", &[StartedNodes], first_start, other.first_start);
         adder.single("availability", &[RunOnly, RunSize, Operations], availability, &other.availability);
         adder.single("settle", &[], settle, &other.settle);
         adder.list("keys", &[Operations], keys, &other.keys);
@@ -184,13 +186,12 @@ impl Group for CommandOptions {
 
 impl Group for SweepArguments {
     fn add(&mut self, other: &Self, adder: &mut Adder<'_>) {
-        let Self { crashes, budget, jobs, states, first_start } = self;
+        let Self { crashes, budget, jobs, states } = self;
 
         adder.flag("crashes", &[], crashes, other.crashes);
         adder.single("budget", &[], budget, &other.budget);
         adder.single("jobs", &[], jobs, &other.jobs);
         adder.single("states", &[], states, &other.states);
-        adder.flag("first-start", &[], first_start, other.first_start);
     }
 }
 

@@ -112,8 +112,15 @@ impl Filter {
         let header = [self.program.len() as u64, address + header_bytes as u64].map(u64::to_le_bytes);
         memory.write_all_at(&[header.concat(), instructions].concat(), address)?;
 
-        // Without the flag, kernels before 5.16 slow the process down against speculation attacks.
-        let arguments = [libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, address];
+        // Without the flag, kernels before 5.16 slow the process down against speculation attacks. gVisor refuses it.
+        match Self::set(process, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, address) {
+            Err(error) if error.raw_os_error() == Some(libc::EINVAL) => Self::set(process, 0, address),
+            installed => installed,
+        }
+    }
+
+    fn set(process: &mut Borrowed, flags: u64, address: u64) -> io::Result<()> {
+        let arguments = [libc::SECCOMP_SET_MODE_FILTER.into(), flags, address];
         match process.call(libc::SYS_seccomp, &arguments) {
             // Only root may keep the privileges of setuid programs, which others lose anyway while they are traced.
             Err(error) if error.raw_os_error() == Some(libc::EACCES) => {

@@ -4,6 +4,7 @@
 
 use std::ffi::OsStr;
 use std::io;
+use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -83,18 +84,31 @@ impl DiskFilesystem {
         Ok(())
     }
 
+    /// The kernel splits a large write into several requests, and sends the fsync of `O_DSYNC` from the same thread.
+    fn note_write(&self, request: &Request, number: INodeNo, bytes: Range<u64>, is_synchronous: bool) {
+        let mut writes = self.synchronous_writes.lock();
+        let key = (request.pid(), number.0);
+        if is_synchronous {
+            let all = writes.entry(key).or_insert(bytes.clone());
+            *all = all.start.min(bytes.start)..all.end.max(bytes.end);
+        } else {
+            writes.remove(&key);
+        }
+    }
+
     /// Saves a file or a directory, and answers after the simulated duration.
     fn save(&self, request: &Request, number: INodeNo, data_only: bool, reply: ReplyEmpty) {
+        let bytes = self.synchronous_writes.lock().remove(&(request.pid(), number.0));
         if matches!(self.purpose, Purpose::Recovery) && self.failures.has_power() {
             let sync = self.begin_sync(number, data_only);
-            return self.done(reply, sync.and_then(|sync| sync.end(&self.inodes, true)));
+            return self.done(reply, sync.and_then(|sync| sync.limited_to(bytes).end(&self.inodes, true)));
         }
 
-        let finish = match self.begin_save(number, data_only) {
+        let finish = match self.begin_save(number, data_only, bytes.clone()) {
             Ok(finish) => finish,
             Err(error) => return reply.error(self.refusal(error)),
         };
-        let record_end = self.log().map(|log| log.sync_began(request.pid(), number.0, data_only));
+        let record_end = self.log().map(|log| log.sync_began(request.pid(), number.0, data_only, bytes));
 
         self.sync_threads.run(move || match finish() {
             Ok(()) => {
@@ -295,15 +309,25 @@ impl Filesystem for DiskFilesystem {
         offset: u64,
         data: &[u8],
         flags: WriteFlags,
-        _: OpenFlags,
+        open_flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
         // No process waits for writes of a mapped page.
         let may_be_short = !flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let written = self.write_file(ino, offset, data, may_be_short);
+        let has = |flag| may_be_short && open_flags.0 & flag != 0;
+        let is_direct = has(libc::O_DIRECT);
+
+        let written = self.write_file(ino, offset, data, may_be_short).and_then(|count| {
+            let bytes = offset..offset + count as u64;
+            if is_direct {
+                self.written_directly(ino, bytes.clone())?;
+            }
+            self.note_write(request, ino, bytes, has(libc::O_DSYNC));
+            Ok(count)
+        });
         answer!(self, reply, written, count => {
-            self.record(request, ino, || Change::Write { offset, data: data[..count].into(), is_mapped: !may_be_short });
+            self.record(request, ino, || Change::Write { offset, data: data[..count].into(), is_mapped: !may_be_short, is_direct });
             reply.written(u32::try_from(count).expect("invariant: no more than was asked for"));
         });
     }

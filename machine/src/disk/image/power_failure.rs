@@ -87,7 +87,7 @@ impl Image {
             let restored = file.metadata()?.len();
             let shorter = sizes.into_iter().filter(|size| has_changed && *size < restored);
             if let Some(layer) = self.layers.last_mut() {
-                layer.growths.extend(shorter.map(|from| Growth { from, at: Mark::default() }));
+                layer.growths.extend(shorter.map(|from| Growth { from, to: restored, at: Mark::default() }));
             }
             return Ok(has_changed);
         };

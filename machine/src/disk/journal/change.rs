@@ -8,7 +8,7 @@ use rustix::fs::{AtFlags, FileType, RenameFlags, Stat, renameat_with, statat, un
 
 use super::Journal;
 use super::trash::{Remade, Trashed};
-use crate::disk::image::{Flush, Resize};
+use crate::disk::image::{Part, Resize};
 use crate::disk::inodes::{Inode, Inodes, SharedImage};
 
 /// A name in a directory.
@@ -74,11 +74,11 @@ pub(in crate::disk) enum Change {
         image: SharedImage,
         resize: Resize,
     },
-    /// ext4 has begun to write a file, and finishes that before it commits this change.
+    /// ext4 has begun to write a file. This change has its size; its data is among the [`Writes`](super::writes::Writes).
     Flushed {
         inode: u64,
         image: SharedImage,
-        flush: Flush,
+        flush: Part,
     },
 }
 
@@ -106,7 +106,7 @@ impl Change {
             Self::Named { .. } | Self::Moved { .. } => {}
             Self::Removed { trashed, .. } => journal.trash.discard(trashed),
             Self::Resized { image, resize, .. } => image.lock().keep_resize(resize, journal.promises),
-            Self::Flushed { image, flush, .. } => image.lock().keep_flush(flush),
+            Self::Flushed { image, flush, .. } => image.lock().keep_size(&flush),
         }
     }
 

@@ -49,7 +49,21 @@ const LOSSES: &[(&str, &[Step], &str)] = &[
     ("a removal before an overwrite", &[Remove("a"), Write("b", 0, 2), Fdatasync("b")], "b=2B4998o"),
     ("a removal before an idle fsync", &[Remove("a"), Fsync("b")], ""),
     ("a truncation, but not its zeros", &[Truncate("b", 600), WriteBack("b", 0)], "b=600o3496_904o"),
+    (
+        "a write beside a synchronous one",
+        &[Write("d/c", 0, 2), WriteSynced("d/c", 8192, 2)],
+        "d/c=4096o4096_2B",
+    ),
+    (
+        "a removal before an overwrite of zeros",
+        &[Clear("b"), Fsync("b"), Remove("a"), Write("b", 0, 2), Fdatasync("b")],
+        "b=2D4094_904o",
+    ),
 ];
+
+/// These leave zeros in `a` if the commit begins before ext4 has written the data.
+const HASTY_REPLACEMENTS: [&[Step]; 2] =
+    [&[Rewrite("t", 2), Rename("t", "a"), Fsync("d")], &[Rewrite("a", 2), Fsync("d")]];
 
 const PREALLOCATED_REPLACEMENT: &[Step] =
     &[Rewrite("t", 0), Allocate("t", 600), Write("t", 0, 2), Rename("t", "a"), Commit];
@@ -60,10 +74,16 @@ const GUARANTEES: &[(&[Step], &[&str])] = &[
     (&[Remove("a"), Write("b", 0, 2), Fsync("b")], &["-a b=2B4998o"]),
     (&[Remove("a"), Append("b", 2), Fdatasync("b")], &["-a b=5000o2B"]),
     (&[Remove("a"), Fsync("d")], &["-a"]),
-    (&[Rewrite("t", 2), Rename("t", "a"), Fsync("d")], &["a=2A"]),
-    (&[Rewrite("a", 2), Fsync("d")], &["a=2A"]),
+    (HASTY_REPLACEMENTS[0], &["a=2_", "a=2A"]),
+    (HASTY_REPLACEMENTS[1], &["a=2_", "a=2A"]),
+    (&[Rewrite("t", 2), Rename("t", "a"), Fsync("d"), Remove("b"), Fsync("d")], &["a=2A -b"]),
+    (&[Rewrite("a", 600), Truncate("a", 2), Fsync("d"), Remove("b"), Fsync("d")], &["a=2A -b"]),
+    (&[Rewrite("t", 2), Fsync("t"), Rename("t", "a"), Fsync("d")], &["a=2A"]),
+    (&[Append("a", 2), WriteSynced("a", 5, 2)], &["a=3o2A2B"]),
+    (&[Truncate("a", 0), WriteSynced("a", 0, 2)], &["a=2B"]),
+    (&[WriteDirect("a"), Fsync("d")], &["a=4096A"]),
     (&[Rewrite("a", 2)], &["", "a=", "a=2_", "a=2A"]),
-    (&[Rewrite("t", 2), Rename("t", "a")], &["", "t=", "t=2_", "t=2A", "a=2A"]),
+    (&[Rewrite("t", 2), Rename("t", "a")], &["", "t=", "t=2_", "t=2A", "a=2_", "a=2A"]),
     (&[Remove("a"), Remove("b")], &["", "-a", "-a -b"]),
     (&[Remove("a"), Append("b", 2)], &["", "-a", "-a b=5000o2_", "-a b=5000o2B"]),
 ];
@@ -180,6 +200,16 @@ fn kernel_shows_each_loss_and_keeps_each_guarantee() {
 
 #[test]
 #[ignore = "needs root"]
+fn kernel_can_commit_a_replacement_without_its_data() {
+    let Some(mut ext4) = Real::new("ext4") else { return };
+    ext4.pauses = false;
+    for steps in HASTY_REPLACEMENTS {
+        assert!((0..1000).any(|_| ext4.cut(steps) == changed("a=2_")), "{steps:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
 fn kernel_leaves_on_ext4_what_both_disks_can() {
     compare_with("ext4", Promises::VARIANTS);
 }
@@ -197,16 +227,20 @@ fn kernel_leaves_on_btrfs_what_the_strict_disk_can() {
 }
 
 fn compare_with(system: &str, disks: &[Promises]) {
-    let Some(real) = Real::new(system) else { return };
+    let Some(mut real) = Real::new(system) else { return };
     let setting = |name, default| std::env::var(name).map_or(default, |number| number.parse().unwrap());
     let mut rng = SeededRng::new(setting("PROPTEST_RNG_SEED", 1));
 
+    let mut impossible = Vec::new();
     for _ in 0..setting("SHAKEDOWN_CASES", 1000) {
         let steps = draw_steps(&mut rng);
-        let state = real.cut(&steps);
-        for &promises in disks {
-            let is_possible = can_leave(promises, &steps, &state, SEEDS);
-            assert!(is_possible, "{steps:?} leave {state:?} on {system}, but not on the {promises} disk");
+        for pauses in [true, false] {
+            real.pauses = pauses;
+            let state = real.cut(&steps);
+
+            let lacking = disks.iter().filter(|promises| !can_leave(**promises, &steps, &state, SEEDS));
+            impossible.extend(lacking.map(|disk| format!("{disk}, pauses: {pauses}, {steps:?}: {state:?}")));
         }
     }
+    assert!(impossible.is_empty(), "only {system} leaves these states:\n{}", impossible.join("\n"));
 }

@@ -7,7 +7,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
@@ -25,12 +25,18 @@ const PAUSE: Duration = Duration::from_millis(15);
 
 pub(super) struct Real {
     folder: tempfile::TempDir,
+    /// Whether it pauses between steps too. Otherwise the writes of one step are still under way during the next.
+    pub(super) pauses: bool,
 }
+
+/// `O_DIRECT` needs aligned memory.
+#[repr(align(4096))]
+struct Page([u8; 4096]);
 
 impl Real {
     /// `None`, with a message, if this machine cannot mount such an image. The mounts are private to the calling thread.
     pub(super) fn new(system: &str) -> Option<Self> {
-        let real = Self { folder: tempfile::tempdir().unwrap() };
+        let real = Self { folder: tempfile::tempdir().unwrap(), pauses: true };
         let options = match system {
             // Small images would get small blocks, and be initialized in the background.
             "ext4" => "-b 4096 -E lazy_itable_init=0,lazy_journal_init=0",
@@ -56,7 +62,9 @@ impl Real {
 
         for (position, step) in steps.iter().enumerate() {
             self.play(position, *step).unwrap_or_else(|error| panic!("{step:?} of {steps:?}: {error}"));
-            thread::sleep(PAUSE);
+            if self.pauses || position + 1 == steps.len() {
+                thread::sleep(PAUSE);
+            }
         }
         let cut = "cp --sparse=always image copy; umount mount; mv copy image; mount -o loop image mount";
         self.shell(cut).unwrap();
@@ -67,7 +75,8 @@ impl Real {
     }
 
     fn play(&self, position: usize, step: Step) -> io::Result<()> {
-        let open = |path| File::options().write(true).open(self.path(path));
+        let open_with = |path, flags| File::options().write(true).custom_flags(flags).open(self.path(path));
+        let open = |path| open_with(path, 0);
         let append = |path, data: &[u8]| {
             let mut file = File::options().append(true).open(self.path(path))?;
             file.write_all(data).map(|()| file)
@@ -78,6 +87,11 @@ impl Real {
             Step::Rewrite(path, length) => fs::write(self.path(path), data(length)),
             Step::Append(path, length) => append(path, &data(length)).map(drop),
             Step::Write(path, offset, length) => open(path)?.write_all_at(&data(length), offset),
+            Step::WriteSynced(path, offset, length) => {
+                open_with(path, libc::O_DSYNC)?.write_all_at(&data(length), offset)
+            }
+            Step::WriteDirect(path) => open_with(path, libc::O_DIRECT)?.write_all(&Page([data(1)[0]; _]).0),
+            Step::Clear(path) => open(path)?.write_all(&Page([0; _]).0),
             Step::Truncate(path, length) => open(path)?.set_len(length),
             Step::Allocate(path, length) => {
                 let file = open(path)?;

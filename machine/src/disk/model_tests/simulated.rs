@@ -12,6 +12,7 @@ use rustix::process::{getegid, geteuid};
 
 use super::steps::{self, State, Step};
 use crate::disk::filesystem::{DiskFilesystem, NewEntry};
+use crate::disk::image::PAGE_BYTES;
 use crate::disk::inodes::ROOT;
 use crate::disk::journal::Place;
 use crate::disk::{Inodes, Promises, cut_contents, cut_journal};
@@ -58,6 +59,17 @@ impl Simulated {
             }
             Step::Append(path, length) => self.with_file(path, |file, size| write(file, size, length)),
             Step::Write(path, offset, length) => self.with_file(path, |file, _| write(file, offset, length)),
+            Step::WriteSynced(path, offset, length) => self.with_file(path, |file, _| {
+                write(file, offset, length)?;
+                disk.begin_sync(file, true)?.limited_to(Some(offset..offset + length)).end(&disk.inodes, true)
+            }),
+            Step::WriteDirect(path) => self.with_file(path, |file, _| {
+                write(file, 0, PAGE_BYTES)?;
+                disk.written_directly(file, 0..PAGE_BYTES)
+            }),
+            Step::Clear(path) => {
+                self.with_file(path, |file, _| disk.write_file(file, 0, &[0; PAGE_BYTES as usize], false))
+            }
             Step::Truncate(path, length) => {
                 self.with_file(path, |file, _| disk.resize(&*disk.inodes.get(file.0)?, length))
             }

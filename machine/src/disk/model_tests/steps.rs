@@ -15,6 +15,12 @@ pub(super) enum Step {
     Append(&'static str, u64),
     /// With offset and length.
     Write(&'static str, u64, u64),
+    /// The same with `O_DSYNC`.
+    WriteSynced(&'static str, u64, u64),
+    /// Writes the first page with `O_DIRECT`.
+    WriteDirect(&'static str),
+    /// Writes zeros to the first page.
+    Clear(&'static str),
     Truncate(&'static str, u64),
     /// Makes a file so much longer with `fallocate`.
     Allocate(&'static str, u64),
@@ -44,7 +50,7 @@ impl Step {
         let directory = pick(rng, &DIRECTORIES);
         let length = pick(rng, &LENGTHS);
 
-        match rng.below(21) {
+        match rng.below(23) {
             0..3 => Self::Rewrite(path, length),
             3..5 => Self::Append(path, length),
             5..7 => Self::Write(path, pick(rng, &[0, 1, 4000]), length),
@@ -58,6 +64,7 @@ impl Step {
             15 => Self::RemoveDirectory(directory),
             16..18 => Self::Fsync(path),
             18..20 => Self::Fdatasync(path),
+            20..22 => Self::WriteSynced(path, pick(rng, &[0, 4000, 8192]), length),
             _ => Self::Fsync(directory),
         }
     }

@@ -199,7 +199,7 @@ impl Survey<'_> {
             before.iter().for_each(|state| self.shape.add(state, -1));
             let Some(inode) = self.ordered.replay.inode(file)? else { continue };
 
-            let is_unsynced = !is_set_up && inode.image().has_unflushed_writes();
+            let is_unsynced = !is_set_up && inode.image().has_unsaved_writes();
             let strict = self.strict.as_ref().map_or(Ok(None), |strict| strict.replay.inode(file))?;
             let is_strictly_unsynced = !is_set_up && strict.is_some_and(|inode| !inode.image().is_clean());
 
@@ -213,12 +213,13 @@ impl Survey<'_> {
                 }
             }
 
+            let is_flushed = !inode.image().has_unflushed_writes();
             let state = FileState {
                 name,
                 is_empty: inode.stat()?.st_size == 0,
                 is_unsynced,
                 has_unsynced_append: is_unsynced && inode.image().has_unflushed_growth(),
-                needs_ordered_disk: is_strictly_unsynced && !is_unsynced,
+                needs_ordered_disk: is_strictly_unsynced && is_flushed,
                 changed,
             };
             self.shape.add(&state, 1);

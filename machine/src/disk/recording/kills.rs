@@ -35,7 +35,7 @@ impl Gaps {
         for (position, Entry { file, path, change, .. }) in entries.iter().enumerate() {
             let creation = *created.entry(*file).or_insert(position);
             let previous = if change.call().is_some() { unfinished.remove(file) } else { None };
-            let Change::Write { offset, data, is_mapped } = change else { continue };
+            let Change::Write { offset, data, is_mapped, .. } = change else { continue };
 
             if *is_mapped {
                 if !is_scratch(path) {

@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -120,6 +121,12 @@ impl DiskRecorder {
         }
     }
 
+    /// Lets all changes so far count as saved.
+    pub fn save_all(&self) {
+        let mut log = self.log.lock();
+        log.first_point = log.entries.len();
+    }
+
     pub fn check(&self) -> Result<(), TooLarge> {
         let log = self.log.lock();
         let last = log.entries.last().filter(|_| log.bytes > LIMIT_BYTES);
@@ -184,7 +191,11 @@ impl DiskLog {
                     &NewEntry::File { mode, is_exclusive: true },
                     owner,
                 );
-                self.changed(NO_CALLER, metadata.ino(), Change::Write { offset: 0, data, is_mapped: false });
+                self.changed(
+                    NO_CALLER,
+                    metadata.ino(),
+                    Change::Write { offset: 0, data, is_mapped: false, is_direct: false },
+                );
             }
         }
         Ok(())
@@ -272,8 +283,9 @@ impl DiskLog {
         caller: u32,
         number: u64,
         data_only: bool,
+        bytes: Option<Range<u64>>,
     ) -> impl FnOnce() + use<> {
-        let began = self.changed(caller, number, Change::BeginSync { data_only });
+        let began = self.changed(caller, number, Change::BeginSync { data_only, bytes });
         let log = self.clone();
         move || _ = log.changed(NO_CALLER, number, Change::EndSync { began })
     }

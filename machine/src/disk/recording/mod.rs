@@ -74,6 +74,7 @@ pub(super) enum Change {
         offset: u64,
         data: Box<[u8]>,
         is_mapped: bool,
+        is_direct: bool,
     },
     Resize(u64),
     Allocate {
@@ -89,6 +90,8 @@ pub(super) enum Change {
     Close,
     BeginSync {
         data_only: bool,
+        /// Those of its write, if `O_DSYNC` has caused it.
+        bytes: Option<Range<u64>>,
     },
     /// The end of the fsync that began at this position of the recording.
     EndSync {
@@ -111,7 +114,7 @@ impl Change {
             Self::Allocate { .. } => Call::Fallocate,
             Self::Attributes(_) | Self::Xattr { .. } => Call::Setattr,
             Self::Close => Call::Close,
-            Self::BeginSync { data_only: true } => Call::Fdatasync,
+            Self::BeginSync { data_only: true, .. } => Call::Fdatasync,
             Self::BeginSync { .. } => Call::Fsync,
             Self::EndSync { .. } => return None,
         })

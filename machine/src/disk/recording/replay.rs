@@ -13,7 +13,7 @@ use super::{Change, CrashState, Entry, FileId, Name, Recording};
 use crate::disk::filesystem::{Attributes, DiskFilesystem, PendingSync};
 use crate::disk::inodes::{Inode, ROOT};
 use crate::disk::journal::Journal;
-use crate::disk::{Inodes, Loss, Promises, tree, xattr};
+use crate::disk::{Inodes, Loss, Promises, save_files, tree, xattr};
 use crate::rng::SeededRng;
 
 pub(super) struct Replay<'a> {
@@ -80,8 +80,7 @@ impl<'a> Replay<'a> {
 
             self.point += 1;
             if self.point == self.recording.first_point {
-                self.journal().cut(&self.filesystem.inodes, &BTreeSet::new())?;
-                self.filesystem.inodes.images().iter().for_each(|(_, image)| image.lock().settle());
+                save_files(&self.filesystem.inodes);
             }
         }
         Ok(())
@@ -104,8 +103,11 @@ impl<'a> Replay<'a> {
             Change::Rename { from, to, flags, .. } => {
                 filesystem.rename_file(place(from)?, place(to)?, *flags)?
             }
-            Change::Write { offset, data, .. } => {
+            Change::Write { offset, data, is_direct, .. } => {
                 filesystem.write_file(number(entry.file), *offset, data, false)?;
+                if *is_direct {
+                    filesystem.written_directly(number(entry.file), *offset..offset + data.len() as u64)?;
+                }
                 self.written_last = Some(entry.file);
             }
             Change::Resize(length) => filesystem.resize(&*inode()?, *length)?,
@@ -116,8 +118,9 @@ impl<'a> Replay<'a> {
             Change::Xattr { name, value: Some(value) } => xattr::set(&*inode()?, name, value, 0)?,
             Change::Xattr { name, value: None } => xattr::remove(&*inode()?, name)?,
             Change::Close => filesystem.close(number(entry.file))?,
-            Change::BeginSync { data_only } => {
-                self.syncs.insert(self.point, filesystem.begin_sync(number(entry.file), *data_only)?);
+            Change::BeginSync { data_only, bytes } => {
+                let sync = filesystem.begin_sync(number(entry.file), *data_only)?;
+                self.syncs.insert(self.point, sync.limited_to(bytes.clone()));
             }
             Change::EndSync { began } => {
                 self.syncs.remove(began).expect("invariant: it has begun").end(&filesystem.inodes, true)?;

@@ -67,7 +67,7 @@ impl Server {
         self.log.changed(
             self.pid,
             self.number(name),
-            Change::Write { offset, data: text.as_bytes().into(), is_mapped },
+            Change::Write { offset, data: text.as_bytes().into(), is_mapped, is_direct: false },
         );
     }
 
@@ -81,7 +81,7 @@ impl Server {
     }
 
     fn sync(&self, name: &str) {
-        self.log.sync_began(self.pid, self.number(name), false)();
+        self.log.sync_began(self.pid, self.number(name), false, None)();
     }
 
     fn rename(&self, from: &str, to: &str) {
@@ -168,7 +168,7 @@ fn fsync_saves_only_what_preceded_its_begin() {
     let server = Server::new();
     server.create("log");
     server.append("log", "a");
-    let end = server.log.sync_began(0, server.number("log"), true);
+    let end = server.log.sync_began(0, server.number("log"), true, None);
     server.append("log", "b");
     end();
 
@@ -176,7 +176,7 @@ fn fsync_saves_only_what_preceded_its_begin() {
 }
 
 #[test]
-fn file_that_replaces_another_needs_an_fsync_only_on_a_strict_disk() {
+fn file_that_replaces_another_brings_its_size_unless_the_disk_is_strict() {
     let server = Server::new();
     server.create("db");
     server.append("db", "old");
@@ -186,7 +186,7 @@ fn file_that_replaces_another_needs_an_fsync_only_on_a_strict_disk() {
     server.rename("tmp", "db");
     let stopped = server.stop();
 
-    assert_eq!(stopped.files(stopped.last(Crash::Lost)), "db=new");
+    assert_eq!(stopped.files(stopped.last(Crash::Lost)), "db=\0\0\0");
     assert_eq!(stopped.all_files(Crash::Names), ["", "db=old"]);
     assert_eq!(stopped.all_files(Crash::SomeNames), ["db=old tmp="]);
     assert_eq!(stopped.all_files(Crash::StrictData), ["db="]);

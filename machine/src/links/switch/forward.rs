@@ -32,7 +32,7 @@ const REORDERING_DELAY: (f64, f64) = (0.001, 0.02);
 /// A host at the switch.
 #[derive(Debug)]
 pub(super) struct Port {
-    pub(super) address: Ipv4Addr,
+    pub(super) addresses: Vec<Ipv4Addr>,
     /// The switch's end of its cable.
     pub(super) cable: OwnedFd,
     /// The paths of its packets, by destination port. Packets without a path are forwarded unchanged.
@@ -100,8 +100,8 @@ impl Worker {
 
     /// Drops broadcasts and frames to unknown addresses.
     fn forward(&mut self, source: usize, packet: &mut [u8]) {
-        let address = frame::destination(packet);
-        let destination = self.ports.iter().position(|port| Some(port.address) == address);
+        let Some(address) = frame::destination(packet) else { return };
+        let destination = self.ports.iter().position(|port| port.addresses.contains(&address));
         let Some(destination) = destination else { return };
         let Some(path) = &mut self.ports[source].paths[destination] else {
             return self.send(destination, packet);

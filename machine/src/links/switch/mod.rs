@@ -15,9 +15,11 @@
 //! Probes are datagrams between sockets in the namespaces of nodes. They have no checksum (RFC 768), so that corrupted
 //! ones arrive too. Their payload repeats the label, so that a corruption is visible.
 
+mod addresses;
 mod conversations;
 mod forward;
 mod frame;
+mod published;
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -31,6 +33,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinSet;
 
+pub use self::addresses::Addresses;
 use self::frame::PROBE_PORT;
 use super::table::Table;
 use crate::guardian::commands_host;
@@ -41,14 +44,8 @@ use crate::process::Processes;
 use crate::rng::SeededRng;
 use forward::{Path, Port};
 
-/// The network of all hosts; it is invisible outside of their namespaces.
-const NETWORK: [u8; 3] = [10, 99, 0];
 /// The number of client sockets that are opened at once.
 const CLIENT_SOCKETS: usize = 32;
-/// The host of the clients.
-const CLIENTS: u8 = 254;
-/// The host of the commands.
-const COMMANDS: u8 = 253;
 /// How often the label is repeated.
 const LABELS: usize = 16;
 const PROBE_BYTES: usize = LABEL_BYTES * LABELS;
@@ -61,8 +58,9 @@ pub(super) struct Switch {
     /// The probes that are being sent, and the tasks that receive them.
     open_series: Arc<OpenSeries>,
     _receivers: JoinSet<()>,
-    /// Open sockets of the clients' host that are not used yet.
-    unused: AsyncMutex<Vec<OwnedFd>>,
+    addresses: Addresses,
+    /// Open sockets that are not used yet, by their host.
+    unused: AsyncMutex<HashMap<NodeId, Vec<OwnedFd>>>,
     /// Held by the probe that listens at the TCP port of probes.
     pub(super) probe_port: AsyncMutex<()>,
     _forwarding: io::PipeWriter,
@@ -86,6 +84,7 @@ impl Switch {
         nodes: &[NodeId],
         seed: u64,
         has_commands: bool,
+        fixed: &Addresses,
         table: &Table,
     ) -> io::Result<Self> {
         let sorted: BTreeSet<NodeId> = nodes.iter().cloned().collect();
@@ -93,22 +92,23 @@ impl Switch {
         let mut rng = SeededRng::new(seed);
         let (mut hosts, mut receivers) = (Vec::new(), JoinSet::new());
         let open_series = Arc::<OpenSeries>::default();
+        let addresses = addresses::assign(nodes, &[clients(), commands_host()], fixed)?;
+        let ips = |host: &NodeId| Vec::from_iter(addresses[host].iter().map(|address| address.ip));
         let mut ports = Vec::new();
         for node in &sorted {
-            let host = (1..COMMANDS).zip(nodes).find(|(_, other)| *other == node);
-            let address = address(host.expect("invariant: clusters are small").0);
-            let [cable, socket, diag] = guardian.attach(node, address).await?;
+            let address = addresses[node][0].ip;
+            let [cable, socket, diag] = guardian.attach(node, &addresses[node]).await?;
             let socket = prepare(socket, address)?;
             receivers.spawn(receive(Arc::clone(&socket), Arc::clone(&open_series)));
             hosts.push(Host { node: node.clone(), address, diag: Arc::new(diag.into()), socket });
             let mut path =
                 |other: &NodeId| Path::new(table.views(&Link::new(node, other), false), rng.seed());
             let paths = sorted.iter().map(|other| (other != node).then(|| path(other)));
-            ports.push(Port { address, cable, paths: paths.chain([None]).collect() });
+            ports.push(Port { addresses: ips(node), cable, paths: paths.chain([None]).collect() });
         }
-        let [cable, ..] = guardian.attach(&clients(), address(CLIENTS)).await?;
+        let [cable, ..] = guardian.attach(&clients(), &addresses[&clients()]).await?;
         let no_paths = (0..=nodes.len()).map(|_| None).collect();
-        ports.push(Port { address: address(CLIENTS), cable, paths: no_paths });
+        ports.push(Port { addresses: ips(&clients()), cable, paths: no_paths });
 
         if has_commands {
             let mut path = |link: &Link| Some(Path::new(table.views(link, false), rng.seed()));
@@ -121,8 +121,8 @@ impl Switch {
             paths.extend([None, None]);
             ports[nodes.len()].paths.push(None);
 
-            let [cable, ..] = guardian.attach(&commands_host(), address(COMMANDS)).await?;
-            ports.push(Port { address: address(COMMANDS), cable, paths });
+            let [cable, ..] = guardian.attach(&commands_host(), &addresses[&commands_host()]).await?;
+            ports.push(Port { addresses: ips(&commands_host()), cable, paths });
         }
 
         let forwarding = forward::start(ports)?;
@@ -132,6 +132,7 @@ impl Switch {
             hosts,
             open_series,
             _receivers: receivers,
+            addresses,
             unused,
             probe_port: AsyncMutex::default(),
             _forwarding: forwarding,
@@ -139,7 +140,7 @@ impl Switch {
     }
 
     pub(super) fn address(&self, node: &NodeId) -> Option<Ipv4Addr> {
-        self.hosts.iter().find(|host| host.node == *node).map(|host| host.address)
+        Some(self.addresses.get(node)?[0].ip)
     }
 
     /// Lists the sockets of the node with this address, if there is one.
@@ -149,14 +150,16 @@ impl Switch {
 
     /// Connects to a node like a client.
     pub(super) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        self.socket(clients()).await?.connect(address).await
+    }
+
+    async fn socket(&self, host: NodeId) -> io::Result<TcpSocket> {
         let mut unused = self.unused.lock().await;
+        let unused = unused.entry(host.clone()).or_default();
         if unused.is_empty() {
-            let guardian = self.processes.guardian();
-            unused.extend(guardian.sockets::<CLIENT_SOCKETS>(&clients()).await?);
+            unused.extend(self.processes.guardian().sockets::<CLIENT_SOCKETS>(&host).await?);
         }
-        let socket = unused.pop().expect("invariant: some were opened");
-        drop(unused);
-        TcpSocket::from_std_stream(StdTcpStream::from(socket)).connect(address).await
+        Ok(TcpSocket::from_std_stream(StdTcpStream::from(unused.pop().expect("invariant: some were opened"))))
     }
 
     /// A socket at the source of a link, and a listener for it at the destination.
@@ -191,11 +194,6 @@ impl Switch {
         let number = series.next();
         from.socket.send_to(&series.label(number).repeat(LABELS), (to.address, PROBE_PORT)).await.map(drop)
     }
-}
-
-fn address(host: u8) -> Ipv4Addr {
-    let [a, b, c] = NETWORK;
-    Ipv4Addr::new(a, b, c, host)
 }
 
 fn clients() -> NodeId {

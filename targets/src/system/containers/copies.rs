@@ -13,7 +13,7 @@ const TOP_FOLDERS: [&str; 7] = ["/", "/home", "/root", "/tmp", "/var", "/var/lib
 
 /// `here` is the folder of the description. What is below it belongs to the project, wherever that is.
 pub(super) fn check(mount: &Mount, here: &Path) -> Result<(), String> {
-    let MountSource::Copy { path, .. } = &mount.source else { return Ok(()) };
+    let MountSource::Copy { path } = &mount.source else { return Ok(()) };
     let real = path.canonicalize().unwrap_or_else(|_| path.clone());
 
     let is_below = |folders: &[&str]| folders.iter().any(|folder| real.starts_with(folder));
@@ -41,8 +41,8 @@ mod tests {
     use super::*;
 
     fn is_accepted(path: impl AsRef<Path>, here: &Path) -> bool {
-        let source = MountSource::Copy { path: path.as_ref().to_owned(), is_writable: true };
-        check(&Mount { target: "/x".into(), source }, here).is_ok()
+        let source = MountSource::Copy { path: path.as_ref().to_owned() };
+        check(&Mount { target: "/x".into(), source, is_read_only: false }, here).is_ok()
     }
 
     #[test]

@@ -62,7 +62,9 @@ impl System {
 /// `public` names the variables that have no secrets.
 fn in_service(service: &Service, public: &[String]) -> Vec<String> {
     let mut found = Vec::new();
-    for (name, value) in service.environment.iter().filter(|(name, _)| !public.contains(name)) {
+    let of_hooks = service.post_start.iter().flat_map(|hook| &hook.environment);
+    for (name, value) in service.environment.iter().chain(of_hooks).filter(|(name, _)| !public.contains(name))
+    {
         found.extend(is_secret(name, value).then(|| value.clone()));
         found.extend(passwords::in_text(value));
     }
@@ -71,7 +73,8 @@ fn in_service(service: &Service, public: &[String]) -> Vec<String> {
     let start =
         Vec::from_iter([&service.entrypoint, &service.command].into_iter().flatten().flatten().cloned());
     found.extend(passwords::in_command(&start));
-    found.extend(service.health_check.iter().flat_map(|check| passwords::in_command(&check.command)));
+    found.extend(service.post_start.iter().flat_map(|hook| passwords::in_command(&hook.command)));
+    found.extend(service.health.own_check().iter().flat_map(|check| passwords::in_command(&check.command)));
     found
 }
 

@@ -15,6 +15,7 @@ const FOLDER: &str = "/opt/antithesis/test/v1";
 const WORKLOAD: &str = "templates";
 /// The programs that keep a container without a server running.
 const IDLE_PROGRAMS: [&str; 2] = ["sleep", "tail"];
+const SHELLS: [&str; 3] = ["ash", "bash", "sh"];
 /// The call of the SDKs, and the key of the line that a shell script writes.
 const SETUP_CALLS: [&str; 3] = ["setup_complete(", "setupComplete(", "antithesis_setup"];
 const SCRIPT_LIMIT_MIB: u64 = 1;
@@ -37,11 +38,34 @@ impl System {
             self.description.workload.insert(Spanned::new(0..0, WORKLOAD.to_owned()), workload);
         }
 
+        self.let_services_be_the_load();
+
         let spared = Vec::from_iter(self.other_roles.iter().map(|role| self.only_holds_commands(role)));
         for (role, _) in self.other_roles.iter_mut().zip(spared).filter(|(_, is_spared)| *is_spared) {
             role.description.role.is_spared = true;
             role.containers.iter_mut().for_each(|container| Arc::make_mut(container).is_stateless = true);
         }
+    }
+
+    /// Some Compose files have a service that makes the load. Only its assertions can show that the system was tested.
+    fn let_services_be_the_load(&mut self) {
+        let description = &mut self.description;
+        let has_load =
+            !description.lacks_client() || !description.workload.is_empty() || self.choice.has_test;
+        if has_load || description.role.services.is_empty() || description.assertions == Some(false) {
+            return;
+        }
+
+        let workload = OwnWorkload {
+            about: Some("the load that the services make themselves".to_owned()),
+            run: ["sleep", "1"].map(|word| Spanned::new(0..0, Template(word.to_owned().into()))).into(),
+            expects_faults: Some(true),
+            assertions: Some(true),
+            only_waits: true,
+            ..OwnWorkload::default()
+        };
+        description.workload.insert(Spanned::new(0..0, "services".to_owned()), workload);
+        description.role.notes.push("there is no client, workload or template, so the services have to make the load and report assertions".to_owned());
     }
 
     /// Whether its containers have something in a folder.
@@ -84,9 +108,15 @@ fn announces_setup(container: &Container) -> bool {
     texts.any(|text| SETUP_CALLS.iter().any(|call| text.contains(call)))
 }
 
-fn is_idle(container: &Container) -> bool {
+pub(super) fn is_idle(container: &Container) -> bool {
     let words = Vec::from_iter(container.entrypoint.iter().flat_map(|word| word.split_whitespace()));
     let is_idle_program = |word: &&str| IDLE_PROGRAMS.contains(&word.rsplit('/').next().unwrap_or_default());
+
+    // A shell without a command waits for its input.
+    if matches!(words[..], [.., shell] if container.service.has_input && SHELLS.contains(&shell.rsplit('/').next().unwrap_or_default()))
+    {
+        return true;
+    }
 
     // `sleep 5 && server` is not idle.
     let from_last = words.iter().rposition(is_idle_program).map_or(&[][..], |position| &words[position..]);

@@ -5,11 +5,13 @@
 //! are then read like any others.
 
 use std::ops::Range;
+use std::path::PathBuf;
 
-use images::compose::Project;
-use images::{Condition, Service};
+use images::compose::{Project, override_of};
+use images::{Condition, Restart, Service};
 use internal::lists::Order;
 use internal::spelling;
+use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -26,6 +28,13 @@ const PROGRAM_KEYS: [&str; 3] = ["command", "from", "image"];
 const JOB_WORDS: [&str; 4] = ["create", "init", "migrat", "setup"];
 /// The parts of commands that keep a container running.
 const IDLE_COMMANDS: [&str; 2] = ["sleep infinity", "tail -f"];
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(untagged, expecting = "expected a path, or a list of paths")]
+pub(in crate::system) enum ComposeFiles {
+    One(String),
+    Several(Vec<String>),
+}
 
 /// The roles of a description, and what the user should know about its Compose file.
 pub(super) struct Composition<'i> {
@@ -59,14 +68,18 @@ pub(super) fn roles<'i>(
         return Ok(Composition { roles: tables, notes: Vec::new() });
     };
 
-    let wrong = |reason: String| TextError::at(file.span(), format!("{}: {reason}", file.get_ref()));
-    let path = source.here.join(file.get_ref().trim_start_matches("{here}/"));
-    if !path.exists() {
+    let names = match file.get_ref() {
+        ComposeFiles::One(name) => std::slice::from_ref(name),
+        ComposeFiles::Several(names) => names,
+    };
+    let wrong = |reason: String| TextError::at(file.span(), format!("{}: {reason}", names.join(", ")));
+    let paths = Vec::from_iter(names.iter().map(|name| source.here.join(name.trim_start_matches("{here}/"))));
+    if let Some((name, _)) = names.iter().zip(&paths).find(|(_, path)| !path.exists()) {
         let reason = "does not exist; paths are relative to the folder of this file. Run directories have no \
                       copy of a Compose file, because it can contain secrets";
-        return Err(wrong(reason.to_owned()));
+        return Err(TextError::at(file.span(), format!("{name}: {reason}")));
     }
-    let project = Project::read(&path).map_err(wrong)?;
+    let project = Project::read(&paths).map_err(wrong)?;
 
     let mut groups = groups(tables, top, &project.service_names(), &file.span())?;
     let skipped = groups.iter().filter(|group| group.is_skipped).flat_map(|group| &group.members);
@@ -81,6 +94,7 @@ pub(super) fn roles<'i>(
     groups.retain(|group| group.members.is_empty() || !group.role.services.is_empty());
 
     let mut notes = selection.notes;
+    notes.extend(note_on_override(&paths));
     notes.extend(rename(&mut groups));
 
     let mut roles: Vec<RoleTable<'i>> = groups.into_iter().map(|group| group.role).collect();
@@ -91,9 +105,20 @@ pub(super) fn roles<'i>(
     }
     check_size(&roles).map_err(wrong)?;
 
-    let file_name = path.file_name().unwrap_or_default().display();
+    let file_name = paths[0].file_name().unwrap_or_default().display();
     let notes = notes.iter().map(|note| format!("{file_name}: {note}")).collect();
     Ok(Composition { roles, notes })
+}
+
+fn note_on_override(files: &[PathBuf]) -> Option<String> {
+    let added = override_of(&files[0])?;
+    let name = added.file_name()?.display();
+    let is_listed = files.iter().any(|file| images::real_path(file) == images::real_path(&added));
+    (!is_listed).then(|| {
+        format!(
+            "{name} is left out, although `docker compose up` would merge it; `compose` can list both files"
+        )
+    })
 }
 
 fn refused(refusals: &[String]) -> String {
@@ -254,7 +279,7 @@ fn looks_like_job(service: &Service) -> bool {
 
     service.name.split(['-', '_', '.']).any(|word| JOB_WORDS.iter().any(|start| word.starts_with(start)))
         && service.ports.is_empty()
-        && service.health_check.as_ref().is_none_or(|check| check.command.is_empty())
+        && service.health.own_check().is_none()
         && !IDLE_COMMANDS.iter().any(|idle| line.contains(idle))
 }
 
@@ -265,20 +290,33 @@ fn add_defaults(role: &mut RoleTable<'_>, top: &DeTable<'_>) -> Result<(), TextE
         "the Compose file fixes this number; change `deploy.replicas` there",
     )?;
 
+    if is_job(role) && role.services.iter().any(|service| !service.post_start.is_empty()) {
+        return Err(TextError::at(
+            role.name.span(),
+            format!("`{}` runs once, and so cannot have `post_start`", role.name),
+        ));
+    }
+
     let is_written = role.own.contains_key("restart") || top.contains_key("restart");
-    if !is_written && role.services.iter().any(|service| service.restarts) {
-        let policy = Spanned::new(role.name.span(), DeValue::String("on-failure".into()));
+    let policy = match role.services.iter().map(|service| service.restart).max().unwrap_or_default() {
+        Restart::No => return Ok(()),
+        Restart::OnFailure => "on-failure",
+        Restart::Always => "always",
+    };
+    if !is_written {
+        let policy = Spanned::new(role.name.span(), DeValue::String(policy.into()));
         table::set(&mut role.own, "restart", policy);
     }
     Ok(())
 }
 
+fn is_job(role: &RoleTable<'_>) -> bool {
+    role.own.get("once").is_some_and(|once| once.get_ref().as_bool() == Some(true))
+}
+
 /// Reading a role takes time for every other role, so this comes before the limits of each.
 fn check_size(roles: &[RoleTable<'_>]) -> Result<(), String> {
-    let is_job = |role: &&RoleTable<'_>| {
-        role.own.get("once").is_some_and(|once| once.get_ref().as_bool() == Some(true))
-    };
-    let jobs: usize = roles.iter().filter(is_job).map(|role| role.services.len()).sum();
+    let jobs: usize = roles.iter().filter(|role| is_job(role)).map(|role| role.services.len()).sum();
     let all: usize = roles.iter().map(|role| role.services.len()).sum();
 
     if roles.is_empty() {

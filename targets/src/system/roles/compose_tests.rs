@@ -169,3 +169,27 @@ fn mistakes_are_named_with_their_line() {
     }
     expect_file!["../snapshots/compose.txt"].assert_eq(&errors);
 }
+
+#[test]
+fn replicas_without_a_volume_need_a_majority_unless_they_have_no_data() {
+    let services = json!({ "kv": { "image": "kv", "scale": 3 } });
+    let quorum = |keys| {
+        let system = try_read(&services, keys).unwrap();
+        system.roles(&system.nodes(None).unwrap()).all()[0].quorum(3)
+    };
+    assert_eq!(["", "role.kv.data = false"].map(quorum), [2, 1]);
+}
+
+#[test]
+fn nothing_on_the_machine_is_sent_to_a_fixed_address() {
+    let services = json!({ "kv": { "image": "kv", "expose": ["80"], "networks": { "n": { "ipv4_address": "192.0.2.9" } } } });
+    for (keys, advice) in [
+        ("ready = 'http://192.0.2.9:80/'", "write `{ip}`"),
+        ("role.kv.operations.compact = 'POST http://{advertised}:80/'", "write `{ip}`"),
+        ("client = ['client', '{ip}']", "`{addresses}`"),
+    ] {
+        let error = try_read(&services, keys).map(drop).unwrap_err();
+        assert!(error.contains(advice), "{error}");
+    }
+    assert!(try_read(&services, "ready = 'http://{ip}:80/'").is_ok());
+}

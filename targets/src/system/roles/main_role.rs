@@ -8,6 +8,29 @@ use super::{names, table};
 use crate::system::file::TextError;
 use crate::system::keys;
 
+/// The usual ports for the clients of MySQL, TiDB, PostgreSQL, Redis, Cassandra, Kafka, CockroachDB and MongoDB.
+const DATABASE_PORTS: [u16; 8] = [3306, 4000, 5432, 6379, 9042, 9092, 26257, 27017];
+
+/// The service for `--test`, if the description does not tell. It is at the front of the stack: no other service with a port
+/// needs it. Dashboards are there too, so a database's port counts first, and then the number of roles behind it.
+pub(super) fn for_test(top: &DeTable<'_>, drafts: &[Draft<'_>]) -> Option<usize> {
+    if has_users(top)
+        || top.contains_key("clients")
+        || drafts.iter().any(|draft| draft.table.contains_key("port"))
+    {
+        return None;
+    }
+
+    let candidates =
+        || drafts.iter().enumerate().filter(|(_, draft)| !draft.is_job() && service_port(draft).is_some());
+    let fitness = |(_, draft): &(usize, &Draft<'_>)| {
+        let is_front = !candidates().any(|(_, other)| needs(other, draft));
+        let is_database = service_port(draft).is_some_and(|port| DATABASE_PORTS.contains(&port));
+        (is_front, is_database, drafts.iter().filter(|other| needs(draft, other)).count())
+    };
+    candidates().rev().max_by_key(fitness).map(|(position, _)| position)
+}
+
 /// The position of the main role.
 pub(super) fn position(top: &DeTable<'_>, drafts: &[Draft<'_>]) -> Result<usize, TextError> {
     let known = role_names(drafts);
@@ -83,6 +106,6 @@ fn service_port(draft: &Draft<'_>) -> Option<u16> {
 
 /// The port of the main role's service, if one is needed. A node is not ready until it listens on its
 /// `port`, and Compose files also publish ports that are not in use, so the other roles get none.
-pub(super) fn default_port(top: &DeTable<'_>, main: &Draft<'_>) -> Option<u16> {
-    service_port(main).filter(|_| has_users(top))
+pub(super) fn default_port(top: &DeTable<'_>, main: &Draft<'_>, has_test: bool) -> Option<u16> {
+    service_port(main).filter(|_| has_test || has_users(top))
 }

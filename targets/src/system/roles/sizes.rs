@@ -23,6 +23,7 @@ pub(super) fn outlines(
     top: &DeTable<'_>,
     drafts: &[Draft<'_>],
     main: usize,
+    has_test: bool,
 ) -> Result<Arc<[Outline]>, TextError> {
     // A request fails without the roles that the client program connects to.
     let mut drafts = drafts.to_vec();
@@ -33,7 +34,7 @@ pub(super) fn outlines(
 
     let mut all: Vec<Outline> = Vec::new();
     for (position, draft) in drafts.iter().enumerate() {
-        let default_port = main_role::default_port(top, draft).filter(|_| position == main);
+        let default_port = main_role::default_port(top, draft, has_test).filter(|_| position == main);
         let role = outline(draft, &drafts, default_port)?.without_jobs(&drafts, &all);
         let place = |key| draft.table.get(key).map_or(draft.name.span(), Spanned::span);
 
@@ -222,7 +223,7 @@ impl System {
 
         // Compose files rely on restarts in place of an order, as descriptions of plain programs do not.
         let may_fail = service.is_some() || role.is_job;
-        FirstStart { awaits, is_retried: may_fail && self.description.restart == Restart::OnFailure }
+        FirstStart { awaits, is_retried: may_fail && self.description.restart != Restart::No }
     }
 
     pub(in crate::system) fn roles_of(&self, nodes: &[Node]) -> Roles {
@@ -243,8 +244,10 @@ impl System {
             let Some(system) = self.of_role(&outline.name) else { return role };
             let context = &system.description.role;
             role.is_spared = context.is_spared;
-            if context.keeps_data.is_none() && system.containers.iter().any(|one| !one.volumes().is_empty()) {
-                role.keeps_data = true;
+
+            // The images of many replicated stores declare no volume, so its absence does not show that one node is enough.
+            if context.keeps_data.is_none() && system.description.describes_container() {
+                role.keeps_data |= system.containers.iter().any(|one| !one.volumes().is_empty());
                 role.min_up = context.min_up;
             }
             role
