@@ -208,6 +208,16 @@ fn undone_truncation_restores_all_data() {
 }
 
 #[test]
+fn power_failure_is_no_modification() {
+    let (mut written, ..) = truncated();
+    written.file.set_modified(std::time::UNIX_EPOCH).unwrap();
+
+    written.image.undo_sizes(&written.file, None).unwrap();
+    assert!(!written.image.cut(&written.file, None).unwrap().is_none());
+    assert_eq!(written.file.metadata().unwrap().modified().unwrap(), std::time::UNIX_EPOCH);
+}
+
+#[test]
 fn durable_truncation_leaves_no_old_data() {
     for seed in 0..50 {
         let (mut written, truncation, _) = truncated();

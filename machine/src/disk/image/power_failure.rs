@@ -75,6 +75,10 @@ impl Image {
     /// Undoes the changes of the size that the journal has not kept, and the appends after the call `first_lost` of the journal.
     /// Without one, sizes are not ordered with the journal. Returns whether anything was undone.
     pub(in crate::disk) fn undo_sizes(&mut self, file: &File, first_lost: Option<u64>) -> io::Result<bool> {
+        keeping_time(file, || self.restore_sizes(file, first_lost))
+    }
+
+    fn restore_sizes(&mut self, file: &File, first_lost: Option<u64>) -> io::Result<bool> {
         let sizes = sizes(&self.layers, file.metadata()?.len());
         let mut has_changed = false;
         while let Some(last) = self.layers.iter().rposition(|layer| layer.is_resize) {
@@ -146,6 +150,10 @@ impl Image {
     }
 
     fn cut_at(&mut self, file: &File, progress: Progress, rng: &mut SeededRng) -> io::Result<Loss> {
+        keeping_time(file, || self.restore_pages(file, progress, rng))
+    }
+
+    fn restore_pages(&mut self, file: &File, progress: Progress, rng: &mut SeededRng) -> io::Result<Loss> {
         let pages = self.unsaved_pages(0..u64::MAX);
         let layers = std::mem::take(&mut self.layers);
         let Some(oldest) = layers.first() else { return Ok(Loss::default()) };
@@ -189,6 +197,13 @@ impl Image {
         loss.torn = u64::from(loss.files > 0 && keeps_some);
         Ok(loss)
     }
+}
+
+/// No real power failure makes a file newer. Cassandra refuses to start if a file is newer than its log says.
+fn keeping_time<T>(file: &File, change: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    let modified = file.metadata()?.modified()?;
+    let result = change()?;
+    file.set_modified(modified).map(|()| result)
 }
 
 /// The sizes that a file has had. The kernel writes page by page, so an append fills its first page before it goes on.
