@@ -4,7 +4,7 @@
 
 mod assertions;
 pub(crate) mod check_progress;
-pub(crate) mod command_end;
+mod command_end;
 mod commands;
 pub(crate) mod crash_test;
 mod crashes;

@@ -1,7 +1,9 @@
 //! Workloads that are commands of the user, which make their own load and judge themselves: `docs/commands.md`.
 //!
 //! This crate starts no program. It has what a run stores about such a workload, and connects it to its check. Each execution
-//! of a command is one operation of the history, and the harness decides its outcome.
+//! of a command is one operation of the history, and [`end`] has the rules for its outcome.
+
+pub mod end;
 
 use std::path::PathBuf;
 use std::time::Duration;

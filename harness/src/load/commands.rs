@@ -1,7 +1,7 @@
 //! A workload of commands from above: what runs before the load, during it, and after it. `docs/commands.md` has the rules.
 //!
 //! Each execution is one operation of the history. [`execution`] starts and records it, and [`choice`] says which command
-//! runs when. The load asks the judge what an end means, but only to decide how to go on.
+//! runs when. What an end means decides here only how to go on; the judge has the last word.
 
 mod choice;
 mod execution;
@@ -22,6 +22,7 @@ use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use workloads::Rng;
+use workloads::commands::end::{Cut, Outcome};
 use workloads::commands::{Commands, Prefix};
 
 use self::choice::{Choice, Command};
@@ -32,7 +33,6 @@ use self::recovery::Recovery;
 use super::join;
 use super::stop::{Reason, Stop};
 use crate::cluster::RunCluster;
-use crate::judge::command_end::{Cut, Outcome};
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 

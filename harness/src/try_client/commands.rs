@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use machine::EventSink;
+use workloads::commands::end::Outcome;
 
 use super::output::Output;
 use crate::cluster::RunCluster;
 use crate::exit;
-use crate::judge::command_end::Outcome;
 use crate::load::commands::{CommandLoad, Execution};
 use crate::load::stop::Stop;
 use crate::plan::{Plan, typed_with_setting};

@@ -68,5 +68,5 @@ fn run_of_an_earlier_version_keeps_its_outcomes() {
 fn execution_has_to_meet_a_fault_and_another_to_follow_the_last_heal() {
     assert_verdict(run_of_commands(&STARTS_MS), Valid, "no consistency level");
     assert_verdict(run_of_commands(&[100, 2210]), Unknown, "no fault with an effect");
-    assert_verdict(run_of_commands(&[100, 700]), Unknown, "after the last heal");
+    assert_verdict(run_of_commands(&[100, 700]), Unknown, "after all faults were healed");
 }

@@ -10,12 +10,12 @@ use machine::guardian::ExitStatus;
 use machine::process::RunningCommand;
 use serde_json::json;
 use workloads::Rng;
+use workloads::commands::end::{Cut, Exit, Outcome};
 
 use super::choice::Command;
 use super::output::Output;
 use super::{CommandLoad, POLL_PERIOD};
 use crate::cluster::assertions::AssertionFiles;
-use crate::judge::command_end::{Cut, Exit, Outcome};
 
 /// Separates the seeds of executions from the choice of commands.
 const SEED_STREAM: u64 = 0x7365_6564;
