@@ -21,6 +21,9 @@ pub(super) struct Args {
     /// The system: a name of `shakedown list targets`, or the path of a file that describes your own
     #[arg(value_name = "NAME")]
     target: Named<dyn Target>,
+    /// A container image with the server, as for `run`. Only the packages of the client are installed then
+    #[arg(long, value_name = "IMAGE")]
+    image: Option<String>,
     /// Run the lines without asking
     #[arg(long)]
     yes: bool,
@@ -67,7 +70,9 @@ fn ways(steps: &[InstallStep], is_root: bool, has: impl Fn(&str) -> bool) -> Vec
 }
 
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
-    let target = &*args.target;
+    let in_image = args.image.as_deref().map(|image| args.target.loaded(Some(image), [].into()));
+    let in_image = in_image.transpose().map_err(usage)?;
+    let target = &**in_image.as_ref().unwrap_or(&args.target);
     let missing = || missing(target);
     if missing().is_none() {
         println!("{:>12} {} has everything that it needs", "installed:", target.name());

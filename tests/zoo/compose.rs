@@ -39,7 +39,12 @@ fn starts(machine: &Machine, name: &str) -> usize {
 /// A job prepares the server's folder without a sync, and two other services mount it. One of them keeps it in use.
 fn with_shared_folder(rights: Rights) -> Option<Machine> {
     let at = |target: &str| json!([{ "type": "bind", "source": "db-data", "target": target }]);
-    let server = "for n in 1 2 3 4 5 6 7 8; do [ \"$(cat $n.conf)\" = ok ]; done; rm -f state; (while sleep 0.05; do echo > state; sync state; done) & exec redis-server --protected-mode no";
+    let server = r#"
+        for n in 1 2 3 4 5 6 7 8; do [ "$(cat $n.conf)" = ok ]; done
+        while sleep 0.05; do echo > state; sync state; done &
+        exec redis-server --protected-mode no"#;
+
+    // The image has a port, so a service that does not listen would be waited for.
     let services = json!({
         "init": { "command": "for n in 1 2 3 4 5 6 7 8; do echo ok > /db/$n.conf; done", "volumes": at("/db") },
         "db": { "command": server, "volumes": at("/data"), "depends_on": { "init": { "condition": "service_completed_successfully" } } },

@@ -30,5 +30,6 @@ mod shapes;
 mod situations;
 mod sweep_campaign;
 mod untested;
+mod vendors;
 mod versions;
 mod weak_claims;

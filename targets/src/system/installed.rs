@@ -125,7 +125,10 @@ impl System {
         }
 
         let server = self.server().filter(|_| self.lacks_server())?;
-        let named_by = if self.description.role.is_background { "the key `server`" } else { "--binary PATH" };
+        let named_by = match self.description.role.is_background {
+            true => format!("the key `server` or --image {}=IMAGE", self.role_name()),
+            false => "--binary PATH or --image IMAGE".to_owned(),
+        };
         let steps = match &self.description.install {
             Some(install) => install_steps(&self.shown().fill(install.get_ref())),
             None => vec![InstallStep::Advice(format!("get it from its maker, and name it with {named_by}"))],
