@@ -87,10 +87,12 @@ pub(crate) fn of_faults(
         Requirement::LongFault { faults, victim, limit_ms } => {
             let is_met =
                 long_fault::was_survived(faults, victim, Nanos::from_millis(*limit_ms), operations, events);
-            (!is_met).then(|| format!(
-    "Availability is tested only if {requirement}, and clients are served meanwhile. Use `kill` or `pause`, and leave \
-     --time-limit out or raise it."
-   ))
+            let advice = "Use `kill` or `pause`, and leave --time-limit out or raise it.";
+            (!is_met).then(|| {
+                format!(
+                    "Availability is tested only if {requirement}, and clients are served meanwhile. {advice}"
+                )
+            })
         }
         _ => return None,
     };

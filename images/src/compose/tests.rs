@@ -65,7 +65,7 @@ fn all_refusals_name_their_key_and_services() {
         `future` of c is not a key that shakedown knows
         `image` of d is missing
         `network_mode` of b is not possible, because each node has its own namespaces
-        `networks.ipv4_address` of c is not possible, because a run chooses the addresses; use host names
+        `networks.ipv4_address` of c is not an address that a host can have
         `privileged` of a, b needs privileges, which nodes do not have
         `secrets` of d is supported only with `file`
         `tmpfs` of e has a target that is not an absolute path below `/`, without `..`

@@ -89,17 +89,16 @@ fn configuration_is_read() {
             stop_signal: Some(
                 "SIGINT",
             ),
-            health_check: Some(
-                HealthCheck {
-                    command: [
-                        "/bin/sh",
-                        "-c",
-                        "true",
-                    ],
-                    timeout: 30s,
-                    patience: 6s,
-                },
-            ),
+            health: HealthSettings {
+                interval: Some(
+                    2s,
+                ),
+                timeout: None,
+                start_period: None,
+                retries: None,
+                ..
+            },
+            shell: [],
         }
     "#]]
     .assert_debug_eq(&image.config);

@@ -1,13 +1,20 @@
 //! The *guests* of a node: other containers that mount a folder of its data directory.
 //!
 //! Their mounts would keep a disk from losing power, and would go on showing a folder that was deleted. So guests are paused
-//! meanwhile, and get their mounts anew. One that has a file open there cannot let go of it, and is restarted.
+//! meanwhile, and get their mounts anew. One that keeps a file open there is restarted.
+
+use std::time::Duration;
 
 use history::NodeId;
+use tokio::time::{Instant, sleep};
 
 use super::state::NodeState;
 use super::{ProcessError, Processes, failed, unless_ended};
 use crate::guardian::{ContainerMount, NodeSignal, SpawnCommand};
+
+/// How long a guest may go on using a folder, so that a command that is reading it can finish.
+const RELEASE_LIMIT: Duration = Duration::from_secs(2);
+const RELEASE_PAUSE: Duration = Duration::from_millis(50);
 
 /// What was done to a guest.
 enum Absence {
@@ -75,11 +82,21 @@ impl Processes {
         guest: &NodeId,
         mounts: Vec<ContainerMount>,
     ) -> Result<Option<Absence>, ProcessError> {
-        if unless_ended(self.signal(guest, NodeSignal::Stop).await)?.is_none() {
-            return Ok(None);
-        }
-        if self.guardian.set_mounts(guest, &mounts, false).await.is_ok() {
-            return Ok(Some(Absence::Paused(mounts)));
+        let deadline = Instant::now() + RELEASE_LIMIT;
+        loop {
+            if unless_ended(self.signal(guest, NodeSignal::Stop).await)?.is_none() {
+                return Ok(None);
+            }
+            if self.guardian.set_mounts(guest, &mounts, false).await.is_ok() {
+                return Ok(Some(Absence::Paused(mounts)));
+            }
+
+            // Of several mounts some may be gone now, and it must not run without them.
+            if mounts.len() > 1 || self.is_paused(guest) || Instant::now() > deadline {
+                break;
+            }
+            unless_ended(self.signal(guest, NodeSignal::Continue).await)?;
+            sleep(RELEASE_PAUSE).await;
         }
 
         let was_ending = self.is_exit_requested(guest)?;

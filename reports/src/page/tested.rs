@@ -32,9 +32,12 @@ impl Tested {
         let tallies = tallies(run);
         let absent = tallies.iter().filter(|tally| tally.injected == 0);
         let absent = Vec::from_iter(absent.map(|tally| fault_name(&tally.kind))).join(", ");
+        let idle = tallies.iter().filter(|tally| tally.injected > 0 && tally.effective == 0);
+        let idle = Vec::from_iter(idle.map(|tally| fault_name(&tally.kind))).join(", ");
         let untested = [
             situations::unreached(&metrics.situations).unwrap_or_default(),
             prefixed("Faults that were never injected: ", &absent),
+            prefixed("Faults without an effect: ", &idle),
             prefixed("Missing here: ", &MissingFault::grouped(&run.missing_faults).join("; ")),
             prefixed("No fault hit ", &spared(run).join(", ")),
             "Other workloads, faults and timings".to_owned(),

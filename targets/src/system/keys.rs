@@ -80,10 +80,10 @@ pub(super) mod role {
     /// With `from = "postgres"`, in place of `init`: a file that `psql` runs. It can create users and databases.
     pub(in crate::system) const SCHEMA: Key<Spanned<String>> = Key::new("schema");
     /// How many nodes must be up for the system to serve; 0 for an optional role. Default: a majority; 1 for a role
-    /// without data.
+    /// without data, which for an image needs `data = false`.
     pub(in crate::system) const MIN_UP: Key<usize> = Key::new("min_up");
     /// Whether the role runs once, during the first start, as a migration does. It must exit with status 0 within its
-    /// `start_timeout`. It gets no faults and no address. Default: `false`, unless the Compose file shows that the
+    /// `start_timeout`. It gets no faults. Default: `false`, unless the Compose file shows that the
     /// service runs once.
     pub(in crate::system) const ONCE: Key<bool> = Key::new("once");
     /// With `compose`: the services that are the nodes of this role. Default: the service with the name of the role.

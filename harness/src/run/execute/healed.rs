@@ -94,11 +94,13 @@ impl Run<'_> {
                 format!("`{function}` could not be sent after the faults, so its recovery was not tested.");
             self.sink.caveat(Caveat::Remark { detail });
         }
-        let refusals = recovery.refused.iter().map(|(function, error)| { format!(
+        let refusals = recovery.refused.iter().map(|(function, error)| {
+            format!(
                 "`{function}` succeeded during the load, but not after all faults were healed ({error}). The system may \
                  not have recovered. If that refusal is a result, such as \"sold out\", name the response in `mismatch` of \
                  the function, or let the client program answer `ok` with false."
-) });
+            )
+        });
         self.step_ended(Step::OwnFunctions, refusals);
 
         let served = if recovery.refused.is_empty() { recovery.served } else { Vec::new() };

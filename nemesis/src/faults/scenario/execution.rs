@@ -290,7 +290,7 @@ impl Execution<'_> {
                 require(processes.disk(node).is_some(), &format!("{node} has no simulated disk"))?;
                 let ended = self.end(node, End::Powerless).await?;
                 // The steps lead to one state, which a part of the unsaved data could prevent.
-                Ok(format!("{ended}, the disk: {}", processes.cut_power(node, None).await?))
+                Ok(format!("{ended}, the disk of {node}: {}", processes.cut_power(node, None).await?))
             }
             ProcessChange::Start => {
                 let identity = bring_up(self.cluster, node).await?;

@@ -72,7 +72,6 @@ fn services_become_roles_and_jobs() {
         api1: ports [8000], awaits ["schema1 has completed"], retried
         api2: ports [8000], awaits ["schema1 has completed"], retried
         schema1: ports [], awaits ["db1 is ready"]
-        compose.json: these keys are ignored: ports
         compose.json: the nodes db1 to db2 are the services pg1, pg2"#]]
     .assert_eq(&summary(&system));
     assert_eq!(system.kept_files(), [std::path::Path::new("shop.toml")]);
@@ -105,7 +104,6 @@ fn name_and_file_are_enough_whatever_the_services_are_called() {
         db1-svc1: ports [], awaits []
         setup1: ports [], awaits []
         db-init1: ports [], awaits ["db1 has started"]
-        compose.json: these keys are ignored: ports
         compose.json: some services have other names as roles: db1 is db1-svc, Admin.UI is admin-ui, server is server-svc
         compose.json: db-init is taken to run once and exit; if not, write `role.db-init.once = false`"#]].assert_eq(&summary(&try_read(&services, "role.server.env.A = 'b'").unwrap()));
 }
