@@ -42,6 +42,10 @@ fn writer_process() {
     fs::write(directory.join("new"), lines("replaced")).unwrap();
     fs::rename(directory.join("new"), directory.join("replaced")).unwrap();
     fs::File::open(directory).unwrap().sync_all().unwrap();
+    // A second commit.
+    fs::create_dir(directory.join("later")).unwrap();
+    fs::remove_dir(directory.join("later")).unwrap();
+    fs::File::open(directory).unwrap().sync_all().unwrap();
     let unsaved = open().open(directory.join("unsaved")).unwrap();
     unsaved.set_len(0).unwrap();
     unsaved.sync_data().unwrap();
@@ -104,7 +108,7 @@ impl Scene {
 #[tokio::test]
 async fn power_failure_loses_only_unsynced_data() {
     let Some(scene) = Scene::with_writer().await else { return };
-    // ext4 promises to write a file before it replaces another.
+    // ext4 saves a file that replaces another with the second commit after the rename.
     fs::write(scene.backing.join("replaced"), "old").unwrap();
     let mut left = BTreeSet::new();
     for seed in 0..24 {
@@ -218,8 +222,8 @@ async fn unsynced_names_are_lost() {
 
 /// The shell closes a copy of the descriptor before it writes.
 #[tokio::test]
-async fn file_that_a_shell_has_rewritten_is_saved_with_the_next_commit() {
-    let script = "echo old > file; sync file; echo new > file; sync .; echo changed; sleep 3600";
+async fn file_that_a_shell_has_rewritten_is_saved_with_the_second_commit() {
+    let script = "echo old > file; sync file; echo new > file; sync .; mkdir later; sync .; echo changed; sleep 3600";
     let Some(scene) = Scene::with_shell(Promises::Ordered, script).await else { return };
     scene.start_until("changed").await;
     assert!(scene.fail_power(1).await.to_string().contains("no unsaved data"));
