@@ -40,7 +40,8 @@ pub(crate) async fn follower_refusals(load: &Arc<Load>, cluster: &RunCluster) ->
         (_, Some(request)) => request.clone(),
         (_, None) => return Vec::new(),
     });
-    let end = Instant::now() + LONGEST_OBSERVATION.min(OBSERVED_TIMEOUTS * load.election_timeout);
+    let observation = LONGEST_OBSERVATION.min(OBSERVED_TIMEOUTS * load.election_timeout);
+    let end = Instant::now() + observation;
 
     let mut refusals = Vec::new();
     let mut have_several_served = false;
@@ -58,7 +59,14 @@ pub(crate) async fn follower_refusals(load: &Arc<Load>, cluster: &RunCluster) ->
 
     // An error may name the key or the function, so followers are also asked what they will be asked at the end.
     if let Some(read) = first.filter(|read| read.is_read() && !refusals.is_empty()) {
-        let round = Round::of(load, cluster, &read).await;
+        let mut round = Round::of(load, cluster, &read).await;
+
+        // A round in which the leader was too slow does not show which nodes are followers.
+        let end = Instant::now() + observation;
+        while round.served == 0 && Instant::now() < end {
+            sleep(ROUND_PAUSE).await;
+            round = Round::of(load, cluster, &read).await;
+        }
         if round.served == 1 {
             refusals.extend(round.refusals);
         }
