@@ -30,7 +30,7 @@ fn write_messy_server(dir: &Folder) {
 
 /// Every second run uses a switch. Only the first one is not awaited: on a busy machine the digest of the program takes longer
 /// than most moments, and the run has no process until then.
-fn start(dir: &Folder, i: u32) -> Child {
+fn start(dir: &Folder, i: u32, waits_for_plan: bool) -> Child {
     write_messy_server(dir);
     let disks = if has("disks (FUSE)") { ",power,slow-disk" } else { "" };
     let (packets, net) = match i % 2 == 1 && has("network namespaces (switch)") {
@@ -46,7 +46,7 @@ fn start(dir: &Folder, i: u32) -> Child {
     let stored = || fs::read_dir(dir.join("store")).map_or(0, Iterator::count);
     let before = stored();
     let run = run.spawn().unwrap();
-    wait_for("the directory of the run", || (i == 0 || stored() > before).then_some(()));
+    wait_for("the directory of the run", || (!waits_for_plan || stored() > before).then_some(()));
     run
 }
 
@@ -143,14 +143,15 @@ fn kill_runs(moments: impl Iterator<Item = u32>, of: u32) -> BTreeSet<u64> {
     let dir = Folder::new();
     let mut held = BTreeSet::new();
     for i in moments {
-        let mut run = start(&dir, i);
+        let mut run = start(&dir, i, i > 0);
         std::thread::sleep(moment(i, of));
         held.extend(sockets(&dir));
         kill(run.id().cast_signed());
         run.wait().unwrap();
         wait_until_gone(&dir, &format!("orchestrator killed after {:?}", moment(i, of)));
 
-        let mut run = start(&dir, i);
+        // The planner probes the machine with guardians of its own, and a run does not need those.
+        let mut run = start(&dir, i, true);
         std::thread::sleep(moment(i, of));
         let guardian = wait_for("the guardian", || guardian_of(run.id().cast_signed()));
         held.extend(sockets(&dir));
