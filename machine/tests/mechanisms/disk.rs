@@ -223,7 +223,8 @@ async fn unsynced_names_are_lost() {
 /// The shell closes a copy of the descriptor before it writes.
 #[tokio::test]
 async fn file_that_a_shell_has_rewritten_is_saved_with_the_second_commit() {
-    let script = "echo old > file; sync file; echo new > file; sync .; mkdir later; sync .; echo changed; sleep 3600";
+    let script =
+        "echo old > file; sync file; echo new > file; sync .; mkdir later; sync .; echo changed; sleep 3600";
     let Some(scene) = Scene::with_shell(Promises::Ordered, script).await else { return };
     scene.start_until("changed").await;
     assert!(scene.fail_power(1).await.to_string().contains("no unsaved data"));
