@@ -289,18 +289,18 @@ IMAGES: dict[str, Callable[[], Image]] = {
 }
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+def main(images: dict[str, Callable[[], Image]], description: str | None) -> None:
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("folder", type=Path, help="where to write NAME.tar")
-    parser.add_argument("names", nargs="+", choices=IMAGES, metavar="NAME", help=", ".join(IMAGES))
+    parser.add_argument("names", nargs="+", choices=images, metavar="NAME", help=", ".join(images))
     arguments = parser.parse_args()
 
     arguments.folder.mkdir(parents=True, exist_ok=True)
     for name in arguments.names:
         path = arguments.folder / f"{name}.tar"
-        IMAGES[name]().save(path, f"{name}:local")
+        images[name]().save(path, f"{name}:local")
         print(path)
 
 
 if __name__ == "__main__":
-    main()
+    main(IMAGES, __doc__)

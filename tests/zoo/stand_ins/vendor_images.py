@@ -4,7 +4,6 @@ The server in each is that of the system's `twin.toml`, so a run shows nothing a
 exits with an error if reports to the vendor are not switched off. Kafka and Cassandra come from `shakedown install`.
 """
 
-import argparse
 import os
 import subprocess
 import sys
@@ -17,7 +16,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "examples/images"))
 
-from build import SERVICE_ID, Image, Layer, base, installed, postgres, python, unavailable
+from build import SERVICE_ID, Image, Layer, base, installed, main, postgres, python, unavailable
 
 HERE = Path(__file__).resolve().parent
 SYSTEMS = HERE.parents[2] / "targets/systems"
@@ -138,18 +137,5 @@ IMAGES: dict[str, Callable[[], Image]] = {
 }
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("folder", type=Path, help="where to write NAME.tar")
-    parser.add_argument("names", nargs="+", choices=IMAGES, metavar="NAME", help=", ".join(IMAGES))
-    arguments = parser.parse_args()
-
-    arguments.folder.mkdir(parents=True, exist_ok=True)
-    for name in arguments.names:
-        path = arguments.folder / f"{name}.tar"
-        IMAGES[name]().save(path, f"{name}:stand-in")
-        print(path)
-
-
 if __name__ == "__main__":
-    main()
+    main(IMAGES, __doc__)
