@@ -58,9 +58,18 @@ mod long {
     #[ignore = "part of `cargo xtask ci`"]
     fn read_committed_loses_updates() {
         let Some(dir) = folder() else { return };
-        run(&dir, Valid, "read-committed", "list-append");
-        let found = anomalies(&dir, "serializable");
-        assert!(found.contains("lost-update"), "{found:?}");
+
+        // The level allows the anomaly, so --fail-fast cannot wait for it. A busy machine needs a longer load.
+        let has_lost_update = |time: &str| {
+            let options = "--isolation read-committed --faults none --node-arg=--fsync=off";
+            dir.judged(
+                Valid,
+                &format!("run postgres --seed 1 --workload list-append {options} --time-limit {time}"),
+            );
+            anomalies(&dir, "serializable").contains("lost-update")
+        };
+        assert!(["3s", "60s"].into_iter().any(has_lost_update));
+
         for (workload, anomaly) in [("counter", "nonlinearizable"), ("bank", "wrong-total")] {
             let verdict = run(&dir, Violation, "read-committed", workload);
             assert!(verdict.anomalies.iter().any(|found| found.kind == anomaly), "{:?}", verdict.anomalies);
