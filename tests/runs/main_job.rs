@@ -97,9 +97,12 @@ fn appends(history: &History) -> BTreeMap<i64, String> {
 #[test]
 fn resolved_rerun_injects_faults_into_the_same_nodes() {
     let dir = Folder::in_memory();
-    dir.run(0, "run --nemesis kill --nodes 3 --workload set --time-limit 3s --seed 4");
+    dir.run(0, "run --nemesis kill --nodes 3 --workload set --time-limit 3s --extend 90s --seed 4");
     let planned = dir.info();
-    dir.run(0, &format!("rerun {} --resolved", dir.latest().dir.display()));
+
+    // The first run ends as soon as it has covered enough, and this one cannot be extended. So it may be `unknown`.
+    let rerun = dir.output(&format!("rerun {} --resolved", dir.latest().dir.display()));
+    assert!(matches!(rerun.status.code(), Some(0 | 3)), "{}", crate::common::said(&rerun));
     let carried_out = dir.info();
     assert_ne!(planned.plan_id, carried_out.plan_id);
     let (restart, faults) = carried_out.schedule.split_last().unwrap();
