@@ -100,8 +100,8 @@ fn for_clients(info: &RunInfo, operations: &Operations, events: &[RunEvent], nee
     let possible = possible_rate(info.concurrency, operations, events).unwrap_or(0.0);
 
     let change = match need {
+        Need::Overlaps => return "Use more clients (--concurrency).".to_owned(),
         _ if harmed.is_some() => "fewer faults (--nemesis-interval)",
-        Need::Overlaps => "more clients (--concurrency)",
         _ if !has_kept_up && (1.0..info.rate).contains(&possible) => {
             &format!("a lower --rate (the clients could have kept up with {})", possible as u64)
         }
