@@ -128,6 +128,7 @@ fn faults(plan: &Plan) -> String {
             None => counts.push((fault.kind.clone(), 1)),
         }
     }
+    counts.retain(|(kind, _)| !plan.rotated_out.contains(kind));
     let counted: Vec<String> = counts.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
     if counted.is_empty() { "none".to_owned() } else { counted.join(", ") }
 }

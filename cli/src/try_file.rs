@@ -55,6 +55,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     let plan = Plan {
         left_out: Vec::new(),
         chosen_faults: Vec::new(),
+        rotated_out: Vec::new(),
         workload: Named::register(),
         commands: None,
         nemesis: Vec::new(),

@@ -82,15 +82,25 @@ pub(crate) const OWN_KEY: &str = "shakedown";
 /// The folder of a run in which commands keep their state.
 pub(crate) const COMMAND_STATE: &str = "state";
 
-/// The client that performs the steps of scenarios with keys. The load provides it.
+/// The kept keys of the load, as faults and scenarios use them.
 #[async_trait]
 pub(crate) trait KeyClient: Send + Sync {
+    /// Performs a step of a scenario.
+    ///
     /// Returns the number of operations, or the error of the first that did not succeed. It must not be cancelled: the
     /// process would be left with an open operation.
     ///
     /// An attempt that `resumes` leaves out what the ones before have served. Its values are new, because an earlier
     /// write may still take effect.
     async fn perform(self: Arc<Self>, step: KeyStep, node: NodeId, resumes: bool) -> Result<usize, String>;
+
+    /// See [`nemesis::Cluster::open_writes`].
+    async fn open_writes(&self);
+
+    /// See [`nemesis::Cluster::owed_reads`].
+    fn owed_reads(&self, node: &NodeId) -> usize;
+
+    fn set_leader(&self, leader: Option<&NodeId>);
 }
 
 pub(crate) struct RunCluster {
@@ -118,7 +128,7 @@ pub(crate) struct RunCluster {
     /// Set before the load, if values or names of keys are varied.
     pub(crate) data: OnceLock<VariedData>,
     /// Set during the load.
-    pub(crate) scenario_client: Mutex<Option<Weak<dyn KeyClient>>>,
+    pub(crate) key_client: Mutex<Option<Weak<dyn KeyClient>>>,
     /// By the name of the role.
     leaders: Mutex<BTreeMap<String, KnownLeader>>,
     /// The same, for roles whose logs show the leader.
@@ -217,7 +227,7 @@ impl RunCluster {
             is_retrying: AtomicBool::new(false),
             direct: network.direct,
             data: OnceLock::new(),
-            scenario_client: Mutex::default(),
+            key_client: Mutex::default(),
             leaders: Mutex::default(),
             leader_lines: Mutex::default(),
             writers: Writers::default(),

@@ -7,8 +7,10 @@
 pub(crate) mod commands;
 pub(crate) mod final_reads;
 pub(crate) mod home;
+mod keepers;
 pub(crate) mod limits;
 pub(crate) mod overhead;
+mod session;
 pub(crate) mod stop;
 pub(crate) mod warm_up;
 
@@ -20,45 +22,41 @@ use std::time::Duration;
 
 use anyhow::Context;
 use checker::coverage::is_same_refusal;
-use history::{Declined, Event, Nanos, NodeId, Process};
+use futures_util::FutureExt;
+use history::{Nanos, NodeId, Process};
 use machine::operations::OpenOperations;
+use nemesis::runner::Served;
+use parking_lot::Mutex;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };
 use targets::ClientOptions;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::bytes::Expanded;
 use workloads::generator::{Pace, caught_up};
+use workloads::kept::KeptKeys;
 use workloads::log::Action;
-use workloads::outcome::wrong_bytes;
 use workloads::shape::{Access, LoadShape};
-use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Invocation, Template, Variation, Workload};
 
 use self::home::Home;
+pub(crate) use self::session::Session;
 use self::stop::{Reason, Stop};
 use self::warm_up::WriteStreak;
 use crate::cluster::RunCluster;
 use crate::cluster::node_names::NodeNames;
 use crate::plan::Plan;
 use crate::recorder::Recorder;
-use crate::recorder::stall::Patience;
 
-/// The maximum attempts for an operation before or after the load. Each is recorded as a separate operation.
-const PATIENT_ATTEMPTS: u32 = 40;
-/// The time limit for these attempts, unless elections are slow. A silent node lets each of them time out.
-const PATIENT_LIMIT: Duration = Duration::from_secs(15);
-/// The most operations for one result that a system returns in parts.
-const MOST_PARTS: u32 = 1000;
-/// The shortest pause between two attempts.
-const PATIENT_PAUSE: Duration = Duration::from_millis(100);
-/// How long the attempts last at least, in election timeouts: a node that was healed last may refuse them for some.
-const PATIENT_TIMEOUTS: u32 = 10;
 /// The pause after a skipped operation if the rate is unlimited.
 const SKIPPED_PAUSE: Duration = Duration::from_millis(1);
+
+/// A worker gives at most one of so many turns to a list or set that its node owes.
+const TURNS_PER_OWED_READ: u64 = 4;
 
 /// Creates the client of a process, from its node and whether it follows hints about the leader.
 pub(crate) type Connect = Box<dyn Fn(&NodeId, bool) -> Box<dyn Client> + Send + Sync>;
@@ -76,11 +74,14 @@ pub(crate) struct Load {
     pub(crate) node_names: NodeNames,
     pub(crate) election_timeout: Duration,
     pub(crate) seed: u64,
+    /// The clients of templates, and those of kept keys.
     pub(crate) workers: u32,
+    pub(crate) keepers: u32,
     /// See [`Process::stride`].
     pub(crate) process_stride: u32,
     /// The process of the first worker. Lower numbers were used before the load.
     pub(crate) first_process: u32,
+    /// That of the workers.
     pub(crate) rate: f64,
     pub(crate) shape: LoadShape,
     /// The only keys that are used; empty means all.
@@ -90,12 +91,27 @@ pub(crate) struct Load {
     /// The highest number of a template that a worker has reached.
     pub(crate) foremost: AtomicU64,
     pub(crate) writes: WriteStreak,
+    /// The start of the last write that succeeded; of any operation, if the workload only reads.
+    pub(crate) progress: Served,
+    pub(crate) kept: Mutex<KeptKeys>,
+    keepers_needed: Notify,
+    keepers_began: Notify,
 }
 
-/// Runs all workers until the load has reached its maximum time, or is stopped. Returns how many templates the
+/// How far a worker has got. After it has skipped templates, their numbers differ from those of its turns.
+#[derive(Default)]
+struct TemplateNumbers {
+    used: u64,
+    /// A common template that waits for the next common turn.
+    held_back: Option<u64>,
+}
+
+/// Runs all workers and keepers until the load has reached its maximum time, or is stopped. Returns how many templates the
 /// busiest one used.
 pub(crate) async fn workers(load: Arc<Load>, stop: Stop) -> anyhow::Result<u64> {
-    let running = (0..load.workers).map(|worker| load.clone().work(worker, stop.clone())).collect();
+    let mut running =
+        JoinSet::from_iter((0..load.workers).map(|worker| load.clone().work(worker, stop.clone())));
+    running.spawn(load.keep_keys(stop.clone()).map(|()| Ok(0)));
     let used = join(running, "a worker panicked").await;
 
     stop.request(Reason::LoadComplete);
@@ -125,6 +141,10 @@ impl Load {
             Expanded::around(clients.client(&options), data.clone())
         };
 
+        let kept = plan.kept_setting();
+        let workers = plan.concurrency - plan.keepers();
+        let rate = (plan.rate - kept.rate).max(0.0);
+
         let fitted = plan.workload.fitted(&plan.target.strict_features());
         let start = recorder.clock.now();
         Arc::new(Self {
@@ -137,13 +157,15 @@ impl Load {
             node_names: cluster.node_names(),
             election_timeout: plan.target.election_timeout(),
             seed: plan.seed,
-            workers: plan.concurrency,
+            workers,
+            keepers: plan.keepers(),
             process_stride: Process::stride(plan.concurrency, plan.nodes.len()),
             first_process,
-            rate: plan.rate,
+            rate,
             shape: LoadShape {
                 variations: plan.options.vary.iter().map(|named| **named).collect(),
-                pace: Pace { seed: plan.seed, workers: plan.concurrency, rate: plan.rate },
+                pace: Pace { seed: plan.seed, workers, rate },
+                needs_overlaps: plan.sweep.is_none() && plan.workload.properties().overlaps > 0,
                 time: plan.load_time(),
                 election_timeout: plan.target.election_timeout(),
             },
@@ -152,6 +174,10 @@ impl Load {
             end: start + Nanos::from(plan.load_time() + plan.extension()),
             foremost: 0.into(),
             writes: WriteStreak::new(plan),
+            progress: Served::default(),
+            kept: Mutex::new(KeptKeys::new(kept, start)),
+            keepers_needed: Notify::new(),
+            keepers_began: Notify::new(),
         })
     }
 
@@ -167,7 +193,7 @@ impl Load {
         let mut session =
             Session::open(self.clone(), self.first_process + worker, home.node().clone(), follow_hints);
         let mut alarm = Alarm::new().context("cannot create a timer")?;
-        let (sequence, mut used) = (self.workload.properties().sequence.unwrap_or(1), 0);
+        let mut numbers = TemplateNumbers::default();
 
         // The busy keys change during an outage. Only one that the session has seen before shows that its node went back.
         let mut last_seen = None;
@@ -182,8 +208,7 @@ impl Load {
             if self.recorder.clock.now() >= self.end {
                 break;
             }
-            let Some(i) = self.template_number(turn, used, sequence) else { continue };
-            used = i + 1;
+            let Some(i) = self.template_number(turn, &mut numbers) else { continue };
             let template = repeated.take().unwrap_or_else(|| {
                 self.shape.template(&*self.workload, worker, i, self.access(worker, session.node()))
             });
@@ -206,6 +231,9 @@ impl Load {
             }
             match &completion {
                 Completion::Ok(value) if keeps_session && !value.is_null() => last_seen = Some(template),
+                Completion::Ok(_) if turn % TURNS_PER_OWED_READ == 0 => {
+                    repeated = self.owed_collection(session.node())
+                }
                 Completion::Ok(_) => {}
                 Completion::Fail(_) | Completion::Info(_) => repeated.clone_from(&last_seen),
             }
@@ -217,23 +245,64 @@ impl Load {
                 break;
             }
         }
-        Ok(used)
+        Ok(numbers.used)
     }
 
     /// The number of the template for a worker's turn; `None` if it leaves the turn out.
-    fn template_number(&self, turn: u64, used: u64, sequence: u64) -> Option<u64> {
-        if !self.shape.has(Variation::Bursts) {
-            return Some(caught_up(used, self.foremost.fetch_max(used, Ordering::Relaxed), sequence));
+    fn template_number(&self, turn: u64, numbers: &mut TemplateNumbers) -> Option<u64> {
+        // The workers of a burst meet on one key only if they have the same numbers.
+        if self.shape.has(Variation::Bursts) {
+            self.foremost.fetch_max(turn, Ordering::Relaxed);
+            numbers.used = turn + 1;
+            return (!self.shape.is_missed(turn, self.elapsed())).then_some(turn);
         }
 
-        // The workers of a burst meet on one key only if they have the same numbers.
-        self.foremost.fetch_max(turn, Ordering::Relaxed);
-        (!self.shape.is_missed(turn, self.elapsed())).then_some(turn)
+        let is_common_turn = self.shape.is_common(turn);
+        if let Some(common) = numbers.held_back.take_if(|_| is_common_turn) {
+            return Some(common);
+        }
+
+        let properties = self.workload.properties();
+        let foremost = self.foremost.fetch_max(numbers.used, Ordering::Relaxed);
+        let mut next = caught_up(numbers.used, foremost, properties.sequence.unwrap_or(1));
+        if next > numbers.used {
+            // Its keys may no longer be in use.
+            numbers.held_back = None;
+        }
+        if properties.can_be_redrawn && self.shape.is_common(next) && !is_common_turn {
+            numbers.held_back = Some(next);
+            next += 1;
+        }
+        numbers.used = next + 1;
+        Some(next)
     }
 
     fn access(&self, worker: u32, node: &NodeId) -> Access {
-        let position = self.client_nodes.iter().position(|known| known == node).unwrap_or_default();
+        let position = self.position(node).unwrap_or_default();
         self.shape.access(worker, position, self.client_nodes.len(), self.elapsed())
+    }
+
+    fn position(&self, node: &NodeId) -> Option<usize> {
+        self.client_nodes.iter().position(|known| known == node)
+    }
+
+    fn owed_collection(&self, node: &NodeId) -> Option<Template> {
+        self.kept.lock().owed_collection(self.position(node)?).map(Template::from)
+    }
+
+    /// Tells the nemesis and the kept keys how an operation has ended.
+    fn observe(&self, node: &NodeId, began: Nanos, invocation: &Invocation, completion: &Completion) {
+        if completion.is_ok() && !(invocation.is_read() && self.writes.has_begun()) {
+            self.progress.at(began);
+        }
+        if let (Some(node), Invocation::Request(request)) = (self.position(node), invocation) {
+            self.kept.lock().observe(node, request, completion);
+        }
+    }
+
+    /// The number of workers and keepers.
+    pub(crate) fn clients(&self) -> u32 {
+        self.workers + self.keepers
     }
 
     fn elapsed(&self) -> Duration {
@@ -284,204 +353,6 @@ impl Load {
             return self.recorder.clock.now().max(self.start);
         }
         self.start + Nanos::from(self.shape.intended(worker, i))
-    }
-}
-
-/// A worker's present process and its connection.
-pub(crate) struct Session {
-    load: Arc<Load>,
-    process: u32,
-    /// The distance to its next process number.
-    stride: u32,
-    home: NodeId,
-    follow_hints: bool,
-    client: Box<dyn Client>,
-    observed: Observed,
-    /// That in the response to the last operation that did not succeed.
-    leader_hint: Option<String>,
-}
-
-impl Session {
-    pub(crate) fn open(load: Arc<Load>, process: u32, home: NodeId, follow_hints: bool) -> Self {
-        let client = (load.connect)(&home, follow_hints);
-        let stride = load.process_stride;
-        Self {
-            load,
-            process,
-            stride,
-            home,
-            follow_hints,
-            client,
-            observed: Observed::default(),
-            leader_hint: None,
-        }
-    }
-
-    /// Leaves every second one of its process numbers to another session.
-    pub(crate) fn alternating(self) -> Self {
-        Self { stride: 2 * self.stride, ..self }
-    }
-
-    /// See [`Client::has_nothing_for`].
-    fn is_needless(&mut self, invocation: &Invocation) -> bool {
-        matches!(invocation, Invocation::Request(request) if self.client.has_nothing_for(request))
-    }
-
-    /// Performs one operation. After an unknown outcome the process is replaced.
-    async fn perform(&mut self, invocation: Invocation, intended: Nanos, is_final: bool) -> Completion {
-        let invocation = invocation.for_target(&self.load.offers);
-        let clock = self.load.recorder.clock;
-        let recorded = |time, intended, event| Event {
-            time,
-            process: Process(self.process),
-            node: Some(self.home.clone()),
-            intended,
-            is_final,
-            ..event
-        };
-        let invoked = recorded(clock.now(), Some(intended), invocation.invoked());
-        self.load.recorder.client(invoked).await;
-        let writes = !invocation.is_read();
-        let open = self.load.operations.begin(Process(self.process), &self.home, writes);
-        let completion = invocation.perform(&mut *self.client).await;
-        open.end(completion.is_ok());
-        let completed = recorded(clock.now(), None, invocation.completed(&completion));
-        self.load.recorder.client(completed).await;
-        self.observed.learn(&invocation, &completion);
-        match completion {
-            Completion::Ok(_) => return completion,
-            Completion::Fail(_) => {}
-            Completion::Info(_) => self.process += self.stride,
-        }
-        self.leader_hint = self.client.leader_hint();
-
-        // The old connection may be in any state.
-        self.client = (self.load.connect)(&self.home, self.follow_hints);
-        completion
-    }
-
-    /// Performs an operation as a worker does. Returns whether it writes, and its result; `None` if it is skipped.
-    pub(crate) async fn perform_once(&mut self, template: &Template) -> Option<(bool, Completion)> {
-        let invocation = self.observed.resolve(template).filter(|_| self.load.is_wanted(template))?;
-        if self.is_needless(&invocation) {
-            return None;
-        }
-
-        let writes = !invocation.is_read() && !is_local(&invocation);
-        Some((writes, self.perform(invocation, self.load.recorder.clock.now(), false).await))
-    }
-
-    /// Performs operations in order, each until it succeeds, its attempts or its time are used up, or the caller
-    /// `gives_up` at an error. Returns whether all succeeded; the rest is skipped after one that did not.
-    pub(crate) async fn one_by_one(
-        &mut self,
-        templates: &[Template],
-        stop: &Stop,
-        is_final: bool,
-        gives_up: impl Fn(&str) -> bool,
-    ) -> bool {
-        let load = self.load.clone();
-        for template in templates.iter().filter(|template| load.is_wanted(template)) {
-            if self.until_answered(template, stop, is_final, &gives_up).await.is_none() {
-                return false;
-            }
-        }
-        true
-    }
-
-    /// The same for one operation. Returns its result, or the last part of it; null if it was not performed.
-    pub(crate) async fn until_answered(
-        &mut self,
-        template: &Template,
-        stop: &Stop,
-        is_final: bool,
-        gives_up: &impl Fn(&str) -> bool,
-    ) -> Option<serde_json::Value> {
-        let elections = self.load.election_timeout * PATIENT_TIMEOUTS;
-        let pause = PATIENT_PAUSE.max(elections / PATIENT_ATTEMPTS);
-
-        let mut patience = Patience::new(PATIENT_LIMIT.max(elections));
-        let mut attempts = 0;
-        let mut parts = 0;
-        while parts < MOST_PARTS && !stop.has(Reason::Broken) {
-            let Some(invocation) = self.observed.resolve(template) else { break };
-            match self.perform(invocation, self.load.recorder.clock.now(), is_final).await {
-                Completion::Ok(result) if !self.observed.may_have_more() => return Some(result),
-                Completion::Ok(_) => parts += 1,
-                // The node has answered, and the judge reports what.
-                Completion::Fail(why) if wrong_bytes(&why).is_some() => return Some(why.into()),
-                Completion::Fail(why) | Completion::Info(why) => {
-                    attempts += 1;
-                    if attempts == PATIENT_ATTEMPTS || patience.is_over() || gives_up(&why) {
-                        return None;
-                    }
-                    tokio::time::sleep(pause).await;
-                }
-            }
-        }
-        Some(serde_json::Value::Null)
-    }
-
-    /// Performs each of these final operations until it has returned everything, or is not answered. After the deadline the first one
-    /// without an answer is the last.
-    pub(crate) async fn complete_each(&mut self, templates: &[Template], deadline: Instant, stop: &Stop) {
-        let load = self.load.clone();
-        for template in templates.iter().filter(|template| load.is_wanted(template)) {
-            for _ in 0..MOST_PARTS {
-                let Some(invocation) = self.observed.resolve(template) else { break };
-                if stop.has(Reason::Broken) {
-                    return;
-                }
-                let is_answered = self.perform(invocation, load.recorder.clock.now(), true).await.is_ok();
-                if !is_answered && Instant::now() > deadline {
-                    return;
-                }
-                if !is_answered || !self.observed.may_have_more() {
-                    break;
-                }
-            }
-        }
-    }
-
-    /// Goes to the node for the next operation after a completion. Returns the pause, if the node has not served.
-    pub(crate) fn choose_node(
-        &mut self,
-        completion: &Completion,
-        home: &mut Home,
-        now: Nanos,
-    ) -> Option<Duration> {
-        let is_declined = matches!(completion, Completion::Fail(why) if Declined::parse(why).is_some());
-        if completion.is_ok() || is_declined {
-            if home.served(now) {
-                self.go_to(home.node().clone());
-            }
-            return None;
-        }
-
-        let hinted = self.leader_hint.take().and_then(|hint| self.load.node_names.find(&hint));
-        let (pause, leaves) = match hinted {
-            Some(node) => home.redirected(&node, now),
-            None => home.refused(now),
-        };
-        if leaves {
-            self.go_to(home.node().clone());
-        }
-        Some(pause)
-    }
-
-    pub(crate) fn process(&self) -> u32 {
-        self.process
-    }
-
-    pub(crate) fn node(&self) -> &NodeId {
-        &self.home
-    }
-
-    /// Continues with another node, as a new process.
-    pub(crate) fn go_to(&mut self, node: NodeId) {
-        self.process += self.stride;
-        self.home = node;
-        self.client = (self.load.connect)(&self.home, self.follow_hints);
     }
 }
 

@@ -15,6 +15,7 @@ mod commands;
 pub(crate) mod containers;
 mod extension;
 mod faults;
+mod kept;
 mod machine;
 pub(crate) mod missing;
 mod named;
@@ -119,6 +120,9 @@ pub struct Plan {
     /// The names of the faults that the user has not named.
     #[serde(skip)]
     pub chosen_faults: Vec<String>,
+    /// The names of the faults for which the load is too short. Other seeds leave out others.
+    #[serde(skip)]
+    pub rotated_out: Vec<String>,
     /// Each with its own launch. The identity of a plan needs only their number, or with roles their names.
     #[serde(serialize_with = "serialize_count")]
     pub nodes: Vec<Node>,
@@ -319,6 +323,7 @@ impl Plan {
         let mut used = Vec::from_iter(self.schedule.iter().map(|fault| fault.kind.clone()));
         used.extend(self.cause_of_last_restart().filter(|_| keeps_restart).map(ToString::to_string));
         self.nemesis.retain(|nemesis| used.contains(&nemesis.to_string()));
+        self.rotated_out.retain(|name| used.contains(name));
         self.forget_unused_options();
     }
 
@@ -333,6 +338,7 @@ impl Plan {
         if self.nemesis.is_empty() {
             let Options { nemesis_interval, quiet, quorum, .. } = &mut self.options;
             (*nemesis_interval, *quiet, *quorum) = (None, None, None);
+            self.options.as_defaults = false;
         }
     }
 

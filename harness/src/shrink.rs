@@ -11,6 +11,7 @@ use std::time::Duration;
 use checker::delta_debugging::reduce;
 use history::Nanos;
 use internal::text::count;
+use workloads::kept::is_kept;
 
 use crate::plan::Plan;
 
@@ -117,11 +118,17 @@ impl<T: FnMut(&Plan) -> Probe> Search<T> {
         self.accepts(candidate);
     }
 
-    /// Uses only the key of the anomaly.
+    /// Does without kept keys, and then uses only the key of the anomaly. Which kept key a fault hits is a matter of chance.
     fn keys(&mut self) {
+        if self.seen.key.as_deref().is_some_and(is_kept) && self.plan.keepers() > 0 {
+            let mut candidate = self.plan.clone();
+            candidate.options.kept_keys = Some(0);
+            self.accepts(candidate);
+        }
         if let Some(key) = self.seen.key.clone() {
             let mut candidate = self.plan.clone();
             candidate.options.keys = vec![key];
+            candidate.forget_usual_kept_keys();
             self.accepts(candidate);
         }
     }
@@ -193,7 +200,7 @@ pub(crate) mod tests {
     fn load_time_is_shown_in_whole_milliseconds() {
         assert_eq!(
             size(&ended_at(&plan(), 1801)),
-            "1 fault and the final restart, 1.801 s, 15 clients, all keys"
+            "1 fault and the final restart, 1.801 s, 30 clients, all keys"
         );
     }
 
@@ -263,6 +270,6 @@ pub(crate) mod tests {
             left -= 1;
             if left == 0 { Probe::Over } else { needs(plan, [1, 2], 3_000, 2) }
         });
-        assert!(smallest.time_limit_ms < 20_000 && smallest.concurrency == 15, "{}", size(&smallest));
+        assert!(smallest.time_limit_ms < 20_000 && smallest.concurrency == 30, "{}", size(&smallest));
     }
 }

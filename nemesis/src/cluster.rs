@@ -125,6 +125,14 @@ pub trait Cluster: Send + Sync + 'static {
         Err("there are no clients".to_owned())
     }
 
+    /// Lets the load begin some writes, because a fault is about to hit. Returns within milliseconds.
+    async fn open_writes(&self) {}
+
+    /// For how many keys a node was not asked since their last write.
+    fn owed_reads(&self, _node: &NodeId) -> usize {
+        0
+    }
+
     /// Sends a write to a node without the links, and returns whether it was acknowledged. It changes no data of the
     /// workload, and is not in the history. Cancel-safe.
     async fn accepts_write(&self, _node: &NodeId) -> bool {

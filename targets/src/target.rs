@@ -154,10 +154,19 @@ pub struct FaultPolicy {
     pub defaults: DefaultFaults,
     /// Those that `all` stands for; `None` for every fault that a correct system survives.
     pub survived: Option<Vec<String>>,
+    /// Those that are added to both.
+    pub extra: Vec<String>,
     /// Whether the user chose these, and those in the default options. A run without one of them is not valid.
     pub is_users_choice: bool,
     /// Whether partitions leave the clients connected.
     pub spares_clients: bool,
+}
+
+impl FaultPolicy {
+    /// All faults that it has by name.
+    pub fn listed(&self) -> Vec<String> {
+        self.survived.iter().flatten().chain(&self.extra).cloned().collect()
+    }
 }
 
 /// The faults of a run that names none.

@@ -19,6 +19,7 @@ mod exploring;
 mod harm;
 mod images;
 mod joins;
+mod kept;
 mod latency;
 mod machine;
 mod matrix;

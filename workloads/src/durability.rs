@@ -11,6 +11,7 @@ use crate::generator::unique;
 use crate::outcome::is_silence;
 use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
+pub(crate) const PREFIX: &str = "d";
 /// One of so many operations is a read, which finds values that are wrong only for a while.
 const OPERATIONS_PER_READ: u64 = 5;
 /// How many templates a read looks back at most.
@@ -57,7 +58,7 @@ fn template(seed: u64, worker: u32, workers: u32, i: u64) -> Template {
 }
 
 fn key(number: i64) -> String {
-    format!("d{number}")
+    format!("{PREFIX}{number}")
 }
 
 /// A key that a client has tried to write.

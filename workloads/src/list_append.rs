@@ -40,6 +40,7 @@ pub(crate) const LIST_APPEND: Simple = Simple {
         readers: &["r"],
         writers: &["append"],
         overlaps: 50,
+        has_collections: true,
         can_be_redrawn: true,
         ..Properties::default()
     },

@@ -35,7 +35,8 @@ pub(crate) fn mixed() -> Parts {
             readers: &["read", "r"],
             writers: &["write", "cas", "delete", "add", "append"],
             overlaps: 100,
-            checks_cold_keys: true,
+            checks_any_register: true,
+            has_collections: true,
             can_be_redrawn: true,
             ..Properties::default()
         },

@@ -48,7 +48,7 @@ impl Workload for Register {
             claim: Some(Claim::Linearizable),
             spec: Some(Spec::Register),
             has_local_writers: true,
-            checks_cold_keys: true,
+            checks_any_register: true,
             functions: &[("read", 50), ("write", 50), ("cas", 50)],
             evidence: &[CAS_MATCHED, VALUE_READ],
             readers: &["read", "cas"],

@@ -30,6 +30,7 @@ pub(crate) const SET: Simple = Simple {
         readers: &["read"],
         writers: &["add"],
         overlaps: 100,
+        has_collections: true,
         can_be_redrawn: true,
         needs_own_mix: true,
         ..Properties::default()

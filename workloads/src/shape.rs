@@ -6,7 +6,8 @@
 //!   only on the worker and its number, so they stay unique.
 //! * A share of the operations goes to added registers, if the workload checks any register.
 //!
-//! Everything is a pure function of the seed. Without a variation, the templates are those of the workload.
+//! Everything is a pure function of the seed. Without a variation, the templates are those of the workload, except in a *common
+//! turn*, which all workers begin together and on one key. A fast server at a low rate would see no concurrency otherwise.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::{Invocation, Request, Rng, Template, Variation, Workload};
 /// The most keys that are written before the load: more than a counter of 16 bits holds.
 pub const MOST_FILLED: u64 = 70_000;
 
-/// The numbers of added registers: above those of any load, and below those of scenarios.
+/// The numbers of added registers: above those of any load and its kept keys.
 const FIRST_FILLED: u64 = 100_000_000;
 const FIRST_FRESH: u64 = 200_000_000;
 const HOT: u64 = 900_000_000;
@@ -34,6 +35,10 @@ const DRAWS: u64 = 32;
 /// The most operations of a worker in one burst, and the time between bursts that shortens them at low rates.
 const LONGEST_BURST: f64 = 8.0;
 const BURST_PERIOD: Duration = Duration::from_millis(250);
+/// The operations per second in common turns, as long as these are at most every second turn.
+const COMMON_RATE: f64 = 20.0;
+/// The key of common turns changes after so many templates. Workers are a few templates apart.
+const COMMON_KEY_TEMPLATES: u64 = 64;
 /// The lengths of the silences, as parts of the load. Each begins in one of its last three quarters.
 const SILENCE_DIVISORS: [u32; 3] = [32, 16, 5];
 /// How long a node gets only reads, in election timeouts, and the fewest such periods of a load.
@@ -54,6 +59,8 @@ pub struct LoadShape {
     /// The planned time. An extension has no silence.
     pub time: Duration,
     pub election_timeout: Duration,
+    /// Whether the coverage demands that reads overlap writes.
+    pub needs_overlaps: bool,
 }
 
 /// What a client may do.
@@ -70,7 +77,7 @@ pub fn obstacle(workload: &dyn Workload, variation: Variation) -> Option<&'stati
     match variation {
         Variation::ManyKeys if properties.reads_back => None,
         Variation::ManyKeys | Variation::HotKey => {
-            (!properties.checks_cold_keys).then_some("has keys of its own, and checks no others")
+            (!properties.checks_any_register).then_some("has keys of its own, and checks no others")
         }
         Variation::SplitClients | Variation::Bursts if !properties.can_be_redrawn => {
             Some("needs its own order and mix of operations")
@@ -85,7 +92,13 @@ pub fn obstacle(workload: &dyn Workload, variation: Variation) -> Option<&'stati
 impl LoadShape {
     /// That of a load without variations.
     pub fn even(pace: Pace) -> Self {
-        Self { variations: Vec::new(), pace, time: Duration::ZERO, election_timeout: Duration::ZERO }
+        Self {
+            variations: Vec::new(),
+            pace,
+            time: Duration::ZERO,
+            election_timeout: Duration::ZERO,
+            needs_overlaps: false,
+        }
     }
 
     pub fn has(&self, variation: Variation) -> bool {
@@ -95,7 +108,10 @@ impl LoadShape {
     /// The `i`-th template of a worker.
     pub fn template(&self, workload: &dyn Workload, worker: u32, i: u64, access: Access) -> Template {
         // Where each key is written once, a burst has many keys.
-        let has_one_key = self.has(Variation::Bursts) && !workload.properties().reads_back;
+        let has_one_key = (self.has(Variation::Bursts) || self.is_common(i)) && {
+            let properties = workload.properties();
+            properties.can_be_redrawn && !properties.reads_back
+        };
         let drawn = |draw| self.draw(workload, worker, i, access, draw);
         let misfits =
             |template: &Template| access != Access::Any && is_read(template) != (access == Access::Reads);
@@ -103,7 +119,8 @@ impl LoadShape {
         let mut drawn = (0..DRAWS).map(drawn);
         let best = if has_one_key {
             // All workers prefer the same keys, so they meet without knowing the keys of the workload.
-            let order = self.pace.seed ^ BURST_STREAM ^ (i / self.burst_length()) << 32;
+            let lasts = if self.has(Variation::Bursts) { self.burst_length() } else { COMMON_KEY_TEMPLATES };
+            let order = self.pace.seed ^ BURST_STREAM ^ (i / lasts) << 32;
             drawn.min_by_key(|template| (misfits(template), rank(order, template)))
         } else {
             drawn.find(|template| !misfits(template))
@@ -122,7 +139,7 @@ impl LoadShape {
 
         let seed = seed.wrapping_add(draw << 40);
         let mut rng = Rng::of(seed ^ ADDED_STREAM.rotate_left(8), worker, i);
-        let reads = access == Access::Reads || properties.checks_cold_keys && only_reads(worker, workers);
+        let reads = access == Access::Reads || properties.checks_any_register && only_reads(worker, workers);
         let value = unique(worker, workers, i);
 
         if is_hot {
@@ -177,7 +194,7 @@ impl LoadShape {
     /// The start of a worker's operation since the beginning of the load.
     pub fn intended(&self, worker: u32, turn: u64) -> Duration {
         if !self.has(Variation::Bursts) {
-            return self.pace.intended(worker, turn);
+            return self.pace.intended(if self.is_common(turn) { 0 } else { worker }, turn);
         }
 
         let first = turn - turn % self.burst_length();
@@ -188,6 +205,12 @@ impl LoadShape {
             }
         }
         time
+    }
+
+    /// Whether the turn or the template with this number is a common one.
+    pub fn is_common(&self, number: u64) -> bool {
+        let period = (self.pace.rate / COMMON_RATE).max(2.0) as u64;
+        self.needs_overlaps && self.pace.rate > 0.0 && number % period == 1
     }
 
     /// Whether a worker that is late leaves out an operation, to take part in a later burst that has begun.

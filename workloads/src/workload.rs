@@ -67,8 +67,10 @@ pub struct Properties {
     pub default_rate: f64,
     /// Whether a third of the workers stay at their own node, and do not follow its redirects to the leader.
     pub has_local_writers: bool,
-    /// Whether its checks also cover the registers of [`cold_keys`](crate::cold_keys).
-    pub checks_cold_keys: bool,
+    /// Whether its checks also cover added registers, such as [kept keys](crate::kept).
+    pub checks_any_register: bool,
+    /// Whether it writes lists or a set, and its checks accept any further read of them.
+    pub has_collections: bool,
     /// Whether each template may come from another seed, and be left out: see [`shape`](crate::shape).
     pub can_be_redrawn: bool,
     /// Whether its clients cannot be split into readers and writers: they would test too little, or read too much.

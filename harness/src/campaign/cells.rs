@@ -81,7 +81,10 @@ fn faults_in_name(plan: &Plan, arguments: &Arguments) -> anyhow::Result<Vec<Stri
     let are_chosen = !arguments.over(&described(&*plan.target)?).nemesis.is_empty()
         || policy.is_users_choice && policy.survived.is_some();
 
-    let named = plan.nemesis.iter().filter(|fault| are_chosen || fault.kind() != Kind::Operation);
+    let named = plan
+        .nemesis
+        .iter()
+        .filter(|fault| are_chosen || !matches!(fault.kind(), Kind::Operation | Kind::Transfer));
     Ok(named.map(Nemesis::to_string).collect())
 }
 

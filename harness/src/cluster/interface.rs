@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use history::{NodeId, Roles};
@@ -14,10 +14,15 @@ use nemesis::{Cluster, CustomFault, KeyStep, LeaderSource, NodeStatus, Operation
 use targets::{Membership, NodeProcess, Peer};
 use workloads::Request;
 
-use super::{RunCluster, WRITE_PAUSE};
+use super::{KeyClient, RunCluster, WRITE_PAUSE};
 use crate::recorder::stall::Patience;
 
 impl RunCluster {
+    /// `None` before and after the load.
+    pub(super) fn key_client(&self) -> Option<Arc<dyn KeyClient>> {
+        self.key_client.lock().as_ref().and_then(Weak::upgrade)
+    }
+
     /// The addresses of a node for membership changes.
     pub(super) fn peer(&self, node: &NodeId) -> Result<Peer, String> {
         let client = self.address(node).ok_or_else(|| format!("{node} is not a node of this cluster"))?;
@@ -120,8 +125,7 @@ impl Cluster for RunCluster {
     }
 
     async fn use_keys(&self, step: KeyStep, node: &NodeId, resumes: bool) -> Result<usize, String> {
-        let client = self.scenario_client.lock().as_ref().and_then(Weak::upgrade);
-        let client = client.ok_or("the load is over")?;
+        let client = self.key_client().ok_or("the load is over")?;
         let task = tokio::spawn(client.perform(step, node.clone(), resumes));
         let served = task.await.map_err(|error| error.to_string())??;
         if served > 0 {
@@ -137,6 +141,16 @@ impl Cluster for RunCluster {
         }
         tokio::time::sleep(self.election_timeout() / 2).await;
         Ok(requests.len())
+    }
+
+    async fn open_writes(&self) {
+        if let Some(client) = self.key_client() {
+            client.open_writes().await;
+        }
+    }
+
+    fn owed_reads(&self, node: &NodeId) -> usize {
+        self.key_client().map_or(0, |client| client.owed_reads(node))
     }
 
     async fn accepts_write(&self, node: &NodeId) -> bool {

@@ -112,6 +112,9 @@ impl RunCluster {
             if leader != last {
                 let (node, term) = leader.clone().map_or((None, 0), |(node, term)| (Some(node), term));
                 self.leaders.lock().entry(role.name.clone()).or_default().node.clone_from(&node);
+                if let Some(client) = self.key_client().filter(|_| role.serves_clients) {
+                    client.set_leader(node.as_ref());
+                }
                 sink.record_entry(self.entry_of(role, RunEvent::Leader { time: sink.now(), node, term }))
                     .await;
                 last = leader;

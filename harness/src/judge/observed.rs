@@ -128,7 +128,7 @@ impl Judge {
         let claim =
             claim.map_or_else(|| recorded_claim(&record.info, &*workload), |claim| Ok(Some(claim)))?;
         Ok(Self {
-            info: roles::with_serving_nodes(record.info.clone(), &record.origin.roles),
+            info: roles::with_serving_nodes(record.scheduled_info(), &record.origin.roles),
             roles: match record.origin.roles.is_uniform() {
                 true => Roles::uniform(record.info.nodes.clone()),
                 false => record.origin.roles.clone(),

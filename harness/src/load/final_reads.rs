@@ -134,19 +134,19 @@ pub(crate) struct FinalReads {
 
 impl FinalReads {
     /// Reads everything in each session. The coverage reports a node whose reads failed.
-    pub(crate) async fn perform(self, sessions: Vec<Session>) -> anyhow::Result<()> {
+    ///
+    /// Returns the other nodes, unless none has served. Further reads must not hide such a failure.
+    pub(crate) async fn perform(self, sessions: Vec<Session>) -> anyhow::Result<Vec<NodeId>> {
         let reads = Arc::new(self);
         let is_one_complete = Arc::new(AtomicBool::new(false));
 
         let read = |session: Session| {
             let reads = reads.clone();
             let is_one_complete = is_one_complete.clone();
-            async move {
-                reads.read_in(session, &is_one_complete).await;
-                Ok(())
-            }
+            async move { Ok(reads.read_in(session, &is_one_complete).await) }
         };
-        join(sessions.into_iter().map(read).collect(), "a final reader panicked").await.map(drop)
+        let nodes = join(sessions.into_iter().map(read).collect(), "a final reader panicked").await?;
+        Ok(nodes.into_iter().flatten().filter(|_| is_one_complete.load(Ordering::Relaxed)).collect())
     }
 
     /// Whether followers refused reads with this error before the load.
@@ -154,13 +154,17 @@ impl FinalReads {
         self.refusals.iter().any(|refusal| is_same_refusal(refusal, error))
     }
 
-    async fn read_in(&self, mut session: Session, is_one_complete: &AtomicBool) {
+    /// Returns the node, if it has served or is a follower.
+    async fn read_in(&self, mut session: Session, is_one_complete: &AtomicBool) -> Option<NodeId> {
         // A follower is asked until another node is done, because it may become the leader meanwhile.
+        let is_follower = AtomicBool::new(false);
         let gives_up = |error: &str| {
+            is_follower.store(self.is_refusal(error), Ordering::Relaxed);
             !self.has_recovered || self.is_refusal(error) && is_one_complete.load(Ordering::Relaxed)
         };
-        if session.one_by_one(&self.templates, &self.stop, true, gives_up).await {
-            is_one_complete.store(true, Ordering::Relaxed);
-        }
+
+        let is_complete = session.one_by_one(&self.templates, &self.stop, true, gives_up).await;
+        is_one_complete.fetch_or(is_complete, Ordering::Relaxed);
+        (is_complete || is_follower.into_inner()).then(|| session.node().clone())
     }
 }

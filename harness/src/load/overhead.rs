@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use targets::program::{ClientPrograms, ProgramCommand, greeting};
 use workloads::client::Pending;
 use workloads::generator::Pace;
+use workloads::kept::{KeptKeys, KeptSetting};
 use workloads::register::Register;
 use workloads::shape::LoadShape;
 use workloads::template::Observed;
@@ -136,6 +137,11 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         end: start + Nanos::from(time),
         foremost: 0.into(),
         writes: super::warm_up::WriteStreak::default(),
+        keepers: 0,
+        progress: Default::default(),
+        kept: KeptKeys::new(KeptSetting { nodes: 1, ..KeptSetting::default() }, start).into(),
+        keepers_needed: Default::default(),
+        keepers_began: Default::default(),
     };
     Ok((load, ending))
 }

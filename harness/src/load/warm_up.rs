@@ -49,6 +49,10 @@ impl WriteStreak {
         self.state.lock().get_or_insert_default();
     }
 
+    pub(crate) fn has_begun(&self) -> bool {
+        self.state.lock().is_some()
+    }
+
     pub(crate) fn succeeded(&self, now: Nanos) {
         let mut state = self.state.lock();
         let streak = state.get_or_insert_default();

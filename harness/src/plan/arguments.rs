@@ -66,7 +66,8 @@ pub struct Arguments {
     /// Operations per second of all clients together; 0 = as fast as possible [default: depends on the workload]
     #[arg(long)]
     pub rate: Option<Named<f64>>,
-    /// The number of clients; `2n` means twice the number of nodes [default: 3n; 15n for systems without replication]
+    /// The number of clients; `2n` means twice the number of nodes [default: 3n, or 15n for systems without replication; 3n more
+    /// for --kept-keys]
     #[arg(long)]
     pub concurrency: Option<String>,
     /// The seed of operations and faults [default: random; it is printed]

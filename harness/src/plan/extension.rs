@@ -25,6 +25,8 @@ impl Plan {
     /// The part with this number, from 0: faults for the requirements that are not met yet, or of all kinds.
     pub(crate) fn extension_part(&self, number: u64, unmet: &[Requirement]) -> anyhow::Result<ExtensionPart> {
         let mut nemeses = self.nemesis.clone();
+        nemeses.retain(|nemesis| !self.rotated_out.contains(&nemesis.to_string()));
+
         let seed = (!self.seed).wrapping_sub(number);
         let mut setting = Setting { seed, time_limit: self.extension(), ..self.setting()? };
         let timing = setting.timing;

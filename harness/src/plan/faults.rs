@@ -2,6 +2,7 @@
 //!
 //! Their schedule is determined by the seed.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::anyhow;
@@ -11,7 +12,7 @@ use nemesis::schedule::{Quorum, Setting, Timing};
 use nemesis::{Event, Kind, Nemesis, UnknownNemesis};
 use serde::Serializer;
 use strum::VariantArray;
-use targets::{DefaultFaults, NODE_LIMIT, Target};
+use targets::{DefaultFaults, FaultPolicy, NODE_LIMIT, Target};
 
 use super::machine::Mechanism;
 use super::{HERE, Net, Plan, aims, applicable, missing};
@@ -102,9 +103,16 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         names.push(Kind::LostReply.name());
     }
 
-    let defaults = plan.target.faults().defaults;
+    let FaultPolicy { defaults, extra, .. } = plan.target.faults();
     match &defaults {
-        DefaultFaults::Basic => {}
+        DefaultFaults::Basic => {
+            // If only the leader serves, the other nodes have to lead to show their data.
+            let can_transfer =
+                plan.target.control().offers_transfer() && plan.roles().serving_nodes().len() > 1;
+            if can_transfer && has_room(plan, MAINTAINED_LOAD_UNITS) {
+                names.push(Kind::Transfer.name());
+            }
+        }
         DefaultFaults::Extended | DefaultFaults::WithClocks => {
             // An old leader can return only if a majority has elected another one without it.
             if plan.nodes.len() > 2 && has_room(plan, USUAL_LOAD_UNITS) {
@@ -123,7 +131,16 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         let operations = plan.target.control().default_operations();
         names.extend(operations.iter().map(|name| format!("{}:{name}", Kind::Operation)));
     }
-    parse_for(&*plan.target, &names).map_err(|error| usage(format!("--faults: {error}")))
+    names.extend(extra);
+
+    let faults = parse_for(&*plan.target, &names).map_err(|error| usage(format!("--faults: {error}")))?;
+    Ok(each_once(faults))
+}
+
+fn each_once(mut faults: Vec<Nemesis>) -> Vec<Nemesis> {
+    let mut seen = BTreeSet::new();
+    faults.retain(|fault| seen.insert(fault.clone()));
+    faults
 }
 
 pub(super) fn wants_all(typed: &[String]) -> bool {
@@ -142,9 +159,8 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     };
     let operations =
         applicable::operations(plan).into_iter().map(|name| format!("{}:{name}", Kind::Operation));
-    let mut operations = parse_nemeses(&operations.collect::<Vec<_>>())?;
-    operations.retain(|operation| !candidates.contains(operation));
-    candidates.extend(operations);
+    candidates.extend(parse_nemeses(&operations.collect::<Vec<_>>())?);
+    candidates.extend(parse_for(&*plan.target, &plan.target.faults().extra).map_err(usage)?);
     // Commands do not show which of their requests were acknowledged.
     if candidates.contains(&Kind::Power.into()) && plan.commands.is_none() {
         candidates.extend(parse_nemeses(&[AT_PROMISE.to_owned()])?);
@@ -160,7 +176,7 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         applicable::check(&alone).is_ok() && alone.with_schedule().is_ok()
     };
     candidates.retain(is_possible);
-    Ok(candidates)
+    Ok(each_once(candidates))
 }
 
 /// Adds the scenario to all faults, if the target survives its steps and the load has room for it.
@@ -265,7 +281,13 @@ impl Plan {
         let (schedule, extended) = self.planned(&setting);
         self.schedule = schedule.faults;
         self.extended_ms = self.extended_ms.max(extended.as_millis() as u64);
-        self.every_nemesis_fits(&setting)?;
+
+        if setting.rotates && setting.timing.is_free() {
+            let is_missing = |name: &String| self.schedule.iter().all(|fault| fault.kind != *name);
+            self.rotated_out = self.nemesis.iter().map(Nemesis::to_string).filter(is_missing).collect();
+        } else {
+            self.every_nemesis_fits(&setting)?;
+        }
         Ok(self)
     }
 
@@ -307,6 +329,7 @@ impl Plan {
             has_leader: self.target.control().reports().leader,
             cuts_clients: !self.target.faults().spares_clients,
             timing: self.fault_timing(),
+            rotates: self.options.as_defaults,
             scripts: Scripts::load(&self.nemesis).map_err(no_scenario)?,
         })
     }

@@ -6,6 +6,8 @@ use nemesis::scenario::Scripts;
 use nemesis::{Kind, Nemesis};
 use targets::Situation;
 
+use super::arguments::described;
+use super::faults::in_full;
 use super::machine::Mechanism;
 use super::{Net, Plan, applicable, prefers_switch};
 use crate::exit;
@@ -16,7 +18,7 @@ use crate::store::fault_name::is_accepted;
 pub(super) enum Origin {
     /// The user, on the command line or in a campaign.
     Typed,
-    /// `--faults` in the `options` of a description.
+    /// `--faults` in the `options` of a description, or with `--as-defaults`.
     Options,
     /// The defaults or `all`, which include the `faults` of a description.
     Defaults,
@@ -49,7 +51,7 @@ pub(super) fn leave_out(plan: &mut Plan, origin: Origin) -> anyhow::Result<()> {
     let lost_network = plan.nodes.len() > 1 && !kept.iter().any(is_network_fault);
     for (nemesis, missing, is_accepted) in &mut left_out {
         let is_essential = kept.is_empty() || lost_network && is_network_fault(nemesis);
-        missing.required = !*is_accepted && (is_essential || is_named_by_user(plan, origin, nemesis));
+        missing.required = !*is_accepted && (is_essential || is_named_by_user(plan, nemesis));
     }
 
     plan.left_out = left_out.into_iter().map(|(_, missing, _)| missing).collect();
@@ -88,9 +90,8 @@ fn refusal(code: u8, MissingFault { fault, cause, fix, .. }: &MissingFault) -> a
 pub(super) fn chosen(plan: &Plan, origin: Origin) -> Vec<String> {
     // An exploration requires an effect of the user's faults in some run of the night, and not in each.
     let is_explored = plan.labels.campaign.as_ref().is_some_and(|campaign| campaign.explores);
-    let is_chosen = |nemesis: &&Nemesis| {
-        is_explored || origin != Origin::Typed && !is_named_by_user(plan, origin, nemesis)
-    };
+    let is_chosen =
+        |nemesis: &&Nemesis| is_explored || origin != Origin::Typed && !is_named_by_user(plan, nemesis);
     plan.nemesis.iter().filter(is_chosen).map(Nemesis::to_string).collect()
 }
 
@@ -98,11 +99,14 @@ fn is_network_fault(nemesis: &Nemesis) -> bool {
     nemesis.kind().needs_peer_addresses() || nemesis.kind().needs_switch()
 }
 
-fn is_named_by_user(plan: &Plan, origin: Origin, nemesis: &Nemesis) -> bool {
+/// Whether a description of the user has the fault, in a list or in its options.
+fn is_named_by_user(plan: &Plan, nemesis: &Nemesis) -> bool {
     let policy = plan.target.faults();
-    let mut listed = policy.survived.iter().flatten();
-    let is_listed = listed.any(|name| Nemesis::parse_each(name).is_ok_and(|each| each.contains(nemesis)));
-    policy.is_users_choice && (origin == Origin::Options || is_listed)
+    let in_options = described(&*plan.target).unwrap_or_default().nemesis;
+
+    let has = |names: &[String]| in_full(names, &*plan.target).is_ok_and(|faults| faults.contains(nemesis));
+    let is_listed = |name: &String| Nemesis::parse_each(name).is_ok_and(|each| each.contains(nemesis));
+    policy.is_users_choice && (has(&in_options) || policy.listed().iter().any(is_listed))
 }
 
 /// Whether a fault is impossible because nodes that should have a switch are on loopback.

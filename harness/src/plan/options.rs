@@ -12,6 +12,7 @@ use machine::links::Distribution;
 use nemesis::schedule::{Interval, Quiet, Quorum};
 use serde::Serialize;
 use targets::maelstrom::topology::Topology;
+use workloads::kept::MOST_KEYS;
 use workloads::{Reads, Variation};
 
 use super::access::AccessArguments;
@@ -55,6 +56,11 @@ pub struct Options {
     /// what that level promises [default: the target's strongest]
     #[arg(long, value_name = "LEVEL")]
     pub isolation: Option<String>,
+    /// Treat --faults as defaults: a short load may leave some out, and only those of the description must have an effect.
+    /// The command that repeats a run has it if the faults were not typed
+    #[arg(long)]
+    #[serde(skip)]
+    pub as_defaults: bool,
     /// Faults without which the run may be valid if this machine cannot apply them, or if they do not reach the server,
     /// separated by commas. The verdict still names them
     #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
@@ -103,6 +109,11 @@ pub struct Options {
     /// Use only these keys, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
     pub keys: Vec<String>,
+    /// The most keys that are written, changed once and then only read, through every node; 0 = none [default: 10000 for
+    /// `register`, `mixed` and `durability`; 0 on an existing cluster]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=i64::from(MOST_KEYS)))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept_keys: Option<u32>,
     /// How data and clients differ from small numbers, few keys and an even mix, separated by commas: `values`, `key-names`,
     /// `many-keys`, `hot-key`, `split-clients`, `bursts`
     #[arg(long, value_delimiter = ',', value_name = "WAYS")]

@@ -25,7 +25,8 @@ impl Plan {
     /// The entries that follow from the plan. A run adds its id, the tested build and the machine.
     pub(crate) fn to_record(&self) -> Record {
         let target = &self.target;
-        let (with_options, options) = self.options.to_record();
+        let (with_options, mut options) = self.options.to_record();
+        options.kept_keys = Some(self.kept_keys()).filter(|keys| *keys > 0);
 
         let info = RunInfo {
             schema: SCHEMA,
@@ -81,6 +82,7 @@ impl Plan {
             evidence: Some(self.evidence()),
             left_out: self.left_out.clone(),
             chosen_faults: self.chosen_faults.clone(),
+            rotated_out: self.rotated_out.clone(),
             caveats: self.warnings().into_iter().map(|detail| Caveat::Remark { detail }).collect(),
             ..Record::default()
         }
@@ -88,7 +90,11 @@ impl Plan {
 
     /// What the user has to know before the run and in its verdict.
     pub fn warnings(&self) -> Vec<String> {
-        self.never_run_warning().into_iter().chain(self.no_case_warning()).collect()
+        self.never_run_warning()
+            .into_iter()
+            .chain(self.no_case_warning())
+            .chain(self.rotation_warning())
+            .collect()
     }
 
     /// The one about a description with `never_run`.
@@ -123,7 +129,7 @@ impl Plan {
             None => Named::of_target(&*target, &info.workload).map_err(usage)?,
         };
 
-        Ok(Self {
+        let mut plan = Self {
             commands: options.commands.planned(shell, (&*target, workload.name()), info.seed)?,
             workload,
             nodes: NodeCounts::of(&record.origin.roles, info.nodes.len()).nodes(&*target).map_err(usage)?,
@@ -131,6 +137,7 @@ impl Plan {
             nemesis: parse_nemeses(&info.nemesis).with_context(|| paths.run().display().to_string())?,
             left_out: record.left_out.clone(),
             chosen_faults: record.chosen_faults.clone(),
+            rotated_out: record.rotated_out.clone(),
             concurrency: info.concurrency,
             rate: info.rate,
             time_limit_ms: info.time_limit_ms,
@@ -151,7 +158,9 @@ impl Plan {
             fail_fast: false,
             sought_kind: None,
             labels: Labels::default(),
-        })
+        };
+        plan.forget_usual_kept_keys();
+        Ok(plan)
     }
 
     /// What the target promises. That is about stored data, and does not imply what a lease run checks.
@@ -223,6 +232,7 @@ impl Options {
             read_consistency: _,
             net,
             isolation,
+            as_defaults,
             accept_missing,
             nemesis_interval,
             quiet,
@@ -234,6 +244,7 @@ impl Options {
             availability,
             settle,
             keys,
+            kept_keys,
             vary,
             latency,
             latency_dist,
@@ -268,6 +279,8 @@ impl Options {
             test_timeout: name(commands.test_timeout),
             requires_assertions: commands.requires_assertions,
             clients,
+            as_defaults,
+            kept_keys,
             accept_missing,
             settle: name(settle),
             situations,
@@ -309,6 +322,8 @@ impl Options {
             availability: optional(info.availability.as_deref())?,
             settle: optional(options.settle.as_deref())?,
             keys: info.keys.clone(),
+            kept_keys: options.kept_keys.or(Some(0)),
+            as_defaults: options.as_defaults,
             vary: options.vary.iter().map(|typed| parse(typed)).collect::<Result<_, _>>()?,
             latency: optional(options.latency.as_deref())?,
             latency_dist: optional(options.latency_dist.as_deref())?,
@@ -346,7 +361,7 @@ mod tests {
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
         --settle=2s --situations=40 --min-cases=2 --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --assertions \
-        --vary=values,bursts --topology=line --node-arg=-v --node-env=A=1 --mutant=B1";
+        --vary=values,bursts --topology=line --node-arg=-v --node-env=A=1 --mutant=B1 --kept-keys=9 --as-defaults";
 
     fn repeated(written: Value) -> Plan {
         Plan::of_run(&serde_json::from_value(written).unwrap(), &RunPaths::new("run")).unwrap()
@@ -378,10 +393,11 @@ mod tests {
     }
 
     #[test]
-    fn record_without_later_entries_is_repeated_without_an_extension() {
+    fn record_without_later_entries_is_repeated_without_an_extension_and_kept_keys() {
         let plan = plan_of("--workload=register --faults=none").unwrap();
         let old = RunInfo { extend_ms: None, ..plan.to_record().info };
 
-        assert_eq!(repeated(json!(old)), Plan { extend_ms: 0, ..plan });
+        let options = Options { kept_keys: Some(0), ..plan.options.clone() };
+        assert_eq!(repeated(json!(old)), Plan { extend_ms: 0, options, ..plan });
     }
 }

@@ -11,6 +11,9 @@ use super::Plan;
 const OTHERS_TIME: Duration = Duration::from_secs(15);
 const OTHERS_UNITS: u32 = 15;
 
+/// A time limit grows in steps of this length.
+const TIME_STEP: Duration = Duration::from_secs(5);
+
 /// The fault that the planner has to place for a requirement. Random faults are enough for the others.
 pub(super) fn required_fault(requirement: &Requirement) -> Option<RequiredFault> {
     match requirement {
@@ -63,7 +66,32 @@ impl Plan {
         Ok(())
     }
 
-    /// The schedule, and the part of the extension that it uses for required faults.
+    /// The shortest time limit, from the present one on, with room for every kind of fault and the compositions.
+    pub(super) fn time_for_all_faults(&self) -> anyhow::Result<Duration> {
+        let required = self.required_faults();
+        let mut setting = self.setting()?;
+        loop {
+            let lacking =
+                schedule::plan(&self.nemesis, &setting, &required, self.case_quota()).lacking.for_round;
+            if lacking.is_zero() {
+                return Ok(setting.time_limit);
+            }
+            setting.time_limit += TIME_STEP * lacking.div_duration_f64(TIME_STEP).ceil() as u32;
+        }
+    }
+
+    pub(super) fn rotation_warning(&self) -> Option<String> {
+        if self.rotated_out.is_empty() {
+            return None;
+        }
+        let names = Vec::from_iter(self.rotated_out.iter().map(|name| format!("`{name}`"))).join(", ");
+        let needed = self.time_for_all_faults().ok()?.as_secs_f64().ceil();
+        Some(format!(
+            "Left out for lack of time: {names}. Other seeds leave out other faults, and --time-limit {needed}s has room for all."
+        ))
+    }
+
+    /// The schedule, and the part of the extension that it uses for required and typed faults.
     pub(super) fn planned(&self, setting: &Setting) -> (Schedule, Duration) {
         let required = self.required_faults();
         let longer_by = |time| {
@@ -74,7 +102,14 @@ impl Plan {
         let lacking = self.needed_load(setting, self.time_limit()).saturating_sub(self.time_limit());
         let (schedule, used) = longer_by(lacking.min(Duration::from_millis(self.extend_ms)));
         let is_in_vain = !used.is_zero() && schedule.unplaced.len() == required.len();
-        if is_in_vain { longer_by(Duration::ZERO) } else { (schedule, used) }
+        let (schedule, used) = if is_in_vain { longer_by(Duration::ZERO) } else { (schedule, used) };
+
+        // The other half is for what the run turns out to lack. A default extension may yet grow beyond the time limit.
+        let half = Duration::from_millis(self.extend_ms.min(self.time_limit_ms) / 2);
+        // Twice the time, because the fault-free times at both ends grow with a short load.
+        let lacking = Duration::from_secs((2 * schedule.lacking.for_kinds).as_secs_f64().ceil() as u64);
+        let wanted = half.min(used + lacking);
+        if setting.rotates || wanted <= used { (schedule, used) } else { longer_by(wanted) }
     }
 
     /// The requirements for which the planner has found no fault.
@@ -109,6 +144,14 @@ impl Plan {
             ));
         }
 
+        if !setting.rotates && self.sweep.is_none() && !self.planned(&setting).0.lacking.for_kinds.is_zero() {
+            let needed = self.time_for_all_faults().unwrap_or_default().as_secs_f64().ceil();
+            let note = format!(
+                "faults are shortened so far that the system may not notice them; use --time-limit {needed}s"
+            );
+            notes.push(("note:", note));
+        }
+
         for (requirement, obstacle) in unplaced {
             let warning = match obstacle {
                 Obstacle::Kinds => format!(
@@ -128,7 +171,7 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use super::*;
 
     use crate::plan::arguments::tests::{description, plan_of};
 
@@ -155,6 +198,52 @@ mod tests {
 
         let single = plan_of(&format!("{} --net links --time-limit 5m --nodes 1", file.display())).unwrap();
         assert!(!single.to_record().needs_failover, "no other node can take over");
+    }
+
+    const MANY: &str =
+        "kill,pause,term,crash-loop,rolling-restart,starve,partition,black-hole,latency,reset,idle";
+
+    fn plan_with(keys: &str, options: &str) -> (Plan, tempfile::TempDir) {
+        let dir = tempfile::tempdir().unwrap();
+        let usual = "command = ['true']\nport = 8001\npeers.each = '{peer.ip}:8002'\npeer_ports = [8002]";
+        let file = description(dir.path(), &format!("{usual}\nelection_timeout = '2s'\n{keys}"));
+        (plan_of(&format!("{} --net links --seed 1 {options}", file.display())).unwrap(), dir)
+    }
+
+    #[test]
+    fn origin_of_the_faults_decides_whether_they_lengthen_the_load_or_rotate() {
+        let listed = format!("faults = {:?}", Vec::from_iter(MANY.split(',')));
+        let typed = format!("--faults {MANY}");
+        for (keys, options, is_longer, rotates) in [
+            (&*listed, "", true, false),
+            (&format!("extra_{listed}"), "", true, false),
+            (&format!("options = ['--faults', '{MANY}']"), "", true, false),
+            (&listed, "--time-limit 30s", false, true),
+            ("", "--faults all", false, true),
+            ("", &typed, true, false),
+            ("", &format!("{typed} --time-limit 30s"), false, false),
+        ] {
+            let (plan, _dir) = plan_with(keys, options);
+            assert_eq!(
+                (plan.time_limit_ms > 30_000, plan.rotation_warning().is_some()),
+                (is_longer, rotates),
+                "{keys} {options}"
+            );
+
+            let mut left_out = plan.rotated_out.iter().cloned().map(|fault| Requirement::Effect { fault });
+            assert!(left_out.all(|effect| !plan.requirements().contains(&effect)));
+
+            let again = plan_of(plan.repro().trim_start_matches("shakedown run")).unwrap();
+            assert_eq!(again.requirements(), plan.requirements(), "{keys} {options}");
+            assert_eq!(again.schedule, plan.schedule, "{keys} {options}");
+        }
+    }
+
+    #[test]
+    fn extra_faults_need_an_effect_and_the_defaults_beside_them_do_not() {
+        let (plan, _dir) = plan_with("extra_faults = ['term', 'kill']", "");
+        assert_eq!(crate::plan::faults::joined(&plan.nemesis), "kill,pause,partition,term");
+        assert_eq!(plan.chosen_faults, ["pause", "partition"]);
     }
 
     #[test]

@@ -27,6 +27,7 @@ impl Plan {
             nemesis: _,
             left_out: _,
             chosen_faults: _,
+            rotated_out: _,
             nodes: _,
             // How much is tried. The requirements of the workload and the faults say whether it was enough.
             concurrency: _,
@@ -121,7 +122,8 @@ impl Plan {
     }
 
     fn of_faults(&self) -> Vec<Requirement> {
-        let names = self.nemesis.iter().map(Nemesis::to_string);
+        let names =
+            self.nemesis.iter().map(Nemesis::to_string).filter(|name| !self.rotated_out.contains(name));
         let (chosen, named): (Vec<_>, Vec<_>) = names.partition(|name| self.chosen_faults.contains(name));
         let missing = self.left_out.iter().filter(|missing| missing.required);
 
@@ -161,6 +163,7 @@ impl Plan {
             read_consistency: _,
             isolation: _,
             keys: _,
+            kept_keys: _,
             settle: _,
             // The same for the faults.
             nemesis_interval: _,
@@ -172,6 +175,7 @@ impl Plan {
             situations: _,
             min_cases: _,
             // These only waive something.
+            as_defaults: _,
             accept_missing: _,
             ignore_traces: _,
         } = options;

@@ -31,6 +31,8 @@ const EXTENSION_LIMIT: Duration = Duration::from_secs(180);
 pub(super) struct Open {
     pub(super) faults: bool,
     pub(super) time_limit: bool,
+    /// Whether the time limit also grows until all faults fit.
+    pub(super) time_for_faults: bool,
     pub(super) extension: bool,
 }
 
@@ -56,6 +58,9 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
 
     if open.time_limit {
         plan.take_needed_time()?;
+    }
+    if open.time_for_faults {
+        plan.time_limit_ms = plan.time_for_all_faults()?.as_millis() as u64;
     }
     let mut plan = plan.with_schedule()?;
     if !plan.has_cases() {

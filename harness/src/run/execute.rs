@@ -159,12 +159,17 @@ impl Run<'_> {
         let reach = Reach::observe(&self.cluster, self.plan);
         let load = Load::with_first_process(filled.next_process, self.plan, &self.cluster, self.recorder);
 
+        if !baseline.refusals.is_empty() {
+            load.kept.lock().set_only_leader_serves();
+        }
+        load.set_leader(nemesis::Cluster::leader(&*self.cluster).await.as_ref());
+
         let scenario_client = ScenarioClient::new(self.plan, &load);
-        *self.cluster.scenario_client.lock() = Some(Arc::<ScenarioClient>::downgrade(&scenario_client));
+        *self.cluster.key_client.lock() = Some(Arc::<ScenarioClient>::downgrade(&scenario_client));
 
         let ended = self.apply_load(&load, &reach).await?;
         let used = self.heal(ended, &reach).await;
-        let cold_reads = scenario_client.close().await;
+        scenario_client.close().await;
         let mut used = used?;
         if self.stop.has(Reason::Broken) {
             return Ok(());
@@ -176,7 +181,7 @@ impl Run<'_> {
         let read = match (recovered, &self.commands) {
             (Ok(has_recovered), Some(commands)) => self.final_commands(commands, has_recovered).await,
             (Ok(has_recovered), None) => {
-                self.final_reads(&load, used, cold_reads, baseline.refusals, has_recovered).await
+                self.final_reads(&load, used, baseline.refusals, has_recovered).await
             }
             (Err(error), _) => Err(error),
         };
@@ -288,7 +293,7 @@ impl Run<'_> {
         let cases = Cases::new(&plan.schedule, plan.min_cases(), &plan.repeated_cases);
         let mut extension =
             Extension::new(&plan, begin, self.record, paths, progress, cases.clone(), reach.clone());
-        let nemesis = self.start_nemesis(plan, begin, cases.clone(), extension.unmet());
+        let nemesis = self.start_nemesis(plan, load, begin, cases.clone(), extension.unmet());
 
         tokio::select! {
             () = extension.over() => stop.request(Reason::LoadComplete),

@@ -65,7 +65,7 @@ impl Extension {
         requirements.retain(|one| !matches!(one, Requirement::FinalReads | Requirement::Replicas));
         requirements.retain(|one| unplaced.iter().all(|(other, _)| other != one));
 
-        let meter = CoverageMeter::new(record.info.clone(), paths.clone(), requirements, &*plan.workload);
+        let meter = CoverageMeter::new(record.scheduled_info(), paths.clone(), requirements, &*plan.workload);
         Self {
             meter: Some(CoverageMeter {
                 reach: Some(reach),

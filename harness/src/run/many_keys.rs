@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use history::{Nanos, Operations, Outcome};
 use workloads::durability::Written;
+use workloads::kept::is_kept;
 use workloads::shape::{MOST_FILLED, filling_template, is_one_of_many};
 use workloads::{Request, Variation};
 
@@ -45,7 +46,7 @@ pub(super) async fn fill(load: Arc<Load>, time: Duration, stop: &Stop) -> anyhow
     let end = load.start + time.into();
     let filling = Arc::new(Filling { load, end, next: AtomicU64::new(0), stop: stop.clone() });
 
-    let workers = (0..filling.load.workers).map(|worker| {
+    let workers = (0..filling.load.clients()).map(|worker| {
         let filling = filling.clone();
         async move { Ok(filling.write(worker).await) }
     });
@@ -93,11 +94,12 @@ impl Filling {
     }
 }
 
-/// The final reads of the many keys that clients have tried to change.
+/// The final reads of the many keys and the kept keys that clients have tried to change.
 pub(super) fn changed(operations: &Operations) -> Vec<Written> {
     let changes = operations.iter().filter(|operation| operation.f != "read");
-    let mut keys =
-        BTreeSet::from_iter(changes.filter_map(|change| change.key).filter(|key| is_one_of_many(key)));
+    let mut keys = BTreeSet::from_iter(
+        changes.filter_map(|change| change.key).filter(|key| is_one_of_many(key) || is_kept(key)),
+    );
     if let Some(readable) = only_readable_keys(operations) {
         keys.retain(|key| readable.contains(key));
     }

@@ -1,5 +1,5 @@
 //! The final reads of `durability`: every written key through every node, until it appears or the time is over.
-//! The keys of `--vary many-keys` are read in the same way.
+//! Kept keys and those of `--vary many-keys` are read in the same way.
 //!
 //! The time counts from the end of the first round, so the last of many keys gets as much of it as the first.
 //! All clients of the load share the work. Every read is recorded, and only the checker judges the results.
@@ -102,7 +102,7 @@ impl ReadBack {
         // Each client continues as a process that the load has not used.
         let last_process = (0..operations.len()).map(|at| operations.process(at).0).max().unwrap_or(0);
         let first_process = (last_process + 1).next_multiple_of(load.process_stride);
-        let processes = first_process..first_process + load.workers.max(u32::try_from(nodes.len())?);
+        let processes = first_process..first_process + load.clients().max(u32::try_from(nodes.len())?);
 
         let node = |(index, id): (usize, &NodeId)| {
             let own = processes.clone().skip(index).step_by(nodes.len());

@@ -1,18 +1,16 @@
 //! The client of scenarios: it performs `write keys`, `change keys`, `read keys` and `ask` as two more processes of the history.
 //!
-//! With registers it uses [`ColdKeys`]. For the other data of a workload it repeats reads that the workers were given
+//! With registers it uses [`StepKeys`]. For the other data of a workload it repeats reads that the workers were given
 //! since `write keys`, which are about what they changed meanwhile.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use checker::Claim;
 use history::NodeId;
 use nemesis::{KeyStep, async_trait};
 use tokio::sync::Mutex;
-use workloads::cold_keys::ColdKeys;
-use workloads::{Completion, Feature, Invocation, Request, Template};
+use workloads::kept::{StepKeys, is_kept};
+use workloads::{Completion, Invocation, Request, Template};
 
 use crate::cluster::KeyClient;
 use crate::load::{Load, Session};
@@ -27,19 +25,17 @@ const SEARCHED_TEMPLATES: u64 = 200;
 pub(super) struct ScenarioClient {
     load: Arc<Load>,
     is_closed: AtomicBool,
-    /// The keys that certainly have a value, if the client would take an absent one for an error. No others are read then.
-    written: Option<parking_lot::Mutex<BTreeSet<String>>>,
     /// Locked for a whole step.
     state: Mutex<State>,
 }
 
 struct State {
     main: Sender,
-    /// For [`ColdKeys::ask_by_reads`].
+    /// For [`StepKeys::ask_by_reads`].
     reader: Sender,
     /// The one that the senders have worked on last.
     step: Option<KeyStep>,
-    keys: Option<ColdKeys>,
+    keys: Option<StepKeys>,
     /// The template that the workers had reached at `write keys`.
     first_template: u64,
     /// Whether the workload has templates. Commands make their own requests.
@@ -58,23 +54,16 @@ struct Sender {
 
 impl ScenarioClient {
     pub(super) fn new(plan: &Plan, load: &Arc<Load>) -> Arc<Self> {
-        // The checks of weaker claims need every state of a key to be unique.
-        let deletes = load.offers.contains(&Feature::Deletes) && plan.claim() == Claim::Linearizable.name();
-        let lacks_absent = plan.target.properties().clients.lacks_absent;
-        let keys =
-            load.workload.properties().checks_cold_keys.then(|| ColdKeys::new(deletes && !lacks_absent));
-        let written = (lacks_absent && keys.is_some()).then(parking_lot::Mutex::default);
-
         let has_templates = plan.commands.is_none();
         let state = Mutex::new(State {
             main: Sender::default(),
             reader: Sender::default(),
             step: None,
-            keys,
+            keys: load.workload.properties().checks_any_register.then(StepKeys::default),
             first_template: 0,
             has_templates,
         });
-        Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), written, state })
+        Arc::new(Self { load: load.clone(), is_closed: AtomicBool::new(false), state })
     }
 
     async fn send(
@@ -102,10 +91,7 @@ impl ScenarioClient {
             }
             let performed = if self.can_read(template) { session.perform_once(template).await } else { None };
             match performed {
-                Some((_, Completion::Ok(_))) => {
-                    *served += 1;
-                    self.note_write(template);
-                }
+                Some((_, Completion::Ok(_))) => *served += 1,
                 Some((_, Completion::Fail(why) | Completion::Info(why))) => return Err(why),
                 None => {}
             }
@@ -116,27 +102,16 @@ impl ScenarioClient {
 
     fn can_read(&self, template: &Template) -> bool {
         let Template::Known(Invocation::Request(Request::Read { key })) = template else { return true };
-        self.written.as_ref().is_none_or(|written| written.lock().contains(key))
+        !is_kept(key) || self.load.kept.lock().can_read(key)
     }
 
-    fn note_write(&self, template: &Template) {
-        if let (Some(written), Template::Known(Invocation::Request(Request::Write { key, .. }))) =
-            (&self.written, template)
-        {
-            written.lock().insert(key.clone());
-        }
-    }
-
-    /// Waits for its last operation, and returns the final reads of its keys.
-    pub(super) async fn close(&self) -> Vec<Template> {
+    /// Waits for its last operation.
+    pub(super) async fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
 
         let mut state = self.state.lock().await;
         state.main.session = None;
         state.reader.session = None;
-        let mut reads = state.keys.as_ref().map(ColdKeys::final_templates).unwrap_or_default();
-        reads.retain(|read| self.can_read(read));
-        reads
     }
 }
 
@@ -157,7 +132,7 @@ impl KeyClient for ScenarioClient {
                 sender.served = 0;
             }
         }
-        let reads = keys.as_ref().filter(|_| step == KeyStep::Ask).map(ColdKeys::ask_by_reads);
+        let reads = keys.as_ref().filter(|_| step == KeyStep::Ask).map(StepKeys::ask_by_reads);
 
         let (read, served) = tokio::join!(
             self.send(reader, FIRST_GENERATION + 1, &node, reads.unwrap_or_default()),
@@ -165,18 +140,33 @@ impl KeyClient for ScenarioClient {
         );
         Ok(read? + served?)
     }
+
+    async fn open_writes(&self) {
+        self.load.open_writes().await;
+    }
+
+    fn owed_reads(&self, node: &NodeId) -> usize {
+        self.load.owed_reads(node)
+    }
+
+    fn set_leader(&self, leader: Option<&NodeId>) {
+        self.load.set_leader(leader);
+    }
 }
 
 impl State {
     fn templates(&mut self, step: KeyStep, load: &Load) -> Vec<Template> {
+        let kept = &mut *load.kept.lock();
         let keys = self.keys.as_mut();
         match step {
             KeyStep::Write => {
                 self.first_template = load.foremost.load(Ordering::Relaxed);
-                keys.map(ColdKeys::write).unwrap_or_default()
+                keys.map(|keys| keys.write(kept)).unwrap_or_default()
             }
-            KeyStep::Change => keys.map(ColdKeys::change).unwrap_or_default(),
-            KeyStep::Ask => [keys.map(ColdKeys::ask).unwrap_or_default(), self.earlier_reads(load)].concat(),
+            KeyStep::Change => keys.map(|keys| keys.change(kept)).unwrap_or_default(),
+            KeyStep::Ask => {
+                [keys.map(|keys| keys.ask(kept)).unwrap_or_default(), self.earlier_reads(load)].concat()
+            }
             KeyStep::Read => {
                 [keys.map(|keys| keys.ask_by_reads()).unwrap_or_default(), self.earlier_reads(load)].concat()
             }
@@ -193,7 +183,7 @@ impl State {
         let reached = numbers.take_while(|i| *i <= load.foremost.load(Ordering::Relaxed));
         let of_some_worker = |i| load.workload.template(load.seed, i as u32 % load.workers, load.workers, i);
 
-        // Cold keys are the better test of registers.
+        // Kept keys are the better test of registers.
         let is_useful = |template: &Template| match template {
             Template::Known(Invocation::Request(Request::Read { .. })) => self.keys.is_none(),
             Template::Known(Invocation::Request(request)) => request.is_read(),

@@ -100,6 +100,10 @@ pub struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) chosen_faults: Vec<String>,
 
+    /// The faults for which the load was too short.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) rotated_out: Vec<String>,
+
     /// The generated scenarios that began, by their position in the schedule.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) begun_cases: Vec<usize>,
@@ -158,6 +162,13 @@ pub struct RecordedOptions {
 
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) clients: Vec<String>,
+
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) as_defaults: bool,
+
+    /// Also if it was the default. Runs without the entry had none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) kept_keys: Option<u32>,
 
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) accept_missing: Vec<String>,
@@ -235,6 +246,13 @@ pub(crate) struct Evidence {
 }
 
 impl Record {
+    /// Its [`Self::info`] with only the faults that the coverage can demand.
+    pub(crate) fn scheduled_info(&self) -> RunInfo {
+        let mut info = self.info.clone();
+        info.nemesis.retain(|fault| !self.rotated_out.contains(fault));
+        info
+    }
+
     /// Reads the record of a run of this or an earlier version.
     pub fn read(paths: &RunPaths) -> anyhow::Result<Self> {
         read_json(&paths.run())

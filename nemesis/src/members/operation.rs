@@ -110,10 +110,12 @@ impl Operate {
     }
 }
 
-/// Another node than the leader that can lead next.
+/// Another node than the leader that can lead next: the one that owes most reads, which it may serve only as the leader.
 fn successor(cluster: &dyn Cluster, leader: &NodeId, rng: &mut SeededRng) -> Result<NodeId, String> {
     let processes = cluster.processes();
     let mut others = members_beside(cluster, leader);
     others.retain(|other| other != leader && processes.is_active(other));
-    rng.pick(&others).cloned().ok_or_else(|| "no other node is up to lead".to_owned())
+
+    let successor = rng.shuffled(&others).into_iter().max_by_key(|other| cluster.owed_reads(other));
+    successor.ok_or_else(|| "no other node is up to lead".to_owned())
 }

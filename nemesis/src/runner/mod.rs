@@ -13,6 +13,7 @@
 mod cases;
 mod catch;
 mod lines;
+mod progress;
 mod waiting;
 
 use std::sync::Arc;
@@ -26,10 +27,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 pub use self::cases::Cases;
+pub use self::progress::LoadProgress;
 use machine::links::{FaultId, audit_until};
 use machine::process::Removal;
 use machine::{Answer, EventSink};
 
+use self::progress::Pace;
 use self::waiting::Waiting;
 use crate::fault::{Action, Activity, Fault, FaultError, Request, Scope, Skip};
 use crate::hits::{Hits, Touched};
@@ -57,6 +60,8 @@ pub struct Rules {
     pub quorum: Quorum,
     /// The end of the last operation that succeeded; `None` if faults last as planned although no client is served.
     pub served: Option<Served>,
+    /// `None` if steps keep their times, whether or not the system serves.
+    pub progress: Option<LoadProgress>,
     /// Whether the schedule has times that must stay free of faults, so that none may end later than planned.
     pub has_quiet_times: bool,
     /// Which generated scenarios may outlast their window; `None` if none may.
@@ -71,6 +76,10 @@ impl Served {
     /// An operation succeeded.
     pub fn at(&self, time: Nanos) {
         self.0.fetch_max(time.0, Ordering::Relaxed);
+    }
+
+    fn time(&self) -> Nanos {
+        Nanos(self.0.load(Ordering::Relaxed))
     }
 }
 
@@ -117,13 +126,20 @@ pub fn run<'a>(
         let mut lives = JoinSet::new();
         let mut begun = done;
         let limits = waiting::limits(schedule);
+        let mut pace = Pace::new(schedule);
         for (index, fault) in (0..).zip(schedule.iter().cloned()).skip(done) {
             let moment = begin + Duration::from(fault.at).saturating_sub(elapsed);
-            if runner.stopped_before(moment).await && done > 0 {
+            let latest_start = begin + limits[begun].saturating_sub(elapsed);
+            let delay = pace.delay(&runner, &schedule[begun..], moment, latest_start, &mut lives).await;
+            if runner.stopped_before(moment + delay.unwrap_or_default()).await && done > 0 {
                 break;
             }
-            let latest_start = begin + limits[begun].saturating_sub(elapsed);
             begun += 1;
+
+            if delay.is_none() {
+                runner.leave_out(index, fault).await;
+                continue;
+            }
             if is_case(&fault.kind) {
                 // A case needs a whole cluster, so it overlaps with nothing.
                 std::mem::take(&mut lives).join_all().await;
@@ -197,6 +213,19 @@ impl Runner {
         }
     }
 
+    async fn leave_out(&self, index: u32, ScheduledFault { kind, .. }: ScheduledFault) {
+        let event = RunEvent::Fault {
+            time: self.sink.now(),
+            fault: index,
+            detail: format!("{kind}: the system needed its time to recover from earlier faults"),
+            kind,
+            phase: FaultPhase::Skipped,
+            nodes: Vec::new(),
+            leaves_quorum: None,
+        };
+        self.sink.record(event).await;
+    }
+
     /// Waits until no other fault is being injected.
     ///
     /// While no client is served, further faults test nothing. So if the active faults have taken the majority, and no
@@ -205,7 +234,7 @@ impl Runner {
     async fn injection(&self) -> Result<MutexGuard<'_, ()>, Skip> {
         let (injection, cluster) = (self.injection.lock().await, &*self.cluster);
         let limit = Nanos::from(SILENCE_TIMEOUTS * cluster.election_timeout());
-        let is_silent = |served: &Served| Nanos(served.0.load(Ordering::Relaxed)) + limit <= self.sink.now();
+        let is_silent = |served: &Served| served.time() + limit <= self.sink.now();
         let is_silent = self.rules.served.as_ref().is_some_and(is_silent);
         if is_silent && !is_idle(cluster) && !quorum_is_left_after(cluster, &[], &[]) {
             self.early_heal.send_replace(());
@@ -354,6 +383,11 @@ impl Record<'_> {
         if self.runner.is_stopped() {
             let detail = format!("{chosen}: {LOAD_IS_OVER}");
             return self.record(FaultPhase::Skipped, &[], None, choice, detail).await;
+        }
+
+        // A line or an event has chosen the moment, and a script has its own.
+        if trap.is_none() && at_line.is_empty() && !self.is_script() {
+            cluster.open_writes().await;
         }
 
         let early_heal = (!self.is_script()).then(|| self.runner.early_heal.subscribe());

@@ -47,7 +47,7 @@ fn consecutive_seeds_plan_every_case_before_they_repeat_one() {
 #[test]
 fn every_kind_of_random_fault_is_over_before_the_first_case() {
     for seed in 0..50 {
-        let election_timeout = Duration::from_millis(100 + 20 * seed);
+        let election_timeout = Duration::from_millis(100 + 10 * seed);
         let (cases, random) = planned(&Setting { seed, election_timeout, ..setting(5) });
 
         assert!(random.iter().all(|fault| fault.at + fault.duration <= cases[0].at), "seed {seed}");
@@ -63,22 +63,56 @@ fn cases_do_not_take_the_place_of_the_second_power_failure() {
     }
 }
 
-#[test]
-fn many_kinds_of_faults_leave_the_idle_successor_time_for_its_elections() {
+fn many_kinds() -> Vec<Nemesis> {
     let more = "latency,term,crash-loop,rolling-restart,starve,reset,bandwidth,half-open,slow-close,message,power,\
                 disk-error,disk-full,slow-disk,transfer,membership,wipe,clock";
-    let kinds = faults(&format!("{DEFAULT},{more}"));
+    faults(&format!("{DEFAULT},{more}"))
+}
 
+#[test]
+fn many_kinds_of_faults_leave_the_idle_successor_time_for_its_elections() {
     for seed in 0..50 {
-        let schedule = plan(&kinds, &Setting { seed, ..setting(5) }, HALF);
+        let schedule = plan(&many_kinds(), &Setting { seed, ..setting(5) }, HALF);
         let first = |kind: &str| schedule.iter().find(|fault| fault.kind == kind);
 
-        assert!(kinds.iter().all(|kind| first(&kind.to_string()).is_some()), "seed {seed}");
+        assert!(many_kinds().iter().all(|kind| first(&kind.to_string()).is_some()), "seed {seed}");
         assert!(
             Duration::from(first("idle").unwrap().duration) > setting(5).election_timeout * 4,
             "seed {seed}"
         );
     }
+}
+
+#[test]
+fn kinds_that_do_not_fit_rotate_and_keep_their_least_length() {
+    let election_timeout = Duration::from_millis(500);
+    let kinds_of = |seed| {
+        let setting = Setting { seed, election_timeout, rotates: true, ..setting(5) };
+        let mut schedule = plan(&many_kinds(), &setting, CaseQuota::default());
+        schedule.retain(|fault| fault.kind != "transfer" || fault.duration > election_timeout.into());
+
+        let least = election_timeout - Duration::from_millis(1);
+        assert!(schedule.iter().filter(|fault| fault.duration < least.into()).count() <= 1, "seed {seed}");
+        BTreeSet::from_iter(schedule.into_iter().map(|fault| fault.kind))
+    };
+
+    for first in (0..60).step_by(6) {
+        assert!(kinds_of(first).len() < many_kinds().len());
+        let all = BTreeSet::from_iter((first..first + 6).flat_map(kinds_of));
+        assert!(
+            many_kinds().iter().all(|kind| kind.kind() == Kind::Transfer || all.contains(&kind.to_string())),
+            "{all:?}"
+        );
+    }
+}
+
+#[test]
+fn flaps_are_a_small_minority() {
+    let setting = Setting { time_limit: Duration::from_secs(600), ..setting(3) };
+    let schedule = plan(&faults("pause,partition"), &setting, CaseQuota::default());
+
+    let flaps = schedule.iter().filter(|fault| fault.duration < setting.election_timeout.into()).count();
+    assert!((schedule.len() / 50..schedule.len() / 5).contains(&flaps), "{flaps} of {}", schedule.len());
 }
 
 #[test]

@@ -1,8 +1,7 @@
 //! Gives the steps of a schedule their times.
 //!
 //! Generated scenarios get the end of the load. The other steps follow each other in the time before. If that is too short,
-//! they are shortened alike. But a fault that ends before an election tests little, so each [`Priority`] has a limit for
-//! that, and a step that would need more is left out.
+//! [`fitting`] shortens them or leaves some out, by their [`Priority`].
 
 use std::ops::Range;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use std::time::Duration;
 use history::{Nanos, ScheduledFault};
 use internal::lists::Order;
 
-use super::{Quiet, Setting, in_order};
+use super::{Lacking, Quiet, Setting, fitting, in_order};
 use crate::situations::Walk;
 
 /// The fault-free time at the beginning, or a tenth of a short run.
@@ -18,12 +17,6 @@ pub(super) const QUIET_HEAD: Duration = Duration::from_secs(1);
 /// The time without random faults at the end, or three election timeouts, or a quarter of a short run.
 pub(super) const QUIET_TAIL: Duration = Duration::from_millis(1500);
 const QUIET_TAIL_UNITS: u32 = 3;
-/// How short faults may get for a composition, as a part of their length in a load without cases.
-const COMPOSITION_SCALE: f64 = 0.8;
-/// How short they may get for a role or a link. Cases do not bring them below this for a composition either.
-const LEAST_SCALE: f64 = 0.5;
-/// The part of the time up to which timed steps keep their length.
-const TIMED_SHARE: f64 = 1.0 / 3.0;
 /// What rounding errors may add to a time, in seconds.
 const ROUNDING: f64 = 1e-9;
 
@@ -32,12 +25,16 @@ const ROUNDING: f64 = 1e-9;
 pub(super) enum Priority {
     /// The verdict depends on its length. It is never shortened, and cases get their share of the time after it.
     Required,
-    /// It stands for a kind of fault. It is never left out for cases.
+    /// It stands for a kind of fault.
     Kind,
-    /// A composition of the first round.
+    /// A composition of the first round in which a node falls behind.
     Composition,
+    /// The second fault of a kind that can miss its event.
+    SecondAttempt,
     /// The first visit of a role or a link.
     Place,
+    /// Any other composition of the first round. Their number grows with that of the kinds.
+    Overlap,
     /// It fills the time that is left. Nothing is shortened for it.
     Rest,
 }
@@ -47,7 +44,7 @@ impl Priority {
     pub(super) fn turn(self) -> u8 {
         match self {
             Self::Required => 0,
-            Self::Kind | Self::Composition => 1,
+            Self::Kind | Self::Composition | Self::SecondAttempt | Self::Overlap => 1,
             Self::Place => 2,
             Self::Rest => 3,
         }
@@ -69,8 +66,10 @@ pub(super) struct DraftedStep {
     pub(super) length: f64,
     pub(super) until_next: f64,
     pub(super) priority: Priority,
-    /// Whether it is shortened only after the others.
-    pub(super) is_timed: bool,
+    /// The kind that a round has it for; empty for a composition.
+    pub(super) kind: String,
+    /// The part of its length to which it can be shortened.
+    pub(super) least_factor: f64,
 }
 
 /// The part of a load in which random faults can be, in seconds.
@@ -89,7 +88,7 @@ pub(super) fn lay_out(
     mut steps: Vec<DraftedStep>,
     walk: Option<&Walk>,
     setting: &Setting,
-) -> Vec<ScheduledFault> {
+) -> (Vec<ScheduledFault>, Lacking) {
     let load = random_time(setting);
     let required = steps.iter().filter(|step| step.priority == Priority::Required);
     let start = load.start + required.map(|step| step.until_next).sum::<f64>();
@@ -106,8 +105,23 @@ pub(super) fn lay_out(
 
     let mut cases = cases_from(share_start);
     steps.order_by_key(|step| step.priority.turn());
+
+    let mut lacking = Lacking::default();
     if setting.timing.is_free() {
-        fit(&mut steps, (end_before(&cases) - start).max(0.0), (load.end - start).max(0.0));
+        let first = steps.partition_point(|step| step.priority == Priority::Required);
+        let steps = &mut steps[first..];
+
+        let end_of_kinds = start + fitting::time_of_kinds(steps);
+        let end_of_round = start + fitting::time_of_round(steps);
+        lacking = Lacking {
+            for_kinds: Duration::from_secs_f64((end_of_kinds - load.end).max(0.0)),
+            for_round: Duration::from_secs_f64((end_of_round - end_before(&cases)).max(0.0)),
+        };
+
+        if !setting.rotates {
+            cases = cases_from(share_start.max(end_of_kinds));
+        }
+        fitting::fit(steps, (end_before(&cases) - start).max(0.0), setting);
     }
 
     let mut placed = in_sequence(steps, load.start, setting.timing.quiet);
@@ -115,8 +129,9 @@ pub(super) fn lay_out(
 
     // At times that the user has set nothing is shortened, so the cases wait until every kind has occurred.
     if !setting.timing.is_free() {
-        let kinds =
-            placed.iter().filter(|(_, step)| matches!(step.priority, Priority::Required | Priority::Kind));
+        let kinds = placed.iter().filter(|(_, step)| {
+            matches!(step.priority, Priority::Required | Priority::Kind | Priority::SecondAttempt)
+        });
         let end = kinds.map(|(at, step)| at + step.length).fold(share_start, f64::max);
         cases = cases_from(end);
     }
@@ -132,69 +147,16 @@ pub(super) fn lay_out(
             seed,
         })
     });
-    in_order(faults.chain(cases).collect())
-}
-
-/// Chooses the steps that have to be in `room`, moves them to the front, and shortens them until they fit. `whole` is the
-/// room that they would have without cases.
-fn fit(steps: &mut [DraftedStep], room: f64, whole: f64) {
-    let first = steps.partition_point(|step| step.priority == Priority::Required);
-    let steps = &mut steps[first..];
-    let ranked = steps.partition_point(|step| step.priority != Priority::Rest);
-
-    let usual = scale(steps[..ranked].iter().filter(|step| step.priority != Priority::Place), whole);
-    let mut is_chosen = Vec::from_iter(steps[..ranked].iter().map(|step| step.priority == Priority::Kind));
-    for index in 0..ranked {
-        let least = match steps[index].priority {
-            Priority::Composition => (usual * COMPOSITION_SCALE).max(LEAST_SCALE).min(usual),
-            Priority::Place => LEAST_SCALE,
-            _ => continue,
-        };
-
-        is_chosen[index] = true;
-        let chosen = steps.iter().zip(&is_chosen).filter(|(_, is_chosen)| **is_chosen);
-        if scale(chosen.map(|(step, _)| step), room) < least {
-            is_chosen[index] = false;
-            steps[index].priority = Priority::Rest;
-        }
-    }
-
-    steps.order_by_key(|step| step.priority.turn());
-    let chosen = steps.partition_point(|step| step.priority != Priority::Rest);
-    shorten(&mut steps[..chosen], room);
-}
-
-/// The time that each of these steps takes if they follow each other: with its gap, unless it is the last.
-fn times<'a>(steps: impl Iterator<Item = &'a DraftedStep>) -> impl Iterator<Item = (&'a DraftedStep, f64)> {
-    let mut steps = steps.peekable();
-    std::iter::from_fn(move || {
-        let step = steps.next()?;
-        Some((step, if steps.peek().is_some() { step.until_next } else { step.length }))
-    })
-}
-
-/// The factor for times with which these steps fit into `room`.
-fn scale<'a>(steps: impl Iterator<Item = &'a DraftedStep>, room: f64) -> f64 {
-    let needed: f64 = times(steps).map(|(_, time)| time).sum();
-    if needed > room { room / needed } else { 1.0 }
-}
-
-fn shorten(steps: &mut [DraftedStep], room: f64) {
-    let common = scale(steps.iter(), room);
-    let time_of = |is_timed: bool| -> f64 {
-        times(steps.iter()).filter(|(step, _)| step.is_timed == is_timed).map(|(_, time)| time).sum()
-    };
-    let timed = time_of(true);
-    let others = time_of(false);
-
-    let granted = timed.min(room * TIMED_SHARE).max(timed * common);
-    for step in steps.iter_mut().filter(|_| common < 1.0) {
-        step.multiply(if step.is_timed { granted / timed } else { (room - granted) / others });
-    }
+    (in_order(faults.chain(cases).collect()), lacking)
 }
 
 impl DraftedStep {
-    fn multiply(&mut self, factor: f64) {
+    /// Its time with the gap, if it is shortened by this factor as far as it can be.
+    pub(super) fn time(&self, factor: f64) -> f64 {
+        self.until_next * factor.max(self.least_factor)
+    }
+
+    pub(super) fn multiply(&mut self, factor: f64) {
         self.length *= factor;
         self.until_next *= factor;
         for fault in &mut self.faults {

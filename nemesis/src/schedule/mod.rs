@@ -8,15 +8,17 @@
 //! | `required` | finds a step for each fault that the verdict depends on |
 //! | `rounds` | lists the steps: the required ones, then rounds in random order with every kind at every place |
 //! | `steps` | draws the faults of one step |
-//! | `layout` | gives the list its times, once. The priorities decide what is shortened or left out |
+//! | `fitting` | shortens the first round, or leaves steps out by their priorities |
+//! | `layout` | gives the list its times, once |
 //!
-//! Guarantees: every kind at least once, shortened if necessary; no random fault at the beginning and at the end of the load.
+//! Guarantees: every kind at least once, unless the kinds rotate; no random fault at the beginning and at the end of the load.
 //! Selectors are resolved when the fault starts. With `timing` a user chooses other intervals, fault-free times and the
 //! effect on the quorum; nothing is shortened then.
 
 mod aims;
 #[cfg(test)]
 mod demand_tests;
+mod fitting;
 mod layout;
 mod required;
 mod resolved;
@@ -69,6 +71,8 @@ pub struct Setting {
     /// Whether a partition may separate a node from its clients.
     pub cuts_clients: bool,
     pub timing: Timing,
+    /// Whether the seed chooses among the kinds if they do not all fit. Otherwise they get shorter than their least length.
+    pub rotates: bool,
     pub scripts: Scripts,
 }
 
@@ -86,6 +90,16 @@ pub struct Schedule {
     pub faults: Vec<ScheduledFault>,
     /// The required faults that it lacks, by their positions.
     pub unplaced: BTreeMap<usize, Obstacle>,
+    pub lacking: Lacking,
+}
+
+/// How much more time the random faults would need at their least lengths. Zero if the user has set their times.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Lacking {
+    /// For every kind, even without generated scenarios.
+    pub for_kinds: Duration,
+    /// For every kind and the compositions, beside the share of generated scenarios.
+    pub for_round: Duration,
 }
 
 /// Plans the faults of a load, the `required` ones first.
@@ -100,12 +114,13 @@ pub fn plan(
     let possible = possible(nemeses, setting);
     let (first, unplaced) = required::choose(required, &possible, setting);
     if possible.is_empty() {
-        return Schedule { faults: Vec::new(), unplaced };
+        return Schedule { unplaced, ..Schedule::default() };
     }
 
     let steps = rounds::list(&possible, setting, first);
     let walk = crate::situations::Walk::new(nemeses, setting, cases);
-    Schedule { faults: layout::lay_out(steps, walk.as_ref(), setting), unplaced }
+    let (faults, lacking) = layout::lay_out(steps, walk.as_ref(), setting);
+    Schedule { faults, unplaced, lacking }
 }
 
 fn possible(nemeses: &[Nemesis], setting: &Setting) -> Vec<Nemesis> {

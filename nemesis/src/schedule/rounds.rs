@@ -31,7 +31,7 @@ pub(super) fn list(nemeses: &[Nemesis], setting: &Setting, required: Vec<Placed>
     let mut rounds = Rounds {
         nemeses,
         setting,
-        draft: Draft::new(setting),
+        draft: Draft::new(nemeses, setting),
         number: 0,
         next_link: None,
         kinds: required.iter().filter_map(|(step, _)| step.own_fault()).collect(),
@@ -84,7 +84,7 @@ impl Rounds<'_> {
                 for (priority, (step, _)) in &mut ranked {
                     let is_at_event = step.is_timed() && matches!(step, Step::Single(_));
                     if is_at_event && step.own_fault().is_some_and(|fault| self.kinds.remove(&fault)) {
-                        *priority = Priority::Kind;
+                        *priority = Priority::SecondAttempt;
                     }
                 }
             }
@@ -109,7 +109,9 @@ impl Rounds<'_> {
             }
         }
         for (priority, placed) in order.into_iter().filter(|(priority, _)| *priority == Priority::Rest) {
-            if placed.1.is_none() {
+            if placed.1.is_none() && matches!(placed.0, Step::KillDuringFault(_)) {
+                *priority = Priority::Overlap;
+            } else if placed.1.is_none() {
                 *priority = Priority::Composition;
             } else if tested_place(placed).is_some_and(|place| self.places.insert(place)) {
                 *priority = Priority::Place;

@@ -35,12 +35,23 @@ use crate::{Kind, Nemesis};
 pub(super) const ELECTION_UNITS: f64 = 2.5;
 /// The shortest and the longest fault.
 const DURATION_UNITS: (f64, f64) = (1.0, 6.0);
+/// The same for a flap: a cut or pause that ends while requests still wait, and before any election.
+const FLAP_UNITS: (f64, f64) = (0.2, 0.8);
 /// The same where no election has to be waited for.
 const BRIEF_UNITS: (f64, f64) = (DURATION_UNITS.0, ELECTION_UNITS);
 /// The same for the first fault of a composition.
 const COMPOSED_UNITS: (f64, f64) = (ELECTION_UNITS, DURATION_UNITS.1);
 /// The same for a fault that waits for a line or a rare event.
 const WATCH_UNITS: (f64, f64) = (8.0, 16.0);
+/// The first fault of a step is not shortened below this: a randomized election timeout is up to twice its least value.
+const NOTICED_UNITS: f64 = 2.0;
+/// No step is shortened to less than this part, and none that has no time to spare to less than that.
+const LEAST_FACTOR: f64 = NOTICED_UNITS / DURATION_UNITS.1;
+const LEAST_TIMED_FACTOR: f64 = 0.8;
+/// One in so many single cuts and pauses after the first round is a flap.
+const FAULTS_PER_FLAP: usize = 6;
+/// With `transfer`, one in so many steps that take a node away ends with it.
+const STEPS_PER_TRANSFER: usize = 2;
 /// The gap after a step, and between the death of the leader and the return of a *stale minority*.
 const GAP_UNITS: (f64, f64) = (0.3, 1.5);
 /// The time in which a cluster elects a leader, repairs its logs and serves again.
@@ -58,6 +69,9 @@ const WATCHED: &[&str] = &["any", "any", "one", "leader"];
 const FAULTS_PER_CONTROL: usize = 20;
 /// For so many kinds a round after the first one has every composition with a node that returns once.
 const KINDS_PER_COMPOSITION: usize = 4;
+
+/// Times are rounded down to this, in seconds.
+const MILLISECOND: f64 = 1e-3;
 
 /// A part of a round.
 #[derive(Clone)]
@@ -85,6 +99,15 @@ impl Step {
         }
     }
 
+    fn takes_node_away(&self) -> bool {
+        match self {
+            Self::Single(nemesis) => {
+                stops_chosen(nemesis.kind()) || matches!(nemesis.kind(), Kind::Partition | Kind::BlackHole)
+            }
+            _ => true,
+        }
+    }
+
     fn waits_for_event(&self) -> bool {
         matches!(self, Self::Single(first) | Self::Both(first, _) if first.trigger().is_some())
     }
@@ -107,6 +130,8 @@ pub(super) struct Draft {
     visit: Option<Visit>,
     /// Whether the visited place has no elections that a fault has to outlast.
     is_brief: bool,
+    /// Whether steps may end with a transfer.
+    transfers: bool,
     /// The controls that were drawn, and are not planned yet.
     controls_due: usize,
     /// The kinds that have occurred so far.
@@ -116,13 +141,14 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    pub(super) fn new(setting: &Setting) -> Self {
+    pub(super) fn new(nemeses: &[Nemesis], setting: &Setting) -> Self {
         Self {
             rng: SeededRng::new(setting.seed),
             election_timeout: setting.election_timeout.as_secs_f64(),
             setting: setting.clone(),
             visit: None,
             is_brief: false,
+            transfers: nemeses.contains(&Kind::Transfer.into()) && setting.timing.is_free(),
             controls_due: 0,
             drawn: BTreeSet::new(),
             faults: Vec::new(),
@@ -204,11 +230,18 @@ impl Draft {
 
     /// Draws the faults of a step, and the gap after it.
     pub(super) fn draw(&mut self, step: Step, priority: Priority) -> DraftedStep {
-        let is_timed = step.is_timed();
+        let kind = step.own_fault().map(|fault| fault.to_string()).unwrap_or_default();
+        let least_factor = if step.is_timed() { LEAST_TIMED_FACTOR } else { LEAST_FACTOR };
+        let may_transfer = self.transfers && priority != Priority::Required && step.takes_node_away();
+
         // Clients go on after a fault at an event, so that they can see what it did.
         let after = if step.waits_for_event() { self.seconds(RECOVERY_UNITS) } else { 0.0 };
 
-        let length = match step {
+        let mut length = match step {
+            Step::Single(nemesis) if priority == Priority::Rest && self.is_flap(&nemesis) => {
+                let selector = self.pick(&self.selectors(&nemesis));
+                self.add(0.0, FLAP_UNITS, nemesis, selector)
+            }
             Step::Single(kind) => self.single(0.0, kind),
             Step::Exact(nemesis, selector, units) => self.add(0.0, (units, units), nemesis, &selector),
             Step::StaleMinority(kind, selector) => self.stale_minority(kind, selector),
@@ -219,12 +252,55 @@ impl Draft {
             Step::KillDuringFault(fault) => self.kill_during_fault(fault),
             Step::Both(first, second) => self.both(first, second),
         };
+        let least_factor = self.noticed_factor().clamp(least_factor, 1.0);
+        if may_transfer && self.rng.one_in(STEPS_PER_TRANSFER) {
+            length = self.transfer_after(length);
+        }
+
         let until_next = match self.setting.timing.interval {
             _ if priority == Priority::Required => length + RECOVERY_UNITS.1 * self.election_timeout,
             Some(interval) => interval.draw(&mut self.rng),
             None => length + after + self.seconds(GAP_UNITS),
         };
-        DraftedStep { faults: std::mem::take(&mut self.faults), length, until_next, priority, is_timed }
+        DraftedStep {
+            faults: std::mem::take(&mut self.faults),
+            length,
+            until_next,
+            priority,
+            kind,
+            least_factor,
+        }
+    }
+
+    /// The part of their lengths with which the system still notices the faults of the present step.
+    fn noticed_factor(&self) -> f64 {
+        let factors = self.faults.iter().enumerate().map(|(position, fault)| {
+            // A request of an operator has no length, and its time is only a gap.
+            let is_request = matches!(Kind::find(&fault.kind), Some(Kind::Operation | Kind::Transfer));
+            let outlasts_election = position == 0 && !is_request && !self.is_brief && self.setting.nodes > 1;
+
+            let units = if outlasts_election { NOTICED_UNITS } else { DURATION_UNITS.0 };
+            (units * self.election_timeout + MILLISECOND) / fault.duration
+        });
+        factors.fold(0.0, f64::max)
+    }
+
+    fn is_flap(&mut self, nemesis: &Nemesis) -> bool {
+        let can_flap = matches!(nemesis.kind(), Kind::Pause | Kind::Partition | Kind::BlackHole);
+        let is_plain = nemesis.trigger().is_none() && !nemesis.waits_long();
+
+        // A user who sets the times has few faults.
+        can_flap && is_plain && self.setting.timing.is_free() && self.rng.one_in(FAULTS_PER_FLAP)
+    }
+
+    /// Where only the leader serves, a node that was away shows its data only if it leads.
+    fn transfer_after(&mut self, end: f64) -> f64 {
+        let transfer = Nemesis::from(Kind::Transfer);
+        if matches!(self.visit, Some(Visit::BusyLink(_))) || self.selectors(&transfer).is_empty() {
+            return end;
+        }
+        let at = end + LEAD_UNITS * self.election_timeout;
+        self.add(at, (DURATION_UNITS.0, DURATION_UNITS.0), transfer, "leader")
     }
 
     fn single(&mut self, at: f64, nemesis: Nemesis) -> f64 {

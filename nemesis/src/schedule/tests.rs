@@ -40,6 +40,7 @@ pub(super) fn setting(seed: u64, time_limit: Duration, election_timeout: Duratio
         has_leader,
         cuts_clients,
         timing,
+        rotates: false,
         scripts,
     }
 }
@@ -62,10 +63,10 @@ fn with_quorum(quorum: Quorum) -> Timing {
 }
 
 #[test]
-fn every_kind_occurs_twice_in_twenty_seconds() {
+fn every_kind_occurs_twice_in_forty_election_timeouts() {
     for unit in UNITS {
         for seed in 0..300 {
-            let faults = plan(&THREE, seed, LOAD, unit, 3);
+            let faults = plan(&THREE, seed, LOAD.max(40 * unit), unit, 3);
             assert!(THREE.iter().all(|kind| count(&faults, *kind) >= 2), "seed {seed}, unit {unit:?}");
         }
     }

@@ -28,6 +28,7 @@ fn setting(nodes: usize) -> Setting {
         offers: BTreeMap::new(),
         has_leader: true,
         cuts_clients: true,
+        rotates: false,
         timing: Timing::default(),
         scripts: Scripts::default(),
     }

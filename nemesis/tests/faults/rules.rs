@@ -5,7 +5,7 @@ use nemesis::schedule::Quorum;
 
 /// No fault may take the majority away.
 pub(crate) const KEEP_QUORUM: Rules =
-    Rules { quorum: Quorum::Never, served: None, has_quiet_times: false, cases: None };
+    Rules { quorum: Quorum::Never, served: None, progress: None, has_quiet_times: false, cases: None };
 /// A fault waits for others only within its planned time, and is skipped then.
 pub(crate) const ON_TIME: Rules =
-    Rules { quorum: Quorum::AtMost, served: None, has_quiet_times: true, cases: None };
+    Rules { quorum: Quorum::AtMost, served: None, progress: None, has_quiet_times: true, cases: None };

@@ -506,21 +506,18 @@ pub(crate) fn for_ever(kind: impl ToString, selector: &str) -> ScheduledFault {
 
 /// The schedule of some faults for a scene.
 pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing) -> Vec<ScheduledFault> {
-    let (time_limit, election_timeout) = (Duration::from_secs(seconds), ELECTION_TIMEOUT);
-    let (nodes, has_leader, cuts_clients, scripts) = (NODES, true, true, Scripts::default());
-    let roles = history::Roles::uniform((1..=NODES).map(history::NodeId::numbered).collect());
-    let offers = std::collections::BTreeMap::new();
     let setting = Setting {
         seed,
-        time_limit,
-        election_timeout,
-        nodes,
-        roles,
-        offers,
-        has_leader,
-        cuts_clients,
+        time_limit: Duration::from_secs(seconds),
+        election_timeout: ELECTION_TIMEOUT,
+        nodes: NODES,
+        roles: history::Roles::uniform((1..=NODES).map(history::NodeId::numbered).collect()),
+        offers: std::collections::BTreeMap::new(),
+        has_leader: true,
+        cuts_clients: true,
         timing,
-        scripts,
+        rotates: false,
+        scripts: Scripts::default(),
     };
     schedule::plan(nemeses, &setting, &[], schedule::CaseQuota::default()).faults
 }

@@ -127,6 +127,7 @@ impl Target for Maelstrom {
             defaults: DefaultFaults::Only(Vec::new()),
             // Programs may keep everything in memory, so they need not survive the end of a process.
             survived: Some(["partition", "latency", "pause"].map(str::to_owned).into()),
+            extra: Vec::new(),
             is_users_choice: false,
             // As in Maelstrom, whose programs may have to respond to every request.
             spares_clients: true,

@@ -104,6 +104,7 @@ impl Description {
             port = self.port.take();
             // The commands of the file's faults are meant for the file's cluster.
             self.faults = Some(Vec::new());
+            self.extra_faults.clear();
         } else if let Nodes::Running(written) = &self.nodes {
             options.at = written.iter().map(|list| list.as_str().into()).collect();
         }

@@ -209,9 +209,12 @@ pub(super) struct Description {
     #[serde(default)]
     pub(super) never_run: bool,
     /// The faults that the system promises to survive. A run without `--faults` uses them. Default: `kill` and
-    /// `pause`; `partition` with several nodes; `lost-reply` with roles; and the maintenance in `[operations]` if the
+    /// `pause`; `partition` with several nodes; `lost-reply` with roles; and the maintenance and `transfer` of `[operations]` if the
     /// load is long enough. For an existing cluster, all tables `[fault.NAME]`.
     pub(super) faults: Option<Vec<String>>,
+    /// Faults that the system promises to survive beside the default ones, such as `["power"]`.
+    #[serde(default)]
+    pub(super) extra_faults: Vec<String>,
     /// Whether the promise is about failovers. A run with several nodes and faults is then at best `unknown` unless
     /// another node became the leader.
     #[serde(default)]

@@ -56,6 +56,7 @@ const SYSTEM_KEYS: &[&str] = &[
     "promise",
     "promise_source",
     "faults",
+    "extra_faults",
     "needs_failover",
     "request_timeout",
     "settle",

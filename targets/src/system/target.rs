@@ -123,6 +123,7 @@ impl Target for System {
         FaultPolicy {
             defaults: survived.clone().map_or(DefaultFaults::Basic, DefaultFaults::Only),
             survived,
+            extra: self.description.extra_faults.iter().map(|name| self.full_fault_name(name)).collect(),
             is_users_choice: Shipped::of_path(&self.path).is_none(),
             spares_clients: false,
         }

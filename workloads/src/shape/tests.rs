@@ -18,6 +18,7 @@ fn shape(variations: &[Variation]) -> LoadShape {
         variations: variations.to_vec(),
         pace,
         time: LOAD,
+        needs_overlaps: false,
         election_timeout: Duration::from_millis(300),
     }
 }
@@ -167,4 +168,19 @@ fn load_with_bursts_has_three_silences() {
     let mut gaps = Vec::from_iter(times.windows(2).map(|pair| (pair[1] - pair[0]).as_secs()));
     gaps.retain(|seconds| *seconds > 0);
     assert_eq!(gaps.iter().sum::<u64>(), 1 + 2 + 6, "{gaps:?}");
+}
+
+#[test]
+fn workers_begin_some_turns_together_and_on_one_key() {
+    let shape = LoadShape { needs_overlaps: true, ..shape(&[]) };
+    let register = find("register").unwrap();
+    let is_together =
+        |turn: &u64| (0..WORKERS).all(|worker| shape.intended(worker, *turn) == shape.intended(0, *turn));
+
+    let common = Vec::from_iter((0..100).filter(is_together));
+    assert_eq!(common.len(), 10);
+    for turn in common {
+        let templates = (0..WORKERS).map(|worker| shape.template(&*register, worker, turn, Access::Any));
+        assert!(most_on_one_key(&Vec::from_iter(templates)) >= 7, "turn {turn}");
+    }
 }

@@ -155,7 +155,8 @@ impl<'a> Space<'a> {
         let mut untried = Vec::from_iter(self.plan.left_out.iter().map(left_out));
         if !is_fixed && !is_limited {
             let all = single_faults(&self.base.arguments, None)?;
-            let is_promised = |fault: &Nemesis| !lists_none || is_implied(fault);
+            let is_promised =
+                |fault: &Nemesis| !lists_none || is_implied(fault) || self.plan.nemesis.contains(fault);
             for fault in all.possible {
                 match is_promised(&fault) {
                     true if !self.faults.contains(&fault) => self.faults.push(fault),

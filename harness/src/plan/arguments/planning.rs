@@ -68,20 +68,30 @@ fn plan(merged: Merged) -> anyhow::Result<Plan> {
     let has_default = all.nemesis.is_empty();
     let origin = match given.nemesis.is_empty() {
         _ if has_default || has_all => Origin::Defaults,
-        true => Origin::Options,
-        false => Origin::Typed,
+        false if !all.options.as_defaults => Origin::Typed,
+        _ => Origin::Options,
     };
 
     let written = match origin {
-        Origin::Defaults => target.faults().survived.unwrap_or_default(),
+        Origin::Defaults => target.faults().listed(),
         _ => all.nemesis.clone(),
     };
 
     // The runs of an ordinary campaign have to fit into its budget, which their time limits were chosen for.
     let has_fixed_time = all.labels.campaign.as_ref().is_some_and(|campaign| !campaign.explores);
+    let has_open_time = given.time_limit.is_none() && !has_fixed_time;
+
+    // An exploration types the faults of its variants itself.
+    let is_explored = all.labels.campaign.as_ref().is_some_and(|campaign| campaign.explores);
+    let are_named = match origin {
+        Origin::Defaults => has_default && target.faults().is_users_choice && !written.is_empty(),
+        Origin::Options => given.nemesis.is_empty(),
+        Origin::Typed => !is_explored,
+    };
     let open = Open {
         faults: origin == Origin::Defaults,
-        time_limit: given.time_limit.is_none() && !has_fixed_time,
+        time_limit: has_open_time,
+        time_for_faults: has_open_time && are_named,
         extension: all.extend.is_none(),
     };
 
@@ -112,12 +122,13 @@ fn plan(merged: Merged) -> anyhow::Result<Plan> {
         eprintln!("{:>12} {}", "Faults", names.join(", "));
     }
     plan.chosen_faults = missing::chosen(&plan, origin);
+    plan.options.as_defaults = !plan.nemesis.is_empty() && (origin != Origin::Typed || is_explored);
     applicable::check(&plan)?;
     situations::scheduled(plan, open)
 }
 
 /// The plan without its schedule, and without the default faults or those of `--faults all`.
-fn draft(Merged { target, all: mut args, .. }: Merged) -> anyhow::Result<Plan> {
+fn draft(Merged { target, all: mut args, given: typed }: Merged) -> anyhow::Result<Plan> {
     let sweep = sweep_options(&args)?;
     let given = target.provider().executable().given();
     let seed = args.seed.unwrap_or_else(draw_seed);
@@ -165,10 +176,11 @@ fn draft(Merged { target, all: mut args, .. }: Merged) -> anyhow::Result<Plan> {
     // Unless the user says how available the system has to be, this workload checks what the target promises.
     let promised = || Limits(Promised::Limits(target.availability())).into();
     let promised = (workload.name() == Availability.name()).then(promised);
-    Ok(Plan {
+    let mut plan = Plan {
         nemesis: faults::named(&args.nemesis, &*target)?,
         left_out: Vec::new(),
         chosen_faults: Vec::new(),
+        rotated_out: Vec::new(),
         concurrency: concurrency(args.concurrency.as_deref().unwrap_or(usual_workers), serving)?,
         nodes,
         rate,
@@ -195,7 +207,16 @@ fn draft(Merged { target, all: mut args, .. }: Merged) -> anyhow::Result<Plan> {
         fail_fast: args.fail_fast,
         sought_kind: None,
         labels: args.labels,
-    })
+    };
+
+    if let Some(obstacle) = plan.kept_keys_obstacle().filter(|_| typed.options.kept_keys > Some(0)) {
+        return Err(usage(format!("--kept-keys: {obstacle}")));
+    }
+    plan.forget_usual_kept_keys();
+    if args.concurrency.is_none() {
+        plan.concurrency = CONCURRENCY_LIMIT.min(plan.concurrency + plan.most_keepers());
+    }
+    Ok(plan)
 }
 
 fn sweep_options(args: &Arguments) -> anyhow::Result<Option<SweepOptions>> {

@@ -33,6 +33,9 @@ impl Plan {
 
         let mut options = self.options.clone();
         options.read_consistency = options.read_consistency.filter(|_| names_reads);
+        if described.options.kept_keys.is_some() {
+            options.kept_keys = Some(self.kept_keys());
+        }
         if is_links(&options.net) {
             options.net = names_links.then(|| "links".parse().expect("invariant: it is a network"));
         }
@@ -160,7 +163,6 @@ mod tests {
 
     /// A plan without what says only where its values came from.
     fn without_origins(mut plan: Plan) -> Plan {
-        plan.chosen_faults.clear();
         // The command names the faults that remain. A run that lacks a required one is repeated by `rerun`.
         plan.left_out.clear();
         plan.sweep.iter_mut().for_each(|sweep| sweep.has_guessed_nodes = false);

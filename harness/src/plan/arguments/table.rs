@@ -103,6 +103,7 @@ impl Group for Options {
             read_consistency,
             net,
             isolation,
+            as_defaults,
             accept_missing,
             nemesis_interval,
             quiet,
@@ -114,6 +115,7 @@ impl Group for Options {
             availability,
             settle,
             keys,
+            kept_keys,
             vary,
             latency,
             latency_dist,
@@ -124,6 +126,7 @@ impl Group for Options {
             ignore_traces,
         } = self;
 
+        adder.flag("as-defaults", &[RunOnly, RunSize, StartedNodes], as_defaults, other.as_defaults);
         adder.single("setting", &[], setting, &other.setting);
         adder.single("image", &[], image, &other.image);
         access.add(&other.access, adder);
@@ -148,6 +151,7 @@ impl Group for Options {
         adder.single("availability", &[RunOnly, RunSize, Operations], availability, &other.availability);
         adder.single("settle", &[], settle, &other.settle);
         adder.list("keys", &[Operations], keys, &other.keys);
+        adder.single("kept-keys", &[RunOnly, RunSize, Operations], kept_keys, &other.kept_keys);
         adder.list("vary", &[], vary, &other.vary);
         adder.single("latency", &[RunOnly], latency, &other.latency);
         adder.single("latency-dist", &[RunOnly], latency_dist, &other.latency_dist);

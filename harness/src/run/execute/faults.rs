@@ -5,13 +5,14 @@ use std::time::Duration;
 use anyhow::Context;
 use formats::requirement::Requirement;
 use history::ScheduledFault;
-use nemesis::runner::{self, Cases, Part, Rules};
+use nemesis::runner::{self, Cases, LoadProgress, Part, Rules};
 use nemesis::{Hits, Kind};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::Run;
+use crate::load::Load;
 use crate::plan::Plan;
 
 /// In one run of so many, faults last as planned although no client is served: some bugs need a long outage.
@@ -37,6 +38,7 @@ impl Run<'_> {
     pub(super) fn start_nemesis(
         &self,
         plan: Plan,
+        load: &Load,
         begin: Instant,
         cases: Cases,
         mut unmet: watch::Receiver<Option<Vec<Requirement>>>,
@@ -47,10 +49,13 @@ impl Run<'_> {
 
         let allows_long_outage = plan.seed.is_multiple_of(LONG_OUTAGE_EVERY);
         let served = (!allows_long_outage).then(|| self.recorder.counts.served.clone());
+        let progress = LoadProgress { served: load.progress.clone(), end: begin + plan.load_time() };
         let timing = plan.fault_timing();
         let rules = Rules {
             quorum: timing.quorum,
             served,
+            // An execution of a command may take longer than all faults.
+            progress: (timing.is_free() && self.commands.is_none()).then_some(progress),
             has_quiet_times: timing.quiet.is_some(),
             cases: Some(cases),
         };

@@ -149,7 +149,6 @@ impl Run<'_> {
         &self,
         load: &Arc<Load>,
         used: u64,
-        cold_reads: Vec<Template>,
         refusals: Vec<String>,
         has_recovered: bool,
     ) -> anyhow::Result<()> {
@@ -161,7 +160,7 @@ impl Run<'_> {
         let stop = self.stop.clone();
 
         self.recorder.phase(RunPhase::FinalReads).await;
-        let templates = Arc::new([self.final_templates(load, used).await?, cold_reads].concat());
+        let templates = Arc::new(self.final_templates(load, used).await?);
 
         // A process that has ended would let every attempt fail.
         let processes = &cluster.processes;
@@ -181,7 +180,7 @@ impl Run<'_> {
                     .map(drop);
             }
 
-            let open = |(i, node): (u32, NodeId)| Session::open(load.clone(), load.workers + i, node, true);
+            let open = |(i, node): (u32, NodeId)| Session::open(load.clone(), load.clients() + i, node, true);
             let sessions = nodes.into_iter().map(open).collect();
             let sessions = self.settle(load, used, &reads, sessions).await?;
 
@@ -189,8 +188,8 @@ impl Run<'_> {
                 let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };
                 return empty_queues(load, sessions, &history, limit, reads.stop, reads.templates).await;
             }
-            reads.clone().perform(sessions).await?;
-            self.read_many_keys(load, reads, &names).await
+            let working = reads.clone().perform(sessions).await?;
+            self.read_added_keys(load, reads, &working).await
         };
 
         let mut text = "final reads through every node".to_owned();
@@ -227,22 +226,24 @@ impl Run<'_> {
         Ok(templates)
     }
 
-    /// Reads the keys of `--vary many-keys`.
-    async fn read_many_keys(
+    /// Reads the kept keys, and those of `--vary many-keys`.
+    async fn read_added_keys(
         &self,
         load: &Arc<Load>,
         reads: FinalReads,
         nodes: &[NodeId],
     ) -> anyhow::Result<()> {
-        if !self.plan.varies(Variation::ManyKeys) {
+        let has_many = self.plan.varies(Variation::ManyKeys);
+        if nodes.is_empty() || !has_many && load.kept.lock().is_empty() {
             return Ok(());
         }
 
         let history = self.paths.history_plain();
         let patience = if reads.has_recovered { self.plan.recovery_limit() } else { Duration::ZERO };
         if !read_back::perform(load, reads, nodes, &history, many_keys::changed, patience).await? {
-            let detail = "Not every key of `--vary many-keys` could be read through every node at the end.";
-            self.step_ended(Step::FinalReads, [detail.to_owned()]);
+            let key = if has_many { "key of `--vary many-keys`" } else { "kept key" };
+            let detail = format!("Not every {key} could be read through every node at the end.");
+            self.step_ended(Step::FinalReads, [detail]);
         }
         Ok(())
     }

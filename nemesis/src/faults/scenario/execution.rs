@@ -100,7 +100,12 @@ impl Execution<'_> {
         self.cluster.processes().end_undone_disturbances(self.id, self.cluster.links());
 
         let held = self.state.held.take_if(|_| !step.is_instant()).filter(|_| step.changes());
-        let Some(held) = held else { return self.act(step, role).await };
+        let Some(held) = held else {
+            if step.interrupts() {
+                self.cluster.open_writes().await;
+            }
+            return self.act(step, role).await;
+        };
         let (seen, caught) = held.hold_while(self.cluster, self.act(step, role)).await;
         let held = caught.map(|caught| format!("; {caught} for {:.0?}", caught.lasted));
         Ok(seen? + &held.unwrap_or_default())

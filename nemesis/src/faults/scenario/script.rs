@@ -296,6 +296,16 @@ impl Script {
 }
 
 impl Step {
+    /// Whether it can leave writes unfinished.
+    pub(super) fn interrupts(&self) -> bool {
+        match self {
+            Self::Process(change, _) => {
+                !matches!(change, ProcessChange::Start | ProcessChange::TryStart | ProcessChange::Resume)
+            }
+            other => matches!(other, Self::Isolate(_) | Self::Links(LinkChange::Cut, _)),
+        }
+    }
+
     /// The names, nodes and roles that it works on.
     fn uses(&self) -> Vec<&String> {
         match self {

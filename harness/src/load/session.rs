@@ -1,0 +1,231 @@
+//! One client of a load: it performs and records operations, and continues as a new process where the history needs that.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use history::{Declined, Event, Nanos, NodeId, Process};
+use tokio::time::Instant;
+use workloads::outcome::wrong_bytes;
+use workloads::template::Observed;
+use workloads::{Client, Completion, Invocation, Template};
+
+use super::home::Home;
+use super::stop::{Reason, Stop};
+use super::{Load, is_local};
+use crate::recorder::stall::Patience;
+
+/// The maximum attempts for an operation before or after the load. Each is recorded as a separate operation.
+const PATIENT_ATTEMPTS: u32 = 40;
+/// The time limit for these attempts, unless elections are slow. A silent node lets each of them time out.
+const PATIENT_LIMIT: Duration = Duration::from_secs(15);
+/// The most operations for one result that a system returns in parts.
+const MOST_PARTS: u32 = 1000;
+/// The shortest pause between two attempts.
+const PATIENT_PAUSE: Duration = Duration::from_millis(100);
+/// How long the attempts last at least, in election timeouts: a node that was healed last may refuse them for some.
+const PATIENT_TIMEOUTS: u32 = 10;
+
+/// A worker's present process and its connection.
+pub(crate) struct Session {
+    load: Arc<Load>,
+    process: u32,
+    /// The distance to its next process number.
+    stride: u32,
+    home: NodeId,
+    follow_hints: bool,
+    client: Box<dyn Client>,
+    pub(super) observed: Observed,
+    /// That in the response to the last operation that did not succeed.
+    leader_hint: Option<String>,
+}
+
+impl Session {
+    pub(crate) fn open(load: Arc<Load>, process: u32, home: NodeId, follow_hints: bool) -> Self {
+        let client = (load.connect)(&home, follow_hints);
+        let stride = load.process_stride;
+        Self {
+            load,
+            process,
+            stride,
+            home,
+            follow_hints,
+            client,
+            observed: Observed::default(),
+            leader_hint: None,
+        }
+    }
+
+    /// Leaves every second one of its process numbers to another session.
+    pub(crate) fn alternating(self) -> Self {
+        Self { stride: 2 * self.stride, ..self }
+    }
+
+    /// See [`Client::has_nothing_for`].
+    pub(super) fn is_needless(&mut self, invocation: &Invocation) -> bool {
+        matches!(invocation, Invocation::Request(request) if self.client.has_nothing_for(request))
+    }
+
+    /// Performs one operation. After an unknown outcome the process is replaced.
+    pub(super) async fn perform(
+        &mut self,
+        invocation: Invocation,
+        intended: Nanos,
+        is_final: bool,
+    ) -> Completion {
+        let invocation = invocation.for_target(&self.load.offers);
+        let clock = self.load.recorder.clock;
+        let recorded = |time, intended, event| Event {
+            time,
+            process: Process(self.process),
+            node: Some(self.home.clone()),
+            intended,
+            is_final,
+            ..event
+        };
+        let began = clock.now();
+        let invoked = recorded(began, Some(intended), invocation.invoked());
+        self.load.recorder.client(invoked).await;
+        let writes = !invocation.is_read();
+        let open = self.load.operations.begin(Process(self.process), &self.home, writes);
+        let completion = invocation.perform(&mut *self.client).await;
+        open.end(completion.is_ok());
+        let completed = recorded(clock.now(), None, invocation.completed(&completion));
+        self.load.recorder.client(completed).await;
+        self.observed.learn(&invocation, &completion);
+        self.load.observe(&self.home, began, &invocation, &completion);
+        match completion {
+            Completion::Ok(_) => return completion,
+            Completion::Fail(_) => {}
+            Completion::Info(_) => self.process += self.stride,
+        }
+        self.leader_hint = self.client.leader_hint();
+
+        // The old connection may be in any state.
+        self.client = (self.load.connect)(&self.home, self.follow_hints);
+        completion
+    }
+
+    /// Performs an operation as a worker does. Returns whether it writes, and its result; `None` if it is skipped.
+    pub(crate) async fn perform_once(&mut self, template: &Template) -> Option<(bool, Completion)> {
+        let invocation = self.observed.resolve(template).filter(|_| self.load.is_wanted(template))?;
+        if self.is_needless(&invocation) {
+            return None;
+        }
+
+        let writes = !invocation.is_read() && !is_local(&invocation);
+        Some((writes, self.perform(invocation, self.load.recorder.clock.now(), false).await))
+    }
+
+    /// Performs operations in order, each until it succeeds, its attempts or its time are used up, or the caller
+    /// `gives_up` at an error. Returns whether all succeeded; the rest is skipped after one that did not.
+    pub(crate) async fn one_by_one(
+        &mut self,
+        templates: &[Template],
+        stop: &Stop,
+        is_final: bool,
+        gives_up: impl Fn(&str) -> bool,
+    ) -> bool {
+        let load = self.load.clone();
+        for template in templates.iter().filter(|template| load.is_wanted(template)) {
+            if self.until_answered(template, stop, is_final, &gives_up).await.is_none() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The same for one operation. Returns its result, or the last part of it; null if it was not performed.
+    pub(crate) async fn until_answered(
+        &mut self,
+        template: &Template,
+        stop: &Stop,
+        is_final: bool,
+        gives_up: &impl Fn(&str) -> bool,
+    ) -> Option<serde_json::Value> {
+        let elections = self.load.election_timeout * PATIENT_TIMEOUTS;
+        let pause = PATIENT_PAUSE.max(elections / PATIENT_ATTEMPTS);
+
+        let mut patience = Patience::new(PATIENT_LIMIT.max(elections));
+        let mut attempts = 0;
+        let mut parts = 0;
+        while parts < MOST_PARTS && !stop.has(Reason::Broken) {
+            let Some(invocation) = self.observed.resolve(template) else { break };
+            match self.perform(invocation, self.load.recorder.clock.now(), is_final).await {
+                Completion::Ok(result) if !self.observed.may_have_more() => return Some(result),
+                Completion::Ok(_) => parts += 1,
+                // The node has answered, and the judge reports what.
+                Completion::Fail(why) if wrong_bytes(&why).is_some() => return Some(why.into()),
+                Completion::Fail(why) | Completion::Info(why) => {
+                    attempts += 1;
+                    if attempts == PATIENT_ATTEMPTS || patience.is_over() || gives_up(&why) {
+                        return None;
+                    }
+                    tokio::time::sleep(pause).await;
+                }
+            }
+        }
+        Some(serde_json::Value::Null)
+    }
+
+    /// Performs each of these final operations until it has returned everything, or is not answered. After the deadline the first one
+    /// without an answer is the last.
+    pub(crate) async fn complete_each(&mut self, templates: &[Template], deadline: Instant, stop: &Stop) {
+        let load = self.load.clone();
+        for template in templates.iter().filter(|template| load.is_wanted(template)) {
+            for _ in 0..MOST_PARTS {
+                let Some(invocation) = self.observed.resolve(template) else { break };
+                if stop.has(Reason::Broken) {
+                    return;
+                }
+                let is_answered = self.perform(invocation, load.recorder.clock.now(), true).await.is_ok();
+                if !is_answered && Instant::now() > deadline {
+                    return;
+                }
+                if !is_answered || !self.observed.may_have_more() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Goes to the node for the next operation after a completion. Returns the pause, if the node has not served.
+    pub(crate) fn choose_node(
+        &mut self,
+        completion: &Completion,
+        home: &mut Home,
+        now: Nanos,
+    ) -> Option<Duration> {
+        let is_declined = matches!(completion, Completion::Fail(why) if Declined::parse(why).is_some());
+        if completion.is_ok() || is_declined {
+            if home.served(now) {
+                self.go_to(home.node().clone());
+            }
+            return None;
+        }
+
+        let hinted = self.leader_hint.take().and_then(|hint| self.load.node_names.find(&hint));
+        let (pause, leaves) = match hinted {
+            Some(node) => home.redirected(&node, now),
+            None => home.refused(now),
+        };
+        if leaves {
+            self.go_to(home.node().clone());
+        }
+        Some(pause)
+    }
+
+    pub(crate) fn process(&self) -> u32 {
+        self.process
+    }
+
+    pub(crate) fn node(&self) -> &NodeId {
+        &self.home
+    }
+
+    /// Continues with another node, as a new process.
+    pub(crate) fn go_to(&mut self, node: NodeId) {
+        self.process += self.stride;
+        self.home = node;
+        self.client = (self.load.connect)(&self.home, self.follow_hints);
+    }
+}

@@ -1,0 +1,116 @@
+//! Whether a load has kept keys, and how many of its clients and operations are for them.
+
+use checker::Claim;
+use workloads::kept::{self, KeptSetting};
+use workloads::{Feature, Variation};
+
+use super::Plan;
+
+/// Enough for about ten minutes, and few enough for the final reads.
+const USUAL_KEYS: u32 = 10_000;
+const KEEPERS_PER_NODE: u32 = 3;
+/// The busy keys need so many clients for their races.
+const LEAST_WORKERS: u32 = 3;
+
+impl Plan {
+    /// The default of `--kept-keys`. The data of a run stays on an existing cluster.
+    fn usual_kept_keys(&self) -> u32 {
+        if self.starts_nodes() && self.kept_keys_obstacle().is_none() { USUAL_KEYS } else { 0 }
+    }
+
+    pub(crate) fn kept_keys(&self) -> u32 {
+        let given = self.options.kept_keys.filter(|_| self.kept_keys_obstacle().is_none());
+        given.unwrap_or_else(|| self.usual_kept_keys())
+    }
+
+    /// A plan that names the default is the same as one that does not.
+    pub(crate) fn forget_usual_kept_keys(&mut self) {
+        if self.kept_keys() == self.usual_kept_keys() {
+            self.options.kept_keys = None;
+        }
+    }
+
+    /// Why the load cannot have kept keys, if that is so.
+    pub(super) fn kept_keys_obstacle(&self) -> Option<&'static str> {
+        let properties = self.workload.properties();
+        let shapes = [Variation::HotKey, Variation::SplitClients, Variation::Bursts];
+
+        if self.sweep.is_some() || !(properties.checks_any_register || properties.reads_back) {
+            Some("only runs of `register`, `mixed` and `durability` have them")
+        } else if self.options.availability.is_some() {
+            Some("their reads through every node would distort the measured availability")
+        } else if !self.options.keys.is_empty() || shapes.into_iter().any(|shape| self.varies(shape)) {
+            Some("--keys or --vary already says what the clients do")
+        } else if (1..kept::longest_name(properties.reads_back)).contains(&self.target.limits().key_bytes) {
+            Some("their names are longer than `key_bytes` of [limits]")
+        } else {
+            None
+        }
+    }
+
+    /// The clients that a default `--concurrency` has for kept keys.
+    pub(super) fn most_keepers(&self) -> u32 {
+        if self.kept_keys() == 0 { 0 } else { KEEPERS_PER_NODE * self.client_nodes().len() as u32 }
+    }
+
+    pub(crate) fn keepers(&self) -> u32 {
+        self.most_keepers().min(self.concurrency / 2).min(self.concurrency.saturating_sub(LEAST_WORKERS))
+    }
+
+    /// A load without keepers has one too, for its scenarios, lists and sets.
+    pub(crate) fn kept_setting(&self) -> KeptSetting {
+        let properties = self.workload.properties();
+        let offers = self.target.offers();
+        let nodes = self.client_nodes().len();
+        let has_keepers = self.keepers() > 0;
+
+        KeptSetting {
+            seed: self.seed,
+            nodes,
+            rate: if has_keepers { kept::keepers_rate(self.rate, nodes) } else { 0.0 },
+            most_keys: if has_keepers { self.kept_keys() } else { USUAL_KEYS },
+            election_timeout: self.target.election_timeout(),
+            writes_once: properties.reads_back,
+            creates: offers.contains(&Feature::Creates),
+            // The checks of weaker claims need every state of a key to be unique.
+            deletes: offers.contains(&Feature::Deletes) && self.claim() == Claim::Linearizable.name(),
+            reads_absent: !self.target.properties().clients.lacks_absent,
+            only_leader_serves: false,
+            has_collections: properties.has_collections && self.sweep.is_none(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::arguments::tests::{description, plan_of};
+
+    #[test]
+    fn keepers_are_among_the_clients_where_the_load_may_have_more_keys() {
+        let existing = "etcd --at 127.0.0.1:1,127.0.0.1:2,127.0.0.1:3";
+        for (line, clients, keepers) in [
+            ("raft", 30, 15),
+            ("raft --workload durability --concurrency 10", 10, 5),
+            ("raft --concurrency 3", 3, 0),
+            ("raft --kept-keys 0", 15, 0),
+            ("raft --workload set", 15, 0),
+            ("raft --vary bursts", 15, 0),
+            (existing, 9, 0),
+            (&format!("{existing} --kept-keys 100"), 18, 9),
+        ] {
+            let plan = plan_of(line).unwrap();
+            assert_eq!((plan.concurrency, plan.keepers()), (clients, keepers), "{line}");
+        }
+    }
+
+    #[test]
+    fn names_stay_within_the_limits() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = description(dir.path(), "command = ['true']\nport = 8001\nlimits.key_bytes = 6");
+        let line = format!("{} --net links", file.display());
+
+        assert_eq!(plan_of(&line).unwrap().keepers(), 0);
+        let error = plan_of(&format!("{line} --kept-keys 9")).unwrap_err();
+        assert_eq!(error.to_string(), "--kept-keys: their names are longer than `key_bytes` of [limits]");
+    }
+}

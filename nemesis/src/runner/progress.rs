@@ -1,0 +1,122 @@
+//! Lets each step of a schedule wait until the load has made progress after the one before.
+//!
+//! A *step* is a fault with those that were planned to overlap it. No plan knows how long restarts and elections take, and
+//! faults that hit a system before it serves again meet no data.
+//!
+//! A step that has waited keeps its length and the distances of its faults. Later steps make up for the delay from their gaps.
+//! One that would end too late is left out, unless it has the first fault of a kind, or one of the first two at an event.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use history::{Nanos, ScheduledFault};
+use internal::situations::is_case;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::{Runner, Served};
+use crate::Nemesis;
+
+/// The longest wait after the heal, in election timeouts. A system may stay unavailable until the next fault.
+const WAIT_UNITS: u32 = 6;
+/// The load goes on for this part of an election timeout after its first success.
+const SERVING_SHARE: u32 = 3;
+const POLL_PERIOD: Duration = Duration::from_millis(10);
+
+/// What steps wait for.
+#[derive(Debug, Clone)]
+pub struct LoadProgress {
+    /// The start of the last work that the load has completed.
+    pub served: Served,
+    /// The planned end of the load.
+    pub end: Instant,
+}
+
+/// How far the execution of a schedule has got.
+#[derive(Default)]
+pub(super) struct Pace<'a> {
+    /// The planned end of the present step.
+    step_end: Nanos,
+    /// How late it is; `None` if it is left out.
+    delay: Option<Duration>,
+    /// Whether a step has begun since the last wait.
+    is_disturbed: bool,
+    /// How often each kind has occurred.
+    kinds: BTreeMap<&'a str, usize>,
+    last_case: Option<Nanos>,
+}
+
+impl<'a> Pace<'a> {
+    pub(super) fn new(schedule: &[ScheduledFault]) -> Self {
+        let last_case = schedule.iter().rfind(|fault| is_case(&fault.kind));
+        Self { last_case: last_case.map(|case| case.at), ..Self::default() }
+    }
+
+    /// Waits until the first fault of `rest` may be started with the delay that is returned; `None` if it is left out.
+    /// `active` are the faults before it.
+    pub(super) async fn delay(
+        &mut self,
+        runner: &Runner,
+        rest: &'a [ScheduledFault],
+        planned_start: Instant,
+        latest_start: Instant,
+        active: &mut JoinSet<()>,
+    ) -> Option<Duration> {
+        // The first step of a case waits for a write by itself.
+        let Some(progress) = runner.rules.progress.as_ref().filter(|_| !is_case(&rest[0].kind)) else {
+            return Some(Duration::ZERO);
+        };
+        if rest[0].at < self.step_end {
+            return self.delay;
+        }
+
+        if std::mem::take(&mut self.is_disturbed) {
+            std::mem::take(active).join_all().await;
+            runner.until_progress(&progress.served).await;
+        }
+
+        let (step, end) = first_step(rest);
+        let needed = step.iter().filter(|fault| self.count(fault)).count();
+        let is_before_case = Some(rest[0].at) < self.last_case;
+        let limit = latest_start.max(if is_before_case { planned_start } else { progress.end });
+
+        self.is_disturbed = needed > 0 || Instant::now() <= limit;
+        self.step_end = end;
+        self.delay = self.is_disturbed.then(|| planned_start.elapsed());
+        self.delay
+    }
+
+    /// Counts a fault, and returns whether the run needs it.
+    fn count(&mut self, fault: &'a ScheduledFault) -> bool {
+        let can_miss = fault.kind.parse().is_ok_and(|nemesis: Nemesis| nemesis.trigger().is_some());
+        let count = self.kinds.entry(&fault.kind).or_default();
+        *count += 1;
+        *count <= if can_miss { 2 } else { 1 }
+    }
+}
+
+/// The faults that overlap the first one, directly or not, and their end.
+fn first_step(faults: &[ScheduledFault]) -> (&[ScheduledFault], Nanos) {
+    let mut end = faults[0].at + faults[0].duration;
+    let mut count = 1;
+    while let Some(fault) = faults.get(count).filter(|fault| fault.at < end) {
+        end = end.max(fault.at + fault.duration);
+        count += 1;
+    }
+    (&faults[..count], end)
+}
+
+impl Runner {
+    async fn until_progress(&self, progress: &Served) {
+        let unit = self.cluster.election_timeout();
+        let healed = self.sink.now();
+        let limit = Instant::now() + unit * WAIT_UNITS;
+
+        while progress.time() < healed {
+            if Instant::now() >= limit || self.stopped_before(Instant::now() + POLL_PERIOD).await {
+                return;
+            }
+        }
+        self.stopped_before(Instant::now() + unit / SERVING_SHARE).await;
+    }
+}
