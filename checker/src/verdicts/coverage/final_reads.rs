@@ -113,7 +113,11 @@ fn follower_refusals<'a>(
 /// Whether several nodes served at once without a fault. Followers that refused before the load were then only slow to
 /// start. Only the functions of the final reads count, because followers may forward writes and refuse reads.
 fn several_nodes_served(operations: &Operations, events: &[RunEvent], election_timeout: Nanos) -> bool {
-    let faults = Times::of(&windows(operations, events));
+    // After a heal, a node needs some time to learn that another one leads.
+    let mut faults = windows(operations, events);
+    faults.iter_mut().for_each(|fault| fault.to = Nanos(fault.to.0.saturating_add(election_timeout.0)));
+    let faults = Times::of(&faults);
+
     let final_reads = (0..operations.len()).filter(|at| operations.is_final(*at));
     let unanswered = final_reads.filter(|at| operations.outcome(*at) != Outcome::Ok);
     let functions: FxHashSet<String> = unanswered.map(|at| operations.get(at).f).collect();
@@ -198,6 +202,15 @@ mod tests {
     /// The nodes that are reported after successful reads through the nodes of `load`, 10 ms apart, and one final read
     /// through each node, with these errors.
     fn failed(load: &[usize], errors: [Option<&str>; 3], refusals: &[&str]) -> String {
+        failed_after(&[], load, errors, refusals)
+    }
+
+    fn failed_after(
+        events: &[RunEvent],
+        load: &[usize],
+        errors: [Option<&str>; 3],
+        refusals: &[&str],
+    ) -> String {
         let load = load.iter().map(|node| (*node, None, false));
         let reads = load.chain((1..).zip(errors).map(|(node, error)| (node, error, true)));
         let operations = (0..).zip(reads).map(|(index, (node, error, is_final))| Operation {
@@ -215,7 +228,7 @@ mod tests {
         let info = RunInfo { nodes: (1..=3).map(NodeId::numbered).collect(), ..RunInfo::default() };
         let refusals = refusals.iter().map(ToString::to_string).collect();
         let caveat = Caveat::OnlyLeaderServes { refusals, election_timeout: Nanos::from_millis(300) };
-        joined(FinalReads::of(&info, &operations.collect(), &[], &[caveat]).failed, " ")
+        joined(FinalReads::of(&info, &operations.collect(), events, &[caveat]).failed, " ")
     }
 
     #[test]
@@ -226,6 +239,22 @@ mod tests {
         assert_eq!(failed(&[1, 1], [None, refused, Some("500: corrupt")], &[REDIRECT]), "n3");
         assert_eq!(failed(&[1, 1], [None, Some("no-answer: timeout"), refused], &[REDIRECT]), "n2");
         assert_eq!(failed(&[1, 1], [refused; 3], &[REDIRECT]), "n1 n2 n3");
+    }
+
+    #[test]
+    fn two_leaders_just_after_a_heal_do_not_show_that_followers_serve() {
+        let events = [FaultPhase::Injected, FaultPhase::Healed].map(|phase| RunEvent::Fault {
+            time: Nanos(0),
+            fault: 0,
+            kind: "partition".to_owned(),
+            phase,
+            nodes: Vec::new(),
+            leaves_quorum: None,
+            detail: String::new(),
+        });
+        let errors = [None, Some(REDIRECT), Some(REDIRECT)];
+        assert_eq!(failed_after(&events, &[1, 2].repeat(5), errors, &[REDIRECT]), "");
+        assert_eq!(failed_after(&events, &[1, 2].repeat(25), errors, &[REDIRECT]), "n2 n3");
     }
 
     #[test]
