@@ -57,9 +57,13 @@ impl Simulation {
         let mut sent = Vec::new();
         for _ in 0..seconds * 1000 / TICK_MS {
             self.now = self.now + Nanos::from_millis(TICK_MS);
-            for &(node, kind) in &keepers {
+            for (node, kind) in keepers.clone() {
                 let Some(operation) = self.kept.begin(node, kind, self.now) else { continue };
                 let completion = respond(node, &operation.request);
+
+                // As in a run, the one that has waited longest comes first.
+                keepers.retain(|keeper| *keeper != (node, kind));
+                keepers.push((node, kind));
 
                 sent.push((node, operation.request.clone()));
                 self.kept.observe(node, &operation.request, &completion);
