@@ -4,7 +4,8 @@
 //! faults that hit a system before it serves again meet no data.
 //!
 //! A step that has waited keeps its length and the distances of its faults. Later steps make up for the delay from their gaps.
-//! One that would end too late is left out, unless it has the first fault of a kind, or one of the first two at an event.
+//! One that would end too late is left out, unless it has the first fault of a kind, or is one of the first two at an event
+//! or with an overlap.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,6 +22,8 @@ use crate::Nemesis;
 const WAIT_UNITS: u32 = 6;
 /// The load goes on for this part of an election timeout after its first success.
 const SERVING_SHARE: u32 = 3;
+/// So many steps with overlapping faults are never left out, and so many faults of a kind that can miss its event.
+const LEAST_ATTEMPTS: usize = 2;
 const POLL_PERIOD: Duration = Duration::from_millis(10);
 
 /// What steps wait for.
@@ -43,6 +46,7 @@ pub(super) struct Pace<'a> {
     is_disturbed: bool,
     /// How often each kind has occurred.
     kinds: BTreeMap<&'a str, usize>,
+    overlaps: usize,
     last_case: Option<Nanos>,
 }
 
@@ -77,10 +81,13 @@ impl<'a> Pace<'a> {
 
         let (step, end) = first_step(rest);
         let needed = step.iter().filter(|fault| self.count(fault)).count();
+        self.overlaps += usize::from(step.len() > 1);
+        let is_needed = needed > 0 || step.len() > 1 && self.overlaps <= LEAST_ATTEMPTS;
+
         let is_before_case = Some(rest[0].at) < self.last_case;
         let limit = latest_start.max(if is_before_case { planned_start } else { progress.end });
 
-        self.is_disturbed = needed > 0 || Instant::now() <= limit;
+        self.is_disturbed = is_needed || Instant::now() <= limit;
         self.step_end = end;
         self.delay = self.is_disturbed.then(|| planned_start.elapsed());
         self.delay
@@ -91,7 +98,7 @@ impl<'a> Pace<'a> {
         let can_miss = fault.kind.parse().is_ok_and(|nemesis: Nemesis| nemesis.trigger().is_some());
         let count = self.kinds.entry(&fault.kind).or_default();
         *count += 1;
-        *count <= if can_miss { 2 } else { 1 }
+        *count <= if can_miss { LEAST_ATTEMPTS } else { 1 }
     }
 }
 
