@@ -95,7 +95,7 @@ pub(crate) trait KeyClient: Send + Sync {
     async fn perform(self: Arc<Self>, step: KeyStep, node: NodeId, resumes: bool) -> Result<usize, String>;
 
     /// See [`nemesis::Cluster::open_writes`].
-    async fn open_writes(&self);
+    async fn open_writes(&self, may_wait: bool);
 
     /// See [`nemesis::Cluster::owed_reads`].
     fn owed_reads(&self, node: &NodeId) -> usize;

@@ -125,8 +125,9 @@ pub trait Cluster: Send + Sync + 'static {
         Err("there are no clients".to_owned())
     }
 
-    /// Lets the load begin some writes, because a fault is about to hit. Returns within milliseconds.
-    async fn open_writes(&self) {}
+    /// Lets the load begin some writes, because a fault is about to hit. If the fault `may_wait` for the time of one write,
+    /// they are spread over that time.
+    async fn open_writes(&self, _may_wait: bool) {}
 
     /// For how many keys a node was not asked since their last write.
     fn owed_reads(&self, _node: &NodeId) -> usize {

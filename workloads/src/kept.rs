@@ -104,6 +104,7 @@ enum Purpose {
     Write {
         write: NextWrite,
         was_accepting: bool,
+        began: Nanos,
     },
 }
 
@@ -112,6 +113,8 @@ struct Node {
     /// By its last read, and its last write.
     serves_reads: bool,
     accepts_writes: bool,
+    /// Whether a write was interrupted there since it last served a read.
+    was_interrupted: bool,
     open_writes: u32,
     next_probe: Nanos,
     /// When keepers began to wait for its response to a read.
@@ -136,6 +139,8 @@ pub struct KeptKeys {
     raced: Option<String>,
     /// When a write of a keeper was last acknowledged.
     acknowledged_at: Nanos,
+    /// A moving average of the time that these writes take.
+    write_time: Duration,
     /// The first write of a keeper since the last acknowledged one of any client.
     unacknowledged_since: Option<Nanos>,
 }
@@ -167,7 +172,9 @@ impl KeptKeys {
         if self.setting.has_collections {
             self.collections.written(request, completion);
         }
-        self.nodes[node].accepts_writes = completion.is_ok();
+        let state = &mut self.nodes[node];
+        state.was_interrupted |= state.accepts_writes && matches!(completion, Completion::Info(_));
+        state.accepts_writes = completion.is_ok();
 
         let key = request.key();
         match completion {
@@ -197,14 +204,18 @@ impl KeptKeys {
         self.hurried = writes;
     }
 
+    pub fn write_time(&self) -> Duration {
+        self.write_time
+    }
+
     /// Whether no write was given out.
     pub fn is_empty(&self) -> bool {
         self.writes.values == 0
     }
 
-    /// The number of reads that a node owes.
+    /// The number of reads that a node owes. One that was interrupted will be asked for all keys again.
     pub fn owed_reads(&self, node: usize) -> usize {
-        self.debts.count(node)
+        self.debts.count(node) + if self.nodes[node].was_interrupted { self.debts.keys() } else { 0 }
     }
 
     /// Takes the read of a list or set that a node owes.
@@ -239,11 +250,11 @@ impl KeptKeys {
         if request.is_read() {
             self.nodes[node].silent_since = None;
         }
-        let (write, was_accepting) = match purpose {
+        let (write, was_accepting, began) = match purpose {
             Purpose::Race => return,
             Purpose::Read(_) if is_answer(completion) => return,
             Purpose::Read(number) => return self.debts.give_back(node, number),
-            Purpose::Write { write, was_accepting } => (write, was_accepting),
+            Purpose::Write { write, was_accepting, began } => (write, was_accepting, began),
         };
 
         self.nodes[node].open_writes -= 1;
@@ -251,6 +262,7 @@ impl KeptKeys {
         match completion {
             Completion::Ok(result) if *result != false => {
                 self.acknowledged_at = now;
+                self.write_time = (self.write_time + Duration::from(now - began)) / 2;
                 self.writes.acknowledged(&request, write, now);
             }
             Completion::Ok(_) | Completion::Info(_) => {}
@@ -296,7 +308,7 @@ impl KeptKeys {
         if was_accepting && !self.setting.writes_once && self.writes.values.is_multiple_of(WRITES_PER_RACE) {
             self.raced = request.key().filter(|key| self.can_read(key)).map(str::to_owned);
         }
-        Some((request, Purpose::Write { write, was_accepting }))
+        Some((request, Purpose::Write { write, was_accepting, began: now }))
     }
 
     fn read(&mut self, node: usize, kind: KeeperKind, now: Nanos) -> Option<(Request, Purpose)> {
@@ -354,6 +366,7 @@ impl KeptKeys {
     }
 
     fn set_serving(&mut self, node: usize, serves: bool) {
+        self.nodes[node].was_interrupted &= !serves;
         match (std::mem::replace(&mut self.nodes[node].serves_reads, serves), serves) {
             (false, true) => self.ask_again(node),
             (true, false) => self.collections.interrupted(),

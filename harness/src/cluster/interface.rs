@@ -143,9 +143,9 @@ impl Cluster for RunCluster {
         Ok(requests.len())
     }
 
-    async fn open_writes(&self) {
+    async fn open_writes(&self, may_wait: bool) {
         if let Some(client) = self.key_client() {
-            client.open_writes().await;
+            client.open_writes(may_wait).await;
         }
     }
 

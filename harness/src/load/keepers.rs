@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use history::NodeId;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use workloads::kept::{KeeperKind, KeptOperation};
 
 use super::home::Home;
@@ -18,7 +18,9 @@ use super::{Load, Session};
 /// How often free keepers look for an operation while none ends.
 const POLL_PERIOD: Duration = Duration::from_millis(15);
 /// How long a fault waits at most until the keepers have begun their writes.
-const HURRY_LIMIT: Duration = Duration::from_millis(20);
+const HURRY_LIMIT: Duration = Duration::from_millis(5);
+/// The longest time over which these are spread.
+const LONGEST_SPREAD: Duration = Duration::from_millis(50);
 
 struct Keeper {
     session: Session,
@@ -32,12 +34,10 @@ impl Keeper {
         let home = Home::new(nodes, load.seed, number, true, load.election_timeout, load.start);
         let process = load.first_process + load.workers + number;
 
-        // At least one has to follow the leader.
-        let is_pinned = (number as usize) < nodes.len() && load.keepers as usize > nodes.len();
         Self {
             session: Session::open(load.clone(), process, home.node().clone(), true),
             home,
-            kind: if is_pinned { KeeperKind::Pinned } else { KeeperKind::Moving },
+            kind: if number < load.pinned_keepers() { KeeperKind::Pinned } else { KeeperKind::Moving },
         }
     }
 
@@ -95,13 +95,38 @@ impl Load {
         busy.count().await;
     }
 
-    /// Lets the keepers begin writes, so that these are open when a fault hits.
-    pub(crate) async fn open_writes(&self) {
-        if self.keepers == 0 {
+    /// See [`nemesis::Cluster::open_writes`].
+    pub(crate) async fn open_writes(&self, may_wait: bool) {
+        let writers = self.keepers - self.pinned_keepers();
+        if !may_wait {
+            return self.hurry(writers).await;
+        }
+
+        // Writes that begin together are all at one stage. The rare one is replicated, but not known to be.
+        let spacing = self.kept.lock().write_time().min(LONGEST_SPREAD) / writers.max(1);
+        let mut next = Instant::now();
+        for _ in 0..writers {
+            // Even a timer that has expired takes a millisecond.
+            if next > Instant::now() + Duration::from_millis(1) {
+                sleep_until(next).await;
+            }
+            self.hurry(1).await;
+            next += spacing;
+        }
+    }
+
+    /// One for each node, if that leaves any to follow the leader.
+    fn pinned_keepers(&self) -> u32 {
+        let nodes = self.client_nodes.len() as u32;
+        if self.keepers > nodes { nodes } else { 0 }
+    }
+
+    async fn hurry(&self, writes: u32) {
+        if writes == 0 {
             return;
         }
         let began = self.keepers_began.notified();
-        self.kept.lock().hurry(self.keepers);
+        self.kept.lock().hurry(writes);
         self.keepers_needed.notify_one();
         _ = timeout(HURRY_LIMIT, began).await;
     }

@@ -141,8 +141,8 @@ impl KeyClient for ScenarioClient {
         Ok(read? + served?)
     }
 
-    async fn open_writes(&self) {
-        self.load.open_writes().await;
+    async fn open_writes(&self, may_wait: bool) {
+        self.load.open_writes(may_wait).await;
     }
 
     fn owed_reads(&self, node: &NodeId) -> usize {

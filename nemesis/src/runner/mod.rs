@@ -387,7 +387,7 @@ impl Record<'_> {
 
         // A line or an event has chosen the moment, and a script has its own.
         if trap.is_none() && at_line.is_empty() && !self.is_script() {
-            cluster.open_writes().await;
+            cluster.open_writes(true).await;
         }
 
         let early_heal = (!self.is_script()).then(|| self.runner.early_heal.subscribe());

@@ -50,8 +50,6 @@ const LEAST_FACTOR: f64 = NOTICED_UNITS / DURATION_UNITS.1;
 const LEAST_TIMED_FACTOR: f64 = 0.8;
 /// One in so many single cuts and pauses after the first round is a flap.
 const FAULTS_PER_FLAP: usize = 6;
-/// With `transfer`, one in so many steps that take a node away ends with it.
-const STEPS_PER_TRANSFER: usize = 2;
 /// The gap after a step, and between the death of the leader and the return of a *stale minority*.
 const GAP_UNITS: (f64, f64) = (0.3, 1.5);
 /// The time in which a cluster elects a leader, repairs its logs and serves again.
@@ -130,7 +128,7 @@ pub(super) struct Draft {
     visit: Option<Visit>,
     /// Whether the visited place has no elections that a fault has to outlast.
     is_brief: bool,
-    /// Whether steps may end with a transfer.
+    /// Whether steps that take a node away end with a transfer.
     transfers: bool,
     /// The controls that were drawn, and are not planned yet.
     controls_due: usize,
@@ -232,7 +230,7 @@ impl Draft {
     pub(super) fn draw(&mut self, step: Step, priority: Priority) -> DraftedStep {
         let kind = step.own_fault().map(|fault| fault.to_string()).unwrap_or_default();
         let least_factor = if step.is_timed() { LEAST_TIMED_FACTOR } else { LEAST_FACTOR };
-        let may_transfer = self.transfers && priority != Priority::Required && step.takes_node_away();
+        let transfers = self.transfers && priority != Priority::Required && step.takes_node_away();
 
         // Clients go on after a fault at an event, so that they can see what it did.
         let after = if step.waits_for_event() { self.seconds(RECOVERY_UNITS) } else { 0.0 };
@@ -253,7 +251,7 @@ impl Draft {
             Step::Both(first, second) => self.both(first, second),
         };
         let least_factor = self.noticed_factor().clamp(least_factor, 1.0);
-        if may_transfer && self.rng.one_in(STEPS_PER_TRANSFER) {
+        if transfers {
             length = self.transfer_after(length);
         }
 

@@ -58,6 +58,10 @@ impl Debts {
         self.numbers.contains_key(key)
     }
 
+    pub(super) fn keys(&self) -> usize {
+        self.keys.len()
+    }
+
     pub(super) fn count(&self, node: usize) -> usize {
         self.nodes[node].owed.len()
     }

@@ -145,6 +145,17 @@ fn follower_is_not_asked_until_it_leads() {
 }
 
 #[test]
+fn leader_that_was_interrupted_owes_more_than_its_followers() {
+    let mut simulation = Simulation::new(KeptSetting { only_leader_serves: true, ..setting() });
+    simulation.kept.set_leader(Some(0));
+    simulation.run(2, |_, _| ok());
+    assert!(simulation.kept.owed_reads(0) < simulation.kept.owed_reads(1));
+
+    simulation.run(1, |_, request| if request.is_read() { refusal() } else { timeout() });
+    assert!(simulation.kept.owed_reads(0) > simulation.kept.owed_reads(1));
+}
+
+#[test]
 fn absent_node_is_probed_slowly_and_asked_again_when_it_returns() {
     let mut simulation = Simulation::new(setting());
     let before = simulation.run(2, |_, _| ok());

@@ -51,6 +51,8 @@ pub(super) struct State {
     nodes: HashMap<NodeId, ChangedNode>,
     /// Holds the event of the last wait until the next change.
     held: Option<Trap>,
+    /// Whether the last step has only chosen nodes.
+    is_calm: bool,
     paused_clients: Option<PausedClients>,
     /// The faults of `inject` that are not healed yet. The mutex only makes them `Sync`.
     injected: parking_lot::Mutex<Vec<Box<dyn Fault>>>,
@@ -99,10 +101,17 @@ impl Execution<'_> {
         let role = line.role(&roles).ok_or_else(|| NotApplicable("there is no such role".into()))?;
         self.cluster.processes().end_undone_disturbances(self.id, self.cluster.links());
 
+        // After any other step, the next one may be aimed at a short moment.
+        let is_calm = matches!(
+            step,
+            Step::WaitLeader { new: false, .. } | Step::Pick(_) | Step::PickAmong { .. } | Step::Others(_)
+        );
+        let may_wait = std::mem::replace(&mut self.state.is_calm, is_calm);
+
         let held = self.state.held.take_if(|_| !step.is_instant()).filter(|_| step.changes());
         let Some(held) = held else {
             if step.interrupts() {
-                self.cluster.open_writes().await;
+                self.cluster.open_writes(may_wait).await;
             }
             return self.act(step, role).await;
         };
