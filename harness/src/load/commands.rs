@@ -36,6 +36,8 @@ use crate::cluster::RunCluster;
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 
+/// How long after the end of a command a proxy may count its connection. The kernel accepts that without the proxy.
+const CONTACT_DELAY: Duration = Duration::from_secs(1);
 /// The pause between two looks at a condition that has no signal.
 const POLL_PERIOD: Duration = Duration::from_millis(10);
 /// The pause before a test that could not tell is repeated after the load.
@@ -139,7 +141,7 @@ impl CommandLoad {
 
         let test = &self.choice.drivers[0];
         self.alone(test, None, false).await?.demand_success("did not succeed without faults")?;
-        self.demand_contact(test)?;
+        self.demand_contact(test).await?;
 
         let beside = |worker| {
             let load = self.clone();
@@ -198,7 +200,7 @@ impl CommandLoad {
             self.execute(job, self.end_of_load()).await?;
             drop(permission);
 
-            self.demand_contact(command)?;
+            self.demand_contact(command).await?;
             if command.prefix == Some(Prefix::SingletonDriver) {
                 self.stop.request(Reason::LoadComplete);
             }
@@ -310,7 +312,7 @@ impl CommandLoad {
             if execution.outcome != Outcome::Success {
                 return Ok(false);
             }
-            self.demand_contact(command)?;
+            self.demand_contact(command).await?;
         }
         Ok(true)
     }
@@ -365,15 +367,23 @@ impl CommandLoad {
     }
 
     /// Fails when every driver has ended once, and no node was reached.
-    fn demand_contact(&self, ended: &Command) -> anyhow::Result<()> {
+    async fn demand_contact(&self, ended: &Command) -> anyhow::Result<()> {
         if !ended.is_load() || self.has_contact() || self.stop.is_load_over() {
             return Ok(());
         }
 
-        let silent = &mut self.contact.lock().silent;
-        silent.insert(ended.name.clone());
-        let has_hope = self.choice.drivers.iter().any(|driver| !silent.contains(&driver.name));
-        ensure!(has_hope, "`{}` ended without connecting to any node. {}", ended.name, self.launch.advice());
+        self.contact.lock().silent.insert(ended.name.clone());
+        if self.choice.drivers.iter().any(|driver| !self.contact.lock().silent.contains(&driver.name)) {
+            return Ok(());
+        }
+
+        sleep(CONTACT_DELAY).await;
+        ensure!(
+            self.has_contact(),
+            "`{}` ended without connecting to any node. {}",
+            ended.name,
+            self.launch.advice()
+        );
         Ok(())
     }
 
