@@ -194,6 +194,7 @@ impl Fault {
             IDLE => return "pause of all clients".to_owned(),
             "power" => "power failure",
             "lost-reply" => "loss of replies",
+            "late-reply" => "delay of replies",
             name => name,
         };
 
@@ -354,7 +355,7 @@ pub fn link_shape(kind: &str, scope: Option<&FaultScope>) -> Option<String> {
     let cut = links(scope?)?;
     match without_aim(kind).as_str() {
         "partition" | "black-hole" => Some(shape(&cut)),
-        "lost-reply" => Some(by_senders(&cut, |from, to| format!("{from} -> {to}"))),
+        "lost-reply" | "late-reply" => Some(by_senders(&cut, |from, to| format!("{from} -> {to}"))),
         _ => None,
     }
 }

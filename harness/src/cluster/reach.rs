@@ -188,7 +188,7 @@ impl Reach {
         let named = fault.named_links.as_ref()?;
         let links = &self.cluster.links;
         let (used, cause) = match fault.nemesis.kind() {
-            Kind::LostReply => {
+            kind if kind.affects_replies() => {
                 (links.answered(), "no request over its links was answered in the same TCP connection")
             }
             _ => (links.busy(), "nothing was sent over its links during the load"),

@@ -61,9 +61,7 @@ pub(super) fn check(plan: &Plan, written: &[String], is_described: bool) -> anyh
         let setting = alone.setting()?;
         for nemesis in &alone.nemesis {
             setting.check_names(nemesis).map_err(wrong)?;
-            if nemesis.kind() == Kind::LostReply
-                && plan.net() == Net::Router
-                && nemesis.needs_peer_addresses()
+            if nemesis.kind().affects_replies() && plan.net() == Net::Router && nemesis.needs_peer_addresses()
             {
                 return Err(wrong(
                     "these nodes exchange messages and have no connections; try `message`".into(),

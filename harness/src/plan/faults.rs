@@ -150,9 +150,12 @@ pub(super) fn wants_all(typed: &[String]) -> bool {
 /// Every fault that is possible with the other options and that the target promises to survive, also if
 /// this machine cannot apply it.
 pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
-    // Without roles `all` keeps the schedules that its seeds have always had.
-    let is_included =
-        |kind: &Kind| kind.is_survived() && (*kind != Kind::LostReply || !plan.roles().is_uniform());
+    // `all` keeps the schedules that its seeds have always had.
+    let is_included = |kind: &Kind| match kind {
+        Kind::LostReply => !plan.roles().is_uniform(),
+        Kind::LateReply => false,
+        _ => kind.is_survived(),
+    };
     let mut candidates = match plan.target.faults().survived {
         Some(faults) => parse_for(&*plan.target, &faults).map_err(usage)?,
         None => Kind::ALL.into_iter().filter(is_included).map(Nemesis::from).collect(),

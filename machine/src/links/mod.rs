@@ -3,7 +3,7 @@
 //! A link is one *data direction* over all connections of a pair, whichever side opened them; the pair is two nodes, or
 //! a node and the clients. A rule holds the bytes of a link, adds latency, limits the bandwidth, delays the ends of
 //! streams, makes connections half-open, or loses, repeats and reorders single messages if their [`Framing`] is known.
-//! The connections of a pair can be reset and closed, or be reset in place of a reply.
+//! The connections of a pair can be reset and closed, also in place of a reply, and a reply can come late.
 //!
 //! Guarantees:
 //! * Rules apply at once, also to existing connections, in the middle of a stream.

@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until};
 
 use super::messages::Messages;
-use super::replies::Replies;
+use super::replies::{HOLD_PERIOD, Loss, Replies};
 use super::rule::Rule;
 use super::table::{LinkView, notified};
 use crate::rng::SeededRng;
@@ -113,15 +113,23 @@ impl Pump {
         self.replying = Some(Replying {
             requests: requests.view.clone(),
             is_asked: Arc::clone(&requests.has_delivered),
-            replies: Replies::new(self.rng.fraction(), self.view.tapped.is_none()),
+            replies: Replies::new(&mut self.rng, self.view.tapped.is_none()),
         });
         self
     }
 
     /// Whether the bytes that were just read begin a reply that is lost.
-    fn loses_reply(&mut self) -> bool {
+    fn lost_reply(&mut self) -> Option<Loss> {
+        let Replying { requests, is_asked, replies } = self.replying.as_mut()?;
+        is_asked.swap(false, Ordering::Relaxed).then(|| replies.begin_next(requests))?
+    }
+
+    fn holds_reply(&mut self) -> bool {
         let Some(Replying { requests, is_asked, replies }) = &mut self.replying else { return false };
-        is_asked.swap(false, Ordering::Relaxed) && replies.loses_next(requests)
+        if is_asked.load(Ordering::Relaxed) {
+            replies.asked_again();
+        }
+        replies.are_held(requests)
     }
 
     /// Moves bytes until the stream ends or breaks.
@@ -179,6 +187,10 @@ impl Pump {
     }
 
     fn front(&mut self, rule: Rule) -> Front {
+        if self.holds_reply() {
+            return Front::Later(Instant::now() + HOLD_PERIOD);
+        }
+
         let Some(front) = self.queue.front().filter(|_| !rule.held) else { return Front::Nothing };
         let now = Instant::now();
         if let Some(at) = front.release.filter(|at| *at > now) {
@@ -211,8 +223,10 @@ impl Pump {
     /// Queues received bytes.
     fn take(&mut self, bytes: &[u8], rule: Rule) {
         self.view.counters.lock().bytes_in += bytes.len();
-        if self.loses_reply() {
-            return self.end(Piece::Reset, rule);
+        match self.lost_reply() {
+            Some(Loss::Reset) => return self.end(Piece::Reset, rule),
+            Some(Loss::Close) => return self.end(Piece::End, rule),
+            None => {}
         }
 
         // A trigger that holds the link does so before these bytes are sent on. What a fault holds goes nowhere.

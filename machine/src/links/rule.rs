@@ -24,8 +24,10 @@ pub struct Rule {
     pub messages: Odds,
     /// The faults of single packets, with a switch.
     pub noise: Noise,
-    /// Each connection that the source has opened loses one of its next so many replies, and is reset.
+    /// Each connection that the source has opened loses one of its next so many replies, and is reset or closed.
     pub loses_reply_within: Option<u16>,
+    /// In each such connection, one of the next so many replies waits for another request, or for the end of the rule.
+    pub holds_reply_within: Option<u16>,
 }
 
 impl Rule {
@@ -39,6 +41,7 @@ impl Rule {
         messages: Odds::NONE,
         noise: Noise::NONE,
         loses_reply_within: None,
+        holds_reply_within: None,
     };
     pub const HOLD: Self = Self { held: true, ..Self::OPEN };
     pub const HALF_OPEN: Self = Self { half_open: true, ..Self::OPEN };
@@ -50,6 +53,10 @@ impl Rule {
 
     pub const fn losing_reply_within(replies: u16) -> Self {
         Self { loses_reply_within: Some(replies), ..Self::OPEN }
+    }
+
+    pub const fn holding_reply_within(replies: u16) -> Self {
+        Self { holds_reply_within: Some(replies), ..Self::OPEN }
     }
 
     /// Combines two rules: a link is held if either holds it, delays add up, and the lowest bandwidth and highest odds
@@ -65,6 +72,7 @@ impl Rule {
             messages: self.messages.and(other.messages),
             noise: self.noise.and(other.noise),
             loses_reply_within: self.loses_reply_within.into_iter().chain(other.loses_reply_within).min(),
+            holds_reply_within: self.holds_reply_within.into_iter().chain(other.holds_reply_within).min(),
         }
     }
 
@@ -88,6 +96,7 @@ impl fmt::Display for Rule {
             self.rate.map(|rate| format!("{rate} bytes a second")),
             self.half_open.then(|| "half-open".to_owned()),
             self.loses_reply_within.map(|_| "loses replies".to_owned()),
+            self.holds_reply_within.map(|_| "holds replies".to_owned()),
             odds(messages.lost, "lost"),
             odds(messages.repeated, "repeated"),
             odds(messages.swapped, "behind the next"),

@@ -60,6 +60,8 @@ pub struct LinkStats {
     pub replies: usize,
     /// Those that were lost.
     pub replies_lost: usize,
+    /// Those that were held back.
+    pub replies_late: usize,
 }
 
 /// The shared state behind [`Links`].

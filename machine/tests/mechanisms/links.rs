@@ -530,15 +530,16 @@ async fn connection_closed_right_after_its_data_is_delivered() {
 }
 
 #[tokio::test]
-async fn request_arrives_but_its_reply_is_replaced_by_a_reset() {
+async fn request_arrives_but_its_reply_is_replaced_by_the_end_of_the_connection() {
     let (pair, mut client, mut server) = Pair::connected().await;
     pair.links.impose(FAULT, &forth(), Rule::losing_reply_within(1));
     pass(&mut server, &mut client, b"a greeting is no reply").await;
     pass(&mut client, &mut server, b"commit").await;
 
     server.write_all(b"done").await.unwrap();
-    for end in [&mut client, &mut server] {
-        assert_eq!(within(end.read_u8()).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    for mut end in [client, server] {
+        let seen = within(end.read_u8()).await.unwrap_err().kind();
+        assert!(matches!(seen, ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof), "{seen}");
     }
 
     assert_eq!(pair.links.probe_reply(&forth(), LIMIT).await.unwrap(), ReplyProbe::ReplyLost);

@@ -17,7 +17,7 @@ use machine::doctor::Purpose;
 use crate::clock::wrong_clock;
 use crate::disk::{damage, disk_fault, wrong_page};
 use crate::members::{membership, operation, wipe};
-use crate::network::{half_open, link_fault, lost_reply, message, partition};
+use crate::network::{half_open, link_fault, message, partition, replies};
 use crate::process::{kill, limit, pause, rolling_restart, starve};
 use crate::trigger;
 use description::{Argument, Description, Need, Removes};
@@ -58,7 +58,8 @@ registry! {
     Upgrade => rolling_restart::UPGRADE,
     Starve => starve::STARVE,
     Reset => link_fault::RESET,
-    LostReply => lost_reply::LOST_REPLY,
+    LostReply => replies::LOST_REPLY,
+    LateReply => replies::LATE_REPLY,
     BlackHole => partition::BLACK_HOLE,
     Bandwidth => link_fault::BANDWIDTH,
     HalfOpen => half_open::HALF_OPEN,
@@ -205,7 +206,12 @@ impl Kind {
     /// Whether it works on links, and so can be aimed at one.
     pub fn affects_links(self) -> bool {
         let is_between_nodes = self.needs_peer_addresses() || self.needs_switch();
-        self == Self::LostReply || is_between_nodes && self != Self::Scenario
+        self.affects_replies() || is_between_nodes && self != Self::Scenario
+    }
+
+    /// Whether it needs requests that are answered in their own connection.
+    pub fn affects_replies(self) -> bool {
+        matches!(self, Self::LostReply | Self::LateReply)
     }
 
     /// Whether it also works on the links of clients, which carry neither packets nor framed messages.

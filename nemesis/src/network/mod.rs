@@ -8,7 +8,7 @@ pub(crate) mod grudges;
 pub(crate) mod half_open;
 pub(crate) mod link_fault;
 pub(crate) mod link_probes;
-pub(crate) mod lost_reply;
 pub(crate) mod message;
 pub(crate) mod partition;
+pub(crate) mod replies;
 pub(crate) mod traffic;

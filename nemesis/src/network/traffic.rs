@@ -69,12 +69,12 @@ pub(crate) async fn visit(number: usize, kind: Kind, seed: u64, cluster: &dyn Cl
     let roles = cluster.roles();
     let mut busy = busy_links(cluster.links(), &roles);
     busy.retain(|link| !link.aim().possible_links(&roles).is_empty());
-    busy.retain(|link| link.has_replies || kind != Kind::LostReply);
+    busy.retain(|link| link.has_replies || !kind.affects_replies());
     busy.retain(|link| kind.affects_client_links() || !link.aim().concerns_clients());
 
     let position = number.checked_rem(busy.len());
     let link = &busy[position.ok_or_else(|| Skip("no link has carried such traffic so far".into()))?];
-    if kind == Kind::LostReply {
+    if kind.affects_replies() {
         return Ok(link.aim());
     }
 

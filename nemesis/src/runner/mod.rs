@@ -449,7 +449,7 @@ impl Record<'_> {
     fn has_own_effect(&self) -> bool {
         let is_counted = matches!(
             self.nemesis.kind(),
-            Kind::DiskError | Kind::DiskFull | Kind::SlowDisk | Kind::LostReply
+            Kind::DiskError | Kind::DiskFull | Kind::SlowDisk | Kind::LostReply | Kind::LateReply
         );
         is_counted
             || self.is_script()

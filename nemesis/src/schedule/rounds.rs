@@ -185,5 +185,5 @@ fn tested_place((step, visit): &Placed) -> Option<Visit> {
 
     // A fault of its links does not hit the processes of a role, and a link may have no replies.
     let fits = |visit: &Visit| matches!(visit, Visit::BusyLink(_)) == kind.affects_links();
-    visit.clone().filter(|visit| fits(visit) && kind != Kind::LostReply)
+    visit.clone().filter(|visit| fits(visit) && !kind.affects_replies())
 }

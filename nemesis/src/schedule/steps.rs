@@ -322,6 +322,8 @@ impl Draft {
         let units = match nemesis.kind() {
             _ if nemesis.waits_long() => WATCH_UNITS,
             Kind::RollingRestart | Kind::Upgrade => (nodes * RECOVERY_UNITS.0, nodes * RECOVERY_UNITS.1),
+            // It has to outlast the timeout of a client.
+            Kind::LateReply => COMPOSED_UNITS,
             kind if self.is_brief || kind == Kind::LostReply => BRIEF_UNITS,
             _ => DURATION_UNITS,
         };

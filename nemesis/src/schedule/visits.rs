@@ -59,7 +59,7 @@ impl Setting {
 
     pub(super) fn visits_role(&self, nemesis: &Nemesis, role: &Role) -> bool {
         // The visits of links cover all but the shapes within a role that elects.
-        let has_shapes = self.elects(role) && nemesis.kind() != Kind::LostReply;
+        let has_shapes = self.elects(role) && !nemesis.kind().affects_replies();
         self.visits(nemesis)
             && !role.is_spared
             && (has_shapes || !self.visits_links(nemesis))

@@ -12,7 +12,7 @@ use crate::text::duration;
 /// The time without a write that is named, in election timeouts. One election takes up to two.
 const TIMEOUTS: u64 = 3;
 /// These keep clients from the system on purpose, or take the quorum in some of their steps.
-const EXEMPT: [&str; 3] = ["idle", "lost-reply", "scenario"];
+const EXEMPT: [&str; 4] = ["idle", "lost-reply", "late-reply", "scenario"];
 
 /// A remark on such faults, if the run had any. `writers` are the functions that write.
 pub fn faults_without_writes(

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use super::frame;
-use crate::links::replies::Replies;
+use crate::links::replies::{Loss, Replies};
 use crate::links::table::LinkView;
 use crate::rng::SeededRng;
 
@@ -25,7 +25,7 @@ struct Conversation {
     answered: u32,
     replies: Replies,
     /// A reply was lost. Its other segments and its retransmissions must not arrive either.
-    is_broken: bool,
+    loss: Option<Loss>,
 }
 
 impl Conversations {
@@ -34,25 +34,34 @@ impl Conversations {
     }
 
     /// Whether a packet belongs to a lost reply.
-    pub(super) fn loses(&mut self, packet: &[u8]) -> bool {
-        let Some(segment) = frame::segment(packet) else { return false };
+    pub(super) fn loss(&mut self, packet: &[u8]) -> Option<Loss> {
+        let segment = frame::segment(packet)?;
         if segment.is_first || segment.is_reset {
             self.by_ports.remove(&segment.ports);
         }
-        let Some(acknowledged) = segment.acknowledged else { return false };
+        let acknowledged = segment.acknowledged?;
 
         if segment.is_first {
-            let replies = Replies::new(self.rng.fraction(), frame::is_probe(packet));
-            let accepted = Conversation { answered: acknowledged, replies, is_broken: false };
+            let replies = Replies::new(&mut self.rng, frame::is_probe(packet));
+            let accepted = Conversation { answered: acknowledged, replies, loss: None };
             self.by_ports.insert(segment.ports, accepted);
         }
 
-        let Some(conversation) = self.by_ports.get_mut(&segment.ports) else { return false };
-        let is_reply = frame::carried_bytes(packet) > 0 && acknowledged != conversation.answered;
-        if is_reply && !conversation.is_broken {
-            conversation.answered = acknowledged;
-            conversation.is_broken = conversation.replies.loses_next(&self.requests);
+        let conversation = self.by_ports.get_mut(&segment.ports)?;
+        if acknowledged != conversation.answered && conversation.loss.is_none() {
+            conversation.replies.asked_again();
+            if frame::carried_bytes(packet) > 0 {
+                conversation.answered = acknowledged;
+                conversation.loss = conversation.replies.begin_next(&self.requests);
+            }
         }
-        conversation.is_broken
+        conversation.loss
+    }
+
+    /// Whether a packet has to wait with a late reply. Bare acknowledgements pass, as they do from a slow server.
+    pub(super) fn hold(&self, packet: &[u8]) -> bool {
+        let conversation = frame::segment(packet).and_then(|segment| self.by_ports.get(&segment.ports));
+        conversation.is_some_and(|one| one.replies.are_held(&self.requests))
+            && frame::carried_bytes(packet) > 0
     }
 }

@@ -15,6 +15,7 @@ use rustix::net::{RecvFlags, SendFlags, recv, send};
 
 use super::conversations::Conversations;
 use super::frame;
+use crate::links::replies::{HOLD_PERIOD, Loss};
 use crate::links::table::LinkView;
 use crate::links::{LinkStats, Noise, Rule};
 use crate::rng::SeededRng;
@@ -107,8 +108,8 @@ impl Worker {
             return self.send(destination, packet);
         };
 
-        if path.loses_reply(packet)
-            && let Some([onwards, back]) = frame::resets(packet)
+        if let Some(loss) = path.lost_reply(packet)
+            && let Some([onwards, back]) = frame::ends(packet, loss)
         {
             self.send(destination, &onwards);
             return self.send(source, &back);
@@ -142,7 +143,12 @@ impl Worker {
         }
     }
 
-    fn deliver(&self, source: usize, destination: usize, packet: &[u8]) {
+    fn deliver(&mut self, source: usize, destination: usize, packet: &[u8]) {
+        if self.ports[source].paths[destination].as_ref().is_some_and(|path| path.conversations.hold(packet))
+        {
+            return self.keep(Instant::now() + HOLD_PERIOD, [source, destination], packet);
+        }
+
         self.send(destination, packet);
         if let Some(path) = &self.ports[source].paths[destination] {
             path.delivered(packet);
@@ -211,8 +217,8 @@ impl Path {
     }
 
     /// Nothing crosses a cut, not even a reset.
-    fn loses_reply(&mut self, packet: &[u8]) -> bool {
-        !self.view.is_held() && self.conversations.loses(packet)
+    fn lost_reply(&mut self, packet: &[u8]) -> Option<Loss> {
+        if self.view.is_held() { None } else { self.conversations.loss(packet) }
     }
 
     /// Applies the rule to a received packet; returns the delivery time of each copy, `None` for at once.

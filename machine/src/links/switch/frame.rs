@@ -1,7 +1,8 @@
-//! Parses frames, and builds those that reset a connection: Ethernet II with IPv4 (RFC 791).
+//! Parses frames, and builds those that end a connection: Ethernet II with IPv4 (RFC 791).
 
 use std::net::Ipv4Addr;
 
+use crate::links::replies::Loss;
 use crate::rng::SeededRng;
 
 /// The port of probes, on every host.
@@ -15,6 +16,7 @@ const TCP: u8 = 6;
 const UDP: u8 = 17;
 const UDP_HEADER_BYTES: usize = 8;
 /// Flags of TCP.
+const FIN: u8 = 1;
 const SYN: u8 = 2;
 const RST: u8 = 4;
 const ACK: u8 = 16;
@@ -76,24 +78,34 @@ pub(super) fn segment(frame: &[u8]) -> Option<Segment> {
     })
 }
 
-/// The resets that take the place of a segment: one for its receiver, and one for its sender.
+/// What takes the place of a segment: a reset or the end of the stream for its receiver, and a reset for its sender.
 ///
 /// Each has the sequence number that its receiver expects unless more data is in flight. In that case the
 /// receiver goes on sending, and the other end answers with a reset of its own.
-pub(super) fn resets(frame: &[u8]) -> Option<[Vec<u8>; 2]> {
+pub(super) fn ends(frame: &[u8], loss: Loss) -> Option<[Vec<u8>; 2]> {
     let Segment { mut ports, sequence, acknowledged, .. } = segment(frame)?;
     let mut addresses: [u8; 8] = frame.get(SOURCE_AT..SOURCE_AT + 8)?.try_into().ok()?;
 
     // All hosts have the same hardware address.
     let ethernet = &frame[..ETHERNET_BYTES];
-    let onwards = reset(ethernet, addresses, ports, sequence);
+    let flags = match loss {
+        Loss::Reset => RST,
+        Loss::Close => FIN | ACK,
+    };
+    let onwards = without_data(ethernet, addresses, ports, [sequence, acknowledged?], flags);
 
     addresses.rotate_left(4);
     ports.rotate_left(2);
-    Some([onwards, reset(ethernet, addresses, ports, acknowledged?)])
+    Some([onwards, without_data(ethernet, addresses, ports, [acknowledged?, 0], RST)])
 }
 
-fn reset(ethernet: &[u8], addresses: [u8; 8], ports: [u8; 4], sequence: u32) -> Vec<u8> {
+fn without_data(
+    ethernet: &[u8],
+    addresses: [u8; 8],
+    ports: [u8; 4],
+    [sequence, acknowledged]: [u32; 2],
+    flags: u8,
+) -> Vec<u8> {
     // Both headers have no options, and so five words of four bytes.
     const WORDS: u8 = 5;
     const BYTES: u8 = WORDS * 4;
@@ -104,7 +116,14 @@ fn reset(ethernet: &[u8], addresses: [u8; 8], ports: [u8; 4], sequence: u32) -> 
     let sum = checksum(&ip);
     ip[10..12].copy_from_slice(&sum);
 
-    let mut tcp = [ports, sequence.to_be_bytes(), [0; 4], [WORDS << 4, RST, 0, 0], [0; 4]].concat();
+    let mut tcp = [
+        ports,
+        sequence.to_be_bytes(),
+        acknowledged.to_be_bytes(),
+        [WORDS << 4, flags, u8::MAX, u8::MAX],
+        [0; 4],
+    ]
+    .concat();
     let sum = checksum(&[&addresses[..], &[0, TCP, 0, BYTES], &tcp].concat());
     tcp[16..18].copy_from_slice(&sum);
 

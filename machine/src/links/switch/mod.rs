@@ -10,7 +10,7 @@
 //! connection; rules apply at once; the checksums of TCP and UDP detect a corrupted packet, so that it never reaches a
 //! program.
 //!
-//! It does not support IPv6, broadcast, multicast or other networks. It resets a connection only in place of a reply.
+//! It does not support IPv6, broadcast, multicast or other networks. It ends a connection only in place of a reply.
 //!
 //! Probes are datagrams between sockets in the namespaces of nodes. They have no checksum (RFC 768), so that corrupted
 //! ones arrive too. Their payload repeats the label, so that a corruption is visible.

@@ -1,6 +1,6 @@
-//! The published ports of containers, at `localhost` of the host of the commands. No port of the machine is used.
+//! Ports of nodes, at `localhost` of the host of the commands. No port of the machine is used.
 //!
-//! As with Docker's proxy, a connection is accepted first, and closed if the node refuses it. It goes on from the same
+//! As with Docker's proxy, a connection is accepted first, and reset if the node refuses it. It goes on from the same
 //! host, so the faults of the clients' links apply.
 
 use std::io;
@@ -32,15 +32,20 @@ impl Switch {
             let mut connections = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {
                 while connections.try_join_next().is_some() {}
-                connections.spawn(Arc::clone(&self).relay(client, upstream));
+                connections.spawn(Arc::clone(&self).serve(client, upstream));
             }
         })
     }
 
-    async fn relay(self: Arc<Self>, mut client: TcpStream, upstream: SocketAddr) -> io::Result<()> {
+    async fn serve(self: Arc<Self>, mut client: TcpStream, upstream: SocketAddr) -> io::Result<()> {
+        // A reset must not reach the client as the orderly end of a response.
+        self.relay(&mut client, upstream).await.or_else(|_| client.set_zero_linger())
+    }
+
+    async fn relay(&self, client: &mut TcpStream, upstream: SocketAddr) -> io::Result<()> {
         let mut node = self.socket(commands_host()).await?.connect(upstream).await?;
         client.set_nodelay(true)?;
         node.set_nodelay(true)?;
-        copy_bidirectional(&mut client, &mut node).await.map(drop)
+        copy_bidirectional(client, &mut node).await.map(drop)
     }
 }

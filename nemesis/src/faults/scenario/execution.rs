@@ -23,7 +23,7 @@ use crate::fault::{Activity, Fault, list, words};
 use crate::hits::Touched;
 use crate::members::Member;
 use crate::network::link_probes::{self, Timed};
-use crate::network::{grudges, lost_reply};
+use crate::network::{grudges, replies};
 use crate::process::kill::End;
 use crate::process::restart::{all_stopped, bring_up, bring_up_all, resume, start, start_all};
 use crate::process::start_order::{for_start, for_stop, wait_for_starting_roles};
@@ -244,11 +244,11 @@ impl Execution<'_> {
             LinkChange::LoseReplies => {
                 let has_connections = !links.are_routed() || !over.iter().any(Link::is_between_nodes);
                 require(has_connections, "these nodes have no connections")?;
-                let is_reversed = lost_reply::of_requests(links, over.clone()) != over;
+                let is_reversed = replies::of_requests(links, over.clone()) != over;
                 require(!is_reversed, "the requests go the other way; turn the arrow around")?;
 
-                impose(Rule::losing_reply_within(lost_reply::POSITION_LIMIT));
-                lost_reply::verify(links, &over).await
+                impose(Rule::losing_reply_within(replies::POSITION_LIMIT));
+                replies::verify(links, &over).await
             }
             LinkChange::Heal => {
                 impose(Rule::OPEN);

@@ -1,11 +1,11 @@
-//! Loses replies: a request arrives, its reply does not, and both ends of the connection see a reset.
+//! Faults of single replies: a request arrives, and its reply is lost with the connection, or comes late.
 //!
-//! The sender cannot know whether its request took effect, so this finds retries that are not idempotent. The
-//! links of the fault are those of the requests. It does not affect UDP, or protocols that reply in another
-//! connection.
+//! The sender cannot know whether its request took effect, so a loss finds retries that are not idempotent. A late reply finds
+//! clients that keep a connection after a timeout. The links of a fault are those of the requests. It does not affect UDP, or
+//! protocols that reply in another connection.
 //!
-//! Evidence: a request of the harness arrives, and it gets a reset instead of the reply. Effect: replies of
-//! nodes were lost. Healed: such a request is answered.
+//! Evidence: a request of the harness arrives, and its reply is lost or late. Effect: so were replies of nodes. Healed: such a
+//! request is answered.
 
 use std::time::Duration;
 
@@ -21,39 +21,55 @@ use crate::fault::{
 use crate::faults::description::{Description, resolve};
 use crate::network::affected_links::{AffectedLinks, by_name};
 use crate::network::link_probes::open_ones;
-use crate::{Aim, Cluster};
+use crate::{Aim, Cluster, Kind};
 
 pub(crate) const LOST_REPLY: Description = Description {
     selectors: &["all", "all", "one"],
     details: "It finds retries that repeat an effect, such as a payment that is sent again when the reply \
               to `COMMIT` is missing. It needs no knowledge of the protocol, and works with TLS. Each \
-              connection loses one of its next 64 replies. The fault stops after about 32 lost replies, \
+              connection loses one of its next 64 replies, and its client sees a reset or a clean close. \
+              The fault stops after about 32 lost replies, \
               because each can leave an operation with an unknown outcome. In `lost-reply api -> db` the \
               arrow is the direction of the requests. Replies over UDP or in another connection are not \
               affected. Verified by a probe that arrives, and gets a reset instead of its reply.",
     ..Description::new(
         "lost-reply",
-        "lets requests of clients or nodes arrive, loses their replies, and resets the connections",
-        resolve::<LostReply>,
+        "lets requests of clients or nodes arrive, loses their replies, and resets or closes the connections",
+        resolve::<ReplyFault>,
     )
+};
+
+pub(crate) const LATE_REPLY: Description = Description {
+    name: "late-reply",
+    summary: "holds back one reply of each connection, until its client sends again or the fault ends",
+    details: "It finds clients that keep a connection after a timeout, and take the late reply for that of \
+              their next request. One of the next 16 replies is affected, also in a handshake. Links and \
+              limits are those of `lost-reply`. Verified by a probe whose reply arrives only after a second \
+              request.",
+    ..LOST_REPLY
 };
 
 /// A connection loses one of its next so many replies: enough for TLS, a login and a long transaction.
 pub(crate) const POSITION_LIMIT: u16 = 64;
-/// A fault stops after about so many lost replies. Each can leave an operation with an unknown outcome, and
+/// The same for a late reply. Each stops its client for a while, so few connections reach later positions.
+const LATE_POSITION_LIMIT: u16 = 16;
+/// A fault stops after about so many affected replies. Each can leave an operation with an unknown outcome, and
 /// many of those make a history too hard to check.
-const LOSSES_LIMIT: usize = 32;
-/// Until a reply is lost, the limit of positions is halved so often in each election timeout. A link with few
+const HITS_LIMIT: usize = 32;
+/// Until a reply is affected, the limit of positions is halved so often in each election timeout. A link with few
 /// requests would not be hit otherwise.
 const HALVINGS_PER_UNIT: u32 = 8;
 const COUNT_INTERVAL: Duration = Duration::from_millis(10);
 /// The time for the first probe, without the delays of its link.
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
 
-struct LostReply(AffectedLinks);
+struct ReplyFault {
+    links: AffectedLinks,
+    is_late: bool,
+}
 
 #[async_trait]
-impl Fault for LostReply {
+impl Fault for ReplyFault {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let links = match request.selector {
             named if named.starts_with(LINKS_PREFIX) => by_name(request, &cluster.roles())?,
@@ -69,16 +85,22 @@ impl Fault for LostReply {
         }
 
         let scope = Scope::of_links(request, cluster, &links, &[]);
-        Ok((scope, Box::new(Self(AffectedLinks::new(request, cluster, links)))))
+        let links = AffectedLinks::new(request, cluster, links);
+        Ok((scope, Box::new(Self { links, is_late: request.kind == Kind::LateReply })))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        self.0.impose(cluster.links(), Rule::losing_reply_within(POSITION_LIMIT));
+        self.links.impose(cluster.links(), self.rule(0));
         Ok(())
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        verify(cluster.links(), &self.0.all).await
+        if !self.is_late {
+            return verify(cluster.links(), &self.links.all).await;
+        }
+        let link = probe_until(cluster.links(), &self.links.all, ReplyProbe::ReplyLate).await?;
+        let link = link.ok_or_else(FaultError::links_are_cut)?;
+        Ok(format!("the reply to a request over {link} arrived only after the next request"))
     }
 
     async fn while_active(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<(), FaultError> {
@@ -86,38 +108,50 @@ impl Fault for LostReply {
         let halving_period = cluster.election_timeout() / HALVINGS_PER_UNIT;
 
         while activity.lasts(COUNT_INTERVAL).await {
-            let halvings = match self.losses(cluster) {
+            let halvings = match self.hits(cluster) {
                 0 => begin.elapsed().div_duration_f64(halving_period) as u32,
-                LOSSES_LIMIT.. => break,
+                HITS_LIMIT.. => break,
                 _ => 0,
             };
-            let within = POSITION_LIMIT.unbounded_shr(halvings).max(1);
-            self.0.impose(cluster.links(), Rule::losing_reply_within(within));
+            self.links.impose(cluster.links(), self.rule(halvings));
         }
-        cluster.links().lift(self.0.fault);
+        cluster.links().lift(self.links.fault);
         Ok(())
     }
 
     fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
-        match self.losses(cluster) {
+        match self.hits(cluster) {
             0 => None,
-            1 => Some("1 reply was lost, and its connection was reset".to_owned()),
-            losses => Some(format!("{losses} replies were lost, and their connections were reset")),
+            1 if self.is_late => Some("1 reply came late".to_owned()),
+            hits if self.is_late => Some(format!("{hits} replies came late")),
+            1 => Some("1 reply was lost with its connection".to_owned()),
+            hits => Some(format!("{hits} replies were lost with their connections")),
         }
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        cluster.links().lift(self.0.fault);
-        Ok(match probe_until(cluster.links(), &self.0.all, ReplyProbe::Answered).await? {
+        cluster.links().lift(self.links.fault);
+        Ok(match probe_until(cluster.links(), &self.links.all, ReplyProbe::Answered).await? {
             Some(link) => format!("a request over {link} was answered"),
             None => "its links are still affected by other faults".to_owned(),
         })
     }
 }
 
-impl LostReply {
-    fn losses(&self, cluster: &dyn Cluster) -> usize {
-        self.0.grown(cluster, |stats| stats.replies_lost)
+impl ReplyFault {
+    fn rule(&self, halvings: u32) -> Rule {
+        let within = |limit: u16| limit.unbounded_shr(halvings).max(1);
+        match self.is_late {
+            true => Rule::holding_reply_within(within(LATE_POSITION_LIMIT)),
+            false => Rule::losing_reply_within(within(POSITION_LIMIT)),
+        }
+    }
+
+    fn hits(&self, cluster: &dyn Cluster) -> usize {
+        match self.is_late {
+            true => self.links.grown(cluster, |stats| stats.replies_late),
+            false => self.links.grown(cluster, |stats| stats.replies_lost),
+        }
     }
 }
 
@@ -159,7 +193,11 @@ async fn probe_until(
     expected: ReplyProbe,
 ) -> Result<Option<Link>, FaultError> {
     let deadline = Deadline::after(EVIDENCE_LIMIT);
-    let can_show = |link: &Link| expected == ReplyProbe::ReplyLost || links.rule(link) == Rule::OPEN;
+    let can_show = |link: &Link| match expected {
+        ReplyProbe::ReplyLost => true,
+        ReplyProbe::ReplyLate => links.rule(link).loses_reply_within.is_none(),
+        _ => links.rule(link) == Rule::OPEN,
+    };
 
     let mut limit = PROBE_LIMIT;
     while let Some(link) = open_ones(links, among).into_iter().find(can_show) {
@@ -167,6 +205,7 @@ async fn probe_until(
             seen if seen == expected => return Ok(Some(link)),
             ReplyProbe::Answered => "was answered",
             ReplyProbe::ReplyLost => "still lost its reply",
+            ReplyProbe::ReplyLate => "was answered late",
             ReplyProbe::Inconclusive => "was neither answered nor reset",
         };
         deadline.wait_or(FaultError::NotVerified(format!("a request over {link} {what}"))).await?;
