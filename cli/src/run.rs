@@ -105,7 +105,8 @@ fn role_summary(role: &history::Role, binaries: &Binaries) -> String {
     let mut facts = vec![format!("{} of {program}, {} must be up", count(size, "node"), role.quorum(size))];
     facts.extend(role.serves_clients.then(|| "serves clients".to_owned()));
     facts.push(if role.keeps_data { "keeps data" } else { "has no disk" }.to_owned());
-    facts.extend(role.is_spared.then(|| "only holds commands".to_owned()));
+    let spared = if role.has_spared_links { "is spared" } else { "only holds commands" };
+    facts.extend(role.is_spared.then(|| spared.to_owned()));
     for (relation, others) in [("starts after", &role.after), ("needs", &role.needs)] {
         facts.extend((!others.is_empty()).then(|| format!("{relation} {}", others.join(", "))));
     }

@@ -88,11 +88,10 @@ fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
     }
     for role in plan.roles().all().iter().filter(|role| role.is_spared && !plan.nemesis.is_empty()) {
         let name = &role.name;
+        let why = if role.has_spared_links { "is spared" } else { "only holds commands" };
         progress.line(
             "note:",
-            &format!(
-                "`{name}` only holds commands, so it gets only the faults that name it, such as 'kill {name}'"
-            ),
+            &format!("`{name}` {why}, so it gets only the faults that name it, such as 'kill {name}'"),
         );
     }
     if plan.target.configuration().skips_verification() {

@@ -30,9 +30,12 @@ pub struct Role {
     pub serves_clients: bool,
     /// Whether its nodes store data. Disk faults skip the others.
     pub keeps_data: bool,
-    /// Whether its nodes only hold the commands of a workload. Faults of nodes skip them, unless they name them.
+    /// Whether faults of nodes skip it, unless they name it. That is so if it only holds the commands of a workload.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_spared: bool,
+    /// Whether faults of links skip it too, because its description says so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_spared_links: bool,
 }
 
 impl Role {
@@ -47,6 +50,7 @@ impl Role {
             serves_clients: true,
             keeps_data: true,
             is_spared: false,
+            has_spared_links: false,
         }
     }
 

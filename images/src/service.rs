@@ -51,6 +51,8 @@ pub struct Service {
     /// As it is written, such as `SIGINT`.
     pub stop_signal: Option<String>,
     pub restart: Restart,
+    /// Whether it is marked as excluded from faults.
+    pub is_spared: bool,
     /// The names of the services that it waits for at its first start.
     pub depends_on: Vec<(String, Condition)>,
 }

@@ -19,11 +19,9 @@ pub(super) const NO_OTHER_HOSTS: &str = "names other hosts, which nodes cannot r
 /// A key also stands for those that continue it with `_`, as `cpu` does for `cpu_shares`.
 const IGNORED: &[&str] = &[
     // What only an engine and its tools use.
-    "annotations",
     "attach",
     "develop",
     "label_file",
-    "labels",
     "logging",
     "platform",
     "pull",

@@ -11,6 +11,8 @@ use crate::{Condition, Hook, Restart, Service};
 
 /// The most containers of one service. A run has a lower limit, but this one bounds the memory.
 const REPLICA_LIMIT: usize = 1000;
+/// How the labels and annotations begin by which files for Antithesis keep faults from a service.
+const EXCLUSION_PREFIX: &str = "com.antithesis.exclude";
 
 #[derive(Deserialize)]
 struct Dependency {
@@ -52,6 +54,7 @@ pub(super) fn containers(project: &Project, mut keys: Keys<'_>) -> Vec<Service> 
         post_start: post_start(&mut keys),
         stop_signal: keys.take("stop_signal"),
         restart,
+        is_spared: is_spared(&mut keys),
         depends_on: dependencies(&mut keys),
         name,
         ..network::read(project, &mut keys)
@@ -67,6 +70,21 @@ pub(super) fn containers(project: &Project, mut keys: Keys<'_>) -> Vec<Service> 
         replica
     };
     (1..=replicas).map(replica).collect()
+}
+
+/// The value of a mark is `all`, or a list of faults. Other labels only concern an engine.
+fn is_spared(keys: &mut Keys<'_>) -> bool {
+    let mut is_spared = false;
+    for key in ["annotations", "labels"] {
+        let entries: Value = keys.take_all(key);
+        for (name, value) in entries.as_object().into_iter().flatten() {
+            match name.starts_with(EXCLUSION_PREFIX) {
+                true => is_spared |= !matches!(value.as_str(), Some("" | "false" | "none")),
+                false => keys.remarks.ignore(key),
+            }
+        }
+    }
+    is_spared
 }
 
 /// The number of containers, and their restart policy.

@@ -8,10 +8,10 @@ use internal::lists::distinct;
 use machine::SeededRng;
 use machine::links::{Endpoint, FaultId, Link, LinkStats, Links, Rule};
 
-use crate::Cluster;
 use crate::aim::node_named;
 use crate::fault::{FaultError, LINKS_PREFIX, Request, Skip};
-use crate::network::link_probes;
+use crate::network::{link_probes, traffic};
+use crate::{Aim, Cluster};
 
 #[derive(Debug)]
 pub(crate) struct AffectedLinks {
@@ -86,7 +86,7 @@ pub(crate) async fn by_selector(request: &Request<'_>, cluster: &dyn Cluster) ->
 /// The links that a selector chooses among.
 pub(crate) async fn candidates(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec<Link>, Skip> {
     let Some(aim) = request.aim else { return Ok(all_links(&cluster.processes().nodes())) };
-    let mut links = aim.links(cluster).await?;
+    let mut links = without_spared(aim.links(cluster).await?, request, cluster);
 
     // Most pairs of a system with roles never talk, and a few random links would miss the others.
     let busy = cluster.links().busy();
@@ -94,6 +94,21 @@ pub(crate) async fn candidates(request: &Request<'_>, cluster: &dyn Cluster) -> 
         links.retain(|link| busy.contains(link) || busy.contains(&link.reversed()));
     }
     Ok(links)
+}
+
+/// Leaves out the links to spared roles, unless the fault is aimed at them.
+pub(crate) fn without_spared(
+    mut links: Vec<Link>,
+    request: &Request<'_>,
+    cluster: &dyn Cluster,
+) -> Vec<Link> {
+    let roles = cluster.roles();
+    let is_named =
+        |aim: &Aim| aim.names_links() || aim.role(&roles).is_some_and(|role| role.has_spared_links);
+    if !request.aim.is_some_and(is_named) && !request.selector.starts_with(LINKS_PREFIX) {
+        links.retain(|link| !traffic::is_spared(link, &roles));
+    }
+    links
 }
 
 /// The links of a selector that names links.

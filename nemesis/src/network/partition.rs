@@ -15,11 +15,11 @@ use async_trait::async_trait;
 use history::NodeId;
 use internal::text::count;
 use machine::SeededRng;
-use machine::links::{Link, Rule};
+use machine::links::Rule;
 
 use crate::fault::{Fault, FaultError, LINKS_PREFIX, Request, Resolved, Scope, Skip};
 use crate::faults::description::{Description, Need, Removes, resolve};
-use crate::network::affected_links::{AffectedLinks, by_name};
+use crate::network::affected_links::{AffectedLinks, by_name, without_spared};
 use crate::network::grudges::{self, Grudges};
 use crate::network::link_probes;
 use crate::quorum::minority;
@@ -117,7 +117,8 @@ impl Fault for Partition {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let nodes = cluster.processes().nodes();
         let grudges = shape(request, cluster, &nodes).await?;
-        if grudges.is_empty() {
+        let cut = without_spared(grudges.into_iter().collect(), request, cluster);
+        if cut.is_empty() {
             return Err(Skip(format!("a cluster of {} nodes cannot be partitioned like that", nodes.len())));
         }
         let may_reset = request.selector == "strand-leader" || request.rng().one_in(RESETS_ONE_IN);
@@ -127,7 +128,6 @@ impl Fault for Partition {
             Kind::Partition if may_reset => (Resets::AtCut, "resets connections"),
             _ => (Resets::Never, "holds bytes"),
         };
-        let cut: Vec<Link> = grudges.into_iter().collect();
         let mut scope = Scope::of_links(request, cluster, &cut, &cut).with(words);
         // No client can expect an answer.
         scope.leaves_quorum &= request.kind != Kind::Idle;

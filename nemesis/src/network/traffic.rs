@@ -36,6 +36,12 @@ pub(crate) fn group_name(end: &Endpoint, roles: &Roles) -> String {
     role.map_or_else(|| end.to_string(), |role| role.name.clone())
 }
 
+/// Whether a link gets only the faults that name it, or one of its ends.
+pub(crate) fn is_spared(link: &Link, roles: &Roles) -> bool {
+    let nodes = [&link.source, &link.destination].into_iter().filter_map(Endpoint::node);
+    nodes.filter_map(|node| roles.of(node)).any(|role| role.has_spared_links)
+}
+
 /// All that carry traffic, in the order of their names.
 pub(crate) fn busy_links(links: &Links, roles: &Roles) -> Vec<BusyLink> {
     let names = |link: &Link| [&link.source, &link.destination].map(|end| group_name(end, roles));
@@ -69,6 +75,7 @@ pub(crate) async fn visit(number: usize, kind: Kind, seed: u64, cluster: &dyn Cl
     let roles = cluster.roles();
     let mut busy = busy_links(cluster.links(), &roles);
     busy.retain(|link| !link.aim().possible_links(&roles).is_empty());
+    busy.retain(|busy| !busy.links.iter().any(|link| is_spared(link, &roles)));
     busy.retain(|link| link.has_replies || !kind.affects_replies());
     busy.retain(|link| kind.affects_client_links() || !link.aim().concerns_clients());
 

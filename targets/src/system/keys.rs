@@ -82,6 +82,9 @@ pub(super) mod role {
     /// How many nodes must be up for the system to serve; 0 for an optional role. Default: a majority; 1 for a role
     /// without data, which for an image needs `data = false`.
     pub(in crate::system) const MIN_UP: Key<usize> = Key::new("min_up");
+    /// Whether the nodes of the role and their links get only the faults that name them. Default: `false`, unless its
+    /// services have a label or annotation that begins with `com.antithesis.exclude`.
+    pub(in crate::system) const SPARED: Key<bool> = Key::new("spared");
     /// Whether the role runs once, during the first start, as a migration does. It must exit with status 0 within its
     /// `start_timeout`. It gets no faults. Default: `false`, unless the Compose file shows that the
     /// service runs once.

@@ -111,8 +111,9 @@ pub(super) struct RoleContext {
     min_up: Option<usize>,
     /// Whether it is a service that may be meant to exit: nothing says that it stays.
     pub(super) may_be_job: bool,
-    /// Whether it only holds commands.
-    pub(super) is_spared: bool,
+    pub(super) only_holds_commands: bool,
+    /// The key `spared`.
+    is_spared: bool,
 }
 
 impl RoleContext {
@@ -217,6 +218,7 @@ fn describe(
     is_background: bool,
 ) -> Result<Description, TextError> {
     let mut table = draft.as_file(top, is_background);
+    let is_marked = !draft.services.is_empty() && draft.services.iter().all(|service| service.is_spared);
     let role = RoleContext {
         name: draft.name.get_ref().clone(),
         all: all.clone(),
@@ -237,7 +239,8 @@ fn describe(
                 .services
                 .iter()
                 .any(|service| service.ports.is_empty() && service.health.test.is_empty()),
-        is_spared: false,
+        only_holds_commands: false,
+        is_spared: table::get(&draft.table, keys::role::SPARED)?.unwrap_or(is_marked),
     };
 
     let port = all.iter().find(|outline| outline.name == role.name).and_then(|outline| outline.port);

@@ -62,7 +62,7 @@ impl System {
         let role = &self.description.role;
         self.containers.iter().enumerate().map(|(position, container)| Holder {
             node: role.node(position).0,
-            rank: match role.is_spared || is_idle(container) && self.description.port.is_none() {
+            rank: match role.only_holds_commands || is_idle(container) && self.description.port.is_none() {
                 _ if role.is_job() => Rank::Job,
                 true => Rank::HoldsCommands,
                 false => Rank::Server,

@@ -42,7 +42,7 @@ impl System {
 
         let spared = Vec::from_iter(self.other_roles.iter().map(|role| self.only_holds_commands(role)));
         for (role, _) in self.other_roles.iter_mut().zip(spared).filter(|(_, is_spared)| *is_spared) {
-            role.description.role.is_spared = true;
+            role.description.role.only_holds_commands = true;
             role.containers.iter_mut().for_each(|container| Arc::make_mut(container).is_stateless = true);
         }
     }

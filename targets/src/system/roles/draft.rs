@@ -20,6 +20,7 @@ pub(super) const ROLE_KEYS: &[&str] = &[
     "args",
     keys::role::AFTER.name,
     keys::role::MIN_UP.name,
+    keys::role::SPARED.name,
     keys::role_default::DATA.name,
     keys::role_default::COLOCATED.name,
     keys::role_default::LISTS.name,
@@ -31,8 +32,10 @@ pub(super) const ROLE_KEYS: &[&str] = &[
     keys::role::SKIP.name,
 ];
 /// The keys that make no sense as defaults of all roles.
-const OWN_KEYS: &[&str] =
-    &["nodes", "init", "from", "setting", "schema", "args", "after", "min_up", "once", "services", "skip"];
+const OWN_KEYS: &[&str] = &[
+    "nodes", "init", "from", "setting", "schema", "args", "after", "min_up", "spared", "once", "services",
+    "skip",
+];
 /// The top-level keys that also apply to a role with `from`. The others are about the user's programs.
 const PART_DEFAULTS: &[&str] = &["env", "lists", "fault", "keep", "start_timeout", "election_timeout"];
 /// The keys of the whole system from which the placeholders of every role get their values.
@@ -158,7 +161,7 @@ impl<'i> Draft<'i> {
             table::set(&mut file, "client", table::list(&[], &self.name.span()));
         }
         table::filtered(&file, |key| {
-            !["role", "compose", "clients", "nodes", "min_up", "data", "once"].contains(&key)
+            !["role", "compose", "clients", "nodes", "min_up", "spared", "data", "once"].contains(&key)
         })
     }
 

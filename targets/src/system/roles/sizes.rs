@@ -243,7 +243,8 @@ impl System {
 
             let Some(system) = self.of_role(&outline.name) else { return role };
             let context = &system.description.role;
-            role.is_spared = context.is_spared;
+            role.is_spared = context.is_spared || context.only_holds_commands;
+            role.has_spared_links = context.is_spared;
 
             // The images of many replicated stores declare no volume, so its absence does not show that one node is enough.
             if context.keeps_data.is_none() && system.description.describes_container() {
