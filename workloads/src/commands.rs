@@ -144,6 +144,11 @@ impl Commands {
         Duration::from_millis(self.timeout_ms)
     }
 
+    /// Whether they run beside the nodes, and use the links of clients.
+    pub fn are_clients(&self) -> bool {
+        self.inside.is_none() && !self.is_in_images && !self.only_waits
+    }
+
     pub fn is_template(&self) -> bool {
         matches!(self.source, Source::Template { .. })
     }

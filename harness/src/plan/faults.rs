@@ -13,6 +13,7 @@ use nemesis::{Event, Kind, Nemesis, UnknownNemesis};
 use serde::Serializer;
 use strum::VariantArray;
 use targets::{DefaultFaults, FaultPolicy, NODE_LIMIT, Target};
+use workloads::commands::Commands;
 
 use super::machine::Mechanism;
 use super::{HERE, Net, Plan, aims, applicable, missing};
@@ -26,6 +27,8 @@ const AT_PROMISE: &str = "power@acked";
 const BETWEEN_WRITES: &str = "kill@sync";
 /// An old leader that still hears from its followers. No random overlap of faults keeps it in office for so long.
 const LATE_ACKNOWLEDGEMENTS: &str = "scenario:late-acknowledgements";
+/// What tests the client code of a command. With one server, all other faults mostly test the server.
+const OF_CLIENTS: [Kind; 3] = [Kind::Partition, Kind::LostReply, Kind::LateReply];
 /// The shortest load that has room for that scenario beside all other faults, in election timeouts.
 const LONG_LOAD_UNITS: u32 = 300;
 /// The same for the compositions with `idle`, `black-hole` and `clock` beside the other default faults.
@@ -134,7 +137,30 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     names.extend(extra);
 
     let faults = parse_for(&*plan.target, &names).map_err(|error| usage(format!("--faults: {error}")))?;
-    Ok(each_once(faults))
+    Ok(each_once(with_faults_of_clients(faults, plan)))
+}
+
+/// Adds them for commands, unless the user has listed the faults or the cluster is not the run's own.
+fn with_faults_of_clients(mut faults: Vec<Nemesis>, plan: &Plan) -> Vec<Nemesis> {
+    let policy = plan.target.faults();
+    let roles = plan.roles();
+    let is_users_list = policy.is_users_choice && policy.survived.is_some();
+    let is_spared = roles.main().is_some_and(|main| main.has_spared_links);
+    if !plan.commands.as_ref().is_some_and(Commands::are_clients)
+        || is_users_list
+        || is_spared
+        || !plan.starts_nodes()
+    {
+        return faults;
+    }
+
+    for fault in OF_CLIENTS.map(Nemesis::from) {
+        // With roles, a fault without an aim visits the links of clients too.
+        let is_covered = !roles.is_uniform() && faults.contains(&fault);
+        let is_forbidden = fault.kind() == Kind::Partition && plan.fault_timing().quorum == Quorum::Never;
+        faults.extend((!is_covered && !is_forbidden).then(|| fault.at_clients()));
+    }
+    faults
 }
 
 fn each_once(mut faults: Vec<Nemesis>) -> Vec<Nemesis> {
@@ -179,7 +205,7 @@ pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
         applicable::check(&alone).is_ok() && alone.with_schedule().is_ok()
     };
     candidates.retain(is_possible);
-    Ok(each_once(candidates))
+    Ok(each_once(with_faults_of_clients(candidates, plan)))
 }
 
 /// Adds the scenario to all faults, if the target survives its steps and the load has room for it.
@@ -275,8 +301,12 @@ impl Plan {
             let enough = (self.nodes.len()..=NODE_LIMIT).find(allows);
             let needed =
                 enough.map_or_else(String::new, |nodes| format!("; it needs at least {nodes} nodes"));
+            let instead = match nemesis.kind().affects_client_links() {
+                true => format!(". '{} clients' affects the links of clients", nemesis.kind()),
+                false => String::new(),
+            };
             return Err(usage(format!(
-                "--faults {nemesis}: this fault is impossible with --nodes {}{quorum}{needed}",
+                "--faults {nemesis}: this fault is impossible with --nodes {}{quorum}{needed}{instead}",
                 self.nodes.len()
             )));
         }
@@ -383,6 +413,19 @@ mod tests {
         ] {
             assert_eq!(faults_of(&format!("{faults}\noperations.compact = ['true']"), options), expected);
         }
+    }
+
+    #[test]
+    fn commands_get_faults_of_clients_unless_the_user_chose_the_faults() {
+        let of_clients = "partition clients,lost-reply clients,late-reply clients";
+        let short = |faults: String| faults.replace(" <-> all", "");
+        assert_eq!(short(faults_of("", "--test true")), format!("kill,pause,{of_clients}"));
+        assert_eq!(faults_of("faults = ['kill']", "--test true"), "kill");
+        assert_eq!(faults_of("", "--test true --faults kill"), "kill");
+
+        let of = |line| short(super::joined(&plan_of(line).unwrap().nemesis));
+        assert!(of("redis --net links --test true --accept-missing power").ends_with(of_clients));
+        assert_eq!(of("etcd --at 127.0.0.1:1 --dry-run --test true"), "");
     }
 
     #[test]

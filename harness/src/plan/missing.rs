@@ -96,7 +96,8 @@ pub(super) fn chosen(plan: &Plan, origin: Origin) -> Vec<String> {
 }
 
 fn is_network_fault(nemesis: &Nemesis) -> bool {
-    nemesis.kind().needs_peer_addresses() || nemesis.kind().needs_switch()
+    (nemesis.kind().needs_peer_addresses() || nemesis.kind().needs_switch())
+        && !nemesis.concerns_only_clients()
 }
 
 /// Whether a description of the user has the fault, in a list or in its options.
