@@ -49,7 +49,9 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 
     // --net has no effect on nodes without a choice of networks.
     let nodes = target.nodes(None).map_err(usage)?;
-    let net = network(&nodes)?.map(|usual| args.net.unwrap_or(usual));
+    let usual = network(&nodes)?;
+    let has_choice = usual.is_some() || shell.is_some() && args.access.at.is_empty();
+    let net = args.net.or(usual).filter(|_| has_choice);
 
     // A run without load.
     let plan = Plan {

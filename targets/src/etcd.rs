@@ -70,6 +70,7 @@ pub struct Etcd;
 impl Target for Etcd {
     fn properties(&self) -> Properties<'_> {
         Properties {
+            usual_port: Some(2379),
             name: "etcd",
             description: "etcd 3.4 and later over its JSON gateway; linearizable (`--read-consistency local` = serializable reads)",
             election_timeout: Duration::from_millis(ELECTION_MS),

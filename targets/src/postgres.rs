@@ -93,6 +93,7 @@ impl Target for Postgres {
             ],
             isolation_levels: &LEVELS,
             default_nodes: 1,
+            usual_port: Some(5432),
             clients: ClientProperties::ANY_BYTES,
             ..Properties::USUAL
         }

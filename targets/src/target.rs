@@ -86,6 +86,8 @@ pub struct Properties<'a> {
     pub description: &'a str,
     /// The nodes of a cluster by default; 1 if it cannot have more.
     pub default_nodes: usize,
+    /// The port at which tests expect the server, if a run gives it another.
+    pub usual_port: Option<u16>,
     /// The format of messages between nodes; `None` when single messages cannot be distinguished.
     pub framing: Option<Framing>,
     /// The time limit for the start of a node.
@@ -123,6 +125,7 @@ impl Properties<'static> {
         name: "",
         description: "",
         default_nodes: 5,
+        usual_port: None,
         framing: None,
         start_timeout: Duration::from_secs(30),
         election_timeout: Duration::from_secs(1),

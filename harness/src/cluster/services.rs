@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use history::NodeId;
 use images::Service;
+use internal::lists::Order;
 use machine::guardian::{OpenExecutable, SpawnCommand, commands_host};
 use machine::links::{Addresses, Links};
 use targets::Node;
@@ -51,12 +52,25 @@ pub(super) fn host_names(plan: &Plan, network: &Network, links: &Links) -> HostN
 }
 
 impl RunCluster {
-    /// Gives test commands the published ports at `localhost`. Of replicas, the first one has a port.
+    /// Gives test commands the published ports at `localhost`, and the usual ports of single servers. If nodes have the same
+    /// port, the first gets it.
     pub(crate) async fn publish_ports(&self) -> anyhow::Result<()> {
         let mut ports = BTreeMap::new();
         for (node, planned) in &self.planned {
             for (outer, inner) in service(planned).published_ports {
                 ports.entry(outer).or_insert(SocketAddr::new(self.launches[node].client_listen.ip(), inner));
+            }
+        }
+
+        let mut single = Vec::from_iter(self.roles.all().iter().filter(|role| role.nodes.len() == 1));
+        single.order_by_key(|role| !role.serves_clients);
+        for node in single.into_iter().flat_map(|role| &role.nodes) {
+            let own = self.launches[node].client_listen;
+            for &port in self.planned[node].fixed_ports().iter().flat_map(|fixed| &fixed.clients) {
+                ports.entry(port).or_insert(SocketAddr::new(own.ip(), port));
+            }
+            if let Some(usual) = self.target.properties().usual_port {
+                ports.entry(usual).or_insert(own);
             }
         }
 
@@ -67,6 +81,13 @@ impl RunCluster {
                 .with_context(|| format!("cannot publish the port {port}"))?;
         }
         Ok(())
+    }
+
+    /// The addresses and host names by which a command may reach a node.
+    pub(crate) fn names_for_commands(&self, reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<String> {
+        let hosts = self.launcher.host_names.lines();
+        let names = ["localhost", "127.0.0.1"].into_iter().chain(hosts.split_whitespace()).map(str::to_owned);
+        internal::lists::distinct(reached.values().map(|address| address.ip().to_string()).chain(names))
     }
 
     pub(super) fn has_hooks(&self, node: &NodeId) -> bool {

@@ -28,7 +28,7 @@ const TEMPLATE_STREAM: u64 = 0x7465_6d70;
 #[derive(Debug, Clone, Default, PartialEq, clap::Args, Serialize)]
 pub struct CommandOptions {
     /// Run your own test as the workload, again and again: a line for `sh -c`, such as 'pytest -q'. It finds the nodes in
-    /// SHAKEDOWN_ADDRESSES, and in PGHOST, DATABASE_URL or ETCDCTL_ENDPOINTS
+    /// SHAKEDOWN_ADDRESSES, and in PGHOST, DATABASE_URL, REDIS_URL or ETCDCTL_ENDPOINTS
     #[arg(long, value_name = "COMMAND")]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[allow(clippy::doc_markdown, reason = "this text is printed as help")]

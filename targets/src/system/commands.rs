@@ -20,6 +20,9 @@ use crate::{ClientOptions, Clients, postgres};
 /// The placeholders that only a command inside a node has.
 const OF_NODE: [&str; 2] = ["data", "dir"];
 
+/// A server on this port is taken for Redis, or for one that speaks its protocol.
+const REDIS_PORT: u16 = 6379;
+
 /// The value of `inside`.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(untagged, expecting = "expected the name of a role, or true")]
@@ -183,7 +186,7 @@ impl System {
         self.with_references(values, reached).words(words)
     }
 
-    /// The search path, and the variables for the tools of the roles that are built in. Of two such roles with the same
+    /// The search path, and the variables for the tools of the servers that are known. Of two such roles with the same
     /// server the first counts.
     pub(super) fn variables_of_parts(&self, reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
         let mut variables = Vec::new();
@@ -194,6 +197,17 @@ impl System {
                     postgres::tool_variables(addresses[0], "postgres", "postgres", None)
                 }
                 Some(BuiltIn::Etcd) => crate::etcd::tool_variables(&addresses, false),
+                // The login and the TLS of an existing server would be missing from the URL.
+                None if role.description.port == Some(REDIS_PORT) && self.addresses().is_none() => {
+                    let first = if role.description.role.is_named() {
+                        addresses.first()
+                    } else {
+                        reached.values().next()
+                    };
+                    Vec::from_iter(
+                        first.map(|address| ("REDIS_URL".to_owned(), format!("redis://{address}"))),
+                    )
+                }
                 Some(BuiltIn::Raft) | None => continue,
             };
             variables.splice(0..0, own);

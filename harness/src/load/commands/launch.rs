@@ -22,7 +22,7 @@ use crate::plan::Plan;
 use crate::shell::quoted;
 
 /// The variables of tools that the advice names.
-const KNOWN_VARIABLES: [&str; 3] = ["PGHOST", "DATABASE_URL", "ETCDCTL_ENDPOINTS"];
+const KNOWN_VARIABLES: [&str; 4] = ["PGHOST", "DATABASE_URL", "REDIS_URL", "ETCDCTL_ENDPOINTS"];
 
 pub(super) struct Launch {
     commands: Commands,
@@ -139,6 +139,7 @@ impl Launch {
         let executable = self.cluster.processes.open(&program.executable).await?;
 
         let mut environment = self.inherited.clone();
+        bypass_proxies(&mut environment, &self.cluster.names_for_commands(&reached));
         for (name, value) in self.variables(placeholders, reached) {
             if value.is_empty() {
                 environment.remove(&name)
@@ -256,9 +257,35 @@ impl Launch {
         let of_tools =
             of_tools.iter().map(|(name, _)| name.as_str()).filter(|name| KNOWN_VARIABLES.contains(name));
         let variables = distinct(["SHAKEDOWN_ADDRESSES"].into_iter().chain(of_tools)).join(" or ");
+        let localhost = match self.cluster.links.are_switched() {
+            true => "Only single servers and published ports are also at localhost",
+            false => {
+                "Nodes are not at localhost; with `--net switch`, a single server that the run starts is"
+            }
+        };
         format!(
-            "The test may be talking to some other database; let it connect to the address in {variables}"
+            "The test may have a fixed address, and be talking to some other database: let it connect to the address in \
+             {variables}. {localhost}. A test runner may also have skipped its tests, or used a cache (`go test` needs `-count=1`)"
         )
+    }
+}
+
+/// Keeps requests for the nodes from an HTTP proxy. Programs differ in which of the two variables they read first.
+fn bypass_proxies(environment: &mut BTreeMap<String, String>, names: &[String]) {
+    let inherited = |name| environment.get(name).filter(|value| !value.is_empty()).cloned();
+    let lower = inherited("no_proxy");
+    let upper = inherited("NO_PROXY");
+
+    for (name, old) in
+        [("no_proxy", lower.as_ref().or(upper.as_ref())), ("NO_PROXY", upper.as_ref().or(lower.as_ref()))]
+    {
+        let value = match old.map(String::as_str) {
+            // For curl, the star means all hosts only if it stands alone.
+            Some("*") => "*".to_owned(),
+            Some(old) => format!("{old},{}", names.join(",")),
+            None => names.join(","),
+        };
+        environment.insert(name.to_owned(), value);
     }
 }
 
