@@ -17,8 +17,13 @@ const LEAST_WIDTH: usize = 40;
 static REFUSED: OnceLock<io::Error> = OnceLock::new();
 
 pub fn out(text: Arguments<'_>) {
+    for_runner(&reports::defused(&text.to_string()));
+}
+
+/// Writes to standard output, with any marks that a CI runner obeys. All other output is [`reports::defused`].
+pub(crate) fn for_runner(text: &str) {
     // A closed pipe is not an error.
-    if let Err(error) = io::stdout().write_fmt(text)
+    if let Err(error) = io::stdout().write_all(text.as_bytes())
         && error.kind() != ErrorKind::BrokenPipe
     {
         REFUSED.get_or_init(|| error);
@@ -27,7 +32,7 @@ pub fn out(text: Arguments<'_>) {
 
 /// Writes to standard error, and ignores errors.
 pub fn err(text: Arguments<'_>) {
-    let _closed = io::stderr().write_fmt(text);
+    let _closed = io::stderr().write_all(reports::defused(&text.to_string()).as_bytes());
 }
 
 /// The error because of which standard output is incomplete.

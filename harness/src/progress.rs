@@ -51,7 +51,7 @@ impl Progress {
     pub(crate) fn line(&self, word: &str, text: &str) {
         let line = print::status(word, text, print::width(std::io::stderr()));
         match &self.live {
-            Some(bar) => bar.println(line),
+            Some(bar) => bar.println(reports::defused(&line)),
             None if self.is_silent => {}
             None => eprintln!("{line}"),
         }

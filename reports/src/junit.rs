@@ -18,6 +18,7 @@ use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, Te
 use crate::commands::Execution;
 use crate::crashes::entry::Entry;
 use crate::crashes::plain;
+use crate::defused;
 use crate::errors::{self, Errors};
 use crate::expect::{self, Expectation};
 use crate::load::Run;
@@ -44,13 +45,13 @@ pub(crate) fn render(run: &Run) -> Result<String, quick_junit::SerializeError> {
         let mut output = attachment(run);
         // An expected violation passes, and so has no failure that could name the other kinds.
         if matches!(case.status, TestCaseStatus::Success { .. }) {
-            output += &printable(&description(run));
+            output += &defused(&printable(&description(run)));
         }
         case.system_out = (!output.is_empty()).then(|| output.into());
         case.system_err = system_err(run.logs.iter().filter(|log| log.file == "stderr.log")).map(Into::into);
     } else if !run.missing_faults.is_empty() || verdict.nemesis.is_empty() {
         // CI systems show the output of a test that passed, but few show its properties.
-        case.system_out = Some(printable(&verdict.reason).into());
+        case.system_out = Some(defused(&printable(&verdict.reason)).into());
     }
     document(run, case, properties(run))
 }
@@ -71,7 +72,7 @@ pub(crate) fn of_sweep(
 
     let mut output = attachment(run);
     if matches!(case.status, TestCaseStatus::Success { .. }) {
-        output += &printable(&description);
+        output += &defused(&printable(&description));
     }
     case.system_out = (!output.is_empty()).then(|| output.into());
 
@@ -232,5 +233,5 @@ fn system_err<'a>(logs: impl Iterator<Item = &'a Log>) -> Option<String> {
         });
         out.extend(log.tail[log.tail.len() - fitting.count()..].iter().flat_map(|line| [line, "\n"]));
     }
-    (!out.is_empty()).then(|| printable(&out))
+    (!out.is_empty()).then(|| defused(&printable(&out)))
 }

@@ -41,6 +41,7 @@ mod plots;
 mod proof;
 
 mod roles;
+mod runner_marks;
 mod situations;
 mod spread;
 mod summary;
@@ -65,6 +66,7 @@ use crate::plots::Drawing;
 pub use faults::{injected_faults, link_shape, without_aim};
 pub use page::HistoryInfo;
 pub use proof::Proof;
+pub use runner_marks::defused;
 pub use summary::{Layout, headline, summary, summary_with};
 pub use text::{printable, wrapped};
 

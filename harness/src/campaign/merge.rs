@@ -116,7 +116,7 @@ pub fn print(summary: &Summary, out: &Path) -> anyhow::Result<()> {
     }
     println!("{:>12} {}", "report:", out.join("index.html").display());
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true") {
-        print!("{}", annotations(summary));
+        crate::print::for_runner(&annotations(summary));
         if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY") {
             let text = fs::read_to_string(out.join("summary.md"))?;
             let file = fs::OpenOptions::new().create(true).append(true).open(&path);

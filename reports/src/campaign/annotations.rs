@@ -44,5 +44,5 @@ fn command(level: &str, title: &str, message: &str) -> String {
 }
 
 fn data(text: &str) -> String {
-    printable(text).replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
+    crate::defused(&printable(text)).replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }

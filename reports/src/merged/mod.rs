@@ -163,6 +163,9 @@ impl Recording {
         if !is_plain(text) {
             *text = printable(text).replace('\n', "\\n");
         }
+        if text.contains("##") || text.contains("::") {
+            *text = crate::defused(text);
+        }
     }
 }
 
