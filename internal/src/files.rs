@@ -28,9 +28,36 @@ pub fn read_text(path: &Path, limit_mib: u64) -> io::Result<String> {
     io::read_to_string(&read(path, limit_mib)?[..])
 }
 
+/// The same for a text that may begin with a byte-order mark, and then be in UTF-16, as Windows PowerShell writes it.
+pub fn read_decoded(path: &Path, limit_mib: u64) -> io::Result<String> {
+    decoded(&read(path, limit_mib)?)
+}
+
+fn decoded(bytes: &[u8]) -> io::Result<String> {
+    let of_units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks();
+        let text = String::from_utf16(&Vec::from_iter(pairs.iter().copied().map(unit))).ok();
+        text.filter(|_| rest.is_empty())
+            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "invalid UTF-16"))
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => of_units(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => of_units(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => io::read_to_string(rest),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn byte_order_mark_tells_the_encoding() {
+        for bytes in [&b"ok"[..], b"\xef\xbb\xbfok", b"\xff\xfeo\0k\0", b"\xfe\xff\0o\0k"] {
+            assert_eq!(decoded(bytes).unwrap(), "ok");
+        }
+        assert!(decoded(b"\xff\xfeo\0k").is_err());
+    }
 
     #[test]
     fn endless_file_is_refused_at_the_limit() {

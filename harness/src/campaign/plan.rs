@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use formats::campaign::{
     Earlier, Known, PlanHeader, PlannedRun, REMEMBERED_DAYS, Row, SCHEMA, Status, Summary,
 };
@@ -100,6 +100,15 @@ impl CampaignPlan {
         if !path.exists() {
             return files::write(path, &text);
         }
+
+        // Nothing is lost in a pipe, a device or an empty file, and reading one of the first two would block.
+        if fs::metadata(path).is_ok_and(|found| found.len() == 0) {
+            return match fs::write(path, &text) {
+                Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
+                written => written.with_context(|| format!("cannot write {}", path.display())),
+            };
+        }
+
         let other =
             format!("{} is there and is not this plan; choose another file with --out", path.display());
         ensure!(fs::read(path).is_ok_and(|old| old == text.as_bytes()), usage(other));

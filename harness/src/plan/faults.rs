@@ -386,6 +386,10 @@ fn too_few_nodes(nemesis: &Nemesis, setting: &Setting) -> &'static str {
 
 fn no_scenario(error: UnknownScenario) -> anyhow::Error {
     let UnknownScenario::Unreadable { name, error } = error else { return usage(error) };
+    if error.kind() != std::io::ErrorKind::NotFound {
+        return usage(format!("--faults scenario:{name}: cannot read the file: {error}"));
+    }
+
     let shipped: Vec<&str> = SHIPPED.iter().map(|scenario| scenario.name).collect();
     let instead = spelling::instead(&name, &shipped, Some("faults"));
     usage(format!("--faults scenario:{name}: no such scenario and no such file ({error}); {instead}"))

@@ -59,6 +59,7 @@ pub(super) fn overlaid<'i>(mut inherited: DeTable<'i>, own: DeTable<'i>) -> DeTa
         let name: &str = key.get_ref();
         let value = match inherited.remove(name) {
             Some(old) if value.get_ref().as_bool() == Some(false) && !old.get_ref().is_bool() => continue,
+            None if name == "port" && value.get_ref().as_bool() == Some(false) => continue,
             Some(old) if MERGED_KEYS.contains(&name) => merged(old, value),
             _ => value,
         };
