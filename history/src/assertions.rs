@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Nanos, NodeId, RunPaths};
 
-/// The format that this version writes.
-pub const FORMAT: u32 = 1;
+/// The format that this version writes. Format 1 had fewer kinds of gaps, and knew only the SDK for Go.
+pub const FORMAT: u32 = 2;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Header {
@@ -126,7 +126,7 @@ pub struct Gap {
     pub reporter: Reporter,
     #[serde(rename = "type")]
     pub kind: GapKind,
-    /// The beginning of the line, the limit, the error, or the version of the SDK.
+    /// The beginning of the line, the limit, the error, or the language and version of the SDK.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub text: String,
 }
@@ -135,16 +135,42 @@ pub struct Gap {
 #[serde(rename_all = "kebab-case")]
 pub enum GapKind {
     UnreadableLine,
-    /// An unreadable line that looks like a failed assertion.
+    /// Finished text that looks like an assertion, and may be a failed one.
     UnreadableFailure,
     /// Lines that had been read were replaced.
     Overwritten,
     /// An SDK is in use that empties its file when a process starts.
     TruncatingSdk,
+    /// An SDK is in use whose last lines are lost when a signal ends its process.
+    BufferingSdk,
+    /// This machine has the library that the SDKs prefer to their file.
+    ForeignLibrary,
     LineTooLong,
     FileTooLarge,
     TooManyAssertions,
     UnreadableFile,
+}
+
+/// An SDK that can lose reports, by its source code.
+pub struct LossySdk {
+    /// As it calls its language.
+    pub language: &'static str,
+    pub gap: GapKind,
+    /// The first version that is known not to.
+    pub fixed_in: Option<[u32; 3]>,
+}
+
+impl LossySdk {
+    pub fn of(language: &str) -> Option<Self> {
+        let all = [
+            Self { language: "C++", gap: GapKind::BufferingSdk, fixed_in: Some([0, 5, 1]) },
+            Self { language: "Go", gap: GapKind::TruncatingSdk, fixed_in: Some([0, 8, 0]) },
+            Self { language: "JavaScript", gap: GapKind::TruncatingSdk, fixed_in: None },
+            Self { language: "Python", gap: GapKind::TruncatingSdk, fixed_in: Some([0, 3, 0]) },
+            Self { language: "Rust", gap: GapKind::TruncatingSdk, fixed_in: Some([0, 3, 0]) },
+        ];
+        all.into_iter().find(|sdk| sdk.language == language)
+    }
 }
 
 pub fn path(run: &RunPaths) -> PathBuf {
@@ -177,7 +203,7 @@ pub fn read(run: &RunPaths) -> io::Result<Vec<Entry>> {
         }
 
         let Header { format } = serde_json::from_slice(&line).map_err(damaged)?;
-        if format != FORMAT {
+        if !(1..=FORMAT).contains(&format) {
             return Err(io::Error::other(format!(
                 "it has format {format}; use a newer version of shakedown"
             )));
@@ -214,6 +240,6 @@ mod tests {
     fn only_the_last_line_may_be_incomplete() {
         assert_eq!(read_text(&FILE[..FILE.len() - 9]).unwrap().len(), 2);
         assert!(read_text(&FILE.replace("failed", "fai")).unwrap_err().to_string().contains("line 3"));
-        assert!(read_text("{\"format\":2}\n").unwrap_err().to_string().contains("format 2"));
+        assert!(read_text("{\"format\":3}\n").unwrap_err().to_string().contains("format 3"));
     }
 }

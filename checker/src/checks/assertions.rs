@@ -7,7 +7,7 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use history::assertions::{Entry, Gap, GapKind, Kind, Report, State};
+use history::assertions::{Entry, Gap, GapKind, Kind, LossySdk, Report, State};
 use history::{Caveat, FaultPhase, Nanos, RunEvent};
 use internal::lists::Order;
 use internal::text::shortened;
@@ -240,10 +240,22 @@ fn describe(Gap { time, reporter, kind, text }: &Gap) -> String {
         GapKind::Overwritten => {
             format!("{reporter} overwrote its assertion file at {time}, so assertions may be missing")
         }
-        GapKind::TruncatingSdk => format!(
-            "{reporter} uses version {text} of the SDK for Go, which empties the assertion file: processes of one \
-             node or command that start within milliseconds can lose assertions. Use version 0.8.0 or later"
-        ),
+        GapKind::TruncatingSdk => {
+            let (sdk, cure) = sdk_and_cure(text);
+            format!(
+                "{reporter} uses {sdk}, which empties the assertion file: processes of one node or command that start \
+                 within milliseconds can lose assertions{cure}"
+            )
+        }
+        GapKind::BufferingSdk => {
+            let (sdk, cure) = sdk_and_cure(text);
+            format!(
+                "{reporter} uses {sdk}, which buffers the assertion file: a signal loses the last assertions{cure}"
+            )
+        }
+        GapKind::ForeignLibrary => {
+            format!("this machine has {text}, which the SDKs use in place of the assertion file; remove it")
+        }
         GapKind::LineTooLong => {
             format!("{reporter} wrote an assertion of more than {text} at {time}; shorten its details")
         }
@@ -257,4 +269,21 @@ fn describe(Gap { time, reporter, kind, text }: &Gap) -> String {
         ),
         GapKind::UnreadableFile => format!("the assertion file of {reporter} could not be read{sample}"),
     }
+}
+
+/// For `LANGUAGE VERSION`, where the version may be empty. Format 1 has only the version.
+fn sdk_and_cure(text: &str) -> (String, String) {
+    let (language, version) = text.split_once(' ').unwrap_or(("Go", text));
+    let sdk = match version {
+        "" => format!("what seems to be an old SDK for {language}"),
+        _ => format!("version {version} of the SDK for {language}"),
+    };
+
+    let fixed_in = LossySdk::of(language).and_then(|sdk| sdk.fixed_in);
+    (
+        sdk,
+        fixed_in
+            .map(|version| format!(". Use version {} or later", joined(version, ".")))
+            .unwrap_or_default(),
+    )
 }

@@ -11,31 +11,36 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use history::assertions::Reporter;
+use history::assertions::{GapKind, Reporter};
 use history::{NodeId, RunPaths};
 use machine::EventSink;
 use machine::process::Processes;
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 
 use self::log::Log;
-use self::source::Source;
+use self::source::{SDK_FILE, Source};
+use self::tail::Piece;
 use crate::files;
 use crate::plan::Plan;
 
 /// The folder of the sources in the run directory. No disk fault reaches it.
 pub(crate) const FOLDER: &str = "assertions.incoming";
+/// The SDKs use a library at this path in place of their file. Containers that have one get [`LIBRARY`] there.
+pub(super) const LIBRARY_PATH: &str = "/usr/lib/libvoidstar.so";
+/// See `assertions/library.c`.
+pub(super) const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libvoidstar.so"));
 /// The interval at which all files are read. The watches of inotify are limited, so a source may have none.
 const PERIOD: Duration = Duration::from_millis(50);
 const EVENT_BUFFER_BYTES: usize = 16 << 10;
@@ -74,6 +79,12 @@ impl Assertions {
             return Ok(None);
         }
         let assertions = Self::new(paths, &plan.secrets(), sink)?;
+
+        let has_plain_node = plan.nodes.iter().any(|node| node.container().is_none());
+        let has_plain_command = plan.commands.as_ref().is_some_and(|commands| commands.are_clients());
+        if (has_plain_node || has_plain_command) && Path::new(LIBRARY_PATH).exists() {
+            assertions.log.add(&Reporter::default(), Piece::Gap(GapKind::ForeignLibrary, LIBRARY_PATH));
+        }
 
         let weak = Arc::downgrade(&assertions);
         processes.add_to_every_start(Box::new(move |node| match weak.upgrade() {
@@ -158,7 +169,7 @@ impl Assertions {
         let source = Source::create(folder.clone(), reporter)?;
         let environment = source.environment();
 
-        let changes = WatchFlags::CREATE | WatchFlags::MODIFY | WatchFlags::MOVED_TO;
+        let changes = WatchFlags::CREATE | WatchFlags::MODIFY | WatchFlags::MOVED_TO | WatchFlags::ATTRIB;
         let watch =
             self.inotify.as_ref().and_then(|inotify| inotify::add_watch(inotify, &folder, changes).ok());
         self.sources.lock().insert(number, Watched { watch, source: Arc::new(Mutex::new(source)) });
@@ -216,7 +227,13 @@ fn read_until_dropped(assertions: &Weak<Assertions>, inotify: Option<&OwnedFd>) 
         let changed = wait_for_changes(inotify);
         let Some(assertions) = assertions.upgrade() else { return };
 
-        assertions.read(|watch| watch.is_some_and(|watch| changed.contains(&watch)));
+        assertions.read(|watch| watch.is_some_and(|watch| changed.contains_key(&watch)));
+        for Watched { watch, source } in assertions.sources.lock().values() {
+            if watch.is_some_and(|watch| changed.get(&watch) == Some(&true)) {
+                source.lock().has_changed_mode = true;
+            }
+        }
+
         if Instant::now() >= all_due {
             assertions.read(|_| true);
             all_due = Instant::now() + PERIOD;
@@ -224,9 +241,10 @@ fn read_until_dropped(assertions: &Weak<Assertions>, inotify: Option<&OwnedFd>) 
     }
 }
 
-/// The watches whose folders have changed. Returns after [`PERIOD`] at the latest.
-fn wait_for_changes(inotify: Option<&OwnedFd>) -> BTreeSet<i32> {
-    let mut changed = BTreeSet::new();
+/// The watches whose folders have changed, each with whether the mode of the SDKs' file has.
+/// Returns after [`PERIOD`] at the latest.
+fn wait_for_changes(inotify: Option<&OwnedFd>) -> BTreeMap<i32, bool> {
+    let mut changed = BTreeMap::new();
     let Some(inotify) = inotify else {
         std::thread::sleep(PERIOD);
         return changed;
@@ -239,7 +257,8 @@ fn wait_for_changes(inotify: Option<&OwnedFd>) -> BTreeSet<i32> {
     let mut buffer = [MaybeUninit::uninit(); EVENT_BUFFER_BYTES];
     let mut events = inotify::Reader::new(inotify, &mut buffer);
     while let Ok(event) = events.next() {
-        changed.insert(event.wd());
+        let is_of_sdks = event.file_name().is_some_and(|name| name.to_bytes() == SDK_FILE.as_bytes());
+        *changed.entry(event.wd()).or_default() |= is_of_sdks && event.events().contains(ReadFlags::ATTRIB);
         if events.is_buffer_empty() {
             break;
         }

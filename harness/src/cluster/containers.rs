@@ -104,6 +104,14 @@ impl Containers {
             started.mounts.push(mount(file, target));
         }
 
+        let has_assertions = self.paths.dir.join(assertions::FOLDER).is_dir();
+        if has_assertions && container.resolve(assertions::LIBRARY_PATH.as_ref()).is_some() {
+            let library = started.folder.join("libvoidstar.so");
+            std::fs::write(&library, assertions::LIBRARY)
+                .with_context(|| format!("cannot write {}", library.display()))?;
+            started.mounts.push(mount(library, assertions::LIBRARY_PATH));
+        }
+
         of_node.push(Prepared { image: container.image.clone(), layer, watched });
         Ok(started)
     }

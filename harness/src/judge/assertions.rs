@@ -17,5 +17,10 @@ pub(super) fn check(
 
     let entries = assertions::read(paths);
     let entries = entries.with_context(|| format!("cannot read {}", assertions::path(paths).display()))?;
-    Ok(checker::assertions::check(&entries, events, matches!(mode, AssertionMode::Required)))
+    let (finding, mut remarks) =
+        checker::assertions::check(&entries, events, mode == AssertionMode::Required);
+    if finding.is_none() {
+        remarks.push(Caveat::Remark { detail: "No process reported the result of an assertion.".to_owned() });
+    }
+    Ok((finding, remarks))
 }

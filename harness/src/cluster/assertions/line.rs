@@ -1,6 +1,8 @@
 //! Parses a line of an SDK or a script. Only a complete JSON object is a message; a part of one never is.
 
-use history::assertions::{Kind, State};
+use std::borrow::Cow;
+
+use history::assertions::{GapKind, Kind, LossySdk, State};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -8,15 +10,14 @@ use serde_json::Value;
 const START: &str = "{\"antithesis_";
 /// The SDK for Go reports this as a failed `always` if it was built without cgo. It says nothing about the system.
 const CGO_ASSERTION: &str = "Go application under test compiled with CGO enabled";
-/// The first version of the SDK for Go that appends to its file, as major and minor number.
-const FIRST_APPENDING_GO: (u32, u32) = (0, 8);
+const DETAILS_KEY: &str = "\"details\"";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Message<'a> {
     Assertion(Assertion<'a>),
     SetupComplete,
-    /// The version of an SDK that empties its file when a process starts.
-    TruncatingSdk(String),
+    /// How an SDK can lose lines, and its language and version.
+    LossySdk(GapKind, String),
     /// It decides nothing.
     Other,
 }
@@ -28,7 +29,7 @@ pub(super) struct Assertion<'a> {
     pub(super) id: String,
     pub(super) message: String,
     /// The place and the details are parsed only if they are needed. Nothing in them can hide a failure.
-    json: &'a str,
+    json: Cow<'a, str>,
 }
 
 #[derive(Deserialize)]
@@ -85,7 +86,11 @@ pub(super) fn parse(json: &str) -> Option<Message<'_>> {
     if !json.trim_start().starts_with('{') {
         return None;
     }
-    let line: Line = serde_json::from_str(json).ok()?;
+    let mut json = Cow::Borrowed(json);
+    let line: Line = serde_json::from_str(&json).ok().or_else(|| {
+        json = with_details_as_text(&json)?.into();
+        serde_json::from_str(&json).ok()
+    })?;
 
     if let Some(fields) = line.antithesis_assert {
         let assertion = fields.into_assertion(json)?;
@@ -99,35 +104,57 @@ pub(super) fn parse(json: &str) -> Option<Message<'_>> {
     if line.antithesis_setup.is_some_and(|setup| setup["status"] == "complete" || setup == "complete") {
         return Some(Message::SetupComplete);
     }
-    Some(
-        line.antithesis_sdk
-            .as_ref()
-            .and_then(truncating_version)
-            .map_or(Message::Other, Message::TruncatingSdk),
-    )
+    Some(line.antithesis_sdk.as_ref().and_then(lossy_sdk).unwrap_or(Message::Other))
 }
 
-/// Whether an unreadable line has the words of a failed `always` or a reached `unreachable`.
-pub(super) fn looks_like_failure(line: &str) -> bool {
-    let bare = line.replace([' ', '"', '\''], "").to_ascii_lowercase();
-    let has = |words: &str| bare.contains(words);
+/// The line with its details in a string. They need not be JSON: Python writes `NaN`, and C++ writes `inf`.
+fn with_details_as_text(line: &str) -> Option<String> {
+    let after_key = |(at, _)| line[at + DETAILS_KEY.len()..].trim_start().strip_prefix(':');
+    let rest = line.match_indices(DETAILS_KEY).find_map(after_key)?;
 
-    let is_false = has("always") && has("condition:false");
-    let is_reached = has("reachability") && (has("must_hit:false") || has("unreachable"));
-    has("antithesis_assert") && !has(",hit:false") && !has("{hit:false") && (is_false || is_reached)
+    let (details, after) = rest.split_at(end_of_value(rest)?);
+    let before = &line[..line.len() - rest.len()];
+    Some(format!("{before}{}{after}", Value::from(details.trim())))
 }
 
-fn truncating_version(sdk: &Value) -> Option<String> {
-    let version = sdk["sdk_version"].as_str().filter(|_| sdk["language"]["name"] == "Go")?;
-    let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
+/// The length of the first value, by its quotes and brackets alone; `None` if it does not end.
+fn end_of_value(text: &str) -> Option<usize> {
+    let mut depth = 0_usize;
+    let mut is_in_string = false;
+    let mut bytes = text.bytes().enumerate();
 
-    let major = numbers.next()??;
-    let minor = numbers.next()??;
-    ((major, minor) < FIRST_APPENDING_GO).then(|| version.to_owned())
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' if is_in_string => _ = bytes.next(),
+            _ if is_in_string => {}
+            b'{' | b'[' => depth += 1,
+            b',' | b'}' | b']' if depth == 0 => return Some(at),
+            b'}' | b']' if depth == 1 => return Some(at + 1),
+            b'}' | b']' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// Whether unreadable text is an assertion, and not just the part of one that a killed process has left.
+pub(super) fn looks_like_assertion(text: &str, is_whole_line: bool) -> bool {
+    text.contains("antithesis_assert") && (is_whole_line || end_of_value(text) == Some(text.len()))
+}
+
+fn lossy_sdk(sdk: &Value) -> Option<Message<'static>> {
+    let LossySdk { language, gap, fixed_in } = LossySdk::of(sdk["language"]["name"].as_str()?)?;
+    let version = sdk["sdk_version"].as_str()?;
+
+    let numbers =
+        version.trim_start_matches('v').split(['.', '-', '+']).map_while(|number| number.parse::<u32>().ok());
+    let is_fixed = fixed_in.is_some_and(|fixed| numbers.ge(fixed));
+    (!is_fixed).then(|| Message::LossySdk(gap, format!("{language} {version}")))
 }
 
 impl Fields {
-    fn into_assertion(self, json: &str) -> Option<Assertion<'_>> {
+    fn into_assertion(self, json: Cow<'_, str>) -> Option<Assertion<'_>> {
         let kind = self.kind()?;
         let state = match kind {
             _ if !self.hit => State::Declared,
@@ -166,7 +193,7 @@ impl Assertion<'_> {
             location: Value,
         }
 
-        let Ok(line) = serde_json::from_str::<Only<Fields>>(self.json) else { return String::new() };
+        let Ok(line) = serde_json::from_str::<Only<Fields>>(&self.json) else { return String::new() };
         let location = line.antithesis_assert.location;
         let text = |field: &str| location[field].as_str().filter(|text| !text.is_empty());
 
@@ -185,9 +212,10 @@ impl Assertion<'_> {
             details: Value,
         }
 
-        match serde_json::from_str::<Only<Fields>>(self.json).map(|line| line.antithesis_assert.details) {
+        match serde_json::from_str::<Only<Fields>>(&self.json).map(|line| line.antithesis_assert.details) {
             Ok(Value::Null) => String::new(),
             Ok(Value::Object(fields)) if fields.is_empty() => String::new(),
+            Ok(Value::String(text)) if matches!(self.json, Cow::Owned(_)) => text,
             Ok(details) => details.to_string(),
             Err(error) => format!("(unreadable: {error})"),
         }
@@ -231,7 +259,6 @@ mod tests {
             {
                 let json = line(assert_type, must_hit, hit, condition, "m");
                 assert_eq!((assertion(&json).kind, assertion(&json).state), (kind, state), "{json}");
-                assert_eq!(looks_like_failure(&json), state == State::Failed, "{json}");
             }
         }
     }
@@ -245,12 +272,26 @@ mod tests {
     fn other_lines_decide_nothing() {
         let sdk =
             |name, version| json!({"antithesis_sdk": {"language": {"name": name}, "sdk_version": version}});
-        for other in
-            [sdk("Go", "0.10.0"), sdk("Python", "0.4.0"), json!({"antithesis_setup": {}}), json!({"mine": 1})]
-        {
+        for other in [
+            sdk("Go", "0.10.0"),
+            sdk("C++", "0.5.1"),
+            sdk("Python", "0.4.0"),
+            json!({"antithesis_setup": {}}),
+            json!({"mine": 1}),
+        ] {
             assert_eq!(parse(&other.to_string()), Some(Message::Other));
         }
-        assert_eq!(parse(&sdk("Go", "0.5.0").to_string()), Some(Message::TruncatingSdk("0.5.0".into())));
+        for (name, version, gap) in [
+            ("Go", "0.5.0", GapKind::TruncatingSdk),
+            ("Rust", "0.2.9", GapKind::TruncatingSdk),
+            ("JavaScript", "0.1.0-dev.1", GapKind::TruncatingSdk),
+            ("C++", "0.4.5", GapKind::BufferingSdk),
+        ] {
+            assert_eq!(
+                parse(&sdk(name, version).to_string()),
+                Some(Message::LossySdk(gap, format!("{name} {version}")))
+            );
+        }
     }
 
     #[test]
@@ -271,6 +312,17 @@ mod tests {
         }
     }
 
+    #[test]
+    fn details_need_not_be_json() {
+        for details in [r#"{"a": NaN, "b": [-Infinity, "}"]}"#, "inf", "{'a': None}", "\"a\tb\"", ""] {
+            for (condition, state) in [(false, State::Failed), (true, State::Satisfied)] {
+                let json = line("always", true, true, condition, "details")
+                    .replace(r#"{"text":"details"}"#, details);
+                assert_eq!((assertion(&json).state, &*assertion(&json).details()), (state, details));
+            }
+        }
+    }
+
     proptest! {
         #[test]
         fn message_is_read_as_it_was_written(message in "(?s).{1,20}", condition: bool) {
@@ -285,6 +337,7 @@ mod tests {
             let (head, tail) = torn.split_at(1 + cut.index(torn.len() - 1));
             for part in [head, tail] {
                 prop_assert_eq!(split(part), (Vec::new(), Some(part.trim())));
+                prop_assert!(!looks_like_assertion(head, false));
             }
 
             let whole = line("sometimes", true, true, true, &message);

@@ -111,7 +111,7 @@ impl Log {
         messages.into_iter().for_each(|message| self.add_message(reporter, message));
 
         let Some(unreadable) = unreadable else { return };
-        let is_failure = is_whole && line::looks_like_failure(unreadable);
+        let is_failure = line::looks_like_assertion(unreadable, is_whole);
         let kind = if is_failure { GapKind::UnreadableFailure } else { GapKind::UnreadableLine };
         self.add_gap(reporter, kind, || self.sample(unreadable));
     }
@@ -133,9 +133,7 @@ impl Log {
                     self.write(&Entry::Setup { time: self.sink.now(), reporter: reporter.clone() });
                 }
             }
-            Message::TruncatingSdk(version) => {
-                self.add_gap(reporter, GapKind::TruncatingSdk, || self.text(version))
-            }
+            Message::LossySdk(gap, sdk) => self.add_gap(reporter, gap, || self.text(sdk)),
             Message::Other => {}
         }
     }

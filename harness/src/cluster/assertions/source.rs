@@ -18,7 +18,7 @@ use super::tail::{Piece, Tail};
 
 /// The variable with the file of the SDKs, and its name in the folder.
 const SDK_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
-const SDK_FILE: &str = "local.jsonl";
+pub(super) const SDK_FILE: &str = "local.jsonl";
 /// The variable with the folder, and the file in it to which scripts append.
 const FOLDER_VARIABLE: &str = "ANTITHESIS_OUTPUT_DIR";
 const SCRIPT_FILE: &str = "sdk.jsonl";
@@ -33,12 +33,21 @@ pub(super) struct Source {
     of_sdks: Option<(u64, Tail)>,
     of_scripts: Option<(u64, Tail)>,
     unlinked: Vec<Tail>,
+    /// Whether a process has changed the mode of the file of the SDKs, as only the one for C++ does.
+    pub(super) has_changed_mode: bool,
 }
 
 impl Source {
     pub(super) fn create(folder: PathBuf, reporter: Reporter) -> io::Result<Self> {
         fs::create_dir(&folder)?;
-        Ok(Self { folder, reporter, of_sdks: None, of_scripts: None, unlinked: Vec::new() })
+        Ok(Self {
+            folder,
+            reporter,
+            of_sdks: None,
+            of_scripts: None,
+            unlinked: Vec::new(),
+            has_changed_mode: false,
+        })
     }
 
     pub(super) fn environment(&self) -> Vec<(String, String)> {
@@ -59,6 +68,11 @@ impl Source {
     /// Reads the rest, and removes the folder.
     pub(super) fn close(&mut self, log: &Log) {
         self.open_new_files(log);
+
+        // That SDK begins with its version, but with few assertions even this line stays in the buffer.
+        if self.has_changed_mode && self.unlinked.iter().all(Tail::is_empty) {
+            log.add(&self.reporter, Piece::Gap(GapKind::BufferingSdk, "C++ "));
+        }
 
         let named = self.of_sdks.take().into_iter().chain(self.of_scripts.take()).map(|(_, tail)| tail);
         for tail in self.unlinked.drain(..).chain(named) {

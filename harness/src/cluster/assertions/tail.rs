@@ -16,6 +16,9 @@ pub(super) const FILE_LIMIT_BYTES: u64 = 256 << 20;
 /// How much of what was read last is compared with the file, to notice that it was overwritten.
 const COMPARED_BYTES: usize = 64 << 10;
 
+/// A part of the key of an assertion in UTF-16, whose zeros would be taken for holes.
+const WIDE_KEY: &[u8] = b"s\0i\0s\0_\0a\0s\0s\0e\0r\0t";
+
 pub(super) enum Piece<'a> {
     Line(&'a [u8], Ending),
     Gap(GapKind, &'a str),
@@ -45,6 +48,10 @@ pub(super) struct Tail {
 impl Tail {
     pub(super) fn new(file: File) -> Self {
         Self { file, offset: 0, last_read: Vec::new(), is_skipping: false, version: None }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.file.metadata().is_ok_and(|metadata| metadata.len() == 0)
     }
 
     pub(super) fn read(&mut self, add: &mut dyn FnMut(Piece<'_>)) {
@@ -102,6 +109,10 @@ impl Tail {
         if block.first() == Some(&0) && block[1..] == block[..block.len() - 1] {
             self.is_skipping = false;
             return block.len();
+        }
+
+        if memmem::find(block, WIDE_KEY).is_some() {
+            add(Piece::Gap(GapKind::UnreadableFailure, "it is in UTF-16"));
         }
 
         let mut start = 0;
