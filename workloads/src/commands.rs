@@ -47,6 +47,9 @@ pub struct Commands {
     /// Whether the first command waits for the setup message of a process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_setup: bool,
+    /// Whether commands begin without that message when its time is over.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_setup_optional: bool,
     /// Whether its command only lets time pass, because the nodes make their own load.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_waits: bool,
@@ -136,6 +139,7 @@ impl Commands {
             inconclusive: Vec::new(),
             timeout_ms: DEFAULT_TIMEOUT.as_millis() as u64,
             waits_for_setup: false,
+            is_setup_optional: false,
             only_waits: false,
         }
     }

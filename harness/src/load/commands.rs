@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use history::{Caveat, NodeId, Process};
 use machine::{EventSink, FaultPeriod};
 use parking_lot::Mutex;
@@ -161,12 +161,21 @@ impl CommandLoad {
             return Ok(());
         };
         let limit = self.cluster.target.start_timeout();
-        timeout(limit, assertions.setup_complete()).await.with_context(|| {
-            format!(
-                "no process sent the setup message within {} s; send it, raise `start_timeout`, or remove `wait_for_setup`",
-                limit.as_secs()
-            )
-        })
+        if timeout(limit, assertions.setup_complete()).await.is_ok() {
+            return Ok(());
+        }
+
+        let missing = format!("no process sent the setup message within {} s", limit.as_secs());
+        ensure!(
+            self.commands.is_setup_optional,
+            "{missing}; send it, raise `start_timeout`, or remove `wait_for_setup`"
+        );
+        let detail = format!(
+            "The commands began although {missing}. Raise `start_timeout` if `setup_complete` comes later, or give the \
+             workload `wait_for_setup = false`."
+        );
+        self.sink.caveat(Caveat::Remark { detail });
+        Ok(())
     }
 
     /// Runs the commands of the load until it is over, and until those that are running then have ended.

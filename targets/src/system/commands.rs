@@ -54,7 +54,7 @@ impl OwnWorkload {
             ("expects_faults", self.expects_faults.is_some()),
             ("inconclusive", !self.inconclusive.is_empty()),
             ("timeout", self.timeout.is_some()),
-            ("wait_for_setup", self.wait_for_setup),
+            ("wait_for_setup", self.wait_for_setup == Some(true)),
         ];
         first_given(keys)
     }
@@ -90,7 +90,10 @@ impl OwnWorkload {
                 is_template && self.expects_faults == Some(false),
             ),
             ("`inconclusive` cannot have 0, which is a success", self.inconclusive.contains(&0)),
-            ("`wait_for_setup` needs `assertions = true`", self.wait_for_setup && !has_assertions),
+            (
+                "`wait_for_setup` needs `assertions = true`",
+                self.wait_for_setup == Some(true) && !has_assertions,
+            ),
             ("`inside` needs nodes that shakedown starts", self.runs_inside() && is_existing),
             ("only a command with `inside` has {data} and {dir}", uses_node && !self.runs_inside()),
         ];
@@ -151,6 +154,8 @@ impl System {
         let is_held = |folder| self.each_role().any(|role| role.holds(folder));
         let is_in_images = matches!(&source, Source::Template { folder, .. } if is_held(folder));
 
+        let is_setup_optional = is_in_images && workload.wait_for_setup.is_none();
+
         Commands {
             name: name.to_owned(),
             about: workload.about.clone().unwrap_or_else(|| "commands that judge themselves".to_owned()),
@@ -162,7 +167,8 @@ impl System {
             inconclusive: workload.inconclusive.clone(),
             timeout_ms: u64::try_from(workload.timeout.unwrap_or(DEFAULT_TIMEOUT).as_millis())
                 .unwrap_or(u64::MAX),
-            waits_for_setup: workload.wait_for_setup,
+            waits_for_setup: workload.wait_for_setup.unwrap_or(is_in_images),
+            is_setup_optional,
             only_waits: workload.only_waits,
         }
     }

@@ -503,9 +503,9 @@ pub(super) struct OwnWorkload {
     /// How long a command may run while no fault is active. `--test-timeout` overrides it. Default: `2m`.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) timeout: Option<Duration>,
-    /// Whether commands wait until a process has reported `setup_complete`. This needs assertions.
-    #[serde(default)]
-    pub(super) wait_for_setup: bool,
+    /// Whether commands wait until a process has reported `setup_complete`. This needs assertions. Default: a template in
+    /// an image waits up to `start_timeout`, and then goes on; other commands do not wait.
+    pub(super) wait_for_setup: Option<bool>,
     /// Whether the services of a Compose file are the load.
     #[serde(skip)]
     pub(super) only_waits: bool,

@@ -16,9 +16,6 @@ const WORKLOAD: &str = "templates";
 /// The programs that keep a container without a server running.
 const IDLE_PROGRAMS: [&str; 2] = ["sleep", "tail"];
 const SHELLS: [&str; 3] = ["ash", "bash", "sh"];
-/// The call of the SDKs, and the key of the line that a shell script writes.
-const SETUP_CALLS: [&str; 3] = ["setup_complete(", "setupComplete(", "antithesis_setup"];
-const SCRIPT_LIMIT_MIB: u64 = 1;
 
 impl System {
     /// Makes the templates the workload of a description that has no other, and marks the roles that only hold commands.
@@ -28,11 +25,6 @@ impl System {
             let workload = OwnWorkload {
                 about: Some("the test templates in the images".to_owned()),
                 commands: Some(Spanned::new(0..0, Template(FOLDER.to_owned().into()))),
-                wait_for_setup: self.description.assertions != Some(false)
-                    && self
-                        .each_role()
-                        .flat_map(|role| &role.containers)
-                        .any(|container| announces_setup(container)),
                 ..OwnWorkload::default()
             };
             self.description.workload.insert(Spanned::new(0..0, WORKLOAD.to_owned()), workload);
@@ -92,20 +84,6 @@ impl System {
 
         role.containers.iter().all(|container| is_idle(container) || !is_used && !is_shared(container))
     }
-}
-
-/// Whether its command, or a script that this names, sends the message that commands may begin. A compiled program has the
-/// name of the function also if it never calls it.
-fn announces_setup(container: &Container) -> bool {
-    let script = |word: &String| {
-        let in_directory = container.directory.as_ref().map(|directory| directory.join(word));
-        let stored = container.resolve(&container.program(word).ok().or(in_directory)?)?;
-        internal::files::read_text(&stored, SCRIPT_LIMIT_MIB).ok()
-    };
-
-    let mut texts =
-        container.entrypoint.iter().cloned().chain(container.entrypoint.iter().filter_map(script));
-    texts.any(|text| SETUP_CALLS.iter().any(|call| text.contains(call)))
 }
 
 pub(super) fn is_idle(container: &Container) -> bool {
