@@ -8,6 +8,7 @@ mod execution;
 mod launch;
 mod output;
 mod recovery;
+mod script;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -128,11 +129,15 @@ impl CommandLoad {
         self.cluster.publish_ports().await?;
         self.wait_for_setup().await?;
         if let Some(first) = &self.choice.first {
+            self.launch.check_script(first)?;
             for node in self.nodes_of(first) {
                 let execution = self.alone(first, node, false).await?;
                 execution.demand_success("did not succeed, so the load was not started")?;
             }
         }
+
+        // Only now, because the first command may have made the others.
+        self.choice.all.iter().try_for_each(|command| self.launch.check_script(command))?;
 
         self.watch_contact();
         if self.commands.expects_faults {
@@ -312,6 +317,7 @@ impl CommandLoad {
 
         let mut is_watching = false;
         for command in &self.choice.in_order() {
+            self.launch.check_script(command)?;
             if command.is_load() && !std::mem::replace(&mut is_watching, true) {
                 self.watch_contact();
             }

@@ -38,7 +38,7 @@ impl Command {
 
 #[derive(Debug)]
 pub(super) struct Choice {
-    all: Vec<Command>,
+    pub(super) all: Vec<Command>,
     pub(super) first: Option<Command>,
     /// At least one. A singleton is the only one.
     pub(super) drivers: Vec<Command>,

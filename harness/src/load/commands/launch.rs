@@ -16,6 +16,7 @@ use targets::{Container, Node, Start, Target};
 use workloads::commands::{Commands, Source};
 
 use super::choice::Command;
+use super::script::{self, Starter};
 use crate::cluster::launcher::{Program, RUN_VARIABLE, SHELL};
 use crate::cluster::{COMMAND_STATE, RunCluster};
 use crate::plan::Plan;
@@ -159,6 +160,40 @@ impl Launch {
             directory,
             ..SpawnCommand::new(executable, [&program.words, &words[1..]].concat())
         })
+    }
+
+    /// Fails if a command is a script that cannot start.
+    pub(super) fn check_script(&self, command: &Command) -> anyhow::Result<()> {
+        let node = &self.nodes(command, 0)[0];
+        let container = self.container_of(node);
+        let reached = self.cluster.addresses_for_commands(None);
+        let words = self.words(command, &self.placeholders(node, 0, &reached), &reached);
+
+        let mut words = Vec::from_iter(words.iter().map(String::as_str));
+        let mut starter = if container.is_some() { Starter::Kernel } else { Starter::Harness };
+        if let [shell, "-c", line, ..] = words[..]
+            && script::is_shell(shell)
+        {
+            words = line.split_whitespace().collect();
+            starter = Starter::Shell;
+        }
+        let (name, starter) = match words[..] {
+            [shell, name, ..] if script::is_shell(shell) => (name, Starter::Named),
+            [name, ..] if name.contains('/') => (name, starter),
+            _ => return Ok(()),
+        };
+
+        let find = |path: &Path| match container {
+            Some(container) => container.resolve(&container.directory.clone().unwrap_or_default().join(path)),
+            None => Some(self.commands.folder.join(path)).filter(|path| path.exists()),
+        };
+
+        // An entrypoint may have installed the interpreter outside the image.
+        let exists = |path: &Path| container.is_some() || path.exists();
+        match find(name.as_ref()).and_then(|file| script::obstacle(&file, starter, &exists)) {
+            Some(obstacle) => bail!("the script {name} cannot start: {obstacle}"),
+            None => Ok(()),
+        }
     }
 
     /// The container in which a command for a node runs.
