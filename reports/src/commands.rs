@@ -1,13 +1,10 @@
 //! Runs whose operations are executions of commands. Their results are text of many lines, which fits into no table.
 
-use checker::Anomaly;
-use checker::commands::NAME;
+pub(crate) use checker::commands::has_failed;
+use checker::commands::{NAME, first_failure, last_message};
 use history::{Operation, Outcome, RunInfo};
 
 use crate::text::{plural, shortened};
-
-/// The kind of the anomaly of a failed execution.
-const FAILED: &str = "command-failed";
 
 /// The maximum length of a status, and of a line of output in a table or in a terminal, in characters.
 const STATUS_CHARACTERS: usize = 100;
@@ -15,10 +12,6 @@ const LINE_CHARACTERS: usize = 300;
 
 pub(crate) fn are_run(info: &RunInfo) -> bool {
     info.claim == NAME
-}
-
-pub(crate) fn has_failed(anomaly: &Anomaly) -> bool {
-    anomaly.kind == FAILED
 }
 
 /// The operation of a command.
@@ -48,9 +41,9 @@ impl<'a> Execution<'a> {
         Some(Self { status: shortened(status, STATUS_CHARACTERS), output: output.trim_end() })
     }
 
-    /// The status and the last line, which usually says what went wrong.
+    /// The status and what most likely went wrong.
     pub(crate) fn in_one_line(&self) -> String {
-        match checker::commands::last_message(self.output.lines()) {
+        match first_failure(self.output).as_deref().or_else(|| last_message(self.output.lines())) {
             Some(line) => format!("{}: {}", self.status, shortened(line, LINE_CHARACTERS)),
             None => self.status.clone(),
         }

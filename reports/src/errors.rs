@@ -65,7 +65,11 @@ struct Group {
 
 /// Whether a summary needs the errors: the run decided nothing, or fewer than half of its operations succeeded.
 pub(crate) fn are_needed(verdict: &Verdict) -> bool {
-    verdict.outcome == RunOutcome::Unknown || 2 * verdict.operations.ok < verdict.operations.all()
+    // An excused failure of a command can still be wrong data, which only its message shows.
+    let has_commands = verdict.checks.iter().any(|check| check.name == checker::commands::NAME);
+    has_commands && verdict.operations.info > 0
+        || verdict.outcome == RunOutcome::Unknown
+        || 2 * verdict.operations.ok < verdict.operations.all()
 }
 
 impl Errors {

@@ -92,7 +92,7 @@ fn final_command_finds_lost_data_and_the_run_can_be_repeated() {
         "left behind",
     ];
     assert_has(&verdict.reason, &found);
-    assert_eq!(verdict.anomalies[0].kind, "command-failed");
+    assert_eq!(verdict.anomalies[0].kind, "command-failed:final");
     assert_has(&dir.read("store/latest/junit.xml"), &["lost some additions"]);
 
     dir.write("verify", "#!/bin/sh\n./ask count");

@@ -44,6 +44,9 @@ pub struct Commands {
     pub inconclusive: Vec<u8>,
     /// How long a command may run while no fault is active.
     pub timeout_ms: u64,
+    /// The file or folder with the JUnit results of an execution.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub junit: Option<String>,
     /// Whether the first command waits for the setup message of a process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_setup: bool,
@@ -138,6 +141,7 @@ impl Commands {
             expects_faults: false,
             inconclusive: Vec::new(),
             timeout_ms: DEFAULT_TIMEOUT.as_millis() as u64,
+            junit: None,
             waits_for_setup: false,
             is_setup_optional: false,
             only_waits: false,

@@ -114,9 +114,11 @@ pub fn anomaly_kind(id: &str) -> String {
     format!("{FAILED}:{}", name.trim_start_matches('-'))
 }
 
-/// Whether the kind that a user has named covers the kind of an anomaly. [`FAILED`] covers all assertions.
+/// Whether the kind that a user has named covers the kind of an anomaly. The part before the colon covers all
+/// assertions, or all commands.
 pub fn covers(named: &str, found: &str) -> bool {
-    named == found || named == FAILED && found.split_once(':').is_some_and(|(first, _)| first == FAILED)
+    let is_family = named == FAILED || named == crate::commands::FAILED;
+    named == found || is_family && found.split_once(':').is_some_and(|(first, _)| first == named)
 }
 
 /// Users write kinds into their files, so the hash must never change.

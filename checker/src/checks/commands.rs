@@ -4,14 +4,17 @@
 //! could not tell, was ended, or may have failed only because of a fault. The first line of an error is the status, and the
 //! others are the end of the output.
 //!
-//! * `command-failed`: an execution is `fail`. There is one anomaly for each command, about its first failure.
+//! * `command-failed:NAME`: an execution is `fail`. There is one anomaly for each command, about its first failure.
 //!
 //! The check is satisfied only if a command succeeded, and a fault with an effect overlapped an execution.
 
-use history::{FaultPhase, History, Nanos, Operation, Outcome, RunEvent};
+mod message;
+
+use history::{FaultPhase, History, Nanos, Operation, Operations, Outcome, RunEvent};
 use internal::lists::{Order, distinct, merge_ranges};
 use rustc_hash::FxHashMap;
 
+pub use self::message::{failure, first_failure, last_message, with_failure};
 use crate::coverage::{Window, windows};
 use crate::events::{fault_events, faults};
 use crate::text::{Precision, count, joined};
@@ -19,7 +22,7 @@ use crate::{Anomaly, Finding};
 
 /// The name of the check, and the claim of its runs.
 pub const NAME: &str = "commands";
-/// The kind of its anomalies.
+/// The first part of the kind of its anomalies. The name of the command follows, except in runs of earlier versions.
 pub const FAILED: &str = "command-failed";
 /// The lines of output that an anomaly quotes.
 const QUOTED_LINES: usize = 20;
@@ -28,17 +31,19 @@ const NAMED_FAULTS: usize = 3;
 
 /// Checks the executions of a run.
 pub fn check(history: &History, events: &[RunEvent]) -> Finding {
-    let faults = Faults::of(history, events);
+    let faults = Faults::of(&history.operations, events);
     let mut first_failures: Vec<(Operation, Option<Nanos>)> = Vec::new();
     let mut failures: FxHashMap<String, usize> = FxHashMap::default();
     let mut first_cut_off: Option<Nanos> = None;
-    let mut has_succeeded = false;
+    let mut successes: FxHashMap<String, Vec<(Nanos, Nanos)>> = FxHashMap::default();
     let mut has_met_fault = false;
 
     for execution in history.operations.iter() {
         has_met_fault |= faults.had_effect_during(&execution);
         match execution.outcome {
-            Outcome::Ok => has_succeeded |= !prepares(&execution.f),
+            Outcome::Ok => {
+                successes.entry(execution.f.clone()).or_default().push((execution.call, end(&execution)))
+            }
             Outcome::Info if first_cut_off.is_none() && faults.during(&execution).next().is_some() => {
                 first_cut_off = execution.ret;
             }
@@ -54,10 +59,14 @@ pub fn check(history: &History, events: &[RunEvent]) -> Finding {
         }
     }
 
-    let describe =
-        |(execution, cut_off): &(Operation, _)| anomaly(execution, &faults, *cut_off, failures[&execution.f]);
+    let describe = |(execution, cut_off): &(Operation, _)| {
+        let successes = successes.get(&execution.f).map_or(&[][..], Vec::as_slice);
+        let course = course(execution, successes, &faults, *cut_off);
+        anomaly(execution, &faults, course, failures[&execution.f])
+    };
     let anomalies = first_failures.iter().map(describe).collect();
 
+    let has_succeeded = successes.keys().any(|function| !prepares(function));
     let lacking = match (has_succeeded, has_met_fault || faults.windows.is_empty()) {
         (false, _) => Some("no command that tests something ended with status 0"),
         (true, false) => Some("no fault with an effect was active while a command was running"),
@@ -67,12 +76,9 @@ pub fn check(history: &History, events: &[RunEvent]) -> Finding {
         .unless_lacking(lacking.map(str::to_owned))
 }
 
-/// The line of an output that most likely says what went wrong. Test runners frame their result, and PostgreSQL's tools
-/// indent advice below the error.
-pub fn last_message<'a>(output: impl DoubleEndedIterator<Item = &'a str> + Clone) -> Option<&'a str> {
-    let mut lines = output.rev().filter(|line| line.contains(char::is_alphanumeric));
-    let last = lines.clone().find(|line| !line.starts_with([' ', '\t'])).or_else(|| lines.next());
-    last.map(|line| line.trim_matches([' ', '\t', '=']))
+/// Whether an anomaly is the failure of a command.
+pub fn has_failed(anomaly: &Anomaly) -> bool {
+    crate::assertions::covers(FAILED, &anomaly.kind)
 }
 
 /// Whether a command only prepares the system.
@@ -89,7 +95,33 @@ fn time(time: Nanos) -> String {
     shown
 }
 
-fn anomaly(execution: &Operation, faults: &Faults, cut_off: Option<Nanos>, failures: usize) -> Anomaly {
+/// A sentence on whether a failure has lasted. `successes` are the times of the command's other executions, and `cut_off` is
+/// when a fault first ended one of any command.
+fn course(
+    failed: &Operation,
+    successes: &[(Nanos, Nanos)],
+    faults: &Faults,
+    cut_off: Option<Nanos>,
+) -> Option<String> {
+    if let later @ 1.. = successes.iter().filter(|(start, _)| *start >= end(failed)).count() {
+        let guess = if faults.during(failed).next().is_none() { ", so the test may be flaky" } else { "" };
+        return Some(format!("{} passed{guess}.", count(later, "later execution")));
+    }
+
+    let last_success = successes.iter().map(|(_, end)| *end).max();
+    let first_after = last_success.and_then(|last| faults.windows.iter().find(|window| window.to >= last));
+    match first_after.filter(|window| window.from <= end(failed)) {
+        Some(window) => Some(format!(
+            "No execution passed after {}; the cause can also be what an interrupted cleanup left behind.",
+            faults.listed(&[window])
+        )),
+        None => cut_off.map(time).map(|first| {
+            format!("Faults had cut off earlier executions, the first at {first}; what they left behind can be the cause.")
+        }),
+    }
+}
+
+fn anomaly(execution: &Operation, faults: &Faults, course: Option<String>, failures: usize) -> Anomaly {
     let mut lines = execution.error.as_deref().unwrap_or("an unknown status").lines();
     let status = lines.next().unwrap_or_default();
     let output = Vec::from_iter(lines);
@@ -100,23 +132,20 @@ fn anomaly(execution: &Operation, faults: &Faults, cut_off: Option<Nanos>, failu
         execution.f,
         time(end(execution))
     )];
-    sentences.push(match last_message(output.iter().copied()) {
-        Some(last) => format!("Its last message was {}.", internal::text::quoted(last.as_bytes())),
-        None => "It printed no message.".to_owned(),
+    sentences.push(match (first_failure(&output.join("\n")), last_message(output.iter().copied())) {
+        (Some(first), _) => format!("Its first failure was `{}`.", first.replace('`', "'")),
+        (None, Some(last)) => format!("Its last message was {}.", internal::text::quoted(last.as_bytes())),
+        (None, None) => "It printed no message.".to_owned(),
     });
+    sentences.extend(course);
     sentences.push(faults.around(execution));
-    sentences.extend(cut_off.map(|first| {
-        format!(
-            "Faults had cut off earlier executions, the first at {}; what they left behind can be the cause.",
-            time(first)
-        )
-    }));
     if failures > 1 {
         sentences.push(format!("It failed {failures} times."));
     }
 
     let quoted = &output[output.len().saturating_sub(QUOTED_LINES)..];
     Anomaly {
+        kind: format!("{FAILED}:{}", execution.f),
         details: quoted.iter().map(|line| (*line).to_owned()).collect(),
         ..Anomaly::new(FAILED, None, &sentences.join(" "), vec![execution.index])
     }
@@ -132,8 +161,8 @@ struct Faults<'a> {
 }
 
 impl<'a> Faults<'a> {
-    fn of(history: &History, events: &'a [RunEvent]) -> Self {
-        let mut windows = windows(&history.operations, events);
+    fn of(operations: &Operations, events: &'a [RunEvent]) -> Self {
+        let mut windows = windows(operations, events);
         windows.order_by_key(|window| window.from);
 
         let injected = fault_events(events).filter(|event| event.phase == FaultPhase::Injected);
@@ -227,6 +256,11 @@ pub(crate) mod tests {
             explained(&[("final", Outcome::Fail, 1)], &[]),
             explained(&[("run", Outcome::Fail, 1), ("run", Outcome::Fail, 2)], &[1]),
             explained(&[("run", Outcome::Info, 1), ("run", Outcome::Fail, 9)], &[1, 2, 3, 4, 5]),
+            explained(
+                &[("run", Outcome::Ok, 2), ("run", Outcome::Info, 3), ("run", Outcome::Fail, 9)],
+                &[1, 3, 8],
+            ),
+            explained(&[("run", Outcome::Info, 1), ("run", Outcome::Fail, 3), ("run", Outcome::Ok, 4)], &[1]),
         ];
         expect![[r#"
             The command `final` ended with exit status 1 at 1.5 s. Its last message was `assert 99 == 100`. There was no fault before or during it.

@@ -277,7 +277,8 @@ const COMMANDS: Group = Group {
     heading: "Commands and assertions",
     introduction: "",
     entries: &[
-        Entry::new("command failed", "a test command failed, and no fault excuses that."),
+        Entry::new("command failed", "a test command failed, and no fault excuses that.")
+            .of_kinds(&["command-failed:NAME"]),
         Entry::new(
             "failed assertion",
             "a node or a command reported that one of its assertions does not hold.",

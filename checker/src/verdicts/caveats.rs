@@ -69,7 +69,7 @@ impl<'a> Caveats<'a> {
     /// recovery.
     pub(super) fn add_hints(self, anomaly: &mut Anomaly) {
         // The failure of a command does not say that data was lost.
-        let may_be_loss = !anomaly.operations.is_empty() && anomaly.kind != crate::commands::FAILED;
+        let may_be_loss = !anomaly.operations.is_empty() && !crate::commands::has_failed(anomaly);
 
         for caveat in self.0 {
             let detail = match caveat {

@@ -29,7 +29,8 @@ pub(super) const DAILY_COMMANDS: [&str; 10] =
 
 pub(super) const PAGES: &[Page] = &[
     Page::new("run", "run etcd --faults kill,partition").with_verdict().showing(&[
-        "workload", "nemesis", "nodes", "time-limit", "seed", "binary", "image", "setting", "at", "test", "dry-run",
+        "workload", "nemesis", "nodes", "time-limit", "seed", "binary", "image", "setting", "at", "test",
+        "expects-faults", "dry-run",
     ]),
     Page::new("new", "new mykv").showing(&["from", "test", "ci", "target"]),
     Page::new("try", "try mykv/mykv.toml").showing(&["setting", "image", "at", "test"]),
@@ -111,7 +112,10 @@ pub(super) const HEADINGS: &[(&str, &[&str])] = &[
             "first-start",
         ],
     ),
-    ("Your own tests", &["test", "expects-faults", "inconclusive", "test-timeout", "assertions"]),
+    (
+        "Your own tests",
+        &["test", "expects-faults", "inconclusive", "test-timeout", "test-junit", "assertions"],
+    ),
     (
         "An existing cluster, and TLS",
         &["at", "yes", "tls-ca", "tls-cert", "tls-key", "tls-server-name", "tls-insecure"],

@@ -5,6 +5,7 @@
 
 mod choice;
 mod execution;
+mod junit;
 mod launch;
 mod output;
 mod recovery;

@@ -45,6 +45,11 @@ pub struct CommandOptions {
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) test_timeout: Option<Named<Time>>,
+    /// The JUnit file that the test writes, or a folder of such files. The verdict takes the failed test from there
+    /// [default: from the output]
+    #[arg(long, value_name = "PATH")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) test_junit: Option<String>,
     /// Check the assertions that nodes and commands report; a run without one is not valid
     #[arg(long = "assertions")]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -90,6 +95,7 @@ impl CommandOptions {
                 ("--expects-faults", self.expects_faults),
                 ("--inconclusive", !self.inconclusive.is_empty()),
                 ("--test-timeout", self.test_timeout.is_some()),
+                ("--test-junit", self.test_junit.is_some()),
             ];
             return match given.iter().find(|(_, is_given)| *is_given) {
                 Some((option, _)) => {
@@ -100,6 +106,7 @@ impl CommandOptions {
         };
 
         commands.expects_faults |= self.expects_faults;
+        commands.junit = self.test_junit.clone().or(commands.junit);
         if !self.inconclusive.is_empty() {
             commands.inconclusive =
                 self.inconclusive.iter().filter_map(|status| status.parse().ok()).collect();

@@ -277,6 +277,7 @@ impl Options {
             expects_faults: commands.expects_faults,
             inconclusive: commands.inconclusive,
             test_timeout: name(commands.test_timeout),
+            test_junit: commands.test_junit,
             requires_assertions: commands.requires_assertions,
             clients,
             as_defaults,
@@ -305,6 +306,7 @@ impl Options {
                 expects_faults: options.expects_faults,
                 inconclusive: options.inconclusive.clone(),
                 test_timeout: optional(options.test_timeout.as_deref())?,
+                test_junit: options.test_junit.clone(),
                 requires_assertions: options.requires_assertions,
             },
             clients: options.clients.clone(),
@@ -360,7 +362,7 @@ mod tests {
         --at=a:1 --tls-cert=/c --tls-key=/k --tls-server-name=a --tls-insecure \
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
-        --settle=2s --situations=40 --min-cases=2 --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --assertions \
+        --settle=2s --situations=40 --min-cases=2 --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --test-junit=a.xml --assertions \
         --vary=values,bursts --topology=line --node-arg=-v --node-env=A=1 --mutant=B1 --kept-keys=9 --as-defaults";
 
     fn repeated(written: Value) -> Plan {

@@ -145,6 +145,7 @@ impl Plan {
                     expects_faults: _,
                     inconclusive: _,
                     test_timeout: _,
+                    test_junit: _,
                     requires_assertions: _,
                 },
             // Which system is tested, and how it is reached.

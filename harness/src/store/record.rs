@@ -154,6 +154,9 @@ pub struct RecordedOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) test_timeout: Option<String>,
 
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) test_junit: Option<String>,
+
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) requires_assertions: bool,
 

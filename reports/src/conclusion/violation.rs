@@ -10,13 +10,13 @@ use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
 use internal::lists::Order;
 
 use super::Conclusion;
-use crate::crashes;
 use crate::crashes::entry::Entry;
 use crate::evidence::{Evidence, end};
 use crate::faults::{Fault, active};
 use crate::load::Run;
 use crate::op::describe_within;
 use crate::text::{first_sentences, joined, plural, prefixed, shortened};
+use crate::{commands, crashes};
 
 /// How many faults are named. With two operations and all other lines, a terminal has no room for more.
 const MAX_FAULTS: usize = 2;
@@ -104,7 +104,13 @@ pub(super) fn name(anomaly: &Anomaly) -> String {
 /// An explanation begins with what is wrong. Its next sentence is needed unless two operations show the same.
 fn what_is_wrong<'a>(evidence: &Evidence<'a>) -> &'a str {
     let is_shown_by_steps = evidence.contradicted.is_some() && evidence.anomaly.cycle.is_none();
-    first_sentences(&evidence.anomaly.explanation, if is_shown_by_steps { 1 } else { 2 }).0
+    let sentences = match is_shown_by_steps {
+        // The third says whether the failure has lasted, and since which fault.
+        _ if commands::has_failed(evidence.anomaly) => 3,
+        true => 1,
+        false => 2,
+    };
+    first_sentences(&evidence.anomaly.explanation, sentences).0
 }
 
 /// `10 keys are affected. 7 anomalies in all, also crash (A2).`
@@ -208,6 +214,10 @@ fn faults_of<'a>(run: &'a Run, evidence: &Evidence<'_>, sighting: &Sighting<'_>)
     if during.is_empty() {
         let last = active(&run.faults, Nanos(0), sighting.from).into_iter().max_by_key(|(_, (_, to))| *to);
         return match last {
+            // The last fault is often the restart after the load. The explanation names the one that matters.
+            Some(_) if commands::has_failed(evidence.anomaly) => {
+                (Vec::new(), "; no fault was active".to_owned())
+            }
             Some((fault, _)) => {
                 (vec![fault], format!("; no fault was active, the last was {}", listed(&[fault])))
             }

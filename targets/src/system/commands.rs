@@ -54,6 +54,7 @@ impl OwnWorkload {
             ("expects_faults", self.expects_faults.is_some()),
             ("inconclusive", !self.inconclusive.is_empty()),
             ("timeout", self.timeout.is_some()),
+            ("junit", self.junit.is_some()),
             ("wait_for_setup", self.wait_for_setup == Some(true)),
         ];
         first_given(keys)
@@ -167,6 +168,7 @@ impl System {
             inconclusive: workload.inconclusive.clone(),
             timeout_ms: u64::try_from(workload.timeout.unwrap_or(DEFAULT_TIMEOUT).as_millis())
                 .unwrap_or(u64::MAX),
+            junit: workload.junit.clone(),
             waits_for_setup: workload.wait_for_setup.unwrap_or(is_in_images),
             is_setup_optional,
             only_waits: workload.only_waits,

@@ -13,6 +13,7 @@ use workloads::Rng;
 use workloads::commands::end::{Cut, Exit, Outcome};
 
 use super::choice::Command;
+use super::junit::Results;
 use super::output::Output;
 use super::{CommandLoad, POLL_PERIOD};
 use crate::cluster::assertions::AssertionFiles;
@@ -57,7 +58,13 @@ impl Execution {
         } else {
             format!("It printed:\n{}", self.last_lines())
         };
-        anyhow!("the command `{command}` {what} ({status}).{} {printed}", outcome.advice())
+        let first = checker::commands::first_failure(output)
+            .map(|first| format!(" Its first failure was `{first}`."));
+        anyhow!(
+            "the command `{command}` {what} ({status}).{}{} {printed}",
+            first.unwrap_or_default(),
+            outcome.advice()
+        )
     }
 
     pub(super) fn demand_success(&self, otherwise: &str) -> anyhow::Result<()> {
@@ -88,6 +95,7 @@ impl CommandLoad {
         let slot = job.worker.map_or_else(|| self.slots.lock().len() - 1, |worker| worker as usize);
         let (process, seed) = self.next_of(slot);
         let mut cut = pin!(cut);
+        let results = self.launch.junit_path(seed).map(Results::before_execution);
 
         let mut started = loop {
             let start = self.start(job, seed).await.with_context(|| format!("cannot start `{command}`"))?;
@@ -116,7 +124,9 @@ impl CommandLoad {
         open.end(outcome == Outcome::Success);
 
         let secrets = Vec::from_iter(self.secrets.iter().map(String::as_str));
-        let output = started.output.finish(outcome == Outcome::Success, &secrets);
+        let has_passed = end == Ok(ExitStatus::Code(0));
+        let reported = results.filter(|_| !has_passed).and_then(|results| results.first_failure(&secrets));
+        let output = started.output.finish(has_passed, reported);
         let status = end.map_or_else(|cut| cut.to_string(), |status| status.to_string());
         drop(started.assertions);
 
@@ -160,7 +170,7 @@ impl CommandLoad {
             return Ok(None);
         };
 
-        let output = Output::new(pipe).context("cannot read its output")?;
+        let output = Output::new(pipe, self.secrets.clone()).context("cannot read its output")?;
         Ok(Some(Started { running, output, node, assertions, time, period, is_served }))
     }
 

@@ -149,10 +149,7 @@ impl Launch {
             };
         }
 
-        let directory = match self.start_in_data.contains(node) {
-            true => self.paths.node(node).join("data"),
-            false => self.commands.folder.clone(),
-        };
+        let directory = self.directory(node);
         environment.insert("PWD".to_owned(), shown(&directory));
 
         Ok(SpawnCommand {
@@ -160,6 +157,19 @@ impl Launch {
             directory,
             ..SpawnCommand::new(executable, [&program.words, &words[1..]].concat())
         })
+    }
+
+    fn directory(&self, node: &NodeId) -> PathBuf {
+        match self.start_in_data.contains(node) {
+            true => self.paths.node(node).join("data"),
+            false => self.commands.folder.clone(),
+        }
+    }
+
+    /// Where an execution writes its JUnit results, as this process sees that.
+    pub(super) fn junit_path(&self, seed: u64) -> Option<PathBuf> {
+        let path = self.commands.junit.as_ref()?.replace("{seed}", &seed.to_string());
+        Some(self.commands.folder.join(path.replace("{state}", &shown(&self.paths.dir.join(COMMAND_STATE)))))
     }
 
     /// Fails if a command is a script that cannot start.

@@ -3,6 +3,7 @@
 use std::io;
 use std::os::fd::OwnedFd;
 
+use checker::commands::{first_failure, with_failure};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 
@@ -21,11 +22,20 @@ pub(super) struct Output {
     pipe: Receiver,
     end: Vec<u8>,
     is_whole: bool,
+    secrets: Vec<String>,
+    /// A failed test whose lines are no longer in memory.
+    earlier_failure: Option<String>,
 }
 
 impl Output {
-    pub(super) fn new(pipe: OwnedFd) -> io::Result<Self> {
-        Ok(Self { pipe: Receiver::from_owned_fd(pipe)?, end: Vec::new(), is_whole: true })
+    pub(super) fn new(pipe: OwnedFd, secrets: Vec<String>) -> io::Result<Self> {
+        Ok(Self {
+            pipe: Receiver::from_owned_fd(pipe)?,
+            end: Vec::new(),
+            is_whole: true,
+            secrets,
+            earlier_failure: None,
+        })
     }
 
     /// Reads until it is cancelled.
@@ -40,14 +50,32 @@ impl Output {
 
     fn make_room(&mut self) {
         if self.end.len() >= 2 * KEPT_BYTES {
-            self.end.drain(..self.end.len() - KEPT_BYTES);
+            let dropped = self.end.len() - KEPT_BYTES;
+
+            // The message of a test may go on in the part that stays.
+            if self.earlier_failure.is_none() && self.failure_in(dropped).is_some() {
+                self.earlier_failure = self.failure_in(self.end.len());
+            }
+            self.end.drain(..dropped);
             self.is_whole = false;
         }
         self.end.reserve(KEPT_BYTES);
     }
 
-    /// The end of the output of a command that has ended, as plain text without secrets.
-    pub(super) fn finish(mut self, has_succeeded: bool, secrets: &[&str]) -> String {
+    /// The first failure in the whole lines among so many bytes.
+    fn failure_in(&self, bytes: usize) -> Option<String> {
+        let lines = memchr::memrchr(b'\n', &self.end[..bytes])?;
+        first_failure(&self.text(lines, usize::MAX))
+    }
+
+    fn text(&self, bytes: usize, limit: usize) -> String {
+        let secrets = Vec::from_iter(self.secrets.iter().map(String::as_str));
+        kept(&self.end[..bytes], self.is_whole, limit, &secrets)
+    }
+
+    /// The end of the output of a command that has ended, as plain text without secrets. `reported` is its first failure, if
+    /// that is known from elsewhere.
+    pub(super) fn finish(mut self, has_succeeded: bool, reported: Option<String>) -> String {
         // The runtime may not have noticed yet that the pipe has more.
         let mut rest = 0;
         while rest < PIPE_BYTES {
@@ -59,8 +87,20 @@ impl Output {
             rest += read;
         }
 
-        let limit = if has_succeeded { SUCCESS_BYTES } else { FAILURE_BYTES };
-        kept(&self.end, self.is_whole, limit, secrets)
+        if has_succeeded {
+            return self.text(self.end.len(), SUCCESS_BYTES);
+        }
+
+        self.end.push(b'\n');
+        let text = self.text(self.end.len(), FAILURE_BYTES);
+
+        // Cargo names a failed test at once, and again with its message at the end.
+        let later = self.failure_in(self.end.len());
+        let is_repeated = |earlier: &String| later.as_ref().is_some_and(|later| later.starts_with(earlier));
+        match reported.or(self.earlier_failure.filter(|earlier| !is_repeated(earlier))).or(later) {
+            Some(failure) => with_failure(text, &failure),
+            None => text,
+        }
     }
 }
 
@@ -101,8 +141,9 @@ mod tests {
     #[tokio::test]
     async fn memory_does_not_grow_with_the_output() {
         let (pipe, mut command) = io::pipe().unwrap();
-        let mut output = Output::new(pipe.into()).unwrap();
+        let mut output = Output::new(pipe.into(), Vec::new()).unwrap();
         let prints = tokio::task::spawn_blocking(move || {
+            command.write_all(b"--- FAIL: TestA (1s)\n    a_test.go:1: wrong\n").unwrap();
             (0..300).for_each(|_| command.write_all(&[b'x'; 100_000]).unwrap());
             command.write_all(b"\nlast line\n").unwrap();
         });
@@ -112,6 +153,6 @@ mod tests {
             never = output.follow() => match never {},
         }
         assert!(output.end.capacity() <= 8 * KEPT_BYTES, "{}", output.end.capacity());
-        assert_eq!(output.finish(false, &[]), "…\nlast line");
+        assert_eq!(output.finish(false, None), "first failure: TestA: a_test.go:1: wrong\n…\nlast line");
     }
 }

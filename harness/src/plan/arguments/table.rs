@@ -178,12 +178,13 @@ impl Group for AccessArguments {
 
 impl Group for CommandOptions {
     fn add(&mut self, other: &Self, adder: &mut Adder<'_>) {
-        let Self { test, expects_faults, inconclusive, test_timeout, requires_assertions } = self;
+        let Self { test, expects_faults, inconclusive, test_timeout, test_junit, requires_assertions } = self;
 
         adder.single("test", &[Commands], test, &other.test);
         adder.flag("expects-faults", &[Commands], expects_faults, other.expects_faults);
         adder.list("inconclusive", &[Commands], inconclusive, &other.inconclusive);
         adder.single("test-timeout", &[Commands], test_timeout, &other.test_timeout);
+        adder.single("test-junit", &[Commands], test_junit, &other.test_junit);
         adder.flag("assertions", &[], requires_assertions, other.requires_assertions);
     }
 }
