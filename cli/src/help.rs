@@ -173,6 +173,8 @@ mod tests {
                   --at <URL>...          Test an existing cluster with nodes at these URLs
                                          or HOST:PORT
                   --test <COMMAND>       Run your own test as the workload, again and again
+                  --expects-faults       The test is written for faults, so a failure during
+                                         one is a violation too
                   --dry-run              Print what would be run, and which events faults
                                          can wait for
               -h, --help                 Print help (see more with '--help')

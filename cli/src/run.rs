@@ -71,6 +71,9 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
         return Ok(exit::VALID);
     }
     line("Faults", &faults(plan));
+    if let Some(note) = plan.pacing_note(None) {
+        line("Length", &note);
+    }
     for case in plan.schedule.iter().filter(|fault| is_case(&fault.kind)) {
         line("Case", &format!("{}: {}", case.kind.trim_start_matches(PREFIX), case.selector));
     }

@@ -49,10 +49,15 @@ services:
     command: python3 worker.py
     restart: on-failure
 
-  # Its image has the test commands, in /opt/antithesis/test/v1/orders.
+  # Its image has the test commands, in /opt/antithesis/test/v1/orders. They wait for its message.
   tests:
     image: ./images/shop-tests.tar
-    command: sleep infinity
+    command:
+      - sh
+      - -c
+      - |
+        echo '{"antithesis_setup": {"status": "complete"}}' >>"$${ANTITHESIS_OUTPUT_DIR:-/tmp}/sdk.jsonl"
+        exec sleep infinity
     volumes:
       - tests-state:/state
     depends_on:

@@ -51,6 +51,10 @@ pub enum Requirement {
         names: Vec<String>,
         executions: usize,
     },
+    /// An execution of a command uses the nodes while a fault with an effect is active.
+    CommandMeetsFault,
+    /// No command is killed at its time limit.
+    CommandsEnd,
     /// The check of this name has examined something.
     Check {
         name: String,
@@ -189,6 +193,8 @@ impl fmt::Display for Requirement {
             Self::Command { names, executions } => {
                 write!(f, "{} succeeds in {executions} nodes after the last heal", any_of(names))
             }
+            Self::CommandMeetsFault => f.write_str("a command that uses the nodes meets a fault"),
+            Self::CommandsEnd => f.write_str("no command hangs"),
             Self::Check { name } => write!(f, "the check `{name}` has something to examine"),
             Self::Terms { role } if role.is_empty() => f.write_str("the terms are read"),
             Self::Terms { role } => write!(f, "the terms of `{role}` are read"),

@@ -81,6 +81,8 @@ const WRITE_PAUSE: Duration = Duration::from_millis(20);
 pub(crate) const OWN_KEY: &str = "shakedown";
 /// The folder of a run in which commands keep their state.
 pub(crate) const COMMAND_STATE: &str = "state";
+/// The folder with the programs that a run offers its commands, while they run.
+pub(crate) const COMMAND_TOOLS: &str = "tools";
 
 /// The kept keys of the load, as faults and scenarios use them.
 #[async_trait]
@@ -166,6 +168,7 @@ impl RunCluster {
 
         if plan.commands.is_some() {
             files::create_folder(&paths.dir.join(COMMAND_STATE))?;
+            files::create_folder(&paths.dir.join(COMMAND_TOOLS))?;
         }
 
         let mut guardian = guardian()?;

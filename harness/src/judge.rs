@@ -154,6 +154,7 @@ pub(crate) fn leaves_doubt(record: &Record, paths: &RunPaths, has_chosen_data: b
             one,
             Requirement::Step { .. }
                 | Requirement::Command { .. }
+                | Requirement::CommandsEnd
                 | Requirement::Terms { .. }
                 | Requirement::LongFault { .. }
         )

@@ -81,7 +81,8 @@ impl Conclusion {
             faults => format!("no violation in {load} under {faults}"),
         };
 
-        let unreached = crate::situations::unreached(&crate::situations::results(run));
+        let unreached =
+            crate::situations::unreached(&crate::situations::results(run)).filter(|_| !run.has_commands());
         let extent = unreached.map(|words| format!("Not tested: {words}.")).unwrap_or_default();
         Self { headline, text: run.verdict.reason.clone(), extent, ..Self::default() }
     }

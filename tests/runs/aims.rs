@@ -108,4 +108,16 @@ mod long {
             ["store: pause", "front: pause", "clients -> front: lost-reply", "front -> store: lost-reply"];
         assert_eq!(hits(&dir), all);
     }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn spared_role_and_its_links_get_no_fault() {
+        let dir = system("twice", &["kill", "lost-reply"]);
+        dir.write(
+            "retrying.toml",
+            &dir.read("retrying.toml").replace("[role.store]", "[role.store]\nspared = true"),
+        );
+        dir.run(0, &format!("{RUN} --time-limit 8s --extend 60s"));
+        assert_eq!(hits(&dir), ["front: kill", "clients -> front: lost-reply", "front -> store: "]);
+    }
 }

@@ -1,5 +1,6 @@
 //! Workloads that are commands: ordinary tests, tests for faults, and commands inside a node. Folders are in [`templates`].
 
+mod suites;
 mod templates;
 
 use std::path::Path;
@@ -67,7 +68,7 @@ fn failures_of_an_ordinary_test_at_faults_judge_nothing() {
     for net in ["links"].into_iter().chain(has(SWITCH).then_some("switch")) {
         let verdict = dir.judged(RunOutcome::Valid, &format!("run counter.toml {KILLS} --net {net}"));
         assert!(verdict.operations.info > 0 && verdict.operations.fail == 0, "{:?}", verdict.operations);
-        assert_has(&verdict.reason, &["no consistency level", "failed around a fault"]);
+        assert_has(&verdict.reason, &["The final check `final` passed", "failed around a fault"]);
 
         let all = executions(&dir);
         let shown =
@@ -138,10 +139,10 @@ fn test_that_cannot_judge_the_system_ends_the_run_as_infrastructure() {
 #[test]
 fn command_that_hangs_is_killed_with_its_children_and_is_no_success() {
     let script = "./ask add\n(setsid sleep 600 & echo $! >> children)\nsleep 600";
-    let dir = with_script(script, "expects_faults = true\ntimeout = '4s'");
+    let dir = with_script(script, "expects_faults = true\ntimeout = '3s'");
     let verdict = dir.judged(RunOutcome::Unknown, &format!("run counter.toml {NO_FAULTS}"));
 
-    assert_has(&verdict.reason, &["killed after 4s", "raise --test-timeout", "at the end of the load"]);
+    assert_has(&verdict.reason, &["killed after 3s", "raise --test-timeout", "may hang"]);
     assert_eq!(verdict.operations.ok, 0);
     assert!(dir.read("children").lines().all(|pid| !Path::new("/proc").join(pid).exists()));
 }

@@ -93,6 +93,36 @@ fn fixed_addresses_hooks_input_and_published_ports_work() {
     machine.run(0, &format!("{NO_FAULTS} --test ./test"));
 }
 
+/// Reports a failure through the vendor's library if there is one, as all SDKs do.
+const SDK: &str = r#"
+    #include <dlfcn.h>
+    #include <string.h>
+    int main(int count, char **lines) {
+        void (*send)(char *, size_t) = dlsym(dlopen("/usr/lib/libvoidstar.so", RTLD_NOW), "fuzz_json_data");
+        send(lines[1], strlen(lines[1]));
+    }
+"#;
+
+#[test]
+fn assertions_arrive_in_spite_of_the_vendors_library_and_its_marks_spare_a_service() {
+    let bind = |source: &str, target: &str| json!({ "type": "bind", "source": source, "target": target, "read_only": true });
+    let failure = r#"{"antithesis_assert":{"assert_type":"always","hit":true,"condition":false,"id":"a"}}"#;
+    let services = json!({
+        "db": {
+            "command": format!("/sdk '{failure}'; {REDIS}"),
+            "volumes": [bind("sdk", "/sdk"), bind("stub.so", "/usr/lib/libvoidstar.so")],
+            "annotations": { "com.antithesis.exclude.faults": "all" },
+        },
+    });
+    let Some(machine) = composed(Rights::User, services, "") else { return };
+    machine.dir.write("sdk.c", SDK);
+    machine.dir.write("stub.c", "void fuzz_json_data() {}");
+    machine.dir.bash(0, "cc -o sdk sdk.c -ldl && cc -shared -fPIC -o stub.so stub.c");
+
+    assert_has(&machine.run(1, NO_FAULTS), &["assertion-failed:a"]);
+    assert_has(&machine.run(0, &format!("{NO_FAULTS} --dry-run")), &["is spared"]);
+}
+
 mod long {
     use super::*;
 

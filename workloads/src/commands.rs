@@ -157,6 +157,12 @@ impl Commands {
         self.inside.is_none() && !self.is_in_images && !self.only_waits
     }
 
+    /// Whether a success of this command shows nothing unless it has reached a node. The others only prepare or check.
+    pub fn needs_contact(&self, name: &str) -> bool {
+        self.are_clients()
+            && (name == Step::Run.to_string() || Prefix::of(name).is_some_and(Prefix::is_driver))
+    }
+
     pub fn is_template(&self) -> bool {
         matches!(self.source, Source::Template { .. })
     }

@@ -270,7 +270,7 @@ fn outcome(verdict: &Verdict, context: &Context<'_>) -> (RunOutcome, Cause) {
     });
     let without = context.caveats.without();
     let is_without_faults = context.is_without_faults;
-    (RunOutcome::Valid, Cause::Satisfied { without, is_without_faults, replaced_clients })
+    (RunOutcome::Valid, Cause::Satisfied { without, is_without_faults, replaced_clients, evidence: None })
 }
 
 /// Why a run without a violation is not valid, if that is so.

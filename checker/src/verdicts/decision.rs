@@ -37,6 +37,8 @@ pub(super) enum Cause {
         is_without_faults: bool,
         /// The operations that ended `info` only to replace a client.
         replaced_clients: usize,
+        /// Sentences in place of the numbers of operations.
+        evidence: Option<String>,
     },
 }
 
@@ -64,6 +66,13 @@ impl Decision {
         self.remarks.clear();
     }
 
+    /// Lets a valid verdict begin with these sentences, and not with its numbers of operations.
+    pub fn describe_evidence(&mut self, sentences: String) {
+        if let Cause::Satisfied { evidence, .. } = &mut self.cause {
+            *evidence = Some(sentences);
+        }
+    }
+
     /// The reason as one text.
     pub fn reason(&self) -> String {
         let cause = self.cause_text();
@@ -85,20 +94,20 @@ impl Decision {
                 Reason::LowCoverage { missing: &verdict.coverage.missing[0], advice }.to_string()
             }
             Cause::MissingFaults(sentences) | Cause::Stated(sentences) => sentences.clone(),
-            Cause::Satisfied { without, is_without_faults, replaced_clients } => {
+            Cause::Satisfied { without, is_without_faults, replaced_clients, evidence } => {
                 let limits = match (without, is_without_faults) {
                     (Some(without), true) => format!(", without faults: {without}"),
                     (Some(without), false) => format!(", but {without}"),
                     (None, true) => ", without faults".to_owned(),
                     (None, false) => String::new(),
                 };
-                satisfied(verdict, &limits, *replaced_clients)
+                satisfied(verdict, &limits, *replaced_clients, evidence.as_deref())
             }
         }
     }
 }
 
-fn satisfied(verdict: &Verdict, limits: &str, replaced_clients: usize) -> String {
+fn satisfied(verdict: &Verdict, limits: &str, replaced_clients: usize, evidence: Option<&str>) -> String {
     let ok = verdict.operations.ok;
     let info = verdict.operations.info.saturating_sub(replaced_clients as u64);
     let all = count(ok as usize, "completed operation");
@@ -111,7 +120,11 @@ fn satisfied(verdict: &Verdict, limits: &str, replaced_clients: usize) -> String
     let unchecked: String =
         tested.iter().filter_map(|check| Some(format!("; {}", check.unchecked()?))).collect();
 
-    let mut text = format!("{all}{unknown} {satisfy} every check ({checks}){limits}{unchecked}.");
+    let subject = match evidence {
+        Some(sentences) => format!("{sentences} The run satisfies"),
+        None => format!("{all}{unknown} {satisfy}"),
+    };
+    let mut text = format!("{subject} every check ({checks}){limits}{unchecked}.");
     if !untested.is_empty() {
         let named = |check: &&CheckResult| {
             format!("`{}` ({})", check.name, check.note.as_deref().unwrap_or_default())

@@ -398,9 +398,9 @@ mod tests {
     fn impossible_combinations_are_left_out_but_not_names_without_any() {
         let found = cells("[[cells]]\nnemesis = ['kill', 'partition']\nnodes = [1, 3]").unwrap();
         assert_eq!(found.all.len(), 3);
-        expect!["raft  partition 1: --faults partition: this fault is impossible with --nodes 1; it needs at least 2 nodes"].assert_eq(&found.left_out[0]);
+        expect!["raft  partition 1: --faults partition: this fault is impossible with --nodes 1; it needs at least 2 nodes. 'partition clients' affects the links of clients"].assert_eq(&found.left_out[0]);
         let error = cells("[[cells]]\nnemesis = ['kill', 'partition']\nnodes = 1").unwrap_err();
-        expect!["--faults partition: this fault is impossible with --nodes 1; it needs at least 2 nodes"]
+        expect!["--faults partition: this fault is impossible with --nodes 1; it needs at least 2 nodes. 'partition clients' affects the links of clients"]
             .assert_eq(&error.to_string());
         expect!["--workload: unknown workload `regster`; did you mean `register`?"]
             .assert_eq(&cells("[[cells]]\nworkload = 'regster'").unwrap_err().to_string());

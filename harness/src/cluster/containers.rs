@@ -26,7 +26,7 @@ pub(super) use self::changes::{holds_no_data, is_of_command};
 use self::copies::Copies;
 use self::folder::PrivateFolder;
 use super::host_names::HostNames;
-use super::{COMMAND_STATE, assertions};
+use super::{COMMAND_STATE, COMMAND_TOOLS, assertions};
 use crate::files;
 
 /// Without a server that answers, a lookup of an unknown name fails at once.
@@ -131,7 +131,8 @@ impl Containers {
         files::write(&resolver, RESOLVER)?;
         let mut mounts = vec![mount(resolver, "/etc/resolv.conf")];
 
-        let of_commands = [COMMAND_STATE, assertions::FOLDER].map(|name| self.paths.dir.join(name));
+        let of_commands =
+            [COMMAND_STATE, COMMAND_TOOLS, assertions::FOLDER].map(|name| self.paths.dir.join(name));
         for folder in of_commands.into_iter().filter(|folder| folder.is_dir()).chain([self.paths.node(node)])
         {
             mounts.push(mount(folder.clone(), started.inner_path(&folder)));

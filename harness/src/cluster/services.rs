@@ -71,6 +71,9 @@ impl RunCluster {
             }
             if let Some(usual) = self.target.properties().usual_port {
                 ports.entry(usual).or_insert(own);
+
+                // A test may fix only the host, and its driver take the port from PGPORT.
+                ports.entry(own.port()).or_insert(own);
             }
         }
 

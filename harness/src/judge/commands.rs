@@ -2,12 +2,53 @@
 
 use std::collections::HashSet;
 
-use history::{Operations, Outcome};
+use history::{FaultPhase, Operations, Outcome, RunEvent};
 use internal::text::{count, shortened};
-use workloads::commands::Commands;
+use workloads::commands::end::NoContact;
+use workloads::commands::{Commands, Prefix, Step};
+
+use super::requirements::executions::under_faults;
 
 /// The longest list of commands in a remark.
 const LIST_CHARS: usize = 400;
+
+/// The sentences with which a valid verdict begins, in place of a number of operations.
+pub(super) fn worth(operations: &Operations, events: &[RunEvent]) -> String {
+    let met = under_faults(operations, events);
+    let passed = met.iter().filter(|one| one.outcome == Outcome::Ok).count();
+    let successes = || operations.iter().filter(|one| one.outcome == Outcome::Ok);
+    let executions = match (met.len(), successes().count() - passed) {
+        (0, others) => format!("{} passed", count(others, "execution")),
+        (met, others) => format!(
+            "{} met a fault, and {passed} of those passed; {} passed",
+            count(met, "execution"),
+            count(others, "other")
+        ),
+    };
+
+    let is_check = |name: &str| {
+        name == Step::Final.to_string()
+            || matches!(Prefix::of(name), Some(Prefix::Eventually | Prefix::Finally))
+    };
+    match successes().find(|one| is_check(&one.f)) {
+        Some(check) => format!("{executions}. The final check `{}` passed.", check.f),
+        None => format!(
+            "{executions}. No final check ran, so only the test itself can have examined earlier data."
+        ),
+    }
+}
+
+/// Those of the faults that shakedown chose which had no turn. Each waits for an execution, and a slow test has few.
+pub(super) fn unapplied(chosen: &[String], events: &[RunEvent]) -> Vec<String> {
+    let injected: HashSet<&String> = events
+        .iter()
+        .filter_map(|event| match event {
+            RunEvent::Fault { kind, phase: FaultPhase::Injected, .. } => Some(kind),
+            _ => None,
+        })
+        .collect();
+    chosen.iter().filter(|kind| !injected.contains(kind)).cloned().collect()
+}
 
 /// The remarks of a valid verdict.
 pub(super) fn remarks(commands: &Commands, operations: &Operations) -> Vec<String> {
@@ -18,17 +59,21 @@ pub(super) fn remarks(commands: &Commands, operations: &Operations) -> Vec<Strin
         ];
     }
 
-    let mut remarks = vec!["The commands judged the system; no consistency level was checked.".to_owned()];
+    let mut remarks = Vec::new();
     let with_outcome = |outcome| (0..operations.len()).filter(move |at| operations.outcome(*at) == outcome);
 
-    if let unknown @ 1.. = with_outcome(Outcome::Info).count() {
+    let silent = operations.iter().filter(|one| NoContact::of(one).is_some()).count();
+    if silent > 0 {
+        remarks.push(format!(
+            "{} ended with status 0 without reaching a node, which is no evidence.",
+            count(silent, "execution")
+        ));
+    }
+
+    if let unknown @ 1.. = with_outcome(Outcome::Info).count() - silent {
         let why = if commands.expects_faults { "could not tell" } else { "failed around a fault" };
         let executions = count(unknown, "execution");
         remarks.push(format!("{executions} {why} or did not finish, and judged nothing."));
-    }
-
-    if !(0..operations.len()).any(|at| operations.is_final(at)) {
-        remarks.push("No command ran after the faults, so nothing has examined the final state.".to_owned());
     }
 
     let succeeded: HashSet<_> = with_outcome(Outcome::Ok).map(|at| operations.function(at)).collect();
@@ -37,7 +82,7 @@ pub(super) fn remarks(commands: &Commands, operations: &Operations) -> Vec<Strin
         .retain(|name| operations.names().find(name).is_none_or(|function| !succeeded.contains(&function)));
     if !untested.is_empty() {
         let names = shortened(&untested.join("`, `"), LIST_CHARS);
-        remarks.push(format!("Never ended with status 0 in this run, and not tested: `{names}`."));
+        remarks.push(format!("Never passed in this run, and not tested: `{names}`."));
     }
     remarks
 }

@@ -3,6 +3,7 @@
 //! A run, a stored or killed one, a run that is still being watched, and each state of a sweep all end here. They
 //! differ in what they have [`Observed`], and a state has no coverage to reach. No rule has a second copy.
 
+use std::borrow::Cow;
 use std::path::PathBuf;
 
 use anyhow::bail;
@@ -159,6 +160,7 @@ impl Judge {
         };
         caveats.extend(not_started);
 
+        let mut info = Cow::Borrowed(&self.info);
         let mut assessment = Assessment::default();
         let mut remarks = Vec::new();
         if let Some(load) = &self.load {
@@ -169,6 +171,18 @@ impl Judge {
                 load.record.commands.iter().flat_map(|own| commands::remarks(own, &history.operations)),
             );
 
+            if load.requirements.contains(&Requirement::CommandMeetsFault) {
+                let mut unapplied = commands::unapplied(&load.record.chosen_faults, events);
+                unapplied.retain(|fault| info.nemesis.contains(fault));
+                info.to_mut().nemesis.retain(|fault| !unapplied.contains(fault));
+                remarks.extend((!unapplied.is_empty()).then(|| {
+                    format!(
+                        "Not applied: `{}`; a longer --time-limit has more faults.",
+                        unapplied.join("`, `")
+                    )
+                }));
+            }
+
             caveats.extend(self.outages(load, &run, &assessment.counts.writers));
             caveats.push(Caveat::ChosenFaults { faults: load.record.chosen_faults.clone() });
             if load.record.offers_registers {
@@ -177,13 +191,15 @@ impl Judge {
             }
         }
 
-        let mut decision =
-            Decision::of_run(&self.info, history, events, findings, error, &assessment, &caveats);
+        let mut decision = Decision::of_run(&info, history, events, findings, error, &assessment, &caveats);
         self.known.sort_and_number(&mut decision.verdict);
 
         // Without a client, the requirement of a command after the last heal takes the place of this check.
-        if self.load.as_ref().is_some_and(|load| load.record.commands.is_some()) {
+        if let Some(own) = self.load.as_ref().and_then(|load| load.record.commands.as_ref()) {
             decision.verdict.checks.retain(|check| check.name != "recovery" || !check.is_untested());
+            if !own.only_waits {
+                decision.describe_evidence(commands::worth(&history.operations, events));
+            }
         }
 
         // They would distract from the cause of any other outcome.

@@ -1,5 +1,6 @@
 //! Compares the facts of a run with the requirements of its plan. What the facts do not show is not met.
 
+pub(super) mod executions;
 mod failover;
 mod last_command;
 mod long_fault;
@@ -83,6 +84,7 @@ pub(crate) fn of_faults(
 ) -> Option<Assessed> {
     let cause = match requirement {
         Requirement::Failover => failover::missing(events),
+        Requirement::CommandMeetsFault => executions::none_under_faults(operations, events),
         Requirement::Session => sessions::short_sessions(operations, events),
         Requirement::LongFault { faults, victim, limit_ms } => {
             let is_met =
@@ -151,14 +153,15 @@ impl Facts<'_> {
             | Effect { .. }
             | AnyEffect { .. }
             | MissingFault { .. } => Vec::new(),
-            Failover | Session | LongFault { .. } => {
+            Failover | Session | CommandMeetsFault | LongFault { .. } => {
                 Vec::from_iter(of_faults(requirement, operations, events))
             }
             Results => unless_any(self.missing_results(remarks), requirement),
             Healing => shown_if(is_all_healed(events)),
             Recovery if self.was_overloaded() => vec![Assessed::Unmet(self.overload())],
             Recovery => shown_if(events.iter().any(|event| matches!(event, RunEvent::Recovered { .. }))),
-            Command { .. } if RunPhase::FinalReads.began(events).is_none() => shown_if(false),
+            Command { .. } | CommandsEnd if RunPhase::FinalReads.began(events).is_none() => shown_if(false),
+            CommandsEnd => unless_any(executions::first_hang(operations), requirement),
             Command { names, executions } => {
                 unless_any(last_command::missing(names, *executions, operations, events), requirement)
             }

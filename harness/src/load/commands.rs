@@ -1,22 +1,27 @@
 //! A workload of commands from above: what runs before the load, during it, and after it. `docs/commands.md` has the rules.
 //!
 //! Each execution is one operation of the history. [`execution`] starts and records it, and [`choice`] says which command
-//! runs when. What an end means decides here only how to go on; the judge has the last word.
+//! runs when. [`pacing`] gives the faults their moments.
+//! What an end means decides here only how to go on; the judge has the last word.
 
+mod activity;
 mod choice;
+mod contact;
 mod execution;
 mod junit;
 mod launch;
 mod output;
+mod pacing;
 mod recovery;
 mod script;
+mod stop_faults;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use history::{Caveat, NodeId, Process};
 use machine::{EventSink, FaultPeriod};
 use parking_lot::Mutex;
@@ -24,26 +29,29 @@ use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use workloads::Rng;
-use workloads::commands::end::{Cut, Outcome};
+use workloads::commands::end::{Cut, NoContact, Outcome};
 use workloads::commands::{Commands, Prefix};
 
 use self::choice::{Choice, Command};
+use self::contact::FirstContact;
 pub(crate) use self::execution::Execution;
 use self::execution::Job;
 use self::launch::Launch;
+pub(crate) use self::pacing::Pacing;
 use self::recovery::Recovery;
+use self::stop_faults::StopFaults;
 use super::join;
 use super::stop::{Reason, Stop};
 use crate::cluster::RunCluster;
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 
-/// How long after the end of a command a proxy may count its connection. The kernel accepts that without the proxy.
-const CONTACT_DELAY: Duration = Duration::from_secs(1);
 /// The pause between two looks at a condition that has no signal.
 const POLL_PERIOD: Duration = Duration::from_millis(10);
 /// The pause before a test that could not tell is repeated after the load.
 const REPEAT_PAUSE: Duration = Duration::from_millis(200);
+/// So often it is tried if it reaches no node: a driver may choose by its seed to do nothing.
+const CONTACT_ATTEMPTS: usize = 5;
 
 pub(crate) struct CommandLoad {
     commands: Commands,
@@ -69,7 +77,9 @@ pub(crate) struct CommandLoad {
     has_cut_one: AtomicBool,
     /// Drivers share it, unless they have to run alone.
     drivers: RwLock<()>,
-    contact: Mutex<Contact>,
+    first_contact: Mutex<FirstContact>,
+    pub(crate) pacing: Arc<Pacing>,
+    stop_faults: StopFaults,
     is_healed: watch::Sender<bool>,
 }
 
@@ -77,16 +87,6 @@ pub(crate) struct CommandLoad {
 struct Slot {
     process: Process,
     executions: u64,
-}
-
-/// Whether the commands of the load use the nodes at all.
-#[derive(Default)]
-struct Contact {
-    /// The traffic of clients before the first of them. shakedown sends no request from then until the first fault.
-    traffic_before: usize,
-    is_seen: bool,
-    /// The drivers that have ended without it.
-    silent: BTreeSet<String>,
 }
 
 impl CommandLoad {
@@ -99,6 +99,8 @@ impl CommandLoad {
     ) -> anyhow::Result<Option<Arc<Self>>> {
         let Some(commands) = plan.commands.clone() else { return Ok(None) };
         let stride = Process::stride(plan.concurrency, plan.nodes.len());
+        let stop_faults = StopFaults::start(&cluster.paths, sink, plan.target.start_timeout())?;
+        let pacing = Pacing::new(&commands, plan.seed, sink, stop_faults.is_suspended.clone());
 
         Ok(Some(Arc::new(Self {
             choice: Choice::new(&commands, plan.seed, plan.concurrency),
@@ -120,12 +122,24 @@ impl CommandLoad {
             succeeded: Mutex::default(),
             has_cut_one: AtomicBool::new(false),
             drivers: RwLock::default(),
-            contact: Mutex::default(),
+            first_contact: Mutex::default(),
+            pacing: Arc::new(pacing),
+            stop_faults,
             is_healed: watch::Sender::new(false),
         })))
     }
 
-    /// Everything before the load. An ordinary test has to pass without faults, alone and then beside itself.
+    /// Whether a command has asked for a time without faults, and that is not over.
+    pub(crate) fn is_suspended(&self) -> watch::Receiver<bool> {
+        self.stop_faults.is_suspended.clone()
+    }
+
+    /// How long the test takes, if it has ended once.
+    pub(crate) fn duration(&self) -> Option<Duration> {
+        self.pacing.duration(&self.choice.drivers[0].name)
+    }
+
+    /// Everything before the load. A test runs once without faults; an ordinary one has to pass, alone and then beside itself.
     pub(crate) async fn prepare(self: &Arc<Self>) -> anyhow::Result<()> {
         self.cluster.publish_ports().await?;
         self.wait_for_setup().await?;
@@ -141,13 +155,24 @@ impl CommandLoad {
         self.choice.all.iter().try_for_each(|command| self.launch.check_script(command))?;
 
         self.watch_contact();
-        if self.commands.expects_faults {
+        if self.commands.is_template() || self.commands.only_waits {
             return Ok(());
         }
 
         let test = &self.choice.drivers[0];
-        self.alone(test, None, false).await?.demand_success("did not succeed without faults")?;
-        self.demand_contact(test).await?;
+        let first = self.alone(test, None, false).await?;
+        if matches!(first.outcome, Outcome::NoContact(_)) {
+            self.demand_contact(test).await?;
+        }
+        if self.commands.expects_faults {
+            if let Some(advice) = first.advice {
+                self.sink.caveat(Caveat::Remark {
+                    detail: format!("The test failed before any fault. {advice}."),
+                });
+            }
+            return Ok(());
+        }
+        first.demand_success("did not succeed without faults")?;
 
         let beside = |worker| {
             let load = self.clone();
@@ -212,7 +237,7 @@ impl CommandLoad {
             };
             let Some(permission) = self.during_load(permission).await else { break };
             let job = Job { command, worker: Some(worker), node: None, is_final: false };
-            self.execute(job, self.end_of_load()).await?;
+            self.execute(job, self.end_of_load(command)).await?;
             drop(permission);
 
             self.demand_contact(command).await?;
@@ -236,9 +261,10 @@ impl CommandLoad {
     }
 
     /// Waits until a command of the load has to be ended.
-    async fn end_of_load(&self) -> Cut {
+    async fn end_of_load(&self, command: &Command) -> Cut {
         let is_cut_short =
             self.choice.last.as_ref().is_some_and(|last| last.prefix == Some(Prefix::Eventually));
+        let may_fill_load = is_cut_short || command.prefix == Some(Prefix::SingletonDriver);
         let late = async {
             self.is_healed
                 .subscribe()
@@ -251,6 +277,25 @@ impl CommandLoad {
             () = self.stop.early() => Cut::Stopped,
             () = self.stop.load_over(), if is_cut_short => Cut::ForEventually,
             cut = late => cut,
+            cut = self.outlived_heal(), if !may_fill_load => cut,
+        }
+    }
+
+    /// Waits until the time limit has passed after a heal, without another fault. A time that a command has asked for does not count.
+    async fn outlived_heal(&self) -> Cut {
+        let mut since = self.sink.now();
+        loop {
+            sleep(REPEAT_PAUSE).await;
+            let now = self.sink.now();
+            since = match self.sink.activity().period() {
+                FaultPeriod::Healed { since: heal } if !*self.stop_faults.is_suspended.borrow() => {
+                    since.max(heal)
+                }
+                _ => now,
+            };
+            if Duration::from(now.saturating_sub(since)) >= self.commands.timeout() {
+                return Cut::Late(self.commands.timeout());
+            }
         }
     }
 
@@ -271,6 +316,7 @@ impl CommandLoad {
         if is_served {
             self.recovery.served(period);
         }
+        self.silence_own_clients();
         sleep(self.recovery.calm_in(period, self.sink.now())).await;
 
         if let Some(test) = self.test_after_healing() {
@@ -301,14 +347,17 @@ impl CommandLoad {
 
     /// One more execution of the test. Where nothing else shows that the system serves again, it is repeated until it does.
     async fn repeat_until_served(&self, test: &Command) -> anyhow::Result<()> {
-        loop {
+        for attempt in 1.. {
             let is_due = self.recovery.serves(self.sink.activity().period(), self.sink.now());
-            let execution = self.alone(test, None, true).await?;
-            if is_due || !matches!(execution.outcome, Outcome::Excused | Outcome::Inconclusive) {
-                return Ok(());
+            match self.alone(test, None, true).await?.outcome {
+                Outcome::Excused | Outcome::Inconclusive | Outcome::NoContact(NoContact::Refused)
+                    if !is_due => {}
+                Outcome::NoContact(_) if attempt < CONTACT_ATTEMPTS && !self.pacing.is_silent() => {}
+                _ => break,
             }
             sleep(REPEAT_PAUSE).await;
         }
+        Ok(())
     }
 
     /// Runs each command once, for `try`.
@@ -325,7 +374,7 @@ impl CommandLoad {
             let job = Job { command, worker: None, node: None, is_final: false };
             let execution = self.run(job, self.time_limit()).await?;
             show(&execution);
-            if execution.outcome != Outcome::Success {
+            if !execution.has_passed() {
                 return Ok(false);
             }
             self.demand_contact(command).await?;
@@ -355,66 +404,9 @@ impl CommandLoad {
     async fn execute(&self, job: Job<'_>, cut: impl Future<Output = Cut>) -> anyhow::Result<Execution> {
         let execution = self.run(job, cut).await?;
         match execution.outcome {
-            Outcome::NotStarted => return Err(execution.error("could not be started")),
-            Outcome::FailedWithoutFault => return Err(execution.error("failed before any fault")),
-            Outcome::Cut(Cut::Late(_)) if job.worker.is_some() => {
-                let Execution { command, status, .. } = &execution;
-                let detail = format!("`{command}` had no result at the end of the load ({status}).");
-                self.sink.caveat(Caveat::Remark { detail });
-            }
-            _ => {}
+            Outcome::NotStarted => Err(execution.error("could not be started")),
+            Outcome::FailedWithoutFault => Err(execution.error("failed before any fault")),
+            _ => Ok(execution),
         }
-        Ok(execution)
-    }
-
-    fn watch_contact(&self) {
-        let mut contact = self.contact.lock();
-        contact.traffic_before = self.cluster.links.client_traffic_to(&self.cluster.nodes);
-        contact.is_seen = !self.launch.inside.is_empty() || self.commands.only_waits;
-    }
-
-    fn has_contact(&self) -> bool {
-        let mut contact = self.contact.lock();
-        if !contact.is_seen && self.sink.activity().period() == FaultPeriod::BeforeFaults {
-            contact.is_seen =
-                self.cluster.links.client_traffic_to(&self.cluster.nodes) > contact.traffic_before;
-        }
-        contact.is_seen
-    }
-
-    /// Fails when every driver has ended once, and no node was reached.
-    async fn demand_contact(&self, ended: &Command) -> anyhow::Result<()> {
-        if !ended.is_load() || self.has_contact() || self.stop.is_load_over() {
-            return Ok(());
-        }
-
-        self.contact.lock().silent.insert(ended.name.clone());
-        if self.choice.drivers.iter().any(|driver| !self.contact.lock().silent.contains(&driver.name)) {
-            return Ok(());
-        }
-
-        sleep(CONTACT_DELAY).await;
-        ensure!(
-            self.has_contact(),
-            "`{}` ended without connecting to any node. {}",
-            ended.name,
-            self.launch.advice()
-        );
-        Ok(())
-    }
-
-    /// Waits until a command has reached a node: until then, faults would test nothing.
-    pub(crate) async fn first_contact(&self) -> anyhow::Result<()> {
-        let limit = self.commands.timeout();
-        let deadline = Instant::now() + limit;
-
-        while !self.has_contact() && !self.stop.is_early() {
-            if Instant::now() > deadline {
-                self.stop.request(Reason::Broken);
-                bail!("no command connected to a node within {limit:?}. {}", self.launch.advice());
-            }
-            sleep(POLL_PERIOD).await;
-        }
-        Ok(())
     }
 }

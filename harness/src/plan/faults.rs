@@ -315,7 +315,8 @@ impl Plan {
         self.schedule = schedule.faults;
         self.extended_ms = self.extended_ms.max(extended.as_millis() as u64);
 
-        if setting.rotates && setting.timing.is_free() {
+        // The times in a description were not chosen for the further faults of commands.
+        if setting.rotates && (setting.timing.is_free() || self.commands.is_some()) {
             let is_missing = |name: &String| self.schedule.iter().all(|fault| fault.kind != *name);
             self.rotated_out = self.nemesis.iter().map(Nemesis::to_string).filter(is_missing).collect();
         } else {

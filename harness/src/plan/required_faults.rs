@@ -86,9 +86,11 @@ impl Plan {
         }
         let names = Vec::from_iter(self.rotated_out.iter().map(|name| format!("`{name}`"))).join(", ");
         let needed = self.time_for_all_faults().ok()?.as_secs_f64().ceil();
-        Some(format!(
-            "Left out for lack of time: {names}. Other seeds leave out other faults, and --time-limit {needed}s has room for all."
-        ))
+        let cure = match self.fault_timing().is_free() {
+            true => format!("--time-limit {needed}s has room for all"),
+            false => "a longer --time-limit has room for more".to_owned(),
+        };
+        Some(format!("Left out for lack of time: {names}. Other seeds leave out other faults, and {cure}."))
     }
 
     /// The schedule, and the part of the extension that it uses for required and typed faults.

@@ -92,8 +92,15 @@ impl Plan {
         all
     }
 
-    /// Only a command can show that the system serves again.
     fn of_commands(&self, commands: &Commands) -> Vec<Requirement> {
+        let mut all = vec![Requirement::CommandsEnd];
+        all.extend((!self.nemesis.is_empty()).then_some(Requirement::CommandMeetsFault));
+        all.extend(self.of_last_commands(commands));
+        all
+    }
+
+    /// Only a command can show that the system serves again.
+    fn of_last_commands(&self, commands: &Commands) -> Vec<Requirement> {
         let of_step = |step: commands::Step, executions| Requirement::Command {
             names: vec![step.to_string()],
             executions,

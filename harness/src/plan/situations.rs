@@ -69,7 +69,8 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
         plan.options.min_cases = typed.min_cases;
     }
     if open.extension {
-        plan.extend_ms = plan.default_extend_ms();
+        let for_commands = if open.time_limit { plan.extension_for_commands() } else { Duration::ZERO };
+        plan.extend_ms = plan.default_extend_ms().max(for_commands.as_millis() as u64);
     }
     Ok(plan)
 }
@@ -124,8 +125,13 @@ impl Plan {
 
 /// `None` for runs that are not meant to have situations.
 fn default_share(plan: &Plan) -> Option<u32> {
+    // Cases do not wait for executions, so an ordinary test could judge none of them. With few nodes they add little.
+    let suits_load =
+        plan.commands.as_ref().is_none_or(|commands| commands.expects_faults && plan.nodes.len() > 2);
+
     // Cases take the service away on purpose, which would spoil a measurement of availability.
-    let is_meant = plan.starts_nodes()
+    let is_meant = suits_load
+        && plan.starts_nodes()
         && plan.net() != Net::Router
         && !plan.nemesis.is_empty()
         && plan.options.availability.is_none()

@@ -265,14 +265,19 @@ impl Run<'_> {
     async fn apply_load(&self, load: &Arc<Load>, reach: &Arc<Reach>) -> anyhow::Result<EndedLoad> {
         let Self { plan, paths, progress, recorder, stop, .. } = self;
 
+        let mut plan = reach.without_harmful_faults(plan);
+        let paced = self.commands.as_ref().filter(|_| plan.is_paced_by_commands());
+        let test = paced.and_then(|commands| commands.duration());
+        test.inspect(|test| plan.fit_to_test(*test));
+        plan.pacing_note(test).inspect(|note| progress.line("Planned", note));
+        let expected = test.map_or(plan.load_time(), |test| plan.expected_load(test));
+
         recorder.phase(RunPhase::Load).await;
         // The nemesis starts later, and its first fault may need to know the links with traffic.
         self.cluster.links.begin_load();
         let begin = Instant::now();
-        let shown =
-            tokio::spawn(load_progress::show(self.progress.clone(), self.recorder.clone(), plan.load_time()));
+        let shown = tokio::spawn(load_progress::show(self.progress.clone(), self.recorder.clone(), expected));
 
-        let plan = reach.without_harmful_faults(plan);
         let (workers, delay) = match &self.commands {
             Some(commands) => {
                 let workers = JoinSet::from_iter([commands.clone().apply().map_ok(|()| 0)]);
@@ -293,6 +298,7 @@ impl Run<'_> {
         let cases = Cases::new(&plan.schedule, plan.min_cases(), &plan.repeated_cases);
         let mut extension =
             Extension::new(&plan, begin, self.record, paths, progress, cases.clone(), reach.clone());
+        paced.inspect(|commands| extension.wait_for_executions(commands.pacing.clone(), &plan, test));
         let nemesis = self.start_nemesis(plan, load, begin, cases.clone(), extension.unmet());
 
         tokio::select! {
@@ -347,7 +353,10 @@ impl Run<'_> {
 
         // An interrupted run can be valid, so its faults must have reached the server too.
         let can_be_valid = !stop.has_any(&[Reason::Violated, Reason::Reproduced, Reason::Broken]);
-        reach.report(self.sink, can_be_valid);
+
+        // A test that has stopped using the nodes explains every fault that reached nothing.
+        let is_idle = self.commands.as_ref().is_some_and(|commands| commands.pacing.has_only_been_silent());
+        reach.report(self.sink, can_be_valid && !is_idle);
 
         self.report_cases(&ended.cases);
         self.record_load(lasted, injected.schedule, &ended.cases, hits)?;

@@ -1,5 +1,5 @@
 //! The end of a load. If the run has not covered enough after the planned time, the load is extended until it has, at most by
-//! `--extend`. The same holds for generated scenarios that have to be completed.
+//! `--extend`. The same holds for generated scenarios that have to be completed, and for the executions of a slow test.
 //!
 //! The requirements of the plan are assessed by the code that makes the verdict, from the files that the run writes. Each event
 //! of the history is read once.
@@ -20,7 +20,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::cluster::reach::Reach;
 use crate::judge::requirements::{counted, of_faults};
-use crate::plan::Plan;
+use crate::load::commands::Pacing;
+use crate::plan::{Plan, TIME_FOR_CHOSEN_FAULTS};
 use crate::progress::Progress;
 use crate::store::Record;
 
@@ -34,6 +35,8 @@ const PERIOD_SHARE: u32 = 9;
 const FIRST_EVENTS: usize = 200_000;
 /// So many faults of a kind without an effect show that more of them would have none.
 const UNNOTICED_FAULTS: u64 = 3;
+/// The most executions from one fault to the next: under it, too early, without faults, too short, and under the next.
+const EXECUTIONS_PER_FAULT: u32 = 5;
 
 pub(super) struct Extension {
     /// `None` while it measures.
@@ -46,6 +49,24 @@ pub(super) struct Extension {
     /// What the latest measurement has found missing, for the nemesis.
     unmet: watch::Sender<Option<Vec<Requirement>>>,
     is_extended: bool,
+    executions: Option<Executions>,
+}
+
+/// What a load of commands adds to the rules. Its extension can be many times its planned time, and so has to end when it is in vain.
+struct Executions {
+    pacing: Arc<Pacing>,
+    /// The end of the extension that any other load would get.
+    usual_end: Instant,
+    end_for_chosen_faults: Instant,
+    /// The longest time between two faults that the test explains.
+    patience: Duration,
+}
+
+impl Executions {
+    fn is_in_vain(&self) -> bool {
+        self.pacing.is_settled()
+            || Instant::now() >= self.usual_end && self.pacing.is_exhausted(self.patience)
+    }
 }
 
 impl Extension {
@@ -79,7 +100,19 @@ impl Extension {
             min_cases: plan.min_cases(),
             unmet: watch::Sender::new(None),
             is_extended: false,
+            executions: None,
         }
+    }
+
+    /// Also extends the load until enough executions have met a fault. `test` is the duration of the first.
+    pub(super) fn wait_for_executions(&mut self, pacing: Arc<Pacing>, plan: &Plan, test: Option<Duration>) {
+        let timeout = plan.commands.as_ref().map(|commands| commands.timeout()).unwrap_or_default();
+        self.executions = Some(Executions {
+            pacing,
+            usual_end: self.end + plan.time_limit(),
+            end_for_chosen_faults: self.end + TIME_FOR_CHOSEN_FAULTS.saturating_sub(plan.load_time()),
+            patience: timeout.max(EXECUTIONS_PER_FAULT * test.unwrap_or_default()) + plan.recovery_limit(),
+        });
     }
 
     pub(super) fn unmet(&self) -> watch::Receiver<Option<Vec<Requirement>>> {
@@ -118,12 +151,15 @@ impl Extension {
             && let Some(mut meter) = self.meter.take()
         {
             let start = Instant::now();
+            meter.ignores_chosen =
+                self.executions.as_ref().is_some_and(|own| start + AHEAD >= own.end_for_chosen_faults);
             let measured = tokio::task::spawn_blocking(move || (meter.shortfall(), meter)).await;
             let pause = PERIOD.max(PERIOD_SHARE * start.elapsed());
             sleep_until(self.end).await;
 
             // A file that cannot be read ends the extension; the check after the run reports it.
-            let Ok((Ok(Some(shortfall)), meter)) = measured else { return };
+            let Ok((Ok(shortfall), meter)) = measured else { return };
+            let Some(shortfall) = self.with_executions(shortfall) else { return };
             self.meter = Some(meter);
 
             if !self.is_extended {
@@ -137,6 +173,16 @@ impl Extension {
             }
             sleep_until((Instant::now() + pause).min(latest)).await;
         }
+    }
+
+    fn with_executions(&self, measured: Option<Shortfall>) -> Option<Shortfall> {
+        let Some(executions) = &self.executions else { return measured };
+        let Some(first) = executions.pacing.shortfall() else {
+            return measured.filter(|_| !executions.is_in_vain());
+        };
+
+        let for_faults = measured.map(|measured| measured.for_faults).unwrap_or_default();
+        (!executions.is_in_vain()).then_some(Shortfall { first, for_faults })
     }
 
     fn extend(&mut self, why: &str) {
@@ -168,6 +214,8 @@ struct CoverageMeter {
     pairing: Pairing,
     reach: Option<Arc<Reach>>,
     chosen_faults: Vec<String>,
+    /// Whether those have had their time.
+    ignores_chosen: bool,
 }
 
 impl CoverageMeter {
@@ -187,6 +235,7 @@ impl CoverageMeter {
             pairing: Pairing::default(),
             reach: None,
             chosen_faults: Vec::new(),
+            ignores_chosen: false,
         }
     }
 
@@ -228,9 +277,10 @@ impl CoverageMeter {
     /// Measures the events up to the end of the file, or up to the first ones that are sufficient: coverage never decreases.
     fn measure(&mut self, events: &[RunEvent]) -> anyhow::Result<Vec<Measured>> {
         // More time does not help a fault that does not reach the server.
-        let unreached = self.reach.as_ref().map(|reach| reach.unreached_faults()).unwrap_or_default();
+        let mut futile = self.reach.as_ref().map(|reach| reach.unreached_faults()).unwrap_or_default();
+        futile.extend(self.chosen_faults.iter().filter(|_| self.ignores_chosen).cloned());
         let is_futile = |need: &Need| match need {
-            Need::Verified(fault) | Need::Effect(fault) => unreached.contains(fault),
+            Need::Verified(fault) | Need::Effect(fault) => futile.contains(fault),
             _ => false,
         };
 
@@ -369,6 +419,7 @@ mod tests {
             min_cases: 1,
             unmet: watch::Sender::new(None),
             is_extended: false,
+            executions: None,
         }
     }
 

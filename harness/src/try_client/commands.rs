@@ -25,9 +25,10 @@ pub(super) async fn test(
     cluster.ready().await?;
 
     let show = |execution: &Execution| {
-        let Execution { command, status, outcome, .. } = execution;
+        let Execution { command, status, outcome, advice, .. } = execution;
         let lines = if *outcome == Outcome::Success { String::new() } else { execution.last_lines() };
         output.line("Ran", format!("`{command}`: {status}\n{lines}").trim_end());
+        advice.iter().for_each(|advice| output.line("note:", advice));
     };
     if !load.each_once(show).await? {
         output.line("Found", "a command that does not succeed without faults");

@@ -55,6 +55,7 @@ struct State {
     recorded: HashSet<(u64, Access)>,
     out_of_descriptors: Option<Instant>,
     has_dropped_name: bool,
+    writes: usize,
 }
 
 impl State {
@@ -67,6 +68,11 @@ impl Usage {
     /// The files by their path from the root of the disk.
     pub fn files(&self) -> BTreeMap<PathBuf, FileUse> {
         self.0.lock().files.clone()
+    }
+
+    /// A number that grows with each write and fsync, also before the load.
+    pub fn writes(&self) -> usize {
+        self.0.lock().writes
     }
 
     /// The names whose changes a power failure has undone, in directories that got no fsync during the load.
@@ -131,6 +137,8 @@ impl Usage {
 
     pub(super) fn record(&self, inode: u64, access: Access, path: &dyn Fn() -> Option<PathBuf>) {
         let mut state = self.0.lock();
+        state.writes += usize::from(matches!(access, Access::Write | Access::WriteBack | Access::Sync));
+
         let counts =
             state.is_under_load && (state.serves() || !matches!(access, Access::Write | Access::Sync));
         if !counts || !state.recorded.insert((inode, access)) {

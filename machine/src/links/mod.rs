@@ -62,7 +62,7 @@ pub use replies::ReplyProbe;
 pub use router::{Distribution, Latency, Messaging, Service};
 pub use rule::{FaultId, Noise, Odds, Rule};
 pub use series::SeriesProbe;
-pub use table::LinkStats;
+pub use table::{Contacts, LinkStats};
 
 /// Any free port of loopback, for listeners.
 pub const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);

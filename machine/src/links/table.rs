@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::Links;
 use super::pump::Meter;
 use super::rule::{FaultId, Rule};
-use crate::links::Link;
+use crate::links::{Endpoint, Link};
 use crate::operations::OpenOperations;
 use crate::tap::{Tap, Tapped};
 
@@ -62,6 +62,17 @@ pub struct LinkStats {
     pub replies_lost: usize,
     /// Those that were held back.
     pub replies_late: usize,
+    /// With a switch: what has passed it. The clients of the harness do not, but commands do.
+    pub switched: Contacts,
+}
+
+/// Two numbers that grow when a node is used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Contacts {
+    /// Attempts to connect.
+    pub tried: usize,
+    /// Accepted connections, and bytes that were sent.
+    pub made: usize,
 }
 
 /// The shared state behind [`Links`].
@@ -204,6 +215,19 @@ impl Links {
         let is_wanted = |link: &Link| link.destination.node().is_some_and(|node| nodes.contains(node));
         let traffic = |of: &LinkStats| of.connections + of.waited + of.refused + of.bytes_in;
         self.total(&|link| link.source.node().is_none() && is_wanted(link), traffic)
+    }
+
+    /// The contacts of a client or a node. Without a switch, those of clients include the harness.
+    pub fn contacts_of(&self, source: &Endpoint) -> Contacts {
+        let mut sum = Contacts::default();
+        for (_, state) in self.states().iter().filter(|(link, _)| link.source == *source) {
+            let of = state.counters.lock();
+            let proxied = Contacts { tried: of.waited + of.refused, made: of.connections + of.bytes_in };
+            let Contacts { tried, made } = if self.are_switched() { of.switched } else { proxied };
+            sum.tried += tried;
+            sum.made += made;
+        }
+        sum
     }
 
     /// Descriptions of the first connections that were refused because their source is unknown.

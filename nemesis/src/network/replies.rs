@@ -171,7 +171,12 @@ async fn candidates(request: &Request<'_>, cluster: &dyn Cluster) -> Result<Vec<
 }
 
 /// An arrow can also be read as the way of the replies. If requests only go against it, that is meant.
-pub(crate) fn of_requests(links: &Links, named: Vec<Link>) -> Vec<Link> {
+pub(crate) fn of_requests(links: &Links, mut named: Vec<Link>) -> Vec<Link> {
+    // Nothing connects to a client.
+    if named.iter().any(|link| link.destination.node().is_some()) {
+        named.retain(|link| link.destination.node().is_some());
+    }
+
     let answered = links.answered();
     let has_requests = |links: &[Link]| links.iter().any(|link| answered.contains(link));
 

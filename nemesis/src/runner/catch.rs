@@ -12,7 +12,7 @@ use machine::links::Endpoint;
 use machine::wait::POLL_INTERVAL;
 use tokio::time::Instant;
 
-use super::{LOAD_IS_OVER, Ready, Record, WAIT_SHARE};
+use super::{Ready, Record, WAIT_SHARE};
 use crate::fault::{LINKS_PREFIX, NODES_PREFIX, Scope, Skip, list, words};
 use crate::network::grudges;
 use crate::quorum::peers_of;
@@ -42,7 +42,7 @@ impl Record<'_> {
             }
             wait += self.cluster.election_timeout();
         }
-        let mut skip = Skip(LOAD_IS_OVER.to_owned());
+        let mut skip = Skip(self.runner.why_stopped().to_owned());
         while !self.runner.is_stopped() && begin.elapsed() < wait {
             match self.try_to_catch(&trap, begin + wait, mem::take(&mut searches)).await {
                 Ok(ready) => {

@@ -12,6 +12,7 @@
 
 mod cases;
 mod catch;
+mod gate;
 mod lines;
 mod progress;
 mod waiting;
@@ -27,6 +28,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 pub use self::cases::Cases;
+pub use self::gate::Gate;
 pub use self::progress::LoadProgress;
 use machine::links::{FaultId, audit_until};
 use machine::process::Removal;
@@ -50,8 +52,6 @@ const SILENCE_TIMEOUTS: u32 = 3;
 const LEADER_INTERVAL: Duration = Duration::from_millis(50);
 /// A fault that waits for a trigger is active for at least this part of its time.
 const WAIT_SHARE: u32 = 4;
-/// Why a fault is skipped when the run has been stopped.
-const LOAD_IS_OVER: &str = "the load was over before its time";
 
 /// What a schedule respects while it is executed.
 #[derive(Debug, Clone, Default)]
@@ -62,6 +62,10 @@ pub struct Rules {
     pub served: Option<Served>,
     /// `None` if steps keep their times, whether or not the system serves.
     pub progress: Option<LoadProgress>,
+    /// Takes the place of `progress`, and has no limit: a step waits for it until the load is over.
+    pub gate: Option<Arc<dyn Gate>>,
+    /// While this is set, active faults are healed and others are skipped.
+    pub is_suspended: Option<watch::Receiver<bool>>,
     /// Whether the schedule has times that must stay free of faults, so that none may end later than planned.
     pub has_quiet_times: bool,
     /// Which generated scenarios may outlast their window; `None` if none may.
@@ -131,7 +135,8 @@ pub fn run<'a>(
             let moment = begin + Duration::from(fault.at).saturating_sub(elapsed);
             let latest_start = begin + limits[begun].saturating_sub(elapsed);
             let delay = pace.delay(&runner, &schedule[begun..], moment, latest_start, &mut lives).await;
-            if runner.stopped_before(moment + delay.unwrap_or_default()).await && done > 0 {
+            let is_over = timeout_at(moment + delay.unwrap_or_default(), runner.load_over()).await.is_ok();
+            if is_over && done > 0 {
                 break;
             }
             begun += 1;
@@ -240,23 +245,7 @@ impl Runner {
             self.early_heal.send_replace(());
             self.early_heal.closed().await;
         }
-        if self.is_stopped() { Err(Skip(LOAD_IS_OVER.to_owned())) } else { Ok(injection) }
-    }
-
-    /// Waits for a moment; returns early, with `true`, when the run is stopped.
-    async fn stopped_before(&self, moment: Instant) -> bool {
-        let mut stop = self.stop.clone();
-        let stopped = async {
-            if stop.wait_for(|&stop| stop).await.is_err() {
-                // The run cannot be stopped any more.
-                std::future::pending().await
-            }
-        };
-        timeout_at(moment, stopped).await.is_ok()
-    }
-
-    fn is_stopped(&self) -> bool {
-        *self.stop.borrow()
+        if self.is_stopped() { Err(Skip(self.why_stopped().to_owned())) } else { Ok(injection) }
     }
 }
 
@@ -381,7 +370,7 @@ impl Record<'_> {
 
         let mut leaders = if self.has_own_effect() { Vec::new() } else { leaders_near(cluster, nodes).await };
         if self.runner.is_stopped() {
-            let detail = format!("{chosen}: {LOAD_IS_OVER}");
+            let detail = format!("{chosen}: {}", self.runner.why_stopped());
             return self.record(FaultPhase::Skipped, &[], None, choice, detail).await;
         }
 

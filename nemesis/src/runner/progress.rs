@@ -6,6 +6,8 @@
 //! A step that has waited keeps its length and the distances of its faults. Later steps make up for the delay from their gaps.
 //! One that would end too late is left out, unless it has the first fault of a kind, or is one of the first two at an event
 //! or with an overlap.
+//!
+//! Behind a [`Gate`](super::Gate) steps keep their gaps too, and are left out only to make room for generated scenarios.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +17,7 @@ use internal::situations::is_case;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{Runner, Served};
+use super::{Rules, Runner, Served};
 use crate::Nemesis;
 
 /// The longest wait after the heal, in election timeouts. A system may stay unavailable until the next fault.
@@ -67,16 +69,21 @@ impl<'a> Pace<'a> {
         active: &mut JoinSet<()>,
     ) -> Option<Duration> {
         // The first step of a case waits for a write by itself.
-        let Some(progress) = runner.rules.progress.as_ref().filter(|_| !is_case(&rest[0].kind)) else {
+        let Rules { progress, gate, .. } = &runner.rules;
+        if progress.is_none() && gate.is_none() || is_case(&rest[0].kind) {
             return Some(Duration::ZERO);
-        };
+        }
         if rest[0].at < self.step_end {
             return self.delay;
         }
 
+        let mut earliest = planned_start;
         if std::mem::take(&mut self.is_disturbed) {
             std::mem::take(active).join_all().await;
-            runner.until_progress(&progress.served).await;
+            earliest = earliest.max(Instant::now() + Duration::from(rest[0].at - self.step_end));
+            if let Some(progress) = progress {
+                runner.until_progress(&progress.served).await;
+            }
         }
 
         let (step, end) = first_step(rest);
@@ -85,9 +92,18 @@ impl<'a> Pace<'a> {
         let is_needed = needed > 0 || step.len() > 1 && self.overlaps <= LEAST_ATTEMPTS;
 
         let is_before_case = Some(rest[0].at) < self.last_case;
-        let limit = latest_start.max(if is_before_case { planned_start } else { progress.end });
+        let limit =
+            if is_before_case { Some(planned_start) } else { progress.as_ref().map(|progress| progress.end) };
 
-        self.is_disturbed = is_needed || Instant::now() <= limit;
+        self.is_disturbed = is_needed || limit.is_none_or(|limit| Instant::now() <= limit.max(latest_start));
+        if let Some(gate) = gate.as_ref().filter(|_| self.is_disturbed) {
+            tokio::select! {
+                biased;
+                () = runner.load_over() => {}
+                () = gate.next_moment(earliest) => {}
+            }
+        }
+
         self.step_end = end;
         self.delay = self.is_disturbed.then(|| planned_start.elapsed());
         self.delay

@@ -200,7 +200,7 @@ fn no_fault_is_active_in_quiet_times() {
 
 #[test]
 fn quorum_option_decides_whether_a_majority_is_hit() {
-    let with = |quorum| plan_with(with_quorum(quorum), 3);
+    let with = |quorum| Vec::from_iter((0..10).flat_map(|seed| plan_with(with_quorum(quorum), seed)));
     let takes = |fault: &&ScheduledFault| {
         let kind = fault.kind.parse::<Nemesis>().unwrap().kind();
         5 - removed(kind, &fault.selector, 5) < 3

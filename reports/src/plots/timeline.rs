@@ -49,8 +49,14 @@ pub(super) fn draw(frame: &Frame, run: &Run, metrics: &Metrics) -> Drawing {
         distinct(run.faults.iter().filter(|fault| fault.window.is_some()).map(row_of))
             .into_iter()
             .for_each(|name| rows.faults(name));
-        LeaderTrack::all(&run.origin.roles, &run.entries).iter().for_each(|track| rows.leaders(track));
-        rows.gaps(metrics);
+        if !run.has_commands() || run.info.nodes.len() > 1 {
+            LeaderTrack::all(&run.origin.roles, &run.entries).iter().for_each(|track| rows.leaders(track));
+        }
+
+        // The time between two successes of a command is mostly its own duration.
+        if !run.has_commands() {
+            rows.gaps(metrics);
+        }
         rows.incidents();
         rows.stalls();
         let height = rows.y + ROW + BOTTOM;
@@ -198,15 +204,10 @@ impl Rows<'_> {
 
     fn gaps(&mut self, metrics: &Metrics) {
         let longest = metrics.availability.longest;
-        let (name, lacking) = match self.run.has_commands() {
-            true => ("no success", "successful command"),
-            false => ("no ok write", "acknowledged write"),
-        };
-
-        self.begin(name, longest.is_some());
+        self.begin("no ok write", longest.is_some());
         for &(from, to) in &metrics.availability.outages {
             let class = if Some((from, to)) == longest { LONGEST_GAP } else { "gap" };
-            let tooltip = || format!("no {lacking} for {}, from {from}", span(to - from));
+            let tooltip = || format!("no acknowledged write for {}, from {from}", span(to - from));
             self.bar((from, to), class, &[&span(to - from)], &tooltip);
         }
     }

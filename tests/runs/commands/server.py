@@ -1,4 +1,4 @@
-"""A counter on a disk. A connection sends `add` or `count`, and gets the count."""
+"""A counter on a disk. A connection sends `add` or `count`, and gets the count. Lines with `echo` come back."""
 
 import os
 import socketserver
@@ -12,7 +12,9 @@ if mode == "forgets":
 
 class Counter(socketserver.StreamRequestHandler):
     def handle(self) -> None:
-        if self.rfile.readline() == b"add\n":
+        while (line := self.rfile.readline()).startswith(b"echo"):
+            self.wfile.write(line)
+        if line == b"add\n":
             os.write(log, b"+")
         self.wfile.write(b"%d\n" % os.fstat(log).st_size)
 

@@ -71,7 +71,8 @@ fn finally_is_left_out_if_a_command_did_not_end_by_itself() {
     let dir =
         template(&[("serial_driver_s", "./add; true"), ("anytime_t", "sleep 600"), ("finally_f", "false")]);
     let verdict = dir.judged(RunOutcome::Unknown, &format!("run counter.toml {KILLS} --test-timeout 5s"));
-    assert_has(&verdict.reason, &["`anytime_t` had no result", "Rename it to `eventually_f`"]);
+    assert_has(&verdict.reason, &["`anytime_t` had no result"]);
+    assert_has(&verdict.coverage.missing.concat(), &["Rename it to `eventually_f`"]);
 }
 
 #[test]
@@ -82,4 +83,24 @@ fn failing_first_command_is_a_violation_without_faults() {
         &verdict.reason,
         &["`first_a` ended with exit status 4", "There was no fault before or during it."],
     );
+}
+
+#[test]
+fn command_gets_the_time_without_faults_that_it_asks_for() {
+    let checks = r#"while ./ask count; do sleep 0.05; done
+        "$ANTITHESIS_STOP_FAULTS" 600 && for _ in $(seq 30); do ./ask count && sleep 0.1 || exit 1; done"#;
+    let dir = template(&[("singleton_driver_s", checks)]);
+
+    let verdict = dir.judged(RunOutcome::Valid, "run counter.toml --faults kill --time-limit 5m --seed 1");
+    assert_has(&verdict.reason, &["Commands stopped the faults"]);
+}
+
+#[test]
+fn script_with_windows_line_ends_is_named_before_any_fault() {
+    let dir = template(&[("serial_driver_s", "./add; true")]);
+    dir.write("tests/finally_f", "#!/bin/sh\r\nset -e\r\n");
+
+    let verdict = dir.judged(RunOutcome::Infrastructure, &format!("run counter.toml {KILLS}"));
+    assert_has(&verdict.reason, &["finally_f cannot start", "line ends"]);
+    assert_eq!(verdict.faults[0].injected, 0);
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use history::EventKind;
+use history::{EventKind, Operation};
 use serde::{Deserialize, Serialize};
 
 use super::{Commands, Step};
@@ -13,12 +13,41 @@ use super::{Commands, Step};
 /// The statuses by which a shell, or `env`, says that it could not execute a program.
 const NOT_EXECUTED: [i32; 2] = [126, 127];
 
+/// How the status of a command begins that has used up its time. It is a stored format.
+const LATE: &str = "killed after";
+
+/// The first line of the error of an execution.
+pub fn status(execution: &Operation) -> Option<&str> {
+    execution.error.as_deref()?.lines().next()
+}
+
+/// Whether it has ended as [`Cut::Late`].
+pub fn was_late(execution: &Operation) -> bool {
+    status(execution).is_some_and(|status| status.starts_with(LATE))
+}
+
+/// Why a success shows nothing. It is displayed as the status of the execution, which is a stored format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+pub enum NoContact {
+    #[display("exit status 0, but it did not connect to any node")]
+    Untried,
+    #[display("exit status 0, but no node accepted its connections")]
+    Refused,
+}
+
+impl NoContact {
+    pub fn of(execution: &Operation) -> Option<Self> {
+        let status = status(execution)?;
+        [Self::Untried, Self::Refused].into_iter().find(|one| one.to_string() == status)
+    }
+}
+
 /// Why shakedown has ended a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Cut {
     #[display("ended by a fault of its node")]
     WithNode,
-    #[display("killed after {_0:?}")]
+    #[display("{LATE} {_0:?}")]
     Late(Duration),
     #[display("killed before the `eventually_` command")]
     ForEventually,
@@ -29,6 +58,8 @@ pub enum Cut {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     Success,
+    /// Status 0 of a command that has to use the nodes, and has not.
+    NoContact(NoContact),
     /// A violation.
     Failure,
     /// A failure that a fault may have caused.

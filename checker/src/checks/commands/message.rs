@@ -21,8 +21,8 @@ pub fn first_failure(output: &str) -> Option<String> {
         return Some(stated.to_owned());
     }
 
-    let readers: [for<'a> fn(&[&'a str]) -> Found<'a>; 8] =
-        [pytest, unittest, go, cargo, maven, tap, javascript, panic];
+    let readers: [for<'a> fn(&[&'a str]) -> Found<'a>; 9] =
+        [pytest, unittest, go, cargo, maven, tap, javascript, panic, uncaught];
     let (name, message) = readers.iter().find_map(|read| read(&lines))?;
     Some(failure(name, message))
 }
@@ -165,8 +165,9 @@ fn maven<'a>(lines: &[&'a str]) -> Found<'a> {
 
 /// The Test Anything Protocol, which `node --test` prints into a pipe.
 fn tap<'a>(lines: &[&'a str]) -> Found<'a> {
-    let (name, rest) =
-        find(lines, |line| line.strip_prefix("not ok ").filter(|name| !name.contains("# TODO")))?;
+    let (name, rest) = find(lines, |line| {
+        line.strip_prefix("not ok ").filter(|name| !name.to_ascii_lowercase().contains("# todo"))
+    })?;
     let message = match find(near(rest), |line| line.strip_prefix("error: ")) {
         Some((message, rest)) if message.starts_with('|') => first_text(rest),
         Some((message, _)) => message.trim_matches('\''),
@@ -203,6 +204,12 @@ fn panic<'a>(lines: &[&'a str]) -> Found<'a> {
         (is_of_rust || is_other).then_some(line)
     })?;
     Some(("", if line.ends_with(':') { first_text(rest) } else { line }))
+}
+
+/// The error with which Node has ended, for example while a runner loaded its tests.
+fn uncaught<'a>(lines: &[&'a str]) -> Found<'a> {
+    let stack = lines.iter().position(|line| line.starts_with("    at "))?;
+    lines[..stack].iter().rev().take(NEAR_LINES).find(|line| line.contains("Error")).map(|line| ("", *line))
 }
 
 #[cfg(test)]

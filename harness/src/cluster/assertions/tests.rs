@@ -159,6 +159,29 @@ fn failure_with_wrong_quotes_is_not_passed_over() {
 }
 
 #[test]
+fn finished_report_in_another_form_is_not_passed_over() {
+    let line = always("a", false);
+    let indented = format!("{:#}\n", line.parse::<serde_json::Value>().unwrap());
+    let wide = String::from_iter(line.chars().flat_map(|character| [character, '\0']));
+
+    for text in [indented, wide, line.replace("false", "0"), format!("[{}]", line.trim())] {
+        let fixture = Fixture::new();
+        fixture.append(&text);
+        assert!(gaps(&fixture.close()).contains(&GapKind::UnreadableFailure), "{text}");
+    }
+}
+
+#[test]
+fn empty_file_hides_assertions_only_if_it_was_opened_as_in_cpp() {
+    for (has_changed_mode, expected) in [(true, vec![GapKind::BufferingSdk]), (false, vec![])] {
+        let mut fixture = Fixture::new();
+        fixture.truncating_writer();
+        fixture.source.has_changed_mode = has_changed_mode;
+        assert_eq!(gaps(&fixture.close()), expected);
+    }
+}
+
+#[test]
 fn long_line_is_reported_and_the_next_one_is_read() {
     let fixture = Fixture::new();
     fixture.append(with_details("long", false, &"x".repeat(3 * LINE_LIMIT_BYTES)) + &always("next", false));

@@ -15,9 +15,11 @@ use super::storage::Storage;
 use crate::cluster::RunCluster;
 use crate::plan::Plan;
 
-/// Whether the run tests recovery, and is long enough for maintenance.
+/// Whether the run tests recovery with its own load, and is long enough for maintenance.
 pub(super) fn is_expected(plan: &Plan) -> bool {
-    plan.lasts_for_maintenance() && plan.has_faults(|kind| matches!(kind, Kind::Kill | Kind::Power))
+    plan.commands.is_none()
+        && plan.lasts_for_maintenance()
+        && plan.has_faults(|kind| matches!(kind, Kind::Kill | Kind::Power))
 }
 
 pub(super) fn missing(cluster: &RunCluster, since: SystemTime) -> Option<Caveat> {

@@ -2,6 +2,9 @@
 
 use history::{FaultPhase, Operation, Operations, Outcome, RunEvent};
 use workloads::commands::Prefix;
+use workloads::commands::end::{NoContact, status};
+
+use super::executions::NO_CONTACT_ADVICE;
 
 /// Sentences with the cause and the fix, unless so many executions of these commands began after the last heal and succeeded.
 pub(super) fn missing(
@@ -24,9 +27,12 @@ pub(super) fn missing(
         return None;
     }
 
-    if let Some(Operation { f, error, outcome, .. }) = others.last() {
-        let status = error.as_deref().and_then(|error| error.lines().next()).unwrap_or("it did not end");
+    if let Some(last @ Operation { f, outcome, .. }) = others.last() {
+        let status = status(last).unwrap_or("it did not end");
         return Some(match outcome {
+            _ if NoContact::of(last).is_some() => {
+                format!("After all faults were healed, `{f}` ended with {status}. {NO_CONTACT_ADVICE}")
+            }
             Outcome::Fail => format!("After all faults were healed, `{f}` failed ({status})."),
             _ => format!(
                 "After all faults were healed, `{f}` had no result ({status}). If it needs longer, raise --test-timeout, or `timeout` of the workload."

@@ -14,7 +14,14 @@ fn run_of_commands(starts_ms: &[u64]) -> Facts {
         .with_entry("workload", json!("test"))
         .with_entry("claim", json!("commands"))
         .with_entry("commands", commands)
-        .requiring(json!({"kind": "command", "names": ["run"], "executions": 1}));
+        .with_entry(
+            "requirements",
+            json!([
+                {"kind": "commands-end"},
+                {"kind": "command-meets-fault"},
+                {"kind": "command", "names": ["run"], "executions": 1},
+            ]),
+        );
 
     facts.history.clear();
     for (process, start) in starts_ms.iter().enumerate() {
@@ -66,7 +73,29 @@ fn run_of_an_earlier_version_keeps_its_outcomes() {
 
 #[test]
 fn execution_has_to_meet_a_fault_and_another_to_follow_the_last_heal() {
-    assert_verdict(run_of_commands(&STARTS_MS), Valid, "no consistency level");
+    assert_verdict(
+        run_of_commands(&STARTS_MS),
+        Valid,
+        "1 execution met a fault, and 1 of those passed; 3 others passed. No final check",
+    );
     assert_verdict(run_of_commands(&[100, 2210]), Unknown, "no fault with an effect");
     assert_verdict(run_of_commands(&[100, 700]), Unknown, "after all faults were healed");
+}
+
+#[test]
+fn success_without_a_connection_is_no_evidence_and_a_hang_is_never_valid() {
+    let silent = "exit status 0, but it did not connect to any node";
+    for (execution, status, outcome, fragment) in [
+        (1, silent, Unknown, "-count=1"),
+        (2, silent, Valid, "which is no evidence"),
+        (3, silent, Unknown, "skipped its tests"),
+        (3, "exit status 0, but no node accepted its connections", Unknown, "skipped its tests"),
+        (2, "killed after 1s", Unknown, "may hang"),
+    ] {
+        let mut facts = run_of_commands(&STARTS_MS);
+        let completion = &mut facts.history[2 * execution + 1];
+        completion["type"] = "info".into();
+        completion["error"] = status.into();
+        assert_verdict(facts, outcome, fragment);
+    }
 }

@@ -2,11 +2,13 @@
 
 use std::pin::pin;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use history::{Event, EventKind, Nanos, NodeId, Process};
 use machine::FaultPeriod;
 use machine::guardian::ExitStatus;
+use machine::links::Contacts;
 use machine::process::RunningCommand;
 use serde_json::json;
 use workloads::Rng;
@@ -22,6 +24,8 @@ use crate::cluster::assertions::AssertionFiles;
 const SEED_STREAM: u64 = 0x7365_6564;
 /// Seeds fit the integers of every language, and of a shell.
 const SEED_LIMIT: u64 = 1 << 31;
+/// How often the counters of links and disks are read for a running command.
+const OBSERVATION_PERIOD: Duration = Duration::from_millis(5);
 /// The lines of output in a message.
 const SHOWN_LINES: usize = 20;
 
@@ -43,6 +47,8 @@ pub(crate) struct Execution {
     /// How it ended, such as `exit status 1`.
     pub(crate) status: String,
     output: String,
+    /// Sentences on the likely cause, if it has failed before any fault without reaching a node.
+    pub(crate) advice: Option<String>,
 }
 
 impl Execution {
@@ -52,23 +58,24 @@ impl Execution {
     }
 
     pub(super) fn error(&self, what: &str) -> anyhow::Error {
-        let Self { command, outcome, status, output } = self;
-        let printed = if output.is_empty() {
-            "It printed nothing".to_owned()
-        } else {
-            format!("It printed:\n{}", self.last_lines())
+        let Self { command, outcome, status, output, advice } = self;
+        let printed = match checker::commands::first_failure(output) {
+            Some(first) => format!("Its first failure was `{first}`"),
+            None if output.is_empty() => "It printed nothing".to_owned(),
+            None => format!("It printed:\n{}", self.last_lines()),
         };
-        let first = checker::commands::first_failure(output)
-            .map(|first| format!(" Its first failure was `{first}`."));
-        anyhow!(
-            "the command `{command}` {what} ({status}).{}{} {printed}",
-            first.unwrap_or_default(),
-            outcome.advice()
-        )
+        let advice =
+            advice.as_ref().map_or_else(|| outcome.advice().to_owned(), |advice| format!(" {advice}."));
+        anyhow!("the command `{command}` {what} ({status}).{advice} {printed}")
+    }
+
+    /// Whether it has ended with status 0.
+    pub(super) fn has_passed(&self) -> bool {
+        matches!(self.outcome, Outcome::Success | Outcome::NoContact(_))
     }
 
     pub(super) fn demand_success(&self, otherwise: &str) -> anyhow::Result<()> {
-        if self.outcome == Outcome::Success { Ok(()) } else { Err(self.error(otherwise)) }
+        if self.has_passed() { Ok(()) } else { Err(self.error(otherwise)) }
     }
 }
 
@@ -78,10 +85,11 @@ struct Started {
     output: Output,
     node: NodeId,
     assertions: Option<AssertionFiles>,
-    /// These three are from before the start of the process.
+    /// These four are from before the start of the process.
     time: Nanos,
     period: FaultPeriod,
     is_served: bool,
+    contacts: Contacts,
 }
 
 impl CommandLoad {
@@ -106,7 +114,7 @@ impl CommandLoad {
                 () = tokio::time::sleep(POLL_PERIOD) => {}
                 cut = &mut cut => {
                     let status = "no node was running for it".to_owned();
-                    return Ok(Execution { command, outcome: Outcome::Cut(cut), status, output: String::new() });
+                    return Ok(Execution { command, outcome: Outcome::Cut(cut), status, output: String::new(), advice: None });
                 }
             }
         };
@@ -117,22 +125,73 @@ impl CommandLoad {
         self.recorder.client(Event { time: started.time, value, ..event.clone() }).await;
 
         let open = self.cluster.links.operations().begin(process, &started.node, true);
-        let end = started.end(cut).await?;
+        if self.choice.drivers.contains(job.command) {
+            self.pacing.begin(slot, &command, started.period);
+        }
+        let end = self.follow(&mut started, slot, cut).await?;
         let time = self.sink.now();
         let exit = end.map(|status| self.exit(job.command, status, &started));
-        let outcome = exit.map_or_else(Outcome::Cut, |exit| exit.outcome(&self.commands));
+        let outcome = self.outcome(job.command, exit, &started).await;
+        self.pacing.end(slot, outcome, exit.is_ok_and(|exit| exit.is_undisturbed));
         open.end(outcome == Outcome::Success);
 
         let secrets = Vec::from_iter(self.secrets.iter().map(String::as_str));
         let has_passed = end == Ok(ExitStatus::Code(0));
         let reported = results.filter(|_| !has_passed).and_then(|results| results.first_failure(&secrets));
         let output = started.output.finish(has_passed, reported);
-        let status = end.map_or_else(|cut| cut.to_string(), |status| status.to_string());
+        let status = match outcome {
+            Outcome::NoContact(lack) => lack.to_string(),
+            _ => end.map_or_else(|cut| cut.to_string(), |status| status.to_string()),
+        };
         drop(started.assertions);
 
-        let execution = Execution { command, outcome, status, output };
+        let is_unconnected = self.commands.are_clients() && self.contacts(None).made == started.contacts.made;
+        let has_failed = matches!(outcome, Outcome::Failure | Outcome::FailedWithoutFault);
+        let is_misdirected = has_failed && is_unconnected && started.period == FaultPeriod::BeforeFaults;
+        let advice = is_misdirected.then(|| format!("It reached no node. {}", self.launch.advice()));
+
+        let execution = Execution { command, outcome, status, output, advice };
         self.record_end(&execution, Event { time, value: json!(exit.ok()), ..event }, slot).await;
         Ok(execution)
+    }
+
+    /// Waits for the end of a command, and shows its use of the nodes to the pacing.
+    async fn follow(
+        &self,
+        started: &mut Started,
+        slot: usize,
+        cut: impl Future<Output = Cut>,
+    ) -> anyhow::Result<Result<ExitStatus, Cut>> {
+        let inside = self.launch.inside.iter().find(|node| **node == started.node);
+        let mut seen = started.contacts.made;
+        let mut end = pin!(started.end(cut));
+
+        loop {
+            let ended = tokio::time::timeout(OBSERVATION_PERIOD, &mut end).await;
+            let made = self.contacts(inside).made;
+            self.pacing.observe(slot, std::mem::replace(&mut seen, made) != made);
+            if let Ok(end) = ended {
+                return end;
+            }
+        }
+    }
+
+    async fn outcome(&self, command: &Command, exit: Result<Exit, Cut>, started: &Started) -> Outcome {
+        let outcome = exit.map_or_else(Outcome::Cut, |exit| exit.outcome(&self.commands));
+        if outcome != Outcome::Success {
+            return outcome;
+        }
+        if self.commands.needs_contact(&command.name)
+            && let Some(lack) = self.lack_of_contact(started.contacts).await
+        {
+            return Outcome::NoContact(lack);
+        }
+
+        self.succeeded.lock().insert(command.name.clone());
+        if self.sink.activity().period() == started.period {
+            self.recovery.served(started.period);
+        }
+        outcome
     }
 
     /// The process of a worker, and the seed of its next execution.
@@ -165,33 +224,26 @@ impl CommandLoad {
         let time = self.sink.now();
         let period = self.sink.activity().period();
         let is_served = self.recovery.serves(period, time);
+        let contacts = self.contacts(inside);
         let name = NodeId(format!("command-{}", self.started.fetch_add(1, Ordering::Relaxed)));
         let Some((running, pipe)) = processes.start_command(name, command, inside).await? else {
             return Ok(None);
         };
 
         let output = Output::new(pipe, self.secrets.clone()).context("cannot read its output")?;
-        Ok(Some(Started { running, output, node, assertions, time, period, is_served }))
+        Ok(Some(Started { running, output, node, assertions, time, period, is_served, contacts }))
     }
 
     fn exit(&self, command: &Command, status: ExitStatus, started: &Started) -> Exit {
         let period = self.sink.activity().period();
         let is_same_period = period == started.period;
-        let exit = Exit {
+        Exit {
             code: if let ExitStatus::Code(code) = status { Some(code) } else { None },
             step: command.step,
             is_undisturbed: started.is_served && is_same_period,
             is_before_faults: period == FaultPeriod::BeforeFaults,
             has_worked: self.succeeded.lock().contains(&command.name),
-        };
-
-        if status == ExitStatus::Code(0) {
-            self.succeeded.lock().insert(command.name.clone());
-            if is_same_period {
-                self.recovery.served(period);
-            }
         }
-        exit
     }
 
     async fn record_end(&self, execution: &Execution, mut event: Event, slot: usize) {

@@ -17,6 +17,7 @@ use workloads::commands::{Commands, Source};
 
 use super::choice::Command;
 use super::script::{self, Starter};
+use super::stop_faults;
 use crate::cluster::launcher::{Program, RUN_VARIABLE, SHELL};
 use crate::cluster::{COMMAND_STATE, RunCluster};
 use crate::plan::Plan;
@@ -77,6 +78,7 @@ impl Launch {
         // A kill would lose what Python has buffered, and its output would not be in order with its errors.
         inherited.insert("PYTHONUNBUFFERED".to_owned(), "1".to_owned());
         inherited.insert(RUN_VARIABLE.to_owned(), shown(&paths.dir));
+        inherited.insert(stop_faults::VARIABLE.to_owned(), shown(&stop_faults::program(&paths)));
 
         Ok(Self {
             commands: commands.clone(),
@@ -129,7 +131,9 @@ impl Launch {
                 |(name, value): &(String, String)| name.starts_with("SHAKEDOWN_") && !value.is_empty();
 
             // The variables of tools would replace those that the service was given for its own use.
-            let environment = variables.filter(is_wanted).collect();
+            let mut environment = Vec::from_iter(variables.filter(is_wanted));
+            let program = stop_faults::program(&RunPaths::new(guardian::Container::RUN));
+            environment.push((stop_faults::VARIABLE.to_owned(), shown(&program)));
             return Ok(SpawnCommand { environment, ..SpawnCommand::new(OpenExecutable::default(), words) });
         }
 
@@ -310,7 +314,7 @@ impl Launch {
         };
         format!(
             "The test may have a fixed address, and be talking to some other database: let it connect to the address in \
-             {variables}. {localhost}. A test runner may also have skipped its tests, or used a cache (`go test` needs `-count=1`)"
+             {variables}. {localhost}"
         )
     }
 }

@@ -1,11 +1,12 @@
 //! The nemesis of a run: the planned faults, those of an extended load, and the restart after it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 use formats::requirement::Requirement;
 use history::ScheduledFault;
-use nemesis::runner::{self, Cases, LoadProgress, Part, Rules};
+use nemesis::runner::{self, Cases, Gate, LoadProgress, Part, Rules};
 use nemesis::{Hits, Kind};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -51,11 +52,13 @@ impl Run<'_> {
         let served = (!allows_long_outage).then(|| self.recorder.counts.served.clone());
         let progress = LoadProgress { served: load.progress.clone(), end: begin + plan.load_time() };
         let timing = plan.fault_timing();
+        let paced = self.commands.as_ref().filter(|_| plan.is_paced_by_commands());
         let rules = Rules {
             quorum: timing.quorum,
             served,
-            // An execution of a command may take longer than all faults.
             progress: (timing.is_free() && self.commands.is_none()).then_some(progress),
+            gate: paced.map(|commands| commands.pacing.clone() as Arc<dyn Gate>),
+            is_suspended: self.commands.as_ref().map(|commands| commands.is_suspended()),
             has_quiet_times: timing.quiet.is_some(),
             cases: Some(cases),
         };

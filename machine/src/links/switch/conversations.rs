@@ -45,6 +45,7 @@ impl Conversations {
             let replies = Replies::new(&mut self.rng, frame::is_probe(packet));
             let accepted = Conversation { answered: acknowledged, replies, loss: None };
             self.by_ports.insert(segment.ports, accepted);
+            self.requests.counters.lock().switched.made += usize::from(!frame::is_probe(packet));
         }
 
         let conversation = self.by_ports.get_mut(&segment.ports)?;

@@ -226,8 +226,10 @@ impl Path {
         let rule = *self.view.rule.borrow();
         let sent = self.newly_sent(packet);
         self.count(packet, sent, |counters| &mut counters.bytes_in);
+        self.count(packet, sent, |counters| &mut counters.switched.made);
         if self.is_from_clients && frame::segment(packet).is_some_and(|segment| segment.is_first) {
             self.count(packet, 1, |counters| &mut counters.connections);
+            self.count(packet, 1, |counters| &mut counters.switched.tried);
         }
         if rule.held {
             self.count(packet, packet.len(), |counters| &mut counters.bytes_held);

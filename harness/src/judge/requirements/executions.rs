@@ -1,0 +1,45 @@
+//! Whether the executions of a load have met its faults, and have ended.
+
+use history::{Operation, Operations, RunEvent};
+use workloads::commands::Prefix;
+use workloads::commands::end::{NoContact, status, was_late};
+
+pub(super) const NO_CONTACT_ADVICE: &str = "The test runner may have taken its result from a cache (`go test` needs `-count=1`, \
+    Gradle `--rerun-tasks`, Bazel `--nocache_test_results`), or skipped its tests.";
+
+/// Those that have used the nodes, or tried to, during a fault with an effect. A check beside the drivers makes no load.
+pub(in crate::judge) fn under_faults(operations: &Operations, events: &[RunEvent]) -> Vec<Operation> {
+    let has_drivers = operations.iter().any(|one| Prefix::of(&one.f).is_some_and(Prefix::is_driver));
+
+    let mut met = checker::commands::under_faults(operations, events);
+    met.retain(|one| NoContact::of(one) != Some(NoContact::Untried));
+    met.retain(|one| !has_drivers || Prefix::of(&one.f) != Some(Prefix::Anytime));
+    met
+}
+
+/// Sentences with the cause and the fix, if there is no such execution.
+pub(super) fn none_under_faults(operations: &Operations, events: &[RunEvent]) -> Option<String> {
+    if !under_faults(operations, events).is_empty() {
+        return None;
+    }
+
+    Some(match operations.iter().filter(|one| NoContact::of(one).is_some()).count() {
+        0 => "The commands met no fault with an effect. Leave --time-limit out or raise it, or use other faults.".to_owned(),
+        silent => format!(
+            "{silent} of {} executions passed without connecting to any node, and no other met a fault. {NO_CONTACT_ADVICE}",
+            operations.len()
+        ),
+    })
+}
+
+/// The same about the first execution that has used up its time.
+pub(super) fn first_hang(operations: &Operations) -> Option<String> {
+    let late = operations.iter().find(was_late)?;
+    Some(format!(
+        "`{}` had no result although no fault was active (started at {}, {}). It may hang after a broken connection. If it \
+         needs longer, raise --test-timeout, or `timeout` of the workload.",
+        late.f,
+        late.call,
+        status(&late)?
+    ))
+}
