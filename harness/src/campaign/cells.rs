@@ -74,17 +74,18 @@ fn planned(arguments: &Arguments) -> anyhow::Result<Plan> {
     arguments.and(&Arguments { seed: Some(1), ..Arguments::default() })?.plan()
 }
 
-/// Maintenance that the user has not asked for is left out: known failures and trends refer to the name of a cell,
-/// which must not change when a system gets another operation.
+/// Maintenance and faults of clients that the user has not asked for are left out: known failures and trends refer to the name of
+/// a cell, which must not change when such a default is added.
 fn faults_in_name(plan: &Plan, arguments: &Arguments) -> anyhow::Result<Vec<String>> {
     let policy = plan.target.faults();
     let are_chosen = !arguments.over(&described(&*plan.target)?).nemesis.is_empty()
         || policy.is_users_choice && policy.survived.is_some();
 
-    let named = plan
-        .nemesis
-        .iter()
-        .filter(|fault| are_chosen || !matches!(fault.kind(), Kind::Operation | Kind::Transfer));
+    let is_added = |fault: &Nemesis| {
+        matches!(fault.kind(), Kind::Operation | Kind::Transfer)
+            || fault.concerns_only_clients() && plan.chosen_faults.contains(&fault.to_string())
+    };
+    let named = plan.nemesis.iter().filter(|fault| are_chosen || !is_added(fault));
     Ok(named.map(Nemesis::to_string).collect())
 }
 
@@ -379,10 +380,11 @@ mod tests {
     }
 
     #[test]
-    fn default_maintenance_is_not_in_the_name_of_a_cell() {
+    fn added_defaults_are_not_in_the_name_of_a_cell() {
         let name = |line: &str| PlannedCell::of(None, arguments(line)).unwrap().0.cell.name;
         assert_eq!(name("etcd --nodes=1"), "etcd/mixed/kill+pause+power@acked/1");
         assert_eq!(name("etcd --nodes=1 --faults=operation:compact"), "etcd/mixed/operation:compact/1");
+        assert!(!name("etcd --nodes=1 --test=true").contains("clients"));
     }
 
     #[test]
