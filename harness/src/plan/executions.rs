@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nemesis::Kind;
+use nemesis::{Kind, Nemesis};
 
 use super::Plan;
 
@@ -10,6 +10,8 @@ use super::Plan;
 pub(crate) const WANTED_EXECUTIONS: usize = 3;
 /// The faults that shakedown chose extend it only to this length.
 pub(crate) const TIME_FOR_CHOSEN_FAULTS: Duration = Duration::from_secs(120);
+/// A fault of replies meets few of the requests of a test, so it should take effect so often in that time.
+pub(crate) const WANTED_REPLY_FAULTS: usize = 4;
 /// The default extension of a load without a typed limit, as a multiple of the time limit of a command.
 const EXTENSION_TIMEOUTS: u32 = 2 * WANTED_EXECUTIONS as u32;
 const EXTENSION_LIMIT: Duration = Duration::from_hours(24);
@@ -31,6 +33,17 @@ impl Plan {
         })
     }
 
+    /// The faults of replies that shakedown chose and repeats. The usual extension of a typed limit is not spent on that.
+    pub(crate) fn repeated_faults(&self) -> Vec<String> {
+        let has_time = self.is_paced_by_commands() && self.extension() > self.time_limit();
+        let expects_faults = self.commands.as_ref().is_some_and(|commands| commands.expects_faults);
+
+        // A late reply leaves nothing behind that a later execution of an ordinary test could find.
+        let is_useful = |kind: Kind| kind == Kind::LostReply || kind == Kind::LateReply && expects_faults;
+        let useful = self.nemesis.iter().filter(|fault| has_time && is_useful(fault.kind()));
+        useful.map(Nemesis::to_string).filter(|name| self.chosen_faults.contains(name)).collect()
+    }
+
     /// The time from one fault to the next. An ordinary test has an execution without faults between them.
     fn time_for_each_fault(&self, test: Duration) -> Duration {
         let is_ordinary = self.commands.as_ref().is_some_and(|commands| !commands.expects_faults);
@@ -42,7 +55,8 @@ impl Plan {
         let time_for = |faults: usize| self.time_for_each_fault(test) * faults as u32;
         let named = self.nemesis.len().saturating_sub(self.chosen_faults.len());
 
-        let for_all = time_for(self.nemesis.len()).min(TIME_FOR_CHOSEN_FAULTS);
+        let repeats = self.repeated_faults().len() * WANTED_REPLY_FAULTS;
+        let for_all = time_for(self.nemesis.len() + repeats).min(TIME_FOR_CHOSEN_FAULTS);
         let needed = time_for(named.max(WANTED_EXECUTIONS)).max(for_all);
         Duration::from_secs(needed.as_secs()).clamp(self.load_time(), self.load_time() + self.extension())
     }

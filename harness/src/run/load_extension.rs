@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::cluster::reach::Reach;
 use crate::judge::requirements::{counted, of_faults};
 use crate::load::commands::Pacing;
-use crate::plan::{Plan, TIME_FOR_CHOSEN_FAULTS};
+use crate::plan::{Plan, TIME_FOR_CHOSEN_FAULTS, WANTED_REPLY_FAULTS};
 use crate::progress::Progress;
 use crate::store::Record;
 
@@ -91,6 +91,7 @@ impl Extension {
             meter: Some(CoverageMeter {
                 reach: Some(reach),
                 chosen_faults: plan.chosen_faults.clone(),
+                repeated_faults: plan.repeated_faults(),
                 ..meter
             }),
             progress: progress.clone(),
@@ -216,6 +217,7 @@ struct CoverageMeter {
     chosen_faults: Vec<String>,
     /// Whether those have had their time.
     ignores_chosen: bool,
+    repeated_faults: Vec<String>,
 }
 
 impl CoverageMeter {
@@ -236,6 +238,7 @@ impl CoverageMeter {
             reach: None,
             chosen_faults: Vec::new(),
             ignores_chosen: false,
+            repeated_faults: Vec::new(),
         }
     }
 
@@ -290,10 +293,22 @@ impl CoverageMeter {
             let operations = self.pairing.operations();
             let mut measured = self.counted.measure(&self.info, operations, events, &[]);
             measured.retain(|one| !is_futile(&one.need));
+            measured.iter_mut().for_each(|one| self.ask_for_repeats(one));
             self.forget_unnoticed(&mut measured);
             if is_end || measured.iter().all(Measured::is_met) && self.unmet_by_faults(events).is_empty() {
                 return Ok(measured);
             }
+        }
+    }
+
+    /// The verdict needs one effect of a repeated fault. More of them only add to its worth.
+    fn ask_for_repeats(&self, measured: &mut Measured) {
+        if let Need::Effect(fault) = &measured.need
+            && self.repeated_faults.contains(fault)
+        {
+            measured.least = WANTED_REPLY_FAULTS as u64;
+            measured.words =
+                format!("{} of {} `{fault}` faults have had an effect", measured.found, measured.least);
         }
     }
 
@@ -306,7 +321,7 @@ impl CoverageMeter {
             _ => None,
         };
         let given_up = Vec::from_iter(measured.iter().filter_map(unnoticed));
-        measured.retain(|one| !given_up.contains(&one.need));
+        measured.retain(|one| one.found > 0 || !given_up.contains(&one.need));
     }
 
     /// Reads the next `count` events; `false` if the file has fewer.
