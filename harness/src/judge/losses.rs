@@ -24,7 +24,10 @@ fn is_loss(anomaly: &Anomaly, operations: &Operations, events: &[RunEvent], role
     let find = |index: u64| operations.position_of(index).map(|at| operations.get(at));
     let Some(failing) = anomaly.contradiction.and_then(find) else { return false };
 
-    anomaly.operations.iter().copied().filter_map(find).any(|write| {
+    // A proof can also have the write of the old value, which a later one has replaced.
+    let proof = anomaly.operations.iter().copied().filter_map(find);
+    let writes = proof.filter(|one| written(one).is_some() && one.ret < Some(failing.call));
+    writes.max_by_key(|write| write.ret).is_some_and(|write| {
         let Some((value, acknowledged)) = written(&write).zip(write.ret) else { return false };
         let have_exited =
             |nodes: &[NodeId]| nodes.iter().all(|node| has_exited(events, node, acknowledged, failing.call));
@@ -67,11 +70,19 @@ mod tests {
 
     /// The title of a read of 1 after a write of 2, if these of two nodes exit in between, and a last read returns `last`.
     fn title(exited: &[&str], last: u64) -> String {
-        let steps = [
-            ("write", json!(2), Value::Null),
-            ("read", Value::Null, json!(1)),
-            ("read", Value::Null, json!(last)),
-        ];
+        title_of(
+            exited,
+            [
+                ("write", json!(2), Value::Null),
+                ("read", Value::Null, json!(1)),
+                ("read", Value::Null, json!(last)),
+            ],
+        )
+    }
+
+    /// The proof ends with the first read.
+    fn title_of(exited: &[&str], steps: [(&str, Value, Value); 3]) -> String {
+        let read = steps.iter().position(|step| step.0 == "read").unwrap() as u64;
         let operation = |(index, (f, input, output)): (u64, (&str, Value, Value))| {
             let call = Nanos(10 * index);
             let ret = Some(Nanos(call.0 + 1));
@@ -93,8 +104,8 @@ mod tests {
 
         let anomaly = Anomaly {
             title: "stale read".into(),
-            operations: vec![0, 1],
-            contradiction: Some(1),
+            operations: (0..=read).collect(),
+            contradiction: Some(read),
             ..Anomaly::default()
         };
         let mut findings = [Finding::new("linearizable", 3, vec![anomaly], None)];
@@ -113,5 +124,15 @@ mod tests {
         assert_eq!(title(&["n1", "n2"], 3), "lost write");
         assert_eq!(title(&["n1", "n2"], 2), "stale read");
         assert_eq!(title(&["n1"], 3), "stale read");
+    }
+
+    #[test]
+    fn write_that_was_replaced_after_a_restart_is_not_lost() {
+        let steps = [
+            ("write", json!(1), Value::Null),
+            ("write", json!(2), Value::Null),
+            ("read", Value::Null, json!(1)),
+        ];
+        assert_eq!(title_of(&["n1", "n2"], steps), "stale read");
     }
 }
