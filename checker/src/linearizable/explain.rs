@@ -230,7 +230,16 @@ impl Explanation<'_> {
         let last_failed = failed.iter().copied().max_by_key(|at| operations.call(*at));
         let Some(writer) = last_failed.or_else(|| writers(value).min_by_key(|at| operations.call(*at)))
         else {
-            return Some((format!("No operation ever wrote {shown}. {}", self.ended()), "garbage read"));
+            let elsewhere =
+                (0..operations.len()).filter(|at| writes(operations, *at, value) && is_possible(*at));
+            let mut keys = elsewhere.filter_map(|at| operations.get(at).key);
+
+            // A value that several keys had is no clue.
+            let origin = match keys.next().filter(|first| keys.all(|key| key == *first)) {
+                Some(key) => format!("The value {shown} belongs to another key: it was written to {key}"),
+                None => format!("No operation ever wrote {shown}"),
+            };
+            return Some((format!("{origin}. {}", self.ended()), "garbage read"));
         };
         let [begin, end] = Precision::show_all([operations.call(writer), end]);
         let (function, by) = (noun(function(operations, writer)), who(&operations.get(writer)));
