@@ -286,10 +286,11 @@ impl RunCluster {
         self.own_requests.iter().all(|request| matches!(request, Request::Own { .. }))
     }
 
-    /// Makes a running node print its stacks, if its description says how. Returns whether it does.
+    /// Makes a running node print its stacks, if its description or its runtime says how. Returns whether it does.
     pub(crate) fn request_stacks(&self, node: &NodeId) -> bool {
         let signal = match self.process_options(node).stack_signal {
             Some(_) if self.processes.identity(node).is_none() => return false,
+            None if self.processes.prints_stacks_at_quit(node) => Signal::QUIT,
             None => return false,
             Some(StackSignal::Quit) => Signal::QUIT,
             Some(StackSignal::Abrt) => Signal::ABORT,

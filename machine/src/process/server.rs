@@ -3,6 +3,8 @@
 //! Faults apply to all processes of a node, but only the server's reaction shows that they have reached it.
 
 use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -56,6 +58,12 @@ impl Processes {
         }
     }
 
+    /// Whether the server of a node is certain to be a program in Go, or a JVM. Any other one may just die of SIGQUIT.
+    pub fn prints_stacks_at_quit(&self, node: &NodeId) -> bool {
+        let servers = self.servers(node).unwrap_or_default();
+        !servers.is_empty() && servers.iter().all(|server| is_go_or_java(server).unwrap_or(false))
+    }
+
     /// What a node has done with its simulated disk, if it has one.
     pub fn disk_usage(&self, node: &NodeId) -> Option<Arc<Usage>> {
         self.disk(node).map(|disk| Arc::clone(&disk.usage))
@@ -75,4 +83,19 @@ impl Processes {
         let holds_one = |process: &Identity| !procfs::sockets(process.pid).is_disjoint(sockets);
         self.tree(node).into_iter().filter(holds_one).collect()
     }
+}
+
+fn is_go_or_java(process: &Identity) -> io::Result<bool> {
+    // The type and the name of the ELF note with the build id, and how far Go's own tools read for it.
+    const GO_NOTE: &[u8] = b"\x04\0\0\0Go\0\0";
+    const HEAD_BYTES: u64 = 32 << 10;
+
+    let executable = format!("/proc/{}/exe", process.pid);
+    if fs::read_link(&executable)?.ends_with("java") {
+        return Ok(fs::read_to_string(format!("/proc/{}/maps", process.pid))?.contains("/libjvm.so"));
+    }
+
+    let mut head = Vec::new();
+    File::open(executable)?.take(HEAD_BYTES).read_to_end(&mut head)?;
+    Ok(head.windows(GO_NOTE.len()).any(|bytes| bytes == GO_NOTE))
 }

@@ -225,7 +225,7 @@ pub(super) struct Description {
     pub(super) refuses_root: bool,
     /// The signal for a clean shutdown. Default: the `STOPSIGNAL` of an image, or else `TERM`.
     pub(super) stop_signal: Option<StopSignal>,
-    /// The signal that makes an unresponsive server log its stacks: `QUIT` for Go and Java.
+    /// The signal that makes an unresponsive server log its stacks. Default: `QUIT` for Go and Java, else none.
     pub(super) stack_signal: Option<StackSignal>,
     /// With `on-failure`, a node that exits with a failure status because of a fault is started again, and that exit
     /// is not a violation. `always` also restarts and tolerates status 0, without a fault. Default: `no`.

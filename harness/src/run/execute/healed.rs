@@ -322,8 +322,13 @@ impl Run<'_> {
             }
         }
 
+        let is_running = suspects.iter().any(|node| cluster.processes.identity(node).is_some());
         suspects.retain(|node| cluster.request_stacks(node));
         if suspects.is_empty() {
+            if is_running && !crate::cluster::varied_data::is_built_in(self.plan) {
+                let detail = "If the server prints its stacks at a signal, name that in `stack_signal` of the description.";
+                self.sink.caveat(Caveat::Remark { detail: detail.to_owned() });
+            }
             return Ok(());
         }
         let names = Vec::from_iter(suspects.iter().map(ToString::to_string)).join(", ");
