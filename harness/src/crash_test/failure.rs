@@ -116,6 +116,13 @@ impl Failure {
         self.anomaly.title = kind.replace('-', " ");
     }
 
+    /// The data that it calls lost has appeared. The kind stays, because users match it.
+    pub(super) fn make_stale(&mut self) {
+        "stale read".clone_into(&mut self.anomaly.title);
+        let seen = "The first reads after the start missed data that later reads returned. ";
+        self.anomaly.explanation.insert_str(0, seen);
+    }
+
     pub(super) fn make_refusal(&mut self, is_bug: bool) {
         self.sign = Sign::Refusal { is_bug };
         self.rename(REFUSAL_KIND);

@@ -1,6 +1,7 @@
 //! The history of a crash state: the recorded one up to the cut, and what new clients do after each start.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use history::{Declined, Event, EventKind, Nanos, NodeId, RunEvent};
 use workloads::outcome::Exchange;
@@ -12,6 +13,7 @@ use super::job::Job;
 use super::judging::{Judgement, Period};
 use super::nodes::{Nodes, Wait};
 use super::recording::Recorded;
+use super::trial::Mode;
 use crate::judge::FinalState;
 use crate::load::stop::Stop;
 use crate::load::{Load, Session};
@@ -22,6 +24,9 @@ const WRITES: u32 = 6;
 const TEMPLATES_PER_WORKER: u64 = 64;
 /// After so many failures of one read, all reads begin again with a new session.
 const READ_ATTEMPTS: u32 = 3;
+/// How long missing data may take to appear before it is called lost, in election timeouts and at least.
+const LATE_TIMEOUTS: u32 = 3;
+const LATE_TIME: Duration = Duration::from_secs(4);
 
 pub(super) struct Requests<'a> {
     job: &'a Job<'a>,
@@ -30,8 +35,7 @@ pub(super) struct Requests<'a> {
     pub(super) period: Period,
     /// The number of the next template. No earlier one has its values.
     used: u64,
-    /// Whether missing data gets time to appear, where the workload allows that.
-    is_patient: bool,
+    mode: Mode,
     /// That after the last reads, if it had no failure.
     pub(super) judgement: Option<Judgement>,
     /// Whether a write of the trial was acknowledged.
@@ -39,7 +43,7 @@ pub(super) struct Requests<'a> {
 }
 
 impl<'a> Requests<'a> {
-    pub(super) async fn after(job: &'a Job<'a>, recorded: &Recorded, cut: Nanos, is_patient: bool) -> Self {
+    pub(super) async fn after(job: &'a Job<'a>, recorded: &Recorded, cut: Nanos, mode: Mode) -> Self {
         job.memory.clear().await;
 
         // No consumer from before the crash holds a message any more.
@@ -53,7 +57,7 @@ impl<'a> Requests<'a> {
             history: cut_history::until(&recorded.history, cut, is_message_queue),
             period: Period { began: recorder.clock.now(), resumed: cut + pause },
             used: recorded.templates_at(cut),
-            is_patient,
+            mode,
             judgement: None,
             has_written: false,
         }
@@ -107,6 +111,7 @@ impl<'a> Requests<'a> {
         let templates = self.final_templates();
         let asked = if through_all { nodes.serving().into_iter().map(Some).collect() } else { vec![None] };
 
+        let before_reads = self.history.len();
         let is_quick = nodes.limit < self.job.full_limit();
         let mut wait =
             Wait::new(settle.filter(|time| !is_quick || *time < nodes.limit).unwrap_or(nodes.limit));
@@ -118,7 +123,7 @@ impl<'a> Requests<'a> {
             let observed = self.job.observe(self.period, None).await?;
             let mut judgement = self.job.judge(&self.history, FinalState::Complete, observed, None)?;
 
-            let Some(failure) = judgement.failure.take() else {
+            let Some(mut failure) = judgement.failure.take() else {
                 // Only a queue that was found empty shows what it has lost.
                 if consumes
                     && judgement.undecided().or(judgement.untested()).is_some()
@@ -133,15 +138,50 @@ impl<'a> Requests<'a> {
             // Waiting brings missing data, but does not take back a wrong response.
             let is_damaged = failure.anomaly.kind == checker::wrong_bytes::KIND;
             if !may_be_late || is_damaged || failure.sign != Sign::Proof {
+                let is_loss =
+                    self.mode == Mode::Confirming && failure.anomaly.title == checker::verdict::LOST_WRITE;
+                if is_loss && self.appears_later(nodes, &asked, &templates, before_reads).await? {
+                    failure.make_stale();
+                }
                 return failure.raise();
             }
-            if !self.is_patient || !wait.goes_on().await {
+            if self.mode == Mode::ExpectingLoss || !wait.goes_on().await {
                 return Failure { sign: Sign::Missing, ..failure }.raise();
             }
             if !consumes {
                 self.make_ordinary();
             }
         }
+    }
+
+    /// Whether later reads would be right in place of those from this position of the history. They are not kept, so that the proof stays as it is.
+    async fn appears_later(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        asked: &[Option<NodeId>],
+        templates: &[Template],
+        position: usize,
+    ) -> anyhow::Result<bool> {
+        let first_reads = self.history.split_off(position);
+        let mut wait = Wait::new(LATE_TIME.max(self.job.plan.target.election_timeout() * LATE_TIMEOUTS));
+
+        let mut has_appeared = false;
+        let mut is_serving = true;
+        while !has_appeared && is_serving && wait.goes_on().await {
+            for node in asked {
+                is_serving =
+                    is_serving && self.perform_all(nodes, node.as_ref(), templates, true).await.is_ok();
+            }
+            self.collect().await;
+
+            let observed = self.job.observe(self.period, None).await?;
+            let judgement = self.job.judge(&self.history, FinalState::Complete, observed, None)?;
+            has_appeared = is_serving && judgement.failure.is_none() && judgement.undecided().is_none();
+            self.history.truncate(position);
+        }
+
+        self.history.extend(first_reads);
+        Ok(has_appeared)
     }
 
     /// Earlier reads are not final any more.

@@ -179,7 +179,7 @@ impl<'a> Trial<'a> {
             case,
             mode,
             nodes: Nodes::new(job, limit),
-            requests: Requests::after(job, recorded, cut, mode != Mode::ExpectingLoss).await,
+            requests: Requests::after(job, recorded, cut, mode).await,
             majority: Vec::new(),
             is_at_second_start: false,
         }
