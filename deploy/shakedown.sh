@@ -1,6 +1,7 @@
 #!/bin/sh
 # The steps of the shakedown jobs. They also work on your own machine, from the root of the repository:
 #   sh ci/shakedown.sh install|allow|doctor|build|nightly|short|report
+# `nightly` continues a night that was interrupted, and takes further options, such as `--budget 10m`.
 set -eu
 
 # Where shakedown comes from. Set either a release archive (a URL or a file) and its checksum,
@@ -75,10 +76,9 @@ allow() {
 }
 
 campaign() {
-  rm -rf $out/campaign
   # The step `report` writes the job summary, so that there is one after a timeout too.
   unset GITHUB_STEP_SUMMARY
-  exec shakedown campaign --config campaign.toml --out $out/campaign "$@"
+  exec shakedown campaign --config campaign.toml --out $out/campaign --replace "$@"
 }
 
 report() {

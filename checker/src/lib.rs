@@ -90,6 +90,8 @@ mod plain;
 mod rows;
 #[cfg(test)]
 mod sentences;
+#[doc(hidden)]
+pub mod symptom;
 mod text;
 mod verdicts;
 

@@ -10,7 +10,7 @@ use harness::campaign::{
     add_previous, results, today,
 };
 use harness::plan::{self, AccessArguments, Arguments, CommandOptions, Options, separated};
-use harness::{FreeSpace, duration, exit, print, typed_time};
+use harness::{duration, exit, print, typed_time};
 use history::MissingFault;
 use internal::lists::distinct;
 use internal::text::count;
@@ -30,6 +30,9 @@ pub(super) struct Args {
     what: PlanOptions,
     #[command(flatten)]
     how: RunOptions,
+    /// Remove the campaign that --out has, unless it is this one and was interrupted
+    #[arg(long, requires = "out")]
+    replace: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -134,7 +137,7 @@ struct PlanOptions {
 #[derive(Debug, clap::Args)]
 struct RunOptions {
     /// Start no run that would not end within this time, such as 1h
-    #[arg(long, value_parser = duration, value_name = "TIME")]
+    #[arg(long, value_parser = duration, value_name = "TIME", overrides_with = "budget")]
     budget: Option<Duration>,
     /// How many runs at once [default: the number of CPUs]
     #[arg(long)]
@@ -179,7 +182,7 @@ enum Engine {
 
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
     match args.command {
-        None => all(&args.what, &args.how),
+        None => all(&args),
         Some(Command::Plan { what, out }) => {
             let plan = with_previous(inputs(&what, Machine::Any)?, &what, None)?;
             plan.write(&out)?;
@@ -203,14 +206,23 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
 }
 
 /// Plans, runs and merges.
-fn all(what: &PlanOptions, how: &RunOptions) -> anyhow::Result<u8> {
+fn all(Args { what, how, replace, .. }: &Args) -> anyhow::Result<u8> {
     let inputs = inputs(what, Machine::This)?;
     let new = CampaignPlan::new(&inputs);
     let folder = how.out.clone().unwrap_or_else(|| place(&new));
-    let plan = match CampaignPlan::read(&folder.join("plan.jsonl")) {
-        Ok(old) if old.header.id == new.header.id => old,
-        _ => with_previous(inputs, what, how.budget.map(|budget| Length::Budget(budget, jobs(how.jobs))))?,
+    let stored = CampaignPlan::read(&folder.join("plan.jsonl")).ok();
+    let continues = |old: &CampaignPlan| {
+        old.header.id == new.header.id && (!replace || Directory::is_unfinished(&folder))
     };
+    if let Some(old) = stored.filter(continues) {
+        return run_and_merge(old, &folder, how, None);
+    }
+
+    // --previous may name the campaign that is replaced.
+    let plan = with_previous(inputs, what, how.budget.map(|budget| Length::Budget(budget, jobs(how.jobs))))?;
+    if *replace {
+        Directory::clear(&folder)?;
+    }
     run_and_merge(plan, &folder, how, None)
 }
 
@@ -270,12 +282,7 @@ fn run_and_merge(
         );
     }
     campaign::run(&directory, Settings { jobs, budget: how.budget, shard })?;
-    let Some(shard) = shard else {
-        // The runs that a full disk has prevented are not missing from an open-ended plan.
-        let is_cut_short = is_open_ended && FreeSpace::of(folder).is_full();
-        let least = if is_cut_short { exit::INFRASTRUCTURE } else { exit::VALID };
-        return Ok(exit::most_severe(&[report(&[folder.to_owned()], folder)?, least]));
-    };
+    let Some(shard) = shard else { return report(&[folder.to_owned()], folder) };
 
     // The others run elsewhere, and only all together have to cover enough.
     let own: Vec<_> = directory.plan.runs.iter().filter(|run| shard.has(run)).cloned().collect();

@@ -11,10 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use formats::campaign::{Failure, Figures, Gone, Past, Row, Status, Summary, UNEXPECTED_PASS};
+use formats::campaign::{
+    Figures, Gone, Past, PlanHeader, PlannedRun, Row, Status, Summary, UNEXPECTED_PASS, by_cell,
+};
 use harness::campaign;
 use harness::exit::{self, usage};
-use jiff::civil::Date;
 use serde::Serialize;
 
 /// Smaller values count as this one, because zero has no logarithm.
@@ -290,16 +291,34 @@ impl Comparison {
 
 /// The failures that are gone, with the evidence.
 fn gone(before: &Side, after: &Side) -> Vec<GoneFailure> {
-    let mut past = Past::default();
-    for side in [before, after] {
-        past.add(Date::default(), &side.commit, &side.runs);
+    let cells = [before, after].map(|side| (side, by_cell(&side.runs)));
+    let still = failures(&after.runs);
+
+    let mut gone = Vec::new();
+    for (cell, kind) in failures(&before.runs).difference(&still) {
+        let mut plan = PlanHeader::default();
+        for (side, cells) in &cells {
+            let rows = cells.get(cell).into_iter().flatten().zip(1..);
+            // Runs outside a campaign all have the same number.
+            let numbered = |(row, run): (&&Row, u32)| Row {
+                planned: PlannedRun { run, ..row.planned.clone() },
+                ..(*row).clone()
+            };
+            plan.about.insert("commit".to_owned(), side.commit.clone());
+            plan.past = Past::after(&plan, &Vec::from_iter(rows.map(numbered)));
+        }
+
+        if let Some(bug) = plan.past.bugs.into_iter().find(|bug| bug.has_kind(kind))
+            && let Some(state @ (Gone::Fixed | Gone::Flaky | Gone::NotSeen)) = bug.state
+        {
+            gone.push(GoneFailure {
+                failure: format!("{cell}: {kind}"),
+                state: state.name(),
+                reason: bug.remark,
+            });
+        }
     }
-    let entry = |(failure, gone, reason): (&Failure, Gone, String)| GoneFailure {
-        failure: format!("{}: {}", failure.cell, failure.kind),
-        state: gone.name(),
-        reason,
-    };
-    past.gone(&after.commit, &after.runs).into_iter().map(entry).collect()
+    gone
 }
 
 /// Cells with the kinds of their anomalies, and those whose expected violation did not appear.

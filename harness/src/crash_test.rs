@@ -188,8 +188,14 @@ impl Shared<'_> {
         }
 
         let tally = self.tally.lock();
-        let has_result =
-            elapsed >= budget + confirming && !tally.is_investigating() && tally.has_enough_states();
+
+        // In an exploration other runs wait for the time, and make up for too few states.
+        let is_explored = self.plan.labels.campaign.as_ref().is_some_and(|campaign| campaign.explores);
+        let is_enough = match is_explored {
+            true => tally.has_enough_states() || elapsed >= budget + budget / 2,
+            false => tally.has_enough_states() && elapsed >= budget + confirming,
+        };
+        let has_result = is_enough && !tally.is_investigating();
         has_result || tally.is_violated() || elapsed >= budget.saturating_mul(MOST_BUDGETS)
     }
 

@@ -23,6 +23,7 @@ mod terms;
 #[cfg(test)]
 mod tests;
 pub(crate) mod untested;
+pub(crate) mod varied;
 
 use std::path::Path;
 use std::time::Instant;
@@ -118,7 +119,8 @@ pub fn run_as(
 
     let judge = Judge::of_run(&record, paths, claim)?;
     let mut remarks = Vec::new();
-    let (observed, truncation) = load(&record, paths, unrecorded, &mut remarks)?;
+    let (mut observed, truncation) = load(&record, paths, unrecorded, &mut remarks)?;
+    observed.data = varied::read(paths).map(Into::into);
 
     let mut verdict = judge.judge(&observed, budget);
     if let Some(check) = verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {

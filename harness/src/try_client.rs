@@ -12,6 +12,7 @@ mod nodes;
 mod observers;
 mod output;
 mod own_functions;
+mod samples;
 mod serving;
 
 use std::path::Path;
@@ -98,7 +99,11 @@ async fn with_cluster(
         if plan.commands.is_some() {
             return commands::test(plan, &cluster, (&sink, &MemoryRecorder::start(clock)), &output).await;
         }
-        Ok(conclude(target, &test(plan, target, &cluster, &output).await?, &output))
+        let tested = test(plan, target, &cluster, &output).await?;
+        if output.bugs.get() == 0 {
+            samples::send(plan, &cluster, &output).await;
+        }
+        Ok(conclude(target, &tested, &output))
     };
     let result = tokio::select! {
         // Ctrl-C can also end client programs, which is not their bug.

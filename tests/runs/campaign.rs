@@ -78,6 +78,27 @@ fn killed_campaign_goes_on_and_every_run_has_one_result() {
 }
 
 #[test]
+fn killed_night_says_so_and_is_continued_but_a_finished_one_is_replaced() {
+    let dir = Folder::in_memory();
+    let night = "campaign --target liar --workload counter --faults none --explore --time-limit 1s --jobs 1 \
+                 --date 2027-01-01 --out night --replace --budget 10m";
+    let of_runs = "-- --rate 50 --extend 60s";
+
+    let campaign = Running(dir.command(&format!("{night} {of_runs}")).stdout(Stdio::null()).spawn().unwrap());
+    wait_for("the end of a run", || results(&dir).pop());
+    drop(campaign);
+    fs::File::open(dir.join("night/results.jsonl")).unwrap().lock().unwrap();
+    assert_has(&dir.run(5, "campaign merge night --out report"), &["campaign: Interrupted"]);
+
+    // No run fits into this budget.
+    let again = format!("{night} --budget 1s {of_runs}");
+    assert_has(&dir.run(0, &again), &["ended earlier"]);
+    dir.write("night/notes", "mine");
+    assert_has(&dir.run(3, &again), &["no run has ended"]);
+    assert_eq!(dir.read("night/notes"), "mine");
+}
+
+#[test]
 fn merged_shards_give_the_page_of_one_directory_and_a_missing_one_is_not_run() {
     let dir = planned("2027-01-01");
     // The known failure has expired, and each shard has a run of it.

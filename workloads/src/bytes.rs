@@ -8,6 +8,7 @@
 
 mod client;
 mod limits;
+mod sent;
 mod shape;
 mod support;
 
@@ -18,6 +19,7 @@ use std::time::{Duration, Instant};
 
 pub use self::client::{Expanded, UNTERMINATED};
 pub use self::limits::{Characters, LEAST_BYTES, Limits, MOST_KEY_BYTES, MOST_VALUE_BYTES};
+pub use self::sent::Sent;
 pub use self::shape::Shape;
 pub use self::support::{can_vary_key_names, can_vary_values};
 use crate::Rng;

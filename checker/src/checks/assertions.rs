@@ -122,7 +122,8 @@ pub fn covers(named: &str, found: &str) -> bool {
 }
 
 /// Users write kinds into their files, so the hash must never change.
-fn fnv1a(text: &str) -> u32 {
+#[doc(hidden)]
+pub fn fnv1a(text: &str) -> u32 {
     text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 

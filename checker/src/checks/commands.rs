@@ -17,6 +17,7 @@ use rustc_hash::FxHashMap;
 pub use self::message::{failure, first_failure, last_message, with_failure};
 use crate::coverage::{Window, windows};
 use crate::events::{fault_events, faults};
+use crate::symptom::FIRST_FAILURE;
 use crate::text::{Precision, count, joined};
 use crate::{Anomaly, Finding};
 
@@ -139,7 +140,7 @@ fn anomaly(execution: &Operation, faults: &Faults, course: Option<String>, failu
         time(end(execution))
     )];
     sentences.push(match (first_failure(&output.join("\n")), last_message(output.iter().copied())) {
-        (Some(first), _) => format!("Its first failure was `{}`.", first.replace('`', "'")),
+        (Some(first), _) => format!("{FIRST_FAILURE}{}`.", first.replace('`', "'")),
         (None, Some(last)) => format!("Its last message was {}.", internal::text::quoted(last.as_bytes())),
         (None, None) => "It printed no message.".to_owned(),
     });

@@ -10,6 +10,8 @@ use super::plan::{PlannedRun, RunResult};
 /// Options that make no difference: the seed, and the place of a build.
 const IGNORED: [&str; 4] = ["--seed=", "--binary=", "--image=", "--upgrade-to="];
 
+pub(super) const OTHER_OPTIONS: &str = "the runs have other options than before";
+
 /// What is known of a tested build, and the options of the run. Unknown texts are empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -104,7 +106,7 @@ impl Build {
         };
         match options(self) == options(later) {
             true => self.change_of_build(later),
-            false => Change::Unknown("the runs have other options than before"),
+            false => Change::Unknown(OTHER_OPTIONS),
         }
     }
 

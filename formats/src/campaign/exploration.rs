@@ -46,6 +46,12 @@ pub struct Step {
     pub options: Vec<String>,
 }
 
+impl Step {
+    pub fn has_chosen_data(&self) -> bool {
+        self.options.iter().any(|option| option.split('=').next() == Some("--vary"))
+    }
+}
+
 /// The sort of an [`Aspect`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display)]
 #[serde(rename_all = "kebab-case")]
@@ -87,6 +93,28 @@ pub struct RunCoverage {
     pub faults: Vec<String>,
     /// The situations that a case has reached.
     pub situations: Vec<String>,
+    /// Whether the end of the budget is the reason for its low coverage.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_off: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub samples: Option<FailedSamples>,
+}
+
+/// Samples of varied data that were neither returned nor refused.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedSamples {
+    /// Sentences on those that were acknowledged, and came back changed.
+    pub changed: Vec<String>,
+    /// Sentences on the others.
+    pub undecided: Vec<String>,
+    /// The lines of a table `[limits]` that excludes them all.
+    pub limits: Vec<String>,
+}
+
+impl FailedSamples {
+    pub fn table(&self) -> String {
+        format!("[limits]\n{}", self.limits.join("\n"))
+    }
 }
 
 /// An aspect, and what the runs of a night have done about it.

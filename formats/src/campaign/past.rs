@@ -1,84 +1,43 @@
-//! What the campaigns of one name have found so far: since when a failure is there, and what became of those that are gone.
+//! The record that the campaigns of one name carry from night to night. Only [`Past::after`] adds a night to it.
 //!
-//! A failure that no run had is *flaky* if the same build ran with the same options. It is *fixed* if the build is another one, and
-//! so many runs passed in a row that chance explains them in less than one of twenty cases. Otherwise nothing is known of it but that
-//! it was not seen.
+//! Guarantees: a symptom that no open bug has starts a new bug. A bug leaves only after it was reported as fixed, flaky or no
+//! longer tested.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
+use internal::lists::Order;
 use jiff::ToSpan;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::bug::{Bug, Gone};
 use super::build::{Build, Change};
-use super::plan::Earlier;
-use super::summary::{Row, Status, by_cell};
-use crate::text::{plural, share};
+use super::plan::{PlanHeader, PlannedRun};
+use super::summary::{Row, Status, Summary, by_cell};
+use super::symptom::{Occurrence, Symptom};
 
-/// For how many days after its last appearance a failure is remembered, and its runs are repeated.
+/// For how many days a closed bug is remembered, and every failed run is repeated.
 pub const REMEMBERED_DAYS: i64 = 14;
 /// For how many days the last passing campaign of a cell is remembered.
 const PASSED_DAYS: i64 = 60;
-/// Chance explains less than this.
-const RARE: f64 = 0.05;
-/// The most runs that a failure is said to need before it counts as fixed.
-const MOST_RUNS: u32 = 1000;
-/// The kind of failure of a run whose expected violation did not appear.
-pub const UNEXPECTED_PASS: &str = "unexpected pass";
 
 /// What earlier campaigns found. In a summary this includes the campaign itself.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Past {
-    /// The failures of the last weeks.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub failures: Vec<Failure>,
+    #[serde(rename = "failures", skip_serializing_if = "Vec::is_empty")]
+    pub bugs: Vec<Bug>,
     /// The date of the last campaign in which a cell passed, by its name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub passed: BTreeMap<String, Date>,
     /// The last build of which nodes started, by the name of the target.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub started: BTreeMap<String, Started>,
-}
-
-/// A kind of failure of a cell.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
-    pub cell: String,
-    /// The kind of the anomaly.
-    pub kind: String,
-    /// The same in words, if it is known.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub title: String,
-    /// The date of the first campaign that had it.
-    pub since: Date,
-    /// The date of the last one.
-    pub last: Date,
-    /// On how many dates it appeared.
-    pub nights: u32,
-    /// Whether the last campaign was the first that had it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_new: bool,
-    /// Whether the last campaign that tested its cell had it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_gone: bool,
-    /// How many runs had it, of those with the failing build.
-    pub failed: u32,
-    /// The runs with the failing build.
-    pub runs: u32,
-    /// How many runs in a row have passed with other builds since.
-    #[serde(default)]
-    pub passed: u32,
-    /// Since when it counts as fixed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fixed: Option<Date>,
-    /// When it had counted as fixed before it came back.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fixed_before: Option<Date>,
-    /// The build that had it last.
-    pub build: Build,
+    /// The workloads, faults and variations that have run on that build, by the name of the target.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tested: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// A build of which nodes started.
@@ -104,25 +63,9 @@ pub struct CampaignLink {
     /// Whether an exploration has chosen the faults of the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub explores: bool,
-}
-
-/// What became of a failure that no run of a campaign had.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display, strum::IntoStaticStr)]
-#[strum(serialize_all = "kebab-case")]
-pub enum Gone {
-    /// Another build passed so often that chance does not explain it.
-    Fixed,
-    /// The same build passed with the same options.
-    Flaky,
-    /// Neither is known.
-    #[strum(to_string = "not seen this time")]
-    NotSeen,
-}
-
-impl Gone {
-    pub fn name(self) -> &'static str {
-        self.into()
-    }
+    /// Whether it has chosen varied data, which the user has not asked for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_chosen_data: bool,
 }
 
 impl Started {
@@ -146,196 +89,195 @@ impl Past {
         *self == Self::default()
     }
 
-    /// Adds a campaign.
-    pub fn add(&mut self, date: Date, commit: &str, runs: &[Row]) {
-        let cells = by_cell(runs);
-        for failure in &mut self.failures {
-            failure.is_new = false;
-            if let Some(rows) = cells.get(failure.cell.as_str()) {
-                failure.follow(date, commit, rows);
-            }
+    /// The record of a plan with its campaign added. `runs` includes those without a result.
+    pub fn after(plan: &PlanHeader, runs: &[Row]) -> Self {
+        let mut past = plan.past.clone();
+        past.migrate(runs);
+        past.forget(plan.date);
+        for bug in &mut past.bugs {
+            bug.is_new = false;
+            bug.remark.clear();
         }
-        for (cell, rows) in cells {
-            let kinds: Vec<&str> = rows.iter().flat_map(|row| kinds(row)).collect();
-            for kind in &kinds {
-                if self.failure(cell, kind).is_none() {
-                    let mut failure = Failure::new(cell, kind, date);
-                    failure.follow(date, commit, &rows);
-                    self.failures.push(failure);
-                }
+
+        let mut found = Occurrence::all(plan, runs);
+        found.retain(Occurrence::is_recorded);
+        past.assign(plan, &found);
+
+        let has_decided = runs.iter().any(|row| row.status.is_decided());
+        for bug in &mut past.bugs {
+            let own = Vec::from_iter(found.iter().filter(|one| bug.has(one)));
+            if own.is_empty() {
+                bug.miss(plan, runs);
+            } else {
+                bug.appear(plan, &own, runs);
             }
-            if kinds.is_empty() && rows.iter().any(|row| row.status == Status::Passed) {
-                self.passed.insert(cell.to_owned(), date);
+            if bug.is_new {
+                bug.remark = plan.past.on_same_build(bug, &own).unwrap_or_default();
             }
+            bug.covers_kinds &= !has_decided;
         }
-        for row in runs.iter().filter(|row| has_started(row)) {
-            let started = Started { date, build: row.build(commit).unwrap_or_default() };
-            self.started.insert(row.planned.cell.target.clone(), started);
-        }
-        let is_recent = |then: Date, days: i64| then.checked_add(days.days()).is_ok_and(|end| date <= end);
-        self.failures.retain(|failure| is_recent(failure.last, REMEMBERED_DAYS));
-        self.passed.retain(|_, then| is_recent(*then, PASSED_DAYS));
-        self.started.retain(|_, started| is_recent(started.date, PASSED_DAYS));
+
+        past.add_builds(plan, runs);
+        past
     }
 
-    /// The failures that no run of the last campaign had although their cells were tested, and what became of them.
-    pub fn gone<'a>(&'a self, commit: &str, runs: &[Row]) -> Vec<(&'a Failure, Gone, String)> {
-        let cells = by_cell(runs);
-        let gone = self.failures.iter().filter_map(|failure| {
-            let (gone, words) = failure.gone(commit, cells.get(failure.cell.as_str())?)?;
-            Some((failure, gone, words))
+    pub fn bug_of(&self, one: &Occurrence<'_>) -> Option<&Bug> {
+        self.bugs.iter().find(|bug| bug.has(one))
+    }
+
+    /// The bugs with their smallest runs: first those that were not retested, and last the closed ones.
+    pub fn to_repeat(&self) -> Vec<(&Bug, &PlannedRun)> {
+        let mut all = Vec::from_iter(self.bugs.iter().filter_map(|bug| Some((bug, bug.run.as_ref()?))));
+        all.order_by_key(|(bug, _)| {
+            (bug.state != Some(Gone::NotRetested), bug.closed.is_some(), bug.retests)
         });
-        gone.collect()
+        all
     }
 
-    /// What is known of a kind of failure in a cell.
-    pub fn failure(&self, cell: &str, kind: &str) -> Option<&Failure> {
-        self.failures.iter().find(|failure| failure.cell == cell && failure.kind == kind)
-    }
+    /// Gives each symptom to a bug. New symptoms are one bug if they resemble each other, or have the same smallest run.
+    fn assign(&mut self, plan: &PlanHeader, found: &[Occurrence<'_>]) {
+        let has_returned = |bug: &mut Bug| bug.fixed.is_some() && found.iter().any(|one| bug.has(one));
+        let mut returned = Vec::from_iter(self.bugs.extract_if(.., has_returned));
 
-    /// The oldest failure of a target that has one of these kinds, and is not fixed.
-    pub fn oldest(&self, target: &str, kinds: &[&str]) -> Option<&Failure> {
-        let is_meant = |failure: &&Failure| failure.is_of(target, kinds) && failure.fixed.is_none();
-        self.failures.iter().filter(is_meant).min_by_key(|failure| (failure.is_new, failure.since))
-    }
-
-    /// Of each bug, an exploration repeats only one run. When that is fixed, so is the bug in all other cells.
-    pub fn spread_fixes(&mut self, date: Date, runs: &[Row]) {
-        for (name, rows) in by_cell(runs) {
-            let target = &rows[0].planned.cell.target;
-            let fixed = self.failures.iter().filter(|one| one.cell == name && one.fixed == Some(date));
-            let kinds = Vec::from_iter(fixed.map(|failure| failure.kind.clone()));
-            let kinds = Vec::from_iter(kinds.iter().map(String::as_str));
-
-            let is_failing = |one: &Failure| one.last == date && !one.is_gone;
-            self.failures.retain(|one| one.fixed.is_some() || is_failing(one) || !one.is_of(target, &kinds));
-        }
-    }
-}
-
-fn has_started(row: &Row) -> bool {
-    let result = row.result.as_ref().filter(|result| result.outcome != RunOutcome::Infrastructure);
-    result.is_some_and(|result| result.kind.as_deref() != Some(NOT_STARTED))
-}
-
-/// The kinds of a run's failures that are remembered.
-fn kinds(row: &Row) -> Vec<&str> {
-    let Some(result) = &row.result else { return Vec::new() };
-    match row.status {
-        Status::Failed if result.kinds.is_empty() => vec![UNEXPECTED_PASS],
-        Status::Failed | Status::Known => {
-            let shown = result.kind.iter().filter(|kind| !result.kinds.contains(kind));
-            result.kinds.iter().chain(shown).map(String::as_str).collect()
-        }
-        // What else fails on a test machine has no history of its own.
-        Status::Infrastructure => result.kind.iter().map(String::as_str).collect(),
-        Status::NotRun | Status::Unknown | Status::LowCoverage | Status::Passed => Vec::new(),
-    }
-}
-
-impl Failure {
-    fn new(cell: &str, kind: &str, date: Date) -> Self {
-        Self {
-            cell: cell.into(),
-            kind: kind.into(),
-            since: date,
-            last: date,
-            is_new: true,
-            ..Self::default()
-        }
-    }
-
-    pub fn is_of(&self, target: &str, kinds: &[&str]) -> bool {
-        let is_of_target = self.cell.strip_prefix(target).is_some_and(|rest| rest.starts_with('/'));
-        is_of_target && kinds.contains(&self.kind.as_str())
-    }
-
-    /// Its kind, in words if they are known.
-    pub fn name(&self) -> &str {
-        if self.title.is_empty() { &self.kind } else { &self.title }
-    }
-
-    /// Adds the runs of a later campaign in its cell.
-    fn follow(&mut self, date: Date, commit: &str, rows: &[&Row]) {
-        let failed: Vec<&&Row> = rows.iter().filter(|row| kinds(row).contains(&self.kind.as_str())).collect();
-        let passed = rows.iter().filter(|row| self.is_passed_by(row)).count() as u32;
-        if let Some(row) = failed.first() {
-            self.appear(date, row);
-            let failed = failed.len() as u32;
-            (self.failed, self.runs) = (self.failed + failed, self.runs + failed + passed);
-            self.build = row.build(commit).unwrap_or_default();
-        } else if passed > 0 {
-            self.is_gone = true;
-            match self.change(commit, rows) {
-                Change::Nothing => self.runs += passed,
-                Change::Build => {
-                    self.passed += passed;
-                    let is_fixed = self.chance(self.passed) < RARE;
-                    self.fixed = self.fixed.or(is_fixed.then_some(date));
-                }
-                Change::Unknown(_) => {}
+        // With the status of their first symptom, because a known bug must not absorb another one.
+        let mut new: Vec<(Status, Bug)> = Vec::new();
+        for one in found {
+            let mut all = self.bugs.iter_mut().chain(new.iter_mut().map(|(_, bug)| bug));
+            if let Some(bug) = all.find(|bug| bug.has(one)) {
+                bug.add_symptom(&one.symptom);
+                continue;
             }
+
+            let is_same = |(status, bug): &&mut (Status, Bug)| {
+                let is_beside = bug.run.as_ref().is_some_and(|run| run.run == one.row.planned.run);
+                let is_alike = || bug.symptoms.iter().any(|symptom| symptom.resembles(&one.symptom));
+                *status == one.status && bug.target == one.cell().target && (is_beside || is_alike())
+            };
+            if let Some((_, bug)) = new.iter_mut().find(is_same) {
+                bug.add_symptom(&one.symptom);
+                continue;
+            }
+
+            let mut bug = Bug::new(plan, one);
+            if let Some(fixed) = returned.extract_if(.., |old| old.has(one)).next() {
+                bug.id = fixed.id;
+                bug.fixed_before = fixed.fixed;
+            }
+            new.push((one.status, bug));
         }
+        self.bugs.extend(new.into_iter().map(|(_, bug)| bug));
     }
 
-    fn appear(&mut self, date: Date, row: &Row) {
-        if let Some(fixed) = self.fixed.take() {
-            *self = Self { fixed_before: Some(fixed), ..Self::new(&self.cell, &self.kind, date) };
-        }
-        // Campaigns of older versions remember only which runs had failed before.
-        let is_first = self.nights == 0 && self.fixed_before.is_none();
-        if let Some(earlier) = self.repeated_by(row).filter(|earlier| is_first && earlier.date < date) {
-            (self.since, self.last, self.nights, self.is_new) = (earlier.date, earlier.date, 1, false);
-        }
-        if let Some(title) = row.result.as_ref().and_then(|result| result.title_of(&self.kind)) {
-            title.clone_into(&mut self.title);
-        }
-        self.nights += u32::from(self.nights == 0 || self.last != date);
-        (self.last, self.is_gone, self.passed) = (date, false, 0);
-    }
-
-    /// The earlier run with this failure whose seed a run has.
-    pub fn repeated_by<'a>(&self, row: &'a Row) -> Option<&'a Earlier> {
-        row.planned.earlier.as_ref().filter(|earlier| earlier.kinds.contains(&self.kind))
-    }
-
-    /// Whether a run shows that this failure does not always appear.
-    fn is_passed_by(&self, row: &Row) -> bool {
-        row.status == Status::Passed || self.kind == NOT_STARTED && has_started(row)
-    }
-
-    /// What is different in the runs of a campaign.
-    fn change(&self, commit: &str, rows: &[&Row]) -> Change {
-        let tested = rows.iter().find_map(|row| row.build(commit));
-        tested.map_or(Change::Unknown("there is no result"), |build| self.build.change(&build))
-    }
-
-    /// The chance that so many runs in a row pass although runs fail as often as before (Laplace's rule of succession).
-    fn chance(&self, passed: u32) -> f64 {
-        let passes = self.runs.saturating_sub(self.failed);
-        (0..passed).map(|n| f64::from(passes + 1 + n) / f64::from(self.runs + 2 + n)).product()
-    }
-
-    /// What became of it, if the runs of the last campaign did not have it.
-    fn gone(&self, commit: &str, rows: &[&Row]) -> Option<(Gone, String)> {
-        if !self.is_gone || !rows.iter().any(|row| self.is_passed_by(row)) {
+    /// Why a new bug was not found before, if an earlier campaign has tested its build.
+    fn on_same_build(&self, bug: &Bug, found: &[&Occurrence<'_>]) -> Option<String> {
+        let tested = self.tested.get(&bug.target)?;
+        if self.started.get(&bug.target)?.build.change_of_build(&bug.build) != Change::Nothing {
             return None;
         }
-        let before = format!("before: {}", share(self.failed as usize, self.runs as usize));
-        let passed = plural(self.passed as usize, "run");
-        let (gone, since) = match self.change(commit, rows) {
-            _ if self.fixed.is_some() => {
-                (Gone::Fixed, format!("; since then {passed} of other builds passed"))
-            }
-            Change::Nothing => (Gone::Flaky, ", with the same build and options".to_owned()),
-            Change::Unknown(why) => (Gone::NotSeen, format!("; the builds cannot be compared: {why}")),
-            Change::Build => {
-                let missing = (self.passed..MOST_RUNS).position(|passed| self.chance(passed) < RARE);
-                let more = missing
-                    .map(|runs| format!("; it counts as fixed after {}", plural(runs, "more passing run")));
-                (Gone::NotSeen, format!("; another build passed {passed}{}", more.unwrap_or_default()))
-            }
+
+        let untested = |one: &&Occurrence<'_>| {
+            let parts = one.cell().ingredients().into_iter().filter(|part| !tested.contains(*part));
+            Vec::from_iter(parts.map(|part| format!("`{part}`")))
         };
-        Some((gone, before + &since))
+        Some(match found.iter().map(untested).min_by_key(Vec::len)? {
+            parts if parts.is_empty() => "The last campaign tested the same build.".to_owned(),
+            parts => format!("The build is the same, but {} had not run on it before.", parts.join(", ")),
+        })
     }
+
+    fn add_builds(&mut self, plan: &PlanHeader, runs: &[Row]) {
+        for (cell, rows) in by_cell(runs) {
+            let has_bug =
+                rows.iter().flat_map(|row| Occurrence::of_run(plan, row)).any(|one| one.is_recorded());
+            if !has_bug && rows.iter().any(|row| row.status == Status::Passed) {
+                self.passed.insert(cell.to_owned(), plan.date);
+            }
+        }
+
+        for row in runs.iter().filter(|row| has_started(row)) {
+            let cell = &row.planned.cell;
+            let build = row.build(plan.commit()).unwrap_or_default();
+            let tested = self.tested.entry(cell.target.clone()).or_default();
+
+            let before = self.started.get(&cell.target);
+            if before.is_some_and(|before| before.build.change_of_build(&build) != Change::Nothing) {
+                tested.clear();
+            }
+            tested.extend(cell.ingredients().into_iter().map(str::to_owned));
+            self.started.insert(cell.target.clone(), Started { date: plan.date, build });
+        }
+    }
+
+    fn forget(&mut self, today: Date) {
+        self.bugs.retain(|bug| bug.closed.is_none_or(|closed| is_within(closed, REMEMBERED_DAYS, today)));
+        self.passed.retain(|_, then| is_within(*then, PASSED_DAYS, today));
+        self.started.retain(|_, started| is_within(started.date, PASSED_DAYS, today));
+        self.tested.retain(|target, _| self.started.contains_key(target));
+    }
+
+    /// Merges the entries of an earlier version, which are one for each cell and kind. Returns whether there were any.
+    fn migrate(&mut self, runs: &[Row]) -> bool {
+        let mut old = Vec::from_iter(self.bugs.extract_if(.., |bug| bug.id.is_empty()));
+        for bug in &mut old {
+            let of_cell = runs.iter().filter(|row| row.planned.cell.name == bug.cell);
+            let has_it = |row: &Row| row.result.iter().any(|result| result.kinds.contains(&bug.kind));
+            let row = of_cell.min_by_key(|row| (!has_it(row), row.planned.earlier.is_none()));
+            let first_part = bug.cell.split('/').next().unwrap_or_default();
+
+            bug.target = row.map_or(first_part, |row| &row.planned.cell.target).to_owned();
+            bug.run = row.map(|row| row.planned.clone());
+            bug.covers_kinds = true;
+            bug.add_symptom(&Symptom {
+                kind: bug.kind.clone(),
+                title: bug.title.clone(),
+                name: String::new(),
+            });
+        }
+
+        let has_old = !old.is_empty();
+        old.order_by_key(|bug| (bug.fixed.is_some(), bug.run.is_none(), bug.is_gone, bug.cell.len()));
+        for bug in old {
+            let has_kind = |other: &Bug| other.target == bug.target && other.has_kind(&bug.kind);
+            let course = |one: &Bug| (one.since, one.last, one.fixed);
+            let is_beside = |other: &Bug| other.cell == bug.cell && course(other) == course(&bug);
+
+            match self.bugs.iter().position(has_kind).or_else(|| self.bugs.iter().position(is_beside)) {
+                None => self.bugs.push(bug),
+                Some(at) => {
+                    let same = &mut self.bugs[at];
+                    same.add_symptom(&bug.symptoms[0]);
+                    same.since = same.since.min(bug.since);
+                    same.nights = same.nights.max(bug.nights);
+                    same.is_new &= bug.is_new;
+                }
+            }
+        }
+        has_old
+    }
+}
+
+impl Summary {
+    /// Its record in the present form, whichever version has written it.
+    pub fn record(&self) -> Past {
+        let Self { plan, runs, .. } = self;
+        let mut past = plan.past.clone();
+
+        if past.is_empty() {
+            past = Past::after(plan, runs);
+            past.bugs.iter_mut().for_each(|bug| bug.covers_kinds = true);
+        } else if past.migrate(runs) {
+            let absent = past.bugs.iter_mut().filter(|bug| bug.is_gone || bug.last < plan.date);
+            absent.for_each(|bug| bug.update_state(plan, runs));
+        }
+        past
+    }
+}
+
+pub(super) fn is_within(then: Date, days: i64, today: Date) -> bool {
+    then.checked_add(days.days()).is_ok_and(|end| today <= end)
+}
+
+pub(super) fn has_started(row: &Row) -> bool {
+    let result = row.result.as_ref().filter(|result| result.outcome != RunOutcome::Infrastructure);
+    result.is_some_and(|result| result.kind.as_deref() != Some(NOT_STARTED))
 }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::exploration::{Exploration, RunCoverage, Step};
 use super::past::Past;
+use super::symptom::Symptom;
 use crate::text::{commit, fault_name, plural, prefixed};
 
 pub const SCHEMA: u32 = 1;
@@ -80,14 +81,19 @@ impl PlanHeader {
         self.about.get("commit").map_or("", String::as_str)
     }
 
-    /// The entries of the known failures that are about a kind of anomaly in a cell.
-    pub fn known<'a>(&'a self, cell: &Cell, kind: &str) -> impl Iterator<Item = &'a Known> {
-        self.known.iter().filter(move |known| covers(&known.kind, kind) && cell.is_meant_by(&known.cell))
+    /// Whether a symptom is a known failure of a cell on the date of the plan.
+    pub fn tolerates(&self, cell: &Cell, symptom: &Symptom) -> bool {
+        self.entry_for(cell, symptom).is_some()
     }
 
-    /// Whether a kind of anomaly is a known failure of a cell on the date of the plan.
-    pub fn tolerates(&self, cell: &Cell, kind: &str) -> bool {
-        self.known(cell, kind).any(|known| self.date <= known.until)
+    /// The entry that tolerates it for the longest time.
+    pub fn entry_for(&self, cell: &Cell, symptom: &Symptom) -> Option<&Known> {
+        self.known_in(cell).filter(|known| known.covers(symptom)).max_by_key(|known| known.until)
+    }
+
+    /// The entries of the known failures that apply to a cell on the date of the plan.
+    pub fn known_in<'a>(&'a self, cell: &Cell) -> impl Iterator<Item = &'a Known> {
+        self.known.iter().filter(move |known| self.date <= known.until && cell.is_meant_by(&known.cell))
     }
 }
 
@@ -224,7 +230,7 @@ pub struct Earlier {
 }
 
 /// A known failure. It does not change the exit code until its date has passed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Known {
     /// Where it is described.
@@ -233,6 +239,12 @@ pub struct Known {
     pub cell: String,
     /// The kind of the anomaly.
     pub kind: String,
+    /// Without it, every title of the kind is meant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
+    /// The same for the name of a test or a panic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The last date on which it is tolerated.
     pub until: Date,
     /// For how many campaigns in a row its cells ran without it.
@@ -240,7 +252,15 @@ pub struct Known {
     pub absent: u32,
 }
 
-fn is_zero(count: &u32) -> bool {
+impl Known {
+    pub fn covers(&self, symptom: &Symptom) -> bool {
+        covers(&self.kind, &symptom.kind)
+            && self.title.as_ref().is_none_or(|title| *title == symptom.title)
+            && self.name.as_ref().is_none_or(|name| *name == symptom.name)
+    }
+}
+
+pub(super) fn is_zero(count: &u32) -> bool {
     *count == 0
 }
 
@@ -287,7 +307,7 @@ pub struct RunResult {
     /// The kinds of anomalies, in alphabetical order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
-    /// The first anomaly of each kind, unknown kinds first. Results of earlier versions lack them.
+    /// The first anomaly of each symptom, unknown kinds first. Results of earlier versions lack them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<FirstAnomaly>,
     /// The faults that the machine could not apply, or that did not reach the server.
@@ -323,15 +343,21 @@ pub struct RunResult {
     pub coverage: Option<RunCoverage>,
 }
 
-/// The first anomaly of one kind in a run.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+/// The first anomaly of one symptom in a run.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FirstAnomaly {
     /// Its identifier in the report of the run.
     pub id: String,
     pub kind: String,
     pub title: String,
+    /// See [`Symptom::name`].
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
     pub explanation: String,
-    /// The time from the start of the load to the earliest anomaly of this kind, in seconds.
+    /// Whether its proof ends before the first fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_before_faults: bool,
+    /// The time from the start of the load to the earliest anomaly of this symptom, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detected_s: Option<f64>,
 }
@@ -379,9 +405,11 @@ impl RunResult {
     }
 
     /// Makes the result describe a kind that is not known, if it has one. Earlier versions did not.
-    pub fn put_unknown_first(&mut self, is_known: &dyn Fn(&str) -> bool) {
-        self.anomalies.order_by_key(|anomaly| is_known(&anomaly.kind));
+    pub fn put_unknown_first(&mut self, is_tolerated: &dyn Fn(&Symptom) -> bool) {
+        self.anomalies.order_by_key(|anomaly| is_tolerated(&anomaly.symptom()));
 
+        let symptoms = self.symptoms();
+        let is_known = |kind: &str| symptoms.iter().find(|one| one.kind == kind).is_some_and(is_tolerated);
         let unknown = self.ordered_kinds().into_iter().find(|kind| !is_known(kind)).map(str::to_owned);
         if let Some(kind) = unknown
             && self.kind.as_ref().or(self.kinds.first()).is_some_and(|first| is_known(first))

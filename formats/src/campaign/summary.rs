@@ -100,6 +100,11 @@ impl Row {
         Some(Build::of(&self.planned, self.result.as_ref()?, commit))
     }
 
+    /// Whether the end of the budget has stopped it before it decided anything.
+    pub fn is_cut_off(&self) -> bool {
+        self.result.as_ref().and_then(|result| result.coverage.as_ref()).is_some_and(|run| run.is_cut_off)
+    }
+
     /// Whether the page of the campaign may link to its report, which a merge then has to copy.
     pub fn is_notable(&self) -> bool {
         let sweep = self.result.as_ref().and_then(|result| result.figures.sweep);
@@ -130,6 +135,9 @@ pub struct Summary {
     /// What an exploration has and has not tested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tried: Vec<Tried>,
+    /// Whether the campaign was stopped from outside before its end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupted: bool,
 }
 
 impl Summary {
@@ -174,9 +182,8 @@ pub fn by_cell<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Groups<'a> {
     group_by(rows, |row| &row.planned.cell.name)
 }
 
-/// Whether every kind of anomaly of the run is a known failure on the date of the plan.
+/// Whether every symptom of the run is a known failure on the date of the plan.
 fn is_known(plan: &PlanHeader, planned: &PlannedRun, result: &RunResult) -> bool {
-    let is_tolerated = |kind: &String| plan.tolerates(&planned.cell, kind);
     let has_anomalies = result.outcome == RunOutcome::Violation && !result.kinds.is_empty();
-    has_anomalies && result.kinds.iter().all(is_tolerated)
+    has_anomalies && result.symptoms().iter().all(|symptom| plan.tolerates(&planned.cell, symptom))
 }

@@ -122,6 +122,10 @@ fn known<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Known>, D::Error> {
         cell: String,
         /// The kind of the anomaly, such as `nonlinearizable`.
         kind: String,
+        /// Only anomalies with this title, such as `stale read`. Default: all titles of the kind.
+        title: Option<String>,
+        /// Only this failed test or panic, as the page of a campaign names it. Default: all.
+        name: Option<String>,
         /// The last day on which the failure is tolerated, such as `2027-03-01`.
         #[serde(deserialize_with = "date")]
         until: Date,

@@ -1,5 +1,6 @@
 //! Reads the result of a run from its directory.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -7,8 +8,7 @@ use std::time::Duration;
 use checker::{Anomaly, CheckOutcome, CheckResult, Expect, RunOutcome, Verdict, run_health};
 use formats::campaign::{Cell, Figures, FirstAnomaly, Goal, PlannedRun, Row, RunCoverage, RunResult, Status};
 use formats::crash_test::Sweep;
-use formats::known::first_of_each_kind;
-use history::{RunPaths, read_history};
+use history::{RunEvent, RunPaths, read_history};
 use internal::lists::distinct;
 use serde_json::Value;
 
@@ -40,10 +40,9 @@ fn coverage(paths: &RunPaths, step: &formats::campaign::Step) -> Option<RunCover
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
 
     // No other run makes up for a doubt about the system or its description, or for a check that gave up.
-    let has_chosen_data = step.options.iter().any(|option| option.split('=').next() == Some("--vary"));
     let is_undecided = |check: &CheckResult| check.outcome == CheckOutcome::Unknown && !check.is_untested();
     let has_doubt = || {
-        judge::leaves_doubt(&record, paths, has_chosen_data).unwrap_or(true)
+        judge::leaves_doubt(&record, paths, step.has_chosen_data()).unwrap_or(true)
             || record.crashes.is_none() && verdict.checks.iter().any(is_undecided)
     };
 
@@ -51,6 +50,8 @@ fn coverage(paths: &RunPaths, step: &formats::campaign::Step) -> Option<RunCover
     let situations = metrics["situations"].as_array().into_iter().flatten();
     let reached = situations.filter(|situation| situation["completed"].as_u64() > Some(0));
     Some(RunCoverage {
+        is_cut_off: false,
+        samples: record.failed_samples.clone(),
         is_low: verdict.outcome == RunOutcome::Unknown
             && !verdict.coverage.missing.is_empty()
             && !has_doubt(),
@@ -139,18 +140,55 @@ fn first_anomalies(paths: &RunPaths, verdict: &Verdict) -> Vec<FirstAnomaly> {
     // The findings of a sweep are not part of its history.
     let has_times = !Sweep::path(paths).exists();
 
-    let described = |first: &Anomaly| {
-        let mut of_kind = verdict.clone();
-        of_kind.anomalies.retain(|anomaly| anomaly.kind == first.kind);
-        FirstAnomaly {
-            id: first.id.clone(),
-            kind: first.kind.clone(),
-            title: first.name().to_owned(),
-            explanation: first.explanation.clone(),
-            detected_s: perform::first_anomaly(&history, paths, &of_kind).filter(|_| has_times).map(rounded),
-        }
+    let (events, _) = history::read_run_events(&paths.nemesis()).unwrap_or_default();
+    let first_fault = events.iter().find(|event| matches!(event, RunEvent::Fault { .. })).map(RunEvent::time);
+    let is_before_faults = |anomaly: &Anomaly| {
+        let operations = &history.operations;
+        let ends =
+            anomaly.operations.iter().filter_map(|index| operations.ret(operations.position_of(*index)?));
+        has_times && first_fault.is_none_or(|fault| ends.max().is_some_and(|end| end < fault))
     };
-    first_of_each_kind(&verdict.anomalies).map(described).collect()
+
+    let mut groups: BTreeMap<(&str, &str, String), (usize, Vec<Anomaly>)> = BTreeMap::new();
+    for (position, anomaly) in verdict.anomalies.iter().enumerate() {
+        let symptom = (anomaly.kind.as_str(), anomaly.name(), checker::symptom::name(anomaly));
+        groups.entry(symptom).or_insert((position, Vec::new())).1.push(anomaly.clone());
+    }
+
+    let mut described = BTreeMap::new();
+    let mut of_symptom = verdict.clone();
+    for ((kind, title, name), (position, anomalies)) in groups {
+        of_symptom.anomalies = anomalies;
+        let early = of_symptom.anomalies.iter().find(|anomaly| is_before_faults(anomaly));
+        let shown = early.unwrap_or(&of_symptom.anomalies[0]);
+        let first = FirstAnomaly {
+            id: shown.id.clone(),
+            kind: kind.to_owned(),
+            title: title.to_owned(),
+            name,
+            explanation: shown.explanation.clone(),
+            is_before_faults: early.is_some(),
+            detected_s: perform::first_anomaly(&history, paths, &of_symptom)
+                .filter(|_| has_times)
+                .map(rounded),
+        };
+        described.insert(position, first);
+    }
+    described.into_values().collect()
+}
+
+/// The result of a run that the end of an exploration has stopped. It counts only for what it has covered.
+pub(super) fn cut_off(result: RunResult) -> RunResult {
+    let coverage = RunCoverage { is_low: true, is_cut_off: true, ..result.coverage.unwrap_or_default() };
+    RunResult {
+        outcome: RunOutcome::Unknown,
+        code: exit::UNKNOWN,
+        reason: "The end of --budget cut this run off.".to_owned(),
+        kind: None,
+        title: None,
+        coverage: Some(coverage),
+        ..result
+    }
 }
 
 /// Completes a result of an earlier version, which describes only one of its kinds, if its run is still there.

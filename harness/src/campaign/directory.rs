@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `plan.jsonl` | the whole plan |
 //! | `results.jsonl` | one line per run that has ended; locked while a campaign runs |
+//! | `unfinished` | empty; it is there while the campaign runs, and stays if that is interrupted or killed |
 //! | `runs/0017-etcd-register-kill/` | a store with the run directory of run 17, and `output.log` |
 
 use std::collections::BTreeSet;
@@ -22,6 +23,9 @@ pub(super) const PLAN: &str = "plan.jsonl";
 /// The beginning of the name of a shard's directory.
 pub const SHARD: &str = "shard-";
 pub(super) const RESULTS: &str = "results.jsonl";
+pub(super) const UNFINISHED: &str = "unfinished";
+/// The folder with the texts of new bugs.
+pub(super) const BUGS: &str = "bugs";
 /// The longest readable part of the name of a run's store.
 const NAME_CHARACTERS: usize = 60;
 
@@ -55,6 +59,38 @@ impl Directory {
         }
         drop_torn_line(&mut file).with_context(cannot)?;
         Ok(Self { path: path.to_owned(), plan, results: Mutex::new(file) })
+    }
+
+    pub fn is_unfinished(path: &Path) -> bool {
+        path.join(UNFINISHED).exists()
+    }
+
+    /// Removes the campaign that a directory has. Other files stay.
+    pub fn clear(path: &Path) -> anyhow::Result<()> {
+        if !path.join(PLAN).exists() {
+            return Ok(());
+        }
+
+        let _locked = Self::open(path, CampaignPlan::read(&path.join(PLAN))?, false)?;
+        let own = [
+            "runs",
+            BUGS,
+            "summary.json",
+            "summary.md",
+            "junit.xml",
+            "index.html",
+            UNFINISHED,
+            RESULTS,
+            PLAN,
+        ];
+        for entry in own.map(|name| path.join(name)) {
+            if entry.is_dir() {
+                machine::disk::tree::remove(&entry)?;
+            } else if entry.exists() {
+                fs::remove_file(&entry).with_context(|| format!("cannot remove {}", entry.display()))?;
+            }
+        }
+        Ok(())
     }
 
     /// The numbers of the runs that have a result.

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use formats::campaign::Summary;
+use formats::campaign::{Status, Summary};
 use reports::campaign::{annotations, extent, headline, limits, summarize};
 
-use super::directory::{self, PLAN, RESULTS, SHARD};
+use super::directory::{self, BUGS, Directory, PLAN, RESULTS, SHARD};
 use super::plan::CampaignPlan;
 use super::{artifact, collect};
 use crate::exit::usage;
@@ -34,7 +34,9 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
     let first = directories.first().ok_or_else(|| usage("name the directories of a campaign"))?;
     let plan = CampaignPlan::read(&first.join(PLAN))?;
     if directories.len() == 1 && is_only_report(first) {
-        return read_summary(first);
+        let mut summary = read_summary(first)?;
+        summary.plan.past = summary.record();
+        return Ok(summary);
     }
 
     let mut results = Vec::new();
@@ -48,7 +50,14 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
         let stored = directory::results(path)?;
         results.extend(stored.into_iter().map(|result| collect::with_anomalies(path, result)));
     }
-    Ok(summarize(&plan.header, &plan.runs, results))
+
+    let mut summary = summarize(&plan.header, &plan.runs, results);
+    let lacks_runs = summary.results().count() < plan.runs.len();
+    if lacks_runs && directories.iter().any(|path| Directory::is_unfinished(path)) {
+        summary.interrupted = true;
+        summary.outcome = summary.outcome.min(Status::NotRun);
+    }
+    Ok(summary)
 }
 
 /// Whether a merge has written this directory, and no campaign has run in it.
@@ -102,6 +111,12 @@ pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::
     files::write(&out.join("summary.json"), &json)?;
     files::write(&out.join("junit.xml"), &rendered.junit)?;
     files::write(&out.join("summary.md"), &rendered.markdown)?;
+    for (id, text) in &rendered.bugs {
+        // The id of a bug that has returned comes from a file.
+        let name = id.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        files::create_folder(&out.join(BUGS))?;
+        files::write(&out.join(BUGS).join(name + ".md"), text)?;
+    }
     files::write(&out.join("index.html"), &rendered.html)
 }
 

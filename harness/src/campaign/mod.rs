@@ -21,6 +21,7 @@ mod merge;
 mod plan;
 #[cfg(test)]
 mod released;
+mod repeats;
 mod runner;
 mod shard;
 mod submit;

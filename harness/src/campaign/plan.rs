@@ -185,6 +185,7 @@ pub(super) fn planned((cell, seed, earlier): Draft<'_>) -> PlannedRun {
 /// What was asked for. Earlier campaigns are not part of it, because the next one would be another campaign then.
 fn described(inputs: &Inputs) -> String {
     let Inputs { header: PlanHeader { campaign, date, seed, builds, known, .. }, cells, .. } = inputs;
+    let known = Vec::from_iter(known.iter().map(|one| Known { absent: 0, ..one.clone() }));
     // The commit may be all that is known of a build.
     let commit = inputs.header.commit();
     let manner = (inputs.header.explores(), inputs.header.fail_fast);
@@ -208,14 +209,21 @@ pub fn add_previous(Inputs { header, cells, earlier }: &mut Inputs, previous: &S
     }
 
     header.nights.clone_from(&previous.plan.nights);
-    header.past.clone_from(&previous.plan.past);
-    if header.past.is_empty() {
-        // Older versions have not recorded it.
-        header.past.add(previous.plan.date, previous.plan.commit(), &previous.runs);
-    }
+    header.past = previous.record();
     for known in &mut header.known {
-        let is_same = |other: &&Known| other.cell == known.cell && other.kind == known.kind;
+        let is_same = |other: &&Known| {
+            (&other.cell, &other.kind, &other.title, &other.name)
+                == (&known.cell, &known.kind, &known.title, &known.name)
+        };
         known.absent = previous.plan.known.iter().find(is_same).map_or(0, |same| same.absent);
+    }
+
+    // Open bugs that the last campaign did not show come before its failed runs.
+    for (bug, run) in header.past.to_repeat() {
+        let is_known = bug.symptoms.iter().all(|symptom| header.tolerates(&run.cell, symptom));
+        if bug.state.is_some() && bug.closed.is_none() && !is_known {
+            earlier.push((bug.cell.clone(), run.seed, bug.earlier()));
+        }
     }
     for row in &previous.runs {
         let failure = failure(row, previous.plan.date, header.date);
@@ -236,7 +244,7 @@ fn next_position(cell: &str, previous: &Summary) -> Option<u64> {
 }
 
 /// The last failure of a run, if it was a short time ago.
-pub(super) fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
+fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
     let result =
         row.result.as_ref().filter(|result| row.status == Status::Failed && !result.kinds.is_empty());
     let failed = result.map(|result| Earlier {

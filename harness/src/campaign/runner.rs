@@ -13,23 +13,24 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use checker::{Expect, RunOutcome};
-use formats::campaign::{CampaignLink, PlanHeader, PlannedRun, Row, RunResult, Status};
+use formats::campaign::{CampaignLink, PlanHeader, PlannedRun, Row, RunResult, Status, Symptom};
 use internal::text::count;
 use parking_lot::{Condvar, Mutex};
-use reports::campaign::{Bug, summarize};
+use reports::campaign::summarize;
 use rustix::process::{Pid, Signal, kill_process};
 use strum::VariantArray;
 use targets::system::is_path;
 use tokio::sync::watch;
 
 use super::directory::{self, Directory};
+use super::repeats::Repeats;
 use super::shard::Shard;
 use super::{collect, timing};
 use crate::cluster::lock::ClusterAddresses;
 use crate::plan::arguments::Arguments;
 use crate::progress::Progress;
 use crate::recorder::machine::FreeSpace;
-use crate::store::SweepOptions;
+use crate::store::{PARTIAL, SweepOptions};
 use crate::{exit, files, interrupts};
 
 /// How often a running process is looked at.
@@ -38,8 +39,6 @@ const POLL: Duration = Duration::from_millis(50);
 const GRACE: Duration = Duration::from_secs(90);
 /// The interval of lines about passed runs in a log.
 const QUIET: Duration = Duration::from_secs(60);
-/// An exploration makes one in so many runs although it is likely to repeat a bug. Another bug may hide behind the first.
-const REPEATS_ONE_IN: u32 = 7;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
@@ -68,6 +67,9 @@ pub fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
     if settings.jobs > 1 && clusters.values().any(|cluster| !cluster.is_empty()) {
         progress.line("note:", "runs on the same existing cluster take turns");
     }
+
+    let unfinished = directory.path.join(directory::UNFINISHED);
+    files::write(&unfinished, "")?;
 
     let shown = progress.clone();
     let interrupted = interrupts::listen(move || {
@@ -103,6 +105,10 @@ pub fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
     work.progress.clear();
     let was_interrupted = *work.interrupted.borrow();
     let state = work.state.into_inner();
+    if !was_interrupted && state.full_disk.is_none() && state.failed.is_none() {
+        std::fs::remove_file(&unfinished)
+            .with_context(|| format!("cannot remove {}", unfinished.display()))?;
+    }
     if let Some(free) = state.full_disk {
         let left = state.all.map_or_else(|| "runs".to_owned(), |all| count(all - state.done, "run"));
         let next = format!("The same command continues with the {left} without a result");
@@ -199,9 +205,9 @@ impl<'a> Work<'a> {
 
             let is_possible = |run: &&PlannedRun| is_in_time(run) && !is_blocked(run);
 
-            let bugs = Bug::all(header, &state.violations);
+            let repeats = Repeats::of(header, &state.violations);
             let elsewhere =
-                state.pending.iter().position(|run| is_possible(run) && !would_repeat(run, &bugs));
+                state.pending.iter().position(|run| is_possible(run) && !repeats.should_wait(run));
             if let Some(position) = elsewhere.or_else(|| state.pending.iter().position(is_possible)) {
                 let run = state.pending.remove(position)?;
                 state.running.push(run);
@@ -246,6 +252,9 @@ impl<'a> Work<'a> {
         let began = Instant::now();
         let (status, was_stopped) = self.wait(run, self.start(run, spare)?)?;
         let elapsed = began.elapsed();
+        if was_stopped {
+            self.judge_killed(run)?;
+        }
 
         let result = collect::result(&self.directory.path, run, Some(elapsed));
         let result = result.or_else(|| self.unstored_violation(run, status, elapsed));
@@ -255,18 +264,42 @@ impl<'a> Work<'a> {
 
         let result = match result {
             Some(result) if was_stopped && is_decided(&result) => return self.add(run, &result),
+            _ if was_stopped
+                && self.is_over()
+                && run.step.is_some()
+                && self.directory.plan.header.is_open_ended() =>
+            {
+                collect::cut_off(
+                    result.unwrap_or_else(|| collect::broken(&self.directory.path, run, elapsed, "")),
+                )
+            }
             _ if was_stopped => {
                 collect::clear(&self.directory.store(run));
                 self.state.lock().pending.push_back(run);
                 return Ok(());
             }
             Some(result) => {
-                self.state.lock().learn(run, elapsed);
+                self.state.lock().learn(run, &result);
                 result
             }
             None => collect::broken(&self.directory.path, run, elapsed, &how(status)),
         };
         self.add(run, &result)
+    }
+
+    fn is_over(&self) -> bool {
+        self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    }
+
+    /// Gives a verdict to a run that did not end by itself. If that fails, the run has no result.
+    fn judge_killed(&self, run: &PlannedRun) -> anyhow::Result<()> {
+        for folder in
+            files::folders(&self.directory.store(run)).filter(|path| files::name(path).ends_with(PARTIAL))
+        {
+            let mut report = Command::new(files::this_executable()?);
+            report.arg("report").arg(folder).output().context("cannot judge a run that was cut off")?;
+        }
+        Ok(())
     }
 
     /// A run that has found a violation and could not store its report must not be forgotten or repeated.
@@ -316,23 +349,20 @@ impl<'a> Work<'a> {
         command.args(["planned-run", "--parent", &std::process::id().to_string()]);
         let header = &self.directory.plan.header;
         let about = header.about.iter().map(|(key, value)| format!("--about={key}={value}"));
-        let listed = header.known.iter().map(|known| known.kind.clone());
+        let whole_kinds =
+            header.known_in(&run.cell).filter(|known| known.title.is_none() && known.name.is_none());
         let link = CampaignLink {
             name: header.campaign.clone(),
             // From `runs/0017-…/RUN/report.html`.
             page: "../../../index.html".to_owned(),
             started: header.past.started.get(&run.cell.target).cloned(),
-            known: listed.filter(|kind| header.tolerates(&run.cell, kind)).collect(),
+            known: whole_kinds.map(|known| known.kind.clone()).collect(),
             explores: run.step.is_some(),
+            has_chosen_data: run.step.as_ref().is_some_and(|step| step.has_chosen_data()),
         };
         let link = serde_json::to_string(&link).context("cannot name the campaign")?;
-        command.args(&run.arguments).args(about).arg(format!("--campaign={link}"));
+        command.args(timing::arguments_within(run, spare)).args(about).arg(format!("--campaign={link}"));
         command.arg("--out").arg(&store);
-        let load = Duration::from_millis(run.time_limit_ms);
-        let has_extension = run.arguments.iter().any(|argument| argument.starts_with("--extend"));
-        if spare < load && !has_extension && run.sweep.is_none() {
-            command.arg(format!("--extend={}ms", spare.as_millis()));
-        }
 
         // A campaign that leaves cores free does so during a sweep too.
         let leaves_cores = thread::available_parallelism().is_ok_and(|cores| self.jobs < cores.get());
@@ -354,8 +384,7 @@ impl<'a> Work<'a> {
             if let Some(status) = child.try_wait().context("cannot wait for a run")? {
                 return Ok((status, stopped.is_some()));
             }
-            let is_over = self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
-                || self.state.lock().has_failed_fast(&self.directory.plan.header);
+            let is_over = self.is_over() || self.state.lock().has_failed_fast(&self.directory.plan.header);
             match stopped {
                 None if is_over || *self.interrupted.borrow() => {
                     let _ended = kill_process(Pid::from_child(&child), Signal::INT);
@@ -373,11 +402,11 @@ impl<'a> Work<'a> {
 
     /// `crash, stale (known)`.
     fn kinds(&self, run: &PlannedRun, result: &RunResult) -> String {
-        let marked = |kind| {
-            let is_known = self.directory.plan.header.tolerates(&run.cell, kind);
-            format!("{}{}", result.title_of(kind).unwrap_or(kind), if is_known { " (known)" } else { "" })
+        let marked = |symptom: &Symptom| {
+            let is_known = self.directory.plan.header.tolerates(&run.cell, symptom);
+            format!("{}{}", symptom.words(), if is_known { " (known)" } else { "" })
         };
-        Vec::from_iter(result.ordered_kinds().into_iter().map(marked)).join(", ")
+        Vec::from_iter(result.symptoms().iter().map(marked)).join(", ")
     }
 
     fn add(&self, run: &PlannedRun, result: &RunResult) -> anyhow::Result<()> {
@@ -417,15 +446,18 @@ impl State<'_> {
     }
 
     /// Learns what runs take besides their load. It is rather too long than too short.
-    fn learn(&mut self, run: &PlannedRun, elapsed: Duration) {
+    fn learn(&mut self, run: &PlannedRun, result: &RunResult) {
         // The time of a sweep depends on its findings, and says nothing about other runs.
-        // Neither does that of a variant, and an open-ended plan loses nothing by a run that is cut off.
-        if run.sweep.is_some() || self.all.is_none() {
+        if run.sweep.is_some() {
             return;
         }
 
-        let overhead = elapsed.saturating_sub(Duration::from_millis(run.time_limit_ms));
-        self.overhead = overhead.max((self.overhead * 3 + overhead) / 4);
+        let overhead = timing::overhead(run, result);
+        self.overhead = match self.all {
+            Some(_) => overhead.max((self.overhead * 3 + overhead) / 4),
+            // One slow variant must not end an exploration early.
+            None => (self.overhead + overhead) / 2,
+        };
     }
 
     fn counted(&self) -> String {
@@ -436,12 +468,6 @@ impl State<'_> {
             None => format!("{}: {}", count(self.done, "run"), named.join(", ")),
         }
     }
-}
-
-/// Whether a run of an exploration should wait while there are others.
-fn would_repeat(run: &PlannedRun, bugs: &[Bug<'_>]) -> bool {
-    let is_exempt = run.earlier.is_some() || run.step.is_none() || run.run.is_multiple_of(REPEATS_ONE_IN);
-    !is_exempt && bugs.iter().any(|bug| bug.is_likely_in(&run.cell))
 }
 
 /// Whether the result counts even if the run was interrupted. An expected violation may still have come.

@@ -2,12 +2,17 @@
 
 use std::time::Duration;
 
-use formats::campaign::PlannedRun;
+use formats::campaign::{PlannedRun, RunResult};
+use workloads::Variation;
+
+use crate::plan::arguments::Arguments;
 
 /// What a run takes besides its load: start, final reads, check and report.
 pub(super) const OVERHEAD: Duration = Duration::from_secs(8);
 /// What the recording of a sweep takes besides its load: maintenance and a restart.
 const RECORDING: Duration = Duration::from_secs(5);
+/// What an exploration allows for writing many keys before a load, and reading them through each node after it.
+const MANY_KEYS: Duration = Duration::from_secs(45);
 /// The workload whose verdict depends on times. An option of this name has the same effect on others.
 const TIMED: &str = "availability";
 
@@ -19,7 +24,32 @@ pub(super) fn usual(run: &PlannedRun) -> Duration {
 
 /// The time that must be left for a run. After its budget, a sweep may still have to confirm a silent start.
 pub(super) fn reserved(run: &PlannedRun) -> Duration {
-    usual(run) + Duration::from_millis(run.sweep.map_or(0, |sweep| sweep.start_timeout_ms))
+    let has_many_keys = run.step.is_some() && run.cell.variant.contains(&Variation::ManyKeys.to_string());
+    let for_keys = if has_many_keys { MANY_KEYS } else { Duration::ZERO };
+    usual(run) + for_keys + Duration::from_millis(run.sweep.map_or(0, |sweep| sweep.start_timeout_ms))
+}
+
+/// What a run has taken besides its planned load. An exploration limits extensions, so there they do not count.
+pub(super) fn overhead(run: &PlannedRun, result: &RunResult) -> Duration {
+    let rate = result.figures.ok_per_s.filter(|rate| *rate > 0.0 && run.step.is_some());
+    let load_s = rate.map_or(run.time_limit_ms as f64 / 1e3, |rate| result.figures.ok as f64 / rate);
+    Duration::try_from_secs_f64(result.seconds - load_s).unwrap_or_default()
+}
+
+/// The arguments of a run that has this time to spare. Its extension leaves half of that for a slow start or check.
+pub(super) fn arguments_within(run: &PlannedRun, spare: Duration) -> Vec<String> {
+    let most = spare / 2;
+    let extension = || Some(Arguments::parse(&run.arguments).ok()?.plan().ok()?.extend_ms);
+
+    let mut arguments = run.arguments.clone();
+    if spare < Duration::MAX
+        && run.sweep.is_none()
+        && extension().is_some_and(|ms| Duration::from_millis(ms) > most)
+    {
+        arguments.retain(|argument| !argument.starts_with("--extend="));
+        arguments.push(format!("--extend={}s", most.as_secs()));
+    }
+    arguments
 }
 
 /// Whether it is a sweep that adds jobs until all cores are busy.

@@ -288,6 +288,7 @@ impl Job<'_> {
         let mut observed =
             Observed::new(pairing.finish(None), nodes.events.clone(), nodes.caveats.clone(), final_state);
         observed.other_findings.extend(nodes.assertions.clone());
+        observed.data = self.cluster.data.get().map(|varied| varied.data.clone());
         Ok(self.judge.judge(&observed, &Budget::default()))
     }
 

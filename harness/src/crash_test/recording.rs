@@ -165,7 +165,7 @@ impl Job<'_> {
             let summary = found.summary(plan);
             shared.progress.line("Varying", &summary);
             shared.tally.lock().remark(format!("Each recording had {summary}."));
-            Record::update(shared.paths, |record| record.limits = Some(found.limits.clone()))?;
+            Record::update(shared.paths, |record| found.add_to(record))?;
             shared.limits.get_or_init(|| found);
         }
         shared.limits.get().into_iter().for_each(|found| cluster.vary_data(plan, &found.limits));

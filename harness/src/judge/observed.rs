@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::bail;
 use checker::coverage::faults_without_writes;
@@ -15,12 +16,15 @@ use checker::{
 use formats::known::KnownKinds;
 use formats::requirement::Requirement;
 use history::{Caveat, History, Nanos, Operation, Roles, RunEvent, RunInfo, RunPaths};
+use workloads::bytes::Data;
 use workloads::outcome::{self, unreadable_reads};
 use workloads::{Promised, Run, Variation, Workload};
 
 use super::criterion::Criterion;
 use super::requirements::{self, Facts};
-use super::{commands, hints, journal, losses, not_started, recorded_claim, recorded_workload, roles};
+use super::{
+    commands, hints, journal, losses, not_started, recorded_claim, recorded_workload, roles, varied,
+};
 use crate::availability::Limits;
 use crate::store::Record;
 
@@ -43,6 +47,8 @@ pub(crate) struct Observed {
     pub(crate) other_findings: Vec<Finding>,
     /// The file with the messages between the nodes.
     pub(super) messages: Option<PathBuf>,
+    /// What keys and numbers have stood for.
+    pub(crate) data: Option<Arc<Data>>,
 }
 
 impl Observed {
@@ -58,7 +64,7 @@ impl Observed {
             history.operations =
                 operations.iter().map(|operation| Operation { is_final: false, ..operation }).collect();
         }
-        Self { history, events, caveats, final_state, other_findings: Vec::new(), messages: None }
+        Self { history, events, caveats, final_state, other_findings: Vec::new(), messages: None, data: None }
     }
 }
 
@@ -259,6 +265,9 @@ impl Judge {
         }
         if let Some(messages) = &observed.messages {
             journal::add_facts(messages, operations, &mut findings);
+        }
+        if let Some(data) = &observed.data {
+            varied::describe(&mut findings, operations, data);
         }
         findings.extend(unreadable_reads(operations));
         findings.extend(self.bytes(observed, budget));

@@ -1,10 +1,11 @@
 //! Finds what a system accepts, without faults and before the load: sizes, characters, and empty values.
 //!
 //! The load sends only what a [probe] has got back. Only a refusal is a limit. Anything else that keeps a kind of data out of
-//! the load also keeps the run from being valid.
+//! the load also keeps the run from being valid, if the user has asked for that data.
 
 mod probe;
 
+use formats::campaign::FailedSamples;
 use history::Caveat;
 use internal::text::grouped;
 use workloads::Variation;
@@ -14,7 +15,7 @@ use self::probe::{Obstacle, Prober};
 use crate::cluster::RunCluster;
 use crate::cluster::varied_data::is_built_in;
 use crate::plan::Plan;
-use crate::store::redact;
+use crate::store::{Record, redact};
 
 /// A probe of characters has so many tokens, and room for them behind its number.
 const TOKENS_PER_PROBE: usize = 4;
@@ -30,18 +31,47 @@ pub(crate) struct FoundLimits {
     pub(crate) caveats: Vec<Caveat>,
     /// Sentences on samples that were neither returned nor refused.
     pub(crate) problems: Vec<String>,
+    /// The same samples, also if they are only remarks.
+    pub(crate) failed: Option<FailedSamples>,
 }
 
 impl FoundLimits {
     pub(crate) async fn probe(plan: &Plan, cluster: &RunCluster) -> Self {
-        let mut search =
-            Search { plan, prober: Prober::new(plan, cluster), caveats: Vec::new(), problems: Vec::new() };
+        let mut search = Search {
+            plan,
+            prober: Prober::new(plan, cluster),
+            caveats: Vec::new(),
+            failed: FailedSamples::default(),
+        };
         let mut limits = plan.stated_limits();
 
         search.narrow(Part::Key, &mut limits.key_bytes, &mut limits.key_characters).await;
         search.narrow(Part::Value, &mut limits.value_bytes, &mut limits.value_characters).await;
         limits.empty_values = limits.empty_values && limits.has_texts() && search.allows_empty_values().await;
-        Self { limits, caveats: search.caveats, problems: search.problems }
+
+        let Search { mut caveats, mut failed, .. } = search;
+        let mut problems = [&failed.changed[..], &failed.undecided].concat();
+        let Some(first) = problems.first_mut() else {
+            return Self { limits, caveats, problems, failed: None };
+        };
+
+        failed.limits = table(plan, &limits);
+        *first += &match is_built_in(plan) {
+            true => " Look at the logs of the nodes.".to_owned(),
+            false => format!(
+                " The cause may be the system or its description. If it is a limit, add `{}` to the table [limits].",
+                failed.limits.join("`, `")
+            ),
+        };
+        if plan.labels.campaign.as_ref().is_some_and(|campaign| campaign.has_chosen_data) {
+            caveats.extend(problems.drain(..).map(|detail| Caveat::Remark { detail }));
+        }
+        Self { limits, caveats, problems, failed: Some(failed) }
+    }
+
+    pub(crate) fn add_to(&self, record: &mut Record) {
+        record.limits = Some(self.limits.clone());
+        record.failed_samples.clone_from(&self.failed);
     }
 
     /// What the load has, as the object of a sentence.
@@ -55,6 +85,26 @@ impl FoundLimits {
         ];
         Vec::from_iter(parts.into_iter().flatten()).join("; ")
     }
+}
+
+/// The lines of `[limits]` for what was found, and for what the description states about the rest.
+fn table(plan: &Plan, found: &Limits) -> Vec<String> {
+    let mut all = plan.target.limits();
+    if plan.varies(Variation::KeyNames) {
+        all.key_bytes = found.key_bytes;
+        all.key_characters.clone_from(&found.key_characters);
+    }
+    if plan.varies(Variation::Values) {
+        all.value_bytes = found.value_bytes;
+        all.value_characters.clone_from(&found.value_characters);
+        all.empty_values = found.empty_values;
+    }
+
+    // JSON writes these values as TOML does.
+    let entries = |limits: Limits| serde_json::json!(limits).as_object().cloned().unwrap_or_default();
+    let defaults = entries(Limits::default());
+    let own = entries(all).into_iter().filter(|(key, value)| defaults.get(key) != Some(value));
+    own.map(|(key, value)| format!("{key} = {value}")).collect()
 }
 
 /// It is displayed as in the keys of `[limits]`.
@@ -78,7 +128,7 @@ impl Part {
 struct Search<'a> {
     plan: &'a Plan,
     prober: Prober<'a>,
-    problems: Vec<String>,
+    failed: FailedSamples,
     caveats: Vec<Caveat>,
 }
 
@@ -95,16 +145,11 @@ impl Search<'_> {
 
         characters.sort();
         characters.dedup();
-        let mut wanted = std::mem::take(characters);
-        while !wanted.is_empty() {
-            let class = wanted.remove(0);
-            let Err(obstacle) = self.try_characters(part, class).await else {
-                characters.push(class);
-                continue;
-            };
-            let others = Vec::from_iter(characters.iter().chain(&wanted).map(|class| format!("\"{class}\"")));
-            let entry = format!("{part}_characters = [{}]", others.join(", "));
-            self.report(&format!("a {part} with `{class}` characters"), &entry, obstacle);
+        for class in std::mem::take(characters) {
+            match self.try_characters(part, class).await {
+                Ok(()) => characters.push(class),
+                Err(obstacle) => self.report(&format!("a {part} with `{class}` characters"), obstacle),
+            }
         }
 
         // A limit may be one of the encoded form, so the class that grows most has to fit.
@@ -119,7 +164,7 @@ impl Search<'_> {
             let bytes = (accepted + 1).next_power_of_two().clamp(LEAST_BYTES, most);
             if let Err(obstacle) = self.prober.round_trip(part.sample(Shape { bytes, ..shape })).await {
                 let what = format!("a {part} of {} bytes", grouped(bytes as u64));
-                self.report(&what, &format!("{part}_bytes = {accepted}"), obstacle);
+                self.report(&what, obstacle);
                 break;
             }
             accepted = bytes;
@@ -136,20 +181,14 @@ impl Search<'_> {
 
     async fn allows_empty_values(&mut self) -> bool {
         let Err(obstacle) = self.prober.empty_value().await else { return true };
-        self.report("an empty value", "empty_values = false", obstacle);
+        self.report("an empty value", obstacle);
         false
     }
 
-    /// Records why the load lacks `what`. `entry` is the line of `[limits]` that would state it.
-    fn report(&mut self, what: &str, entry: &str, obstacle: Obstacle) {
+    /// Records why the load lacks `what`.
+    fn report(&mut self, what: &str, obstacle: Obstacle) {
         let is_built_in = is_built_in(self.plan);
         let clean = |sentences: String| redact::text(&sentences, &self.plan.secrets());
-        let advice = match is_built_in {
-            true => "Look at the logs of the nodes.".to_owned(),
-            false => format!(
-                "The cause may be the system or its description. If it is a limit, add `{entry}` to the table [limits]."
-            ),
-        };
 
         self.caveats.push(match obstacle {
             Obstacle::Refused(why) => {
@@ -163,12 +202,12 @@ impl Search<'_> {
                 let seen = format!("Before any fault, a write with {what} was acknowledged, but {how}.");
                 match is_built_in {
                     true => Caveat::WrongBytes { detail: clean(seen) },
-                    false => return self.problems.push(clean(format!("{seen} {advice}"))),
+                    false => return self.failed.changed.push(clean(seen)),
                 }
             }
             Obstacle::Undecided(why) => {
                 let seen = format!("Before any fault, {what} was neither returned nor refused ({why}).");
-                return self.problems.push(clean(format!("{seen} {advice}")));
+                return self.failed.undecided.push(clean(seen));
             }
             Obstacle::Skipped => return,
         });

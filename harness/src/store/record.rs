@@ -64,6 +64,10 @@ pub struct Record {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) limits: Option<Limits>,
 
+    /// The samples that have lowered them without a refusal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) failed_samples: Option<formats::campaign::FailedSamples>,
+
     /// The workload, if the description defines it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) own_workload: Option<Definition>,

@@ -7,7 +7,7 @@ use formats::campaign::{Gone, Status, Summary};
 
 use super::entries::entries;
 use super::finding::{Finding, Topic, Words};
-use crate::text::{prefixed, printable};
+use crate::text::{joined, printable};
 
 /// Annotations of one level per step.
 const MAX_PER_LEVEL: usize = 10;
@@ -23,8 +23,8 @@ pub fn annotations(summary: &Summary) -> String {
     for (level, statuses) in LEVELS {
         let found = findings.iter().filter(|finding| statuses.map(Topic::Runs).contains(&finding.topic));
         for finding in found.take(MAX_PER_LEVEL) {
-            let Words { title, since, seen, .. } = &finding.words;
-            let title = format!("{}: {title}{}, {seen}", finding.cell.title(), prefixed(", ", since));
+            let Words { title, place, since, seen, .. } = &finding.words;
+            let title = joined(&[title, since, seen, place], ", ");
             lines += &command(level, &title, &finding.message(MAX_CHARACTERS));
         }
     }
@@ -32,8 +32,8 @@ pub fn annotations(summary: &Summary) -> String {
         lines += &command("warning", "coverage of the night", &gap);
     }
     let fixed = findings.iter().filter(|finding| finding.topic == Topic::Gone(Gone::Fixed));
-    for Finding { cell, words, .. } in fixed.take(MAX_PER_LEVEL - 1) {
-        lines += &command("notice", &format!("{}: {}, fixed", cell.title(), words.title), &words.sentence);
+    for Finding { words, .. } in fixed.take(MAX_PER_LEVEL - 1) {
+        lines += &command("notice", &format!("{}, fixed, {}", words.title, words.place), &words.sentence);
     }
     lines + &command("notice", &summary.plan.campaign, &super::headline(summary))
 }

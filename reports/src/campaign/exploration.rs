@@ -3,9 +3,9 @@
 //! Its plan is longer than its time, and single runs may cover too little. So only this file can call a night `unknown`
 //! for lack of coverage.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use formats::campaign::{Dimension, Row, Status, Tried, group_by};
+use formats::campaign::{Dimension, FailedSamples, Row, Status, Summary, Tried, group_by};
 
 use crate::text::{joined, plural};
 
@@ -28,9 +28,9 @@ pub(super) fn gaps(tried: &[Tried], runs: &[Row]) -> Vec<String> {
 
 fn too_few_results(rows: &[&Row]) -> Option<String> {
     let decided = rows.iter().filter(|row| row.status.is_decided()).count();
-    let low = rows.iter().filter(|row| row.status == Status::LowCoverage).count();
+    let low = rows.iter().filter(|row| row.status == Status::LowCoverage && !row.is_cut_off()).count();
 
-    if rows.is_empty() {
+    if rows.iter().all(|row| row.is_cut_off()) {
         return Some("no run has ended; use a longer --budget".to_owned());
     }
     (low > decided).then(|| format!("{low} of {} had low coverage", plural(rows.len(), "run")))
@@ -47,6 +47,32 @@ fn without_effect(faults: &[&Tried]) -> Option<String> {
     let has_faults = faults.iter().any(|one| one.aspect.obstacle.is_none());
     let has_effect = faults.iter().any(|one| one.tested > 0);
     (has_faults && !has_effect).then(|| "no fault had an effect in any run".to_owned())
+}
+
+pub(super) fn cut_off(runs: &[Row]) -> Option<String> {
+    let count = runs.iter().filter(|row| row.is_cut_off()).count();
+    (count > 0).then(|| {
+        format!("The end of --budget cut off {}; allow more time, or lower --jobs.", plural(count, "run"))
+    })
+}
+
+/// Of each target, those of the run that has found the most limits.
+pub(crate) fn failed_samples(summary: &Summary) -> BTreeMap<&str, &FailedSamples> {
+    let mut all = BTreeMap::new();
+    for (row, result) in summary.results() {
+        let Some(own) = result.coverage.as_ref().and_then(|run| run.samples.as_ref()) else { continue };
+        let most = all.entry(row.planned.cell.target.as_str()).or_insert(own);
+        *most = std::cmp::max_by_key(own, *most, |one| (one.changed.len(), one.limits.len()));
+    }
+    all
+}
+
+/// A system that changes what it has accepted may well have a bug.
+pub(super) fn changed_samples(summary: &Summary) -> impl Iterator<Item = String> {
+    let first = |(target, samples): (&str, &FailedSamples)| {
+        Some(format!("A sample came back changed from {target}. {}", samples.changed.first()?))
+    };
+    failed_samples(summary).into_iter().filter_map(first)
 }
 
 /// The aspects of each target and dimension, in this order.

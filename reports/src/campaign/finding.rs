@@ -2,26 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
-use formats::campaign::{
-    Build, Cell, Failure, Gone, Known, Row, RunResult, Status, Summary, UNEXPECTED_PASS, by_cell,
-};
+use formats::campaign::{Bug, Build, Gone, Known, Occurrence, Row, Status, Summary, Symptom};
 use formats::text::share;
-use internal::lists::Order;
-use jiff::civil::Date;
+use internal::lists::{Order, distinct};
 
-use super::bugs::{Bug, shows_bug};
-use crate::text::{clip, joined, plural, prefixed};
+use crate::text::{clip, commit, joined, plural, prefixed};
 
-/// How many further kinds of anomalies the entry of a bug names.
-const MAX_OTHER_KINDS: usize = 4;
+/// The longest name of a symptom, in characters.
+const TITLE_CHARACTERS: usize = 160;
+/// How many symptoms of other bugs an entry names.
+const MAX_BESIDE: usize = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
-    /// Runs of one cell with the same kind of failure, or of an exploration with the same bug, and what that kind means for the campaign.
+    /// Runs that failed in the same way, and what that means for the campaign.
     Runs(Status),
-    /// A failure of earlier campaigns that no run of this one had.
+    /// A bug of earlier campaigns that no run of this one had.
     Gone(Gone),
     /// A run with several results that differ.
     Ambiguous,
@@ -30,258 +27,200 @@ pub(crate) enum Topic {
 /// An entry of a report.
 pub(crate) struct Finding<'a> {
     pub(crate) topic: Topic,
-    pub(crate) cell: &'a Cell,
-    /// The runs, in the order of the plan, or the smallest first. A failure that is gone has the run with the seed that had failed, if there is one.
+    /// The name of the cell of its smallest run.
+    pub(crate) cell: &'a str,
+    /// The smallest first. A bug that is gone has the run with the seed that had failed, if there is one.
     pub(crate) rows: Vec<&'a Row>,
-    pub(crate) words: Words<'a>,
-    /// The kinds of anomalies of a [`Bug`]; empty for other findings.
-    pub(super) bug_kinds: Vec<&'a str>,
-    /// The further cells and kinds of an entry that stands for several findings.
-    pub(super) symptoms: Vec<(&'a Cell, &'a str)>,
-    /// The first campaign that had it, unless that is this one.
-    first_seen: Option<Date>,
-    is_new: bool,
+    /// Those of the worst symptom first, and of each symptom the smallest first.
+    pub(crate) occurrences: Vec<Occurrence<'a>>,
+    pub(crate) bug: Option<&'a Bug>,
+    pub(crate) words: Words,
 }
 
 /// The description of a finding. What does not apply is empty.
 #[derive(Default)]
-pub(crate) struct Words<'a> {
+pub(crate) struct Words {
     /// The kind of the failure that the sentence describes, or the status.
-    pub(crate) kind: &'a str,
-    /// The same in words.
-    pub(crate) title: &'a str,
+    pub(crate) kind: String,
+    /// Its symptom in words.
+    pub(crate) title: String,
+    /// Its cell in words.
+    pub(crate) place: String,
     /// `new`, or `since 2026-12-22, 2 nights`.
     pub(crate) since: String,
-    /// `2 of 5 runs`, or `last on 2026-12-21` if it is gone.
+    /// `2 of 5 runs`, or `last on 2026-12-21` if it is gone; and its further symptoms.
     pub(crate) seen: String,
     /// When its cell passed last, and with which build.
     pub(crate) last_pass: String,
     /// What happened, in one sentence.
     pub(crate) sentence: String,
-    /// Whether a build that did not start had started before.
-    started: Option<String>,
-}
-
-/// All findings by topic: one of each kind before any repeat, then the new ones first, then by the plan.
-pub(crate) fn findings(summary: &Summary) -> Vec<Finding<'_>> {
-    let (plan, cells) = (&summary.plan, by_cell(&summary.runs));
-    let mut found = Vec::from_iter(cells.values().flat_map(|rows| of_cell(summary, rows)));
-    let bugs = Bug::all(plan, &summary.runs);
-    found.extend(bugs.iter().map(|bug| Finding::of_bug(summary, bug)));
-    found.order_by_key(|finding| (finding.topic, !finding.is_new(), finding.rows[0].planned.run));
-
-    // Reports show only the first findings, and one bug can fail a hundred cells.
-    let mut seen = BTreeSet::new();
-    let (mut found, repeats): (Vec<_>, Vec<_>) =
-        found.into_iter().partition(|finding| seen.insert((finding.topic, finding.words.kind)));
-    found.extend(repeats);
-    found.order_by_key(|finding| finding.topic);
-
-    let mut gone = plan.past.gone(plan.commit(), &summary.runs);
-    gone.order_by_key(|(_, gone, _)| *gone);
-    let mut reported = BTreeSet::new();
-    for (failure, gone, sentence) in gone {
-        let all = &cells[failure.cell.as_str()];
-        let cell = &all[0].planned.cell;
-
-        // The cells of an exploration change every night, so a bug is gone only if no cell has it.
-        let is_there = bugs.iter().any(|bug| failure.is_of(&bug.rows[0].planned.cell.target, &bug.kinds));
-        if plan.explores() && (is_there || !reported.insert((&cell.target, &failure.kind))) {
-            continue;
-        }
-
-        // A fixed failure is reported once, and a known one has a list of its own.
-        let is_news = gone != Gone::Fixed || failure.fixed == Some(plan.date);
-        if is_news && plan.known(cell, &failure.kind).next().is_none() {
-            let rows = all.iter().copied().filter(|row| failure.repeated_by(row).is_some()).take(1).collect();
-            let seen = format!("last on {}", failure.last);
-            let words =
-                Words { kind: &failure.kind, title: failure.name(), seen, sentence, ..Words::default() };
-            found.push(Finding::other(Topic::Gone(gone), cell, rows, words));
-        }
-    }
-    for row in summary.runs.iter().filter(|row| row.flaky && row.planned.earlier.is_none()) {
-        let sentence = "Several results of this run differ; the worst one counts".to_owned();
-        let words = Words { sentence, ..Words::default() };
-        found.push(Finding::other(Topic::Ambiguous, &row.planned.cell, vec![row], words));
-    }
-    found
-}
-
-/// The findings of the runs of one cell. A run belongs to one for each of its kinds of anomalies.
-fn of_cell<'a>(summary: &Summary, all: &[&'a Row]) -> Vec<Finding<'a>> {
-    let mut groups: Vec<(Status, &str, Vec<&Row>)> = Vec::new();
-    for row in all.iter().filter(|row| row.status != Status::Passed && !shows_bug(row)) {
-        for kind in kinds(row) {
-            let is_anomaly = row.result.iter().flat_map(|result| &result.kinds).any(|other| other == kind);
-            let is_known = is_anomaly && summary.plan.tolerates(&row.planned.cell, kind);
-            let status = if is_known { Status::Known } else { row.status };
-
-            match groups.iter_mut().find(|group| group.0 == status && group.1 == kind) {
-                Some((.., rows)) => rows.push(row),
-                None => groups.push((status, kind, vec![row])),
-            }
-        }
-    }
-
-    let finding = |(status, kind, rows)| {
-        let failure = summary.plan.past.failure(&all[0].planned.cell.name, kind);
-        Finding::of_runs(summary, (status, kind), rows, all.len(), failure)
-    };
-    groups.into_iter().map(finding).collect()
+    /// What earlier campaigns know of its build.
+    of_build: Option<String>,
 }
 
 impl<'a> Finding<'a> {
-    fn other(topic: Topic, cell: &'a Cell, rows: Vec<&'a Row>, words: Words<'a>) -> Self {
-        Self {
-            topic,
-            cell,
-            rows,
-            words,
-            bug_kinds: Vec::new(),
-            symptoms: Vec::new(),
-            first_seen: None,
-            is_new: false,
-        }
-    }
-
-    /// It is described by its smallest run.
-    fn of_bug(summary: &Summary, Bug { rows, kinds }: &Bug<'a>) -> Self {
-        let target = &rows[0].planned.cell.target;
-        let of_target = summary.runs.iter().filter(|row| row.planned.cell.target == *target).count();
-        let failure = summary.plan.past.oldest(target, kinds);
-        let mut finding =
-            Self::of_runs(summary, (rows[0].status, kinds[0]), rows.clone(), of_target, failure);
-
-        let title =
-            |kind: &&'a str| rows.iter().find_map(|row| row.result.as_ref()?.title_of(kind)).unwrap_or(*kind);
-        let mut others = internal::lists::distinct(kinds[1..].iter().map(title));
-        others.retain(|other| *other != finding.words.title);
-        let rest = others.split_off(others.len().min(MAX_OTHER_KINDS));
-        finding.words.seen += &prefixed(", also as ", &others.join(", "));
-        if !rest.is_empty() {
-            finding.words.seen += &format!(" and {}", plural(rest.len(), "other kind"));
-        }
-
-        finding.bug_kinds.clone_from(kinds);
-        finding
-    }
-
-    /// Runs with the same finding, of so many that were planned. `failure` is what earlier campaigns know of it.
-    fn of_runs(
-        summary: &Summary,
-        (status, kind): (Status, &'a str),
-        rows: Vec<&'a Row>,
+    /// `occurrences` has at least one, the smallest first. They are from so many `planned` runs.
+    pub(super) fn of_runs(
+        summary: &'a Summary,
+        mut occurrences: Vec<Occurrence<'a>>,
         planned: usize,
-        failure: Option<&Failure>,
     ) -> Self {
-        let (row, cell) = (rows[0], &rows[0].planned.cell);
-        let title = row.result.as_ref().and_then(|result| result.title_of(kind));
+        let mut listed = BTreeSet::new();
+        let rows = Vec::from_iter(
+            occurrences.iter().map(|one| one.row).filter(|row| listed.insert(row.planned.run)),
+        );
+        let cell = &rows[0].planned.cell;
+
+        occurrences.order_by_key(|one| one.symptom.rank());
+        let worst = &occurrences[0];
+        let bug = summary.plan.past.bug_of(worst);
+
+        let mut seen = share(rows.len(), planned);
+        if let cells @ 2.. = distinct(rows.iter().map(|row| &row.planned.cell.name)).len() {
+            seen += &format!(" in {cells} combinations");
+        }
+        let own = titles(occurrences.iter().map(|one| &one.symptom));
+        seen += &prefixed(", also as ", &own[1..].join(", "));
+        seen += &prefixed(", beside ", &others(summary, &rows, &own));
+
         // In the first campaign nothing is new.
-        let failure = failure.filter(|_| summary.earlier_nights().next().is_some());
+        let dated = bug.filter(|_| summary.earlier_nights().next().is_some());
+        let remark = dated.map(|bug| bug.remark.clone()).filter(|remark| !remark.is_empty());
         let words = Words {
-            kind,
-            title: title.unwrap_or(kind),
-            since: match failure {
+            kind: worst.symptom.kind.clone(),
+            title: if worst.symptom.kind == worst.status.name() { String::new() } else { own[0].clone() },
+            place: cell.title(),
+            since: match dated {
                 None => String::new(),
-                Some(Failure { is_new: true, .. }) => "new".to_owned(),
-                Some(Failure { since, nights: 0 | 1, .. }) => format!("since {since}"),
-                Some(Failure { since, nights, .. }) => format!("since {since}, {nights} nights"),
+                Some(Bug { is_new: true, .. }) => "new".to_owned(),
+                Some(Bug { since, nights: 0 | 1, .. }) => format!("since {since}"),
+                Some(Bug { since, nights, .. }) => format!("since {since}, {nights} nights"),
             },
-            seen: share(rows.len(), planned),
-            last_pass: failure.map(|failure| last_pass(summary, failure)).unwrap_or_default(),
-            sentence: sentence(row, kind),
-            started: started_before(summary, row),
+            seen,
+            last_pass: dated.map(|bug| last_pass(summary, bug, &cell.name)).unwrap_or_default(),
+            sentence: worst.sentence(),
+            of_build: started_before(summary, worst.row).or(remark),
         };
-        let is_new = failure.is_some_and(|failure| failure.is_new);
-        let first_seen = failure.filter(|failure| !failure.is_new).map(|failure| failure.since);
-        Self { is_new, first_seen, ..Self::other(Topic::Runs(status), cell, rows, words) }
+        Self { topic: Topic::Runs(worst.status), cell: &cell.name, rows, occurrences, bug, words }
     }
 
-    /// Whether no earlier campaign had it.
-    pub(crate) fn is_new(&self) -> bool {
-        self.is_new
+    /// `None` if this campaign had the bug, or has nothing to say about it.
+    pub(super) fn of_absent(summary: &'a Summary, bug: &'a Bug) -> Option<Self> {
+        let state = bug.state?;
+        let cell = bug.run.as_ref().map(|run| &run.cell);
+
+        // A fixed bug is reported once, and a known one has a list of its own.
+        let is_known = |symptom: &Symptom| cell.is_some_and(|cell| summary.plan.tolerates(cell, symptom));
+        let own = titles(bug.symptoms.iter().filter(|symptom| !is_known(symptom)));
+        let (title, further) = own.split_first()?;
+        if bug.fixed.is_some_and(|fixed| fixed != summary.plan.date) {
+            return None;
+        }
+
+        let build = prefixed(" with ", commit(&bug.build.commit));
+        let words = Words {
+            kind: bug.kind.clone(),
+            title: title.clone(),
+            place: cell.map_or_else(|| bug.cell.clone(), |cell| cell.title()),
+            seen: format!("last on {}{build}{}", bug.last, prefixed(", also as ", &further.join(", "))),
+            sentence: bug.remark.clone(),
+            ..Words::default()
+        };
+        let rows = Vec::from_iter(summary.runs.iter().find(|row| bug.is_repeated_by(&row.planned)));
+        Some(Self {
+            topic: Topic::Gone(state),
+            cell: &bug.cell,
+            rows,
+            occurrences: Vec::new(),
+            bug: Some(bug),
+            words,
+        })
     }
 
-    /// Whether an earlier campaign had it. In the first campaign a finding is neither this nor new.
+    pub(super) fn of_ambiguous(row: &'a Row) -> Self {
+        let cell = &row.planned.cell;
+        let sentence = "Several results of this run differ; the worst one counts".to_owned();
+        let words = Words { sentence, place: cell.title(), ..Words::default() };
+        Self {
+            topic: Topic::Ambiguous,
+            cell: &cell.name,
+            rows: vec![row],
+            occurrences: Vec::new(),
+            bug: None,
+            words,
+        }
+    }
+
+    /// Whether an earlier campaign had it.
     pub(crate) fn is_ongoing(&self) -> bool {
-        self.first_seen.is_some()
+        self.bug.is_some_and(|bug| !bug.is_new)
+    }
+
+    /// The smallest occurrence of each symptom, the worst first.
+    pub(crate) fn examples(&self) -> Vec<&Occurrence<'a>> {
+        let mut listed = BTreeSet::new();
+        self.occurrences.iter().filter(|one| listed.insert(one.symptom.words())).collect()
     }
 
     /// Where a known failure is described.
     pub(crate) fn issue<'s>(&self, summary: &'s Summary) -> Option<&'s Known> {
-        let latest = summary.plan.known(self.cell, self.words.kind).max_by_key(|known| known.until);
-        latest.filter(|_| self.topic == Topic::Runs(Status::Known))
+        let first = self.occurrences.first().filter(|one| one.status == Status::Known)?;
+        summary.plan.entry_for(first.cell(), &first.symptom)
     }
 
-    /// A bug is as old as the oldest of its findings.
-    pub(super) fn take_age(&mut self, other: &Self) {
-        if other.first_seen.is_some_and(|then| self.first_seen.is_none_or(|own| then < own)) {
-            self.first_seen = other.first_seen;
-            self.is_new = false;
-            self.words.since.clone_from(&other.words.since);
-            self.words.last_pass.clone_from(&other.words.last_pass);
+    /// `bug 5f3a09c1, first seen on 2026-12-20 with 4f1c22a, retested 3 times`.
+    pub(crate) fn history(&self) -> String {
+        let Some(bug) = self.bug else { return String::new() };
+        let mut text = format!("bug {}", bug.id);
+        if !bug.is_new {
+            let build = prefixed(" with ", commit(&bug.first_commit));
+            text += &format!(
+                ", first seen on {}{build}, retested {}",
+                bug.since,
+                plural(bug.retests as usize, "time")
+            );
         }
+        text
     }
 
-    /// Makes it stand for another finding of the same bug, too.
-    pub(super) fn add_symptom(&mut self, other: &Self) {
-        self.symptoms.push((other.cell, other.words.kind));
-        self.symptoms.extend(&other.symptoms);
-
-        let also = format!(", also as {}", clip(other.words.title, 100));
-        if other.words.title != self.words.title && !self.words.seen.contains(&also) {
-            self.words.seen += &also;
-        }
-    }
-
-    /// The sentence in at most so many characters, and whether a build that did not start had started before.
+    /// The sentence in at most so many characters, and what is known of the build.
     pub(crate) fn message(&self, limit: usize) -> String {
         let sentence = clip(&self.words.sentence, limit);
-        let Some(started) = &self.words.started else { return sentence };
+        let Some(of_build) = &self.words.of_build else { return sentence };
         let stop = if sentence.ends_with(['.', '…']) { "" } else { "." };
-        format!("{sentence}{stop} {started}")
+        format!("{sentence}{stop} {of_build}")
     }
 }
 
-fn last_pass(summary: &Summary, failure: &Failure) -> String {
-    let passed = summary.plan.past.passed.get(&failure.cell).map(|date| {
+pub(crate) fn title(symptom: &Symptom) -> String {
+    clip(&symptom.words(), TITLE_CHARACTERS)
+}
+
+/// Each once, in their order.
+fn titles<'a>(symptoms: impl Iterator<Item = &'a Symptom>) -> Vec<String> {
+    let mut listed = BTreeSet::new();
+    symptoms.map(title).filter(|title| listed.insert(title.clone())).collect()
+}
+
+/// The symptoms of these runs that are not among the `own` titles.
+fn others(summary: &Summary, rows: &[&Row], own: &[String]) -> String {
+    let mut all = Vec::from_iter(rows.iter().flat_map(|row| Occurrence::of_run(&summary.plan, row)));
+    all.order_by_key(|one| one.symptom.rank());
+
+    let mut others = titles(all.iter().map(|one| &one.symptom));
+    others.retain(|other| !own.contains(other));
+    let rest = others.split_off(others.len().min(MAX_BESIDE));
+    others.extend((!rest.is_empty()).then(|| format!("and {} more", rest.len())));
+    others.join(", ")
+}
+
+fn last_pass(summary: &Summary, bug: &Bug, cell: &str) -> String {
+    let passed = summary.plan.past.passed.get(cell).map(|date| {
         let night = summary.earlier_nights().find(|night| night.date == *date);
         format!("passed on {}", night.map_or_else(|| date.to_string(), |night| night.name(" with ")))
     });
-    let fixed = failure.fixed_before.map(|date| format!("counted as fixed since {date}"));
+    let fixed = bug.fixed_before.map(|date| format!("counted as fixed since {date}"));
     joined(&[&fixed.unwrap_or_default(), &passed.unwrap_or_default()], ", ")
-}
-
-/// The kinds of the failures of a run, or its status.
-pub(super) fn kinds(row: &Row) -> Vec<&str> {
-    let first = first_kind(row);
-    let all = row.result.as_ref().map(RunResult::ordered_kinds).unwrap_or_default();
-    // The anomalies of a node that did not start are only consequences of that.
-    if all.contains(&first) { all } else { vec![first] }
-}
-
-fn first_kind(row: &Row) -> &str {
-    match &row.result {
-        Some(result) if result.outcome == RunOutcome::Violation => {
-            result.kind.as_ref().or(result.kinds.first()).map_or("violation", String::as_str)
-        }
-        Some(_) if row.status == Status::Failed => UNEXPECTED_PASS,
-        Some(RunResult { kind: Some(kind), .. }) if row.status == Status::Infrastructure => kind,
-        _ => row.status.name(),
-    }
-}
-
-/// One of the [`kinds`] of a run, in one sentence.
-pub(crate) fn sentence(row: &Row, kind: &str) -> String {
-    match &row.result {
-        None => "There is no result.".to_owned(),
-        Some(result) if row.status == Status::Failed && result.outcome != RunOutcome::Violation => {
-            format!("Expected {}, but no violation was found.", row.planned.expect)
-        }
-        Some(result) if result.outcome == RunOutcome::Violation => result.sentence_of(kind),
-        Some(result) => result.reason.clone(),
-    }
 }
 
 /// Whether the build of a run whose nodes did not start had started before.

@@ -2,18 +2,18 @@
 //!
 //! GitLab links to a file that the output of a failed test case names as `[[ATTACHMENT|path]]`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-use formats::campaign::{Row, Status, Summary, by_cell, group_by};
+use formats::campaign::{Occurrence, Row, Status, Summary, by_cell, group_by};
 use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
-use super::bugs::shows_bug;
+use super::entries::findings;
 use super::exploration;
-use super::finding::{Finding, Topic, Words, findings, kinds, repro, sentence};
+use super::finding::{Finding, Topic, Words, repro};
 use crate::junit::{test_case, with_finding};
 use crate::text::{clip, joined, more, printable};
 
@@ -23,7 +23,7 @@ const MAX_RUNS: usize = 10;
 const MAX_CHARACTERS: usize = 2000;
 
 pub(super) fn render(summary: &Summary, place: &str) -> Result<String, SerializeError> {
-    let findings = findings(summary);
+    let findings = findings(summary, summary.plan.explores());
     let mut report = Report::new(printable(&summary.plan.campaign));
     for (target, rows) in group_by(&summary.runs, |row| &row.planned.cell.target) {
         let mut suite = TestSuite::new(printable(target));
@@ -54,16 +54,24 @@ pub(super) fn render(summary: &Summary, place: &str) -> Result<String, Serialize
 /// The runs of each cell, by its name. All runs with a bug of an exploration belong to the cell of the smallest one.
 fn by_case<'a>(rows: Vec<&'a Row>, findings: &[Finding<'a>]) -> BTreeMap<&'a str, Vec<&'a Row>> {
     let target = &rows[0].planned.cell.target;
+    let shows_bug =
+        |row: &Row| row.planned.step.is_some() && matches!(row.status, Status::Failed | Status::Known);
     let mut cases = by_cell(rows.into_iter().filter(|row| !shows_bug(row)));
 
-    for bug in findings.iter().filter(|one| !one.bug_kinds.is_empty() && one.cell.target == *target) {
-        cases.entry(&bug.cell.name).or_default().extend(&bug.rows);
+    for bug in findings.iter().filter(|one| matches!(one.topic, Topic::Runs(_))) {
+        if shows_bug(bug.rows[0]) && bug.rows[0].planned.cell.target == *target {
+            let case = cases.entry(bug.cell).or_default();
+            let listed = BTreeSet::from_iter(case.iter().map(|row| row.planned.run));
+            case.extend(bug.rows.iter().filter(|row| !listed.contains(&row.planned.run)));
+        }
     }
     cases
 }
 
 fn coverage_case(summary: &Summary) -> TestCase {
-    let gaps = exploration::gaps(&summary.tried, &summary.runs).join(" ");
+    let gaps =
+        super::interruption(summary).into_iter().chain(exploration::gaps(&summary.tried, &summary.runs));
+    let gaps = Vec::from_iter(gaps).join(" ");
     let extent = exploration::extent(&summary.tried);
     let status = match gaps.is_empty() {
         true => TestCaseStatus::success(),
@@ -84,17 +92,15 @@ fn missing_case(MissingFault { fault, cause, fix, required }: &MissingFault) -> 
 /// The test case of a cell, which describes its worst runs. Its output has their reports, and the failures that are gone.
 fn case(mut rows: Vec<&Row>, findings: &[Finding<'_>], place: &str) -> TestCase {
     let (cell, time) = (&rows[0].planned.cell, time(&rows));
-    let worst = rows.iter().map(|row| row.status).min().unwrap_or(Status::Passed);
-    rows.retain(|row| row.status == worst);
-    let found = || findings.iter().filter(|finding| finding.cell.name == cell.name);
-    let of_worst = found().filter(|finding| finding.topic == Topic::Runs(worst));
-    let first = of_worst.min_by_key(|finding| (!finding.is_new(), finding.words.kind != kinds(rows[0])[0]));
-    let is_other = |finding: &&Finding<'_>| {
-        let is_anomaly = matches!(finding.topic, Topic::Runs(Status::Failed | Status::Known));
-        is_anomaly && first.is_some_and(|first| first.words.kind != finding.words.kind)
-    };
-    let others: String = found().filter(is_other).map(other_kind).collect();
-    let status = first.map_or_else(TestCaseStatus::success, |finding| status(&finding.words, &rows, &others));
+    let found = || findings.iter().filter(|finding| finding.cell == cell.name);
+    let first = found().find(|finding| matches!(finding.topic, Topic::Runs(_)));
+    let worst = first.map_or(Status::Passed, |finding| finding.occurrences[0].status);
+    rows.retain(|row| row.status <= worst);
+
+    let anomalies =
+        found().skip(1).filter(|one| matches!(one.topic, Topic::Runs(Status::Failed | Status::Known)));
+    let others: String = anomalies.map(other_kind).collect();
+    let status = first.map_or_else(TestCaseStatus::success, |finding| status(finding, &others));
     let (mut case, mut output) = (test_case(cell, status, time), String::new());
     for row in rows.iter().take(MAX_RUNS) {
         case.add_property(Property::new("seed", row.planned.seed.to_string()));
@@ -120,34 +126,34 @@ fn time(rows: &[&Row]) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
-/// A line about a kind of anomaly that the message of the test case does not describe.
+/// A line about a symptom that the message of the test case does not describe.
 fn other_kind(finding: &Finding<'_>) -> String {
-    let Words { kind, since, seen, .. } = &finding.words;
+    let Words { title, since, seen, .. } = &finding.words;
     let known = if finding.topic == Topic::Runs(Status::Known) { "known" } else { "" };
     let seed = format!("seed {}", finding.rows[0].planned.seed);
     let facts = joined(&[known, since, seen, &seed], "; ");
-    format!("also {} ({facts}): {}\n", clip(kind, 100), finding.message(MAX_CHARACTERS))
+    format!("also {title} ({facts}): {}\n", finding.message(MAX_CHARACTERS))
 }
 
 /// The status of runs that did not pass. The lines about `others` follow those of the first run.
-fn status(words: &Words<'_>, rows: &[&Row], others: &str) -> TestCaseStatus {
-    let status = match rows[0].status {
+fn status(Finding { words, occurrences, .. }: &Finding<'_>, others: &str) -> TestCaseStatus {
+    let status = match occurrences[0].status {
         Status::Known | Status::LowCoverage => TestCaseStatus::skipped(),
         Status::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
         _ => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
     let message = format!("{}: {}", joined(&[&words.since, &words.seen], "; "), words.sentence);
-    with_finding(status, words.kind, &clip(&message, MAX_CHARACTERS), &description(rows, others))
+    with_finding(status, &words.kind, &clip(&message, MAX_CHARACTERS), &description(occurrences, others))
 }
 
-fn description(rows: &[&Row], mut others: &str) -> String {
+fn description(occurrences: &[Occurrence<'_>], mut others: &str) -> String {
     let mut text = String::new();
-    for row in rows.iter().take(MAX_RUNS) {
-        let sentence = sentence(row, kinds(row)[0]);
-        let _ = writeln!(text, "seed {}: {}", row.planned.seed, clip(&sentence, MAX_CHARACTERS));
+    for one in occurrences.iter().take(MAX_RUNS) {
+        let row = one.row;
+        let _ = writeln!(text, "seed {}: {}", row.planned.seed, clip(&one.sentence(), MAX_CHARACTERS));
         let _ = writeln!(text, "  repeat: {}", repro(row));
         text.extend(row.report().map(|report| format!("  report: {report}\n")));
         text += std::mem::take(&mut others);
     }
-    text + &more(rows.len(), MAX_RUNS, "in summary.json")
+    text + &more(occurrences.len(), MAX_RUNS, "in summary.json")
 }

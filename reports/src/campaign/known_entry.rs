@@ -1,9 +1,9 @@
 //! The entry of `known` that tolerates a failure, to be copied into the file of the campaign.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use formats::campaign::{PlanHeader, Status};
-use internal::lists::distinct;
 use jiff::ToSpan;
 
 use super::finding::{Finding, Topic};
@@ -24,34 +24,37 @@ pub(crate) struct KnownEntry {
 impl KnownEntry {
     /// `None` unless the finding is a violation that fails the campaign.
     pub(crate) fn of(finding: &Finding<'_>, plan: &PlanHeader) -> Option<Self> {
-        let results = finding.rows.iter().filter_map(|row| row.result.as_ref());
-        let mut kinds = distinct(results.flat_map(|result| &result.kinds).map(String::as_str));
-        if finding.topic != Topic::Runs(Status::Failed) || kinds.is_empty() {
+        let mut tolerated = BTreeSet::new();
+        for one in &finding.occurrences {
+            // Another night meets a bug of an exploration in other cells.
+            let cell = if one.row.planned.step.is_some() { &one.cell().target } else { &one.cell().name };
+
+            // A node that did not start stands for all anomalies of its run.
+            let of_run = one.row.result.iter().flat_map(|result| result.symptoms());
+            let own = of_run.filter(|symptom| *symptom == one.symptom || !one.is_anomaly());
+            tolerated.extend(own.map(|symptom| (cell, symptom)));
+        }
+        if finding.topic != Topic::Runs(Status::Failed) || tolerated.is_empty() {
             return None;
         }
-        // Otherwise a node did not start, and that finding stands for all anomalies of its runs.
-        if kinds.contains(&finding.words.kind) {
-            kinds = vec![finding.words.kind];
-        }
-
-        // Another night meets a bug of an exploration in other cells.
-        let mut cell = &finding.cell.name;
-        if !finding.bug_kinds.is_empty() && kinds == [finding.words.kind] {
-            cell = &finding.cell.target;
-            kinds.clone_from(&finding.bug_kinds);
-        }
-
-        let own = kinds.into_iter().map(|kind| (cell, kind));
-        let others = finding.symptoms.iter().map(|(cell, kind)| (&cell.name, *kind));
 
         let mut entry = Self::default();
-        for (cell, kind) in own.chain(others) {
-            let fields = [
+        for (cell, symptom) in tolerated {
+            let mut fields = vec![
                 "issue = \"link to the issue\"".to_owned(),
                 format!("cell = {}", toml_string(cell)),
-                format!("kind = {}", toml_string(kind)),
-                format!("until = {}", plan.date.saturating_add(TOLERATED_DAYS.days())),
+                format!("kind = {}", toml_string(&symptom.kind)),
             ];
+            if !symptom.title.is_empty() {
+                fields.push(format!("title = {}", toml_string(&symptom.title)));
+            }
+
+            // An empty name keeps a crash without a message from covering every panic.
+            if checker::symptom::can_have_name(&symptom.kind) {
+                fields.push(format!("name = {}", toml_string(&symptom.name)));
+            }
+            fields.push(format!("until = {}", plan.date.saturating_add(TOLERATED_DAYS.days())));
+
             let _ = writeln!(entry.table, "[[known]]\n{}", fields.join("\n"));
             let _ = writeln!(entry.item, "{{ {} }},", fields.join(", "));
         }

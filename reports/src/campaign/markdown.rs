@@ -1,19 +1,22 @@
-//! `summary.md`, for job summaries and comments.
+//! `summary.md`, for job summaries and comments, and the text of each new bug for an issue tracker.
 //!
 //! GitHub drops a job summary of more than 1 MiB per step, and rejects a comment of more than 65,536 characters. The text fits
 //! into both.
 
-use formats::campaign::{Gone, Status, Summary};
+use formats::campaign::{Gone, Occurrence, Row, Status, Summary};
 
 use super::entries::entries;
-use super::finding::{Finding, Topic, Words, repro};
+use super::finding::{Finding, Topic, Words, repro, title};
 use crate::code_spans;
-use crate::text::{commit, joined, printable, span};
+use crate::text::{clip, commit, joined, prefixed, printable};
 
 /// The maximum length of the text, in bytes.
 const MAX_BYTES: usize = 65_000;
 /// The maximum length of a sentence, in characters.
-const MAX_CHARACTERS: usize = 300;
+const MAX_CHARACTERS: usize = 600;
+const PROOF_CHARACTERS: usize = 3000;
+/// How many symptoms of a bug have a sentence.
+pub(crate) const MAX_EXAMPLES: usize = 8;
 
 pub(super) fn render(summary: &Summary) -> String {
     let mut text = format!("## {}\n\n", escaped(&super::headline(summary)));
@@ -22,10 +25,18 @@ pub(super) fn render(summary: &Summary) -> String {
         text += &format!("Tested: {}.\n\n", super::extent(&summary.tried));
     }
     text += &builds(summary);
+    for (target, samples) in super::exploration::failed_samples(summary) {
+        let table = printable(&samples.table().replace('`', " "));
+        text += &format!(
+            "Samples of varied data failed on {}. If these are its limits, add:\n\n```toml\n{table}\n```\n\n",
+            escaped(target)
+        );
+    }
 
     let findings = entries(summary);
     for (title, topic) in [
         ("Failures", Topic::Runs(Status::Failed)),
+        ("Not retested", Topic::Gone(Gone::NotRetested)),
         ("Fixed", Topic::Gone(Gone::Fixed)),
         ("Infrastructure", Topic::Runs(Status::Infrastructure)),
         ("Not run", Topic::Runs(Status::NotRun)),
@@ -34,6 +45,7 @@ pub(super) fn render(summary: &Summary) -> String {
         ("Flaky", Topic::Gone(Gone::Flaky)),
         ("Different results of one run", Topic::Ambiguous),
         ("Not seen this time", Topic::Gone(Gone::NotSeen)),
+        ("No longer tested", Topic::Gone(Gone::Dropped)),
     ] {
         let entries: Vec<_> = findings.iter().filter(|finding| finding.topic == topic).map(entry).collect();
         part(&mut text, title, &entries);
@@ -68,28 +80,52 @@ fn part(text: &mut String, title: &str, entries: &[String]) {
 }
 
 fn entry(finding: &Finding<'_>) -> String {
-    let Words { kind, title, since, seen, last_pass, sentence, .. } = &finding.words;
-    let (cell, title) = (escaped(&finding.cell.title()), escaped(title));
-    let Topic::Runs(status) = finding.topic else {
-        let said = format!("({})", escaped(sentence));
-        return format!("- **{cell}** {}\n", joined(&[&joined(&[&title, seen], ", "), &said], " "));
-    };
-    let title = if *kind == status.name() { "" } else { &title };
-    let since = if since.is_empty() { "" } else { &format!("**{since}**") };
-    let mut entry = format!("- **{cell}** {}", joined(&[title, since, seen, &escaped(last_pass)], ", "));
-    if status != Status::NotRun {
+    let Words { title, place, since, seen, last_pass, .. } = &finding.words;
+    let (head, place) = if title.is_empty() { (place, "") } else { (title, place.as_str()) };
+    let facts = joined(&[since, seen, last_pass], ", ");
+
+    let mut entry = format!("- **{}**{}", escaped(head), prefixed(", ", &escaped(&facts)));
+    if finding.topic != Topic::Runs(Status::NotRun) {
         entry += &format!(": {}", with_code(&finding.message(MAX_CHARACTERS)));
     }
     entry.push('\n');
-    if status == Status::Failed {
-        let row = finding.rows[0];
-        if let Some(seconds) = row.result.as_ref().and_then(|result| result.detected_s_of(kind)) {
-            let after = history::Nanos((seconds.max(0.0) * 1e9) as u64);
-            entry += &format!("  Seed {}, detected after {}:\n", row.planned.seed, span(after));
-        }
-        entry += &format!("  ```\n  {}\n  ```\n", printable(&repro(row).replace(['\n', '`'], " ")));
+    for one in finding.examples().iter().skip(1).take(MAX_EXAMPLES) {
+        entry += &format!("  - {}\n", example(one, MAX_CHARACTERS));
+    }
+
+    let origin = joined(&[place, &finding.history()], "; ");
+    if !origin.is_empty() {
+        entry += &format!("  - {}\n", escaped(&origin));
+    }
+    if finding.topic == Topic::Runs(Status::Failed) {
+        entry += &format!("  ```\n  {}\n  ```\n", command(finding.rows[0]));
     }
     entry
+}
+
+/// The id of a new bug, and its text for an issue tracker.
+pub(crate) fn issue<'a>(summary: &Summary, finding: &Finding<'a>) -> Option<(&'a str, String)> {
+    let bug = finding.bug.filter(|bug| bug.is_new && finding.topic == Topic::Runs(Status::Failed))?;
+    let Words { title, place, seen, .. } = &finding.words;
+
+    let build = prefixed(" with ", bug.build.name().unwrap_or_default());
+    let found = format!("Found on {}{build}, in {seen}. The smallest run is of {place}.", summary.plan.date);
+    let mut text = format!("# {} (bug {})\n\n{}\n\n", escaped(title), bug.id, escaped(&found));
+    for one in finding.examples().iter().take(MAX_EXAMPLES) {
+        text += &format!("- {}\n", example(one, PROOF_CHARACTERS));
+    }
+
+    text += &format!("\nTo repeat it:\n\n```\n{}\n```\n", command(finding.rows[0]));
+    Some((&bug.id, text))
+}
+
+fn example(one: &Occurrence<'_>, limit: usize) -> String {
+    let sentence = with_code(&clip(&one.sentence(), limit));
+    format!("**{}**, seed {}: {sentence}", escaped(&title(&one.symptom)), one.row.planned.seed)
+}
+
+fn command(row: &Row) -> String {
+    printable(&repro(row).replace(['\n', '`'], " "))
 }
 
 /// A sentence in one line, whose only markup is code.

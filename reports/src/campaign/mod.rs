@@ -6,17 +6,15 @@
 //! [`formats::campaign`] has the input. Start reading at `summary`, then `finding` and `entries`, then `page/campaign.rs`.
 
 mod annotations;
-mod bugs;
 pub(crate) mod entries;
 pub(crate) mod exploration;
 pub(crate) mod finding;
 mod junit;
 pub(crate) mod known_entry;
-mod markdown;
+pub(crate) mod markdown;
 mod summary;
 
 pub use annotations::annotations;
-pub use bugs::Bug;
 pub use exploration::extent;
 pub use summary::summarize;
 
@@ -36,6 +34,8 @@ pub struct Files {
     pub junit: String,
     /// `summary.md`.
     pub markdown: String,
+    /// The Markdown text of each new bug, after its id.
+    pub bugs: Vec<(String, String)>,
 }
 
 /// Renders a campaign. `place` is the path of its directory as the CI system knows it, for links in `junit.xml`.
@@ -43,10 +43,13 @@ pub struct Files {
 /// # Errors
 /// When the template or the XML cannot be rendered.
 pub fn render(summary: &Summary, place: &str) -> Result<Files, ReportError> {
+    let entries = entries::entries(summary);
+    let issues = entries.iter().filter_map(|entry| markdown::issue(summary, entry));
     Ok(Files {
         html: generated("index.html", crate::page::campaign(summary))?,
         junit: generated("junit.xml", junit::render(summary, place))?,
         markdown: markdown::render(summary),
+        bugs: issues.map(|(id, text)| (id.to_owned(), text)).collect(),
     })
 }
 
@@ -79,8 +82,16 @@ fn missing_faults(summary: &Summary) -> Option<String> {
 
 /// Everything that limits what the result says, as sentences.
 pub fn limits(summary: &Summary) -> Vec<String> {
-    let gaps = exploration::gaps(&summary.tried, &summary.runs);
-    gaps.into_iter().chain(missing_faults(summary)).collect()
+    let mut all = Vec::from_iter(interruption(summary));
+    all.extend(exploration::changed_samples(summary));
+    all.extend(exploration::gaps(&summary.tried, &summary.runs));
+    all.extend(exploration::cut_off(&summary.runs));
+    all.extend(missing_faults(summary));
+    all
+}
+
+fn interruption(summary: &Summary) -> Option<String> {
+    summary.interrupted.then(|| "The campaign was interrupted; the same command continues it.".to_owned())
 }
 
 /// The last campaign before this one in which every run passed: `2026-12-20 with 9e0b771`.
@@ -91,12 +102,16 @@ pub(crate) fn last_pass(summary: &Summary) -> Option<String> {
 
 /// The bugs, compared with the last campaign.
 pub(crate) fn news(summary: &Summary) -> String {
-    let News { new, ongoing, fixed, known } = News::of(summary);
-    let known = if known > 0 { format!(", {known} known") } else { String::new() };
+    let News { new, ongoing, fixed, known, not_retested, not_seen } = News::of(summary);
+    let mut further = String::new();
+    for (count, state) in [(known, "known"), (not_retested, "not retested"), (not_seen, "not seen")] {
+        further.extend((count > 0).then(|| format!(", {count} {state}")));
+    }
 
+    let first = if summary.interrupted { "Interrupted: " } else { "" };
     let since = match summary.earlier_nights().next() {
         Some(night) => format!("since {}", night.date),
         None => "(no earlier campaign)".to_owned(),
     };
-    format!("{new} new, {ongoing} ongoing, {fixed} fixed{known} {since}")
+    format!("{first}{new} new, {ongoing} ongoing, {fixed} fixed{further} {since}")
 }

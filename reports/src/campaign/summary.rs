@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use checker::assertions::covers;
 use formats::campaign::{
-    Build, Change, Goal, Known, Night, PlanHeader, PlannedRun, Row, RunResult, SCHEMA, Status, Summary, Tried,
+    Build, Change, Goal, Known, Night, Past, PlanHeader, PlannedRun, Row, RunResult, SCHEMA, Status, Summary,
+    Tried,
 };
 
 use super::entries::News;
@@ -26,6 +26,7 @@ pub fn summarize(
     }
     let row = |planned: &PlannedRun| row(plan, planned, by_run.remove(&planned.run).unwrap_or_default());
     let mut runs: Vec<Row> = runs.iter().map(row).collect();
+    let past = Past::after(plan, &runs);
     if plan.is_open_ended() {
         runs.retain(|row| row.result.is_some());
     }
@@ -36,13 +37,9 @@ pub fn summarize(
     let results = runs.iter_mut().filter_map(|row| row.result.as_mut());
     let assertions = Goal::sums(results.flat_map(|result| std::mem::take(&mut result.assertions)));
 
-    let mut plan = plan.clone();
+    let mut plan = PlanHeader { past, ..plan.clone() };
     plan.known.iter_mut().for_each(|known| known.absent = absent(known, &runs));
     let commit = plan.commit().to_owned();
-    plan.past.add(plan.date, &commit, &runs);
-    if plan.explores() {
-        plan.past.spread_fixes(plan.date, &runs);
-    }
     let mut counts = BTreeMap::new();
     runs.iter().for_each(|row| *counts.entry(row.status).or_default() += 1);
     plan.nights.push(Night { date: plan.date, digest: plan.digest.clone(), commit, bugs: None, counts });
@@ -53,7 +50,7 @@ pub fn summarize(
     let best = if lacks_fault || lacks_coverage { Status::Unknown } else { Status::Passed };
     let statuses = runs.iter().map(|row| row.status).filter(|status| *status != Status::LowCoverage);
     let outcome = statuses.fold(best, Status::min);
-    let mut summary = Summary { schema: SCHEMA, outcome, plan, runs, assertions, tried };
+    let mut summary = Summary { schema: SCHEMA, outcome, plan, runs, assertions, tried, interrupted: false };
 
     let News { new, ongoing, .. } = News::of(&summary);
     if let Some(night) = summary.plan.nights.last_mut() {
@@ -70,7 +67,7 @@ fn row(plan: &PlanHeader, planned: &PlannedRun, results: Vec<RunResult>) -> Row 
     };
     let mut result = results.into_iter().min_by(|one, other| order(one).cmp(&order(other)));
     if let Some(result) = &mut result {
-        result.put_unknown_first(&|kind| plan.tolerates(&planned.cell, kind));
+        result.put_unknown_first(&|symptom| plan.tolerates(&planned.cell, symptom));
     }
 
     let status = Status::of(plan, planned, result.as_ref());
@@ -82,9 +79,9 @@ fn row(plan: &PlanHeader, planned: &PlannedRun, results: Vec<RunResult>) -> Row 
 fn had_failed(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult>) -> bool {
     let (Some(earlier), Some(result)) = (&planned.earlier, result) else { return false };
     let build = Build::of(planned, result, plan.commit());
-    let known = earlier.kinds.iter().filter_map(|kind| plan.past.failure(&planned.cell.name, kind));
-    let mut same = known.filter(|failure| failure.last == earlier.date);
-    same.any(|failure| failure.build.change(&build) == Change::Nothing)
+    let mut same =
+        plan.past.bugs.iter().filter(|bug| bug.cell == planned.cell.name && bug.last == earlier.date);
+    same.any(|bug| bug.build.change(&build) == Change::Nothing)
 }
 
 /// For how many campaigns in a row a known failure has not appeared. A campaign that decided none of its runs changes nothing.
@@ -94,7 +91,7 @@ fn absent(known: &Known, runs: &[Row]) -> u32 {
     if results.peek().is_none() {
         return known.absent;
     }
-    if results.any(|result| result.kinds.iter().any(|kind| covers(&known.kind, kind))) {
+    if results.any(|result| result.symptoms().iter().any(|symptom| known.covers(symptom))) {
         0
     } else {
         known.absent + 1

@@ -28,7 +28,7 @@ const STYLE: &str = include_str!("../../templates/campaign.css");
 /// How many runs of an entry are linked.
 const MAX_LINKS: usize = 12;
 /// The length of a sentence in a list, in characters.
-const CHARACTERS: usize = 600;
+const CHARACTERS: usize = 900;
 /// How many entries a list has, and how many of them are shown at once.
 const MAX_ENTRIES: usize = 100;
 const MAX_OPEN: usize = 20;
@@ -38,7 +38,7 @@ const ABSENT: u32 = 14;
 const DIGITS: usize = 12;
 
 /// The ids, titles and notes of the lists of findings.
-const LISTS: [(&str, &str, &str); 11] = [
+const LISTS: [(&str, &str, &str); 13] = [
     ("failures", "New", ""),
     ("ongoing", "Ongoing", ""),
     (
@@ -54,6 +54,7 @@ const LISTS: [(&str, &str, &str); 11] = [
     ("not-run", "Not run", "Planned runs without a result."),
     ("unknown", "Unknown", "These runs decided nothing; a longer load usually helps."),
     ("known", "Known failures", "They do not change the exit code until their date."),
+    ("not-retested", "Not retested", "These bugs stay open, and the next campaign begins with them."),
     ("fixed", "Fixed", ""),
     (
         "flaky",
@@ -61,10 +62,11 @@ const LISTS: [(&str, &str, &str); 11] = [
         "The violation is real, but needs a certain interleaving. Repeat the run several times.",
     ),
     ("not-seen", "Not seen this time", ""),
+    ("dropped", "No longer tested", "They leave this page after 14 days, unless their combination returns."),
     ("low-coverage", "Low coverage", "These runs found nothing, but covered too little to count as passed."),
 ];
 /// The ids of the lists before the table of all results: what the headline counts.
-const FIRST: [&str; 4] = ["failures", "ongoing", "not-started", "fixed"];
+const FIRST: [&str; 6] = ["failures", "ongoing", "not-started", "not-retested", "fixed", "not-seen"];
 
 #[derive(Template)]
 #[template(path = "campaign.html")]
@@ -96,8 +98,8 @@ pub(crate) fn render(summary: &Summary) -> Result<String, askama::Error> {
         let mut found = findings.iter().filter(|finding| finding.list() == id);
         let entries: Vec<_> = found.by_ref().take(MAX_ENTRIES).collect();
         for (number, entry) in (1..).zip(&entries) {
-            for cell in entry.rows.iter().map(|row| &row.planned.cell).chain([entry.cell]) {
-                anchors.entry(cell.name.clone()).or_insert(format!("{id}-{number}"));
+            for cell in entry.rows.iter().map(|row| row.planned.cell.name.as_str()).chain([entry.cell]) {
+                anchors.entry(cell.to_owned()).or_insert(format!("{id}-{number}"));
             }
             names.extend(entry.tag().and_then(|tag| glossary::meaning(&tag).map(|meaning| (tag, meaning))));
         }
@@ -123,7 +125,7 @@ fn again(summary: &Summary) -> String {
 impl List<'_> {
     /// The names of the cells or findings in it, as far as a line has room.
     fn line(&self) -> String {
-        let names = self.entries.iter().map(|entry| entry.tag().unwrap_or_else(|| entry.cell.title()));
+        let names = self.entries.iter().map(|entry| entry.tag().unwrap_or_else(|| entry.words.place.clone()));
         let names = internal::lists::distinct(names).join("; ");
         format!("{}: {}", self.entries.len() + self.hidden, text::shortened(&names, 100))
     }
@@ -148,16 +150,14 @@ impl Finding<'_> {
             Topic::Gone(Gone::Fixed) => "fixed",
             Topic::Gone(Gone::Flaky) | Topic::Ambiguous => "flaky",
             Topic::Gone(Gone::NotSeen) => "not-seen",
+            Topic::Gone(Gone::NotRetested) => "not-retested",
+            Topic::Gone(Gone::Dropped) => "dropped",
         }
     }
 
     /// The name of the failure, unless the title of its list says the same.
     fn tag(&self) -> Option<String> {
-        match self.topic {
-            Topic::Runs(status) if [status.name(), NOT_STARTED].contains(&self.words.kind) => None,
-            Topic::Ambiguous => None,
-            _ => Some(clip(self.words.title, 100)),
-        }
+        (!self.words.title.is_empty() && self.list() != "not-started").then(|| self.words.title.clone())
     }
 
     fn paragraph(&self) -> String {
@@ -173,17 +173,17 @@ impl Finding<'_> {
     }
 
     /// The identifier of its anomaly in the report of a run.
-    fn anomaly_id<'a>(&self, row: &'a Row) -> Option<&'a str> {
-        Some(&row.result.as_ref()?.anomaly(self.words.kind)?.id)
+    fn anomaly_id(&self, row: &Row) -> Option<&str> {
+        let own = self.occurrences.iter().find(|one| one.row.planned.run == row.planned.run)?;
+        Some(&own.anomaly()?.id)
     }
 
     /// How many runs had it, and what else is known in a few words.
     fn facts(&self) -> String {
-        let rows = self.rows.iter().filter(|_| matches!(self.topic, Topic::Runs(_)));
-        let times = rows.filter_map(|row| row.result.as_ref()?.detected_s_of(self.words.kind));
+        let times = self.occurrences.iter().filter_map(|one| one.detected_s());
         let detected = times.min_by(f64::total_cmp);
         let detected = prefixed("first detected after ", &detected.map(seconds).unwrap_or_default());
-        joined(&[&self.words.seen, &self.words.last_pass, &detected], ", ")
+        joined(&[&self.words.seen, &self.words.last_pass, &detected, &self.history()], ", ")
     }
 
     /// The command that repeats its first run.

@@ -274,6 +274,7 @@ mod tests {
         ];
         let about = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         let campaign = CampaignLink {
+            has_chosen_data: false,
             name: "nightly".into(),
             page: "../index.html".into(),
             started: None,

@@ -55,7 +55,7 @@ fn worst_of_different_results_counts_and_is_flaky() {
     results.reverse();
     assert_eq!(summarize(&header, &planned, results), summary);
     expect![[r#"
-        - **etcd: register, kill, 3 nodes** (Several results of this run differ; the worst one counts)
+        - **etcd: register, kill, 3 nodes**: Several results of this run differ; the worst one counts
         <p>Several results of this run differ; the worst one counts.</p>"#]]
     .assert_eq(&lines_with(&texts(&summary), &["Several results"]));
 }
@@ -108,8 +108,9 @@ fn texts_stay_within_the_limits_of_github() {
     let markdown = render(&summary, "").unwrap().markdown;
     assert!((10_000..65_536).contains(&markdown.len()), "{}", markdown.len());
     expect![[r#"
-        - … and 1267 more, see index.html
-        - … and 1473 more, see index.html"#]]
+        - … and 1321 more, see index.html
+        - … and 1470 more, see index.html
+        - … and 24 more, see index.html"#]]
     .assert_eq(&lines_with(&markdown, &["see index.html"]));
     let commands = annotations(&summary);
     let of = |level: &str| commands.lines().filter(|line| line.starts_with(level)).count();
@@ -140,7 +141,7 @@ fn names_of_violations_are_explained_on_the_page() {
     let (header, planned, results) = campaign(1);
     let page = render(&summarize(&header, &planned, [lost_write(&results[0])]), "").unwrap().html;
     expect![[r##"
-        <h3>etcd: register, kill, 3 nodes <a class="tag" href="#name-lost-write">lost write</a></h3>
+        <h3><a class="tag" href="#name-lost-write">lost write</a></h3>
         <div id="name-lost-write"><dt>lost write</dt><dd class="meaning">an acknowledged write is gone from at least one node, or never reached it.</dd></div>"##]].assert_eq(&lines_with(&page, &["name-lost-write"]));
 }
 
@@ -156,8 +157,9 @@ fn bug_has_one_entry_with_its_smallest_run_and_counts_once_in_the_trend() {
 
     let page = render(&bugs(4), "").unwrap().html;
     expect![[r##"
-        <h3>mykv: set, kill, 3 nodes <a class="tag" href="#name-lost-write">lost write</a> <span class="since new">new</span></h3>
-        <p class="quiet">4 of 4 runs in 2 combinations, first detected after 2.40 s</p>"##]].assert_eq(&lines_with(&page, &["<h3>", "4 of 4 runs"]));
+        <h3><a class="tag" href="#name-lost-write">lost write</a> <span class="since new">new</span></h3>
+        <p class="quiet">4 of 4 runs in 2 combinations, first detected after 2.40 s, bug 23f43046</p>
+        Found on 2026-12-20 with 4f1c22ab904f, in 4 of 4 runs in 2 combinations. The smallest run is of mykv: set, kill, 3 nodes."##]].assert_eq(&lines_with(&page, &["<h3>", "4 of 4 runs"]));
     assert_eq!([2, 4].map(|runs| bugs(runs).plan.nights.last().unwrap().bugs), [Some(1); 2]);
 }
 
@@ -175,8 +177,8 @@ fn earlier_start_is_a_sentence_of_its_own() {
     };
     let summary = summarize(&header, &planned, results);
     expect![[r#"
-        - **etcd: register, kill, 3 nodes** not-started, 1 of 1 run: n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.
-        ::error title=etcd%3A register%2C kill%2C 3 nodes%3A not-started%2C 1 of 1 run::n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.
+        - **not-started**, 1 of 1 run: n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.
+        ::error title=not-started%2C 1 of 1 run%2C etcd%3A register%2C kill%2C 3 nodes::n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.
         <p>n1 exited with status 1. Nodes started in other runs of this campaign, but it is not known which builds were tested.</p>"#]].assert_eq(&lines_with(&texts(&summary), &["Nodes started"]));
 }
 
@@ -234,9 +236,8 @@ fn nights(all: &[Tested]) -> Vec<Summary> {
 
 /// What became of lost writes, in the last campaign.
 fn gone(summary: &Summary) -> Option<(Gone, String)> {
-    let all = summary.plan.past.gone(summary.plan.commit(), &summary.runs);
-    let lost = all.into_iter().find(|(failure, _, _)| failure.kind == "lost")?;
-    Some((lost.1, lost.2))
+    let lost = summary.plan.past.bugs.iter().find(|bug| bug.has_kind("lost"))?;
+    Some((lost.state?, lost.remark.clone()))
 }
 
 #[test]
@@ -287,12 +288,12 @@ fn known_failure_that_is_gone_is_not_reported_as_fixed() {
     known.push(Known { cell: "mykv".into(), kind: "lost".into(), ..known[0].clone() });
     expect![[r#"
         ## 0 new, 0 ongoing, 1 fixed since 2026-12-20. 6 runs: 6 passed
-        - **mykv: set, no faults, 3 nodes** stale, last on 2026-12-20 (before: 3 of 3 runs; since then 6 runs of other builds passed)"#]].assert_eq(&lines_with(&render(&summary, "").unwrap().markdown, &["fixed", "**mykv"]));
+        - **stale**, last on 2026-12-20 with c1: before: 3 of 3 runs; since then 6 runs of other builds passed"#]].assert_eq(&lines_with(&render(&summary, "").unwrap().markdown, &["fixed", "- **"]));
 }
 
 #[test]
-fn failure_is_remembered_for_two_weeks() {
-    let failed = &nights(&[(1, 3, 3)])[0];
+fn flaky_failure_is_remembered_for_two_weeks() {
+    let failed = &nights(&[(1, 3, 3), (1, 0, 1)])[1];
     let after = |days: i64| night(Some(failed), failed.plan.date + days.days(), "--nodes=3", (1, 0, 1));
     assert_eq!([14, 15].map(|days| gone(&after(days)).is_some()), [true, false]);
 }
@@ -344,6 +345,7 @@ proptest! {
                 Gone::Fixed => prop_assert!(passed >= 2, "{} runs passed", passed),
                 Gone::Flaky => prop_assert_eq!(build, failing),
                 Gone::NotSeen => prop_assert_ne!(build, failing),
+                other => prop_assert!(false, "{}", other),
             }
         }
     }
@@ -359,13 +361,13 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     assert_eq!(written + "\n", OLD, "nothing is lost or added");
     let page = render(&old, "").unwrap().html;
     expect![[r#"
-        <h3>liar: set, no faults, 3 nodes <span class="tag">lost</span></h3>
+        <h3><span class="tag">lost</span></h3>
         <p>The read of process 1 (via n2) did not return 896. Element 896 is lost.</p>"#]]
     .assert_eq(&lines_with(&page, &["Element 896", "class=\"tag\">lost<"]));
 
     let mut header = old.plan.clone();
     header.date = date(2026, 12, 22);
-    header.past.add(old.plan.date, old.plan.commit(), &old.runs);
+    header.past = old.record();
     let planned: Vec<PlannedRun> = old.runs.iter().map(|row| row.planned.clone()).collect();
     let again = summarize(&header, &planned, old.runs.iter().filter_map(|row| row.result.clone()));
     expect!["0 new, 1 ongoing, 0 fixed since 2026-12-21. 4 runs: 1 failed, 1 unknown, 2 passed"]
@@ -373,7 +375,7 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     let page = render(&again, "").unwrap().html;
     expect![[r#"
         <h1>violation:<span> 0 new, 1 ongoing, 0 fixed since 2026-12-21</span></h1>
-        <h3>liar: set, no faults, 3 nodes <span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
+        <h3><span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
     let passed = old.runs.iter().filter_map(|row| row.result.clone()).filter(|result| result.run != 1);
     let summary = summarize(&header, &planned, passed);
     let (state, words) = gone(&summary).unwrap();
@@ -391,7 +393,7 @@ fn rare_kind_is_shown_before_the_repeats_of_a_frequent_one() {
     let summary = summarize(&header, &planned, results);
 
     let lines = reports::campaign::annotations(&summary);
-    assert!(lines.lines().next().unwrap().contains("rare"), "{lines}");
+    assert!(lines.lines().take(3).any(|line| line.contains("title=rare")), "{lines}");
     let files = reports::campaign::render(&summary, "").unwrap();
     assert!(files.html.contains("kind <code>rare</code>.") && files.markdown.contains("kind `rare`."));
     assert!(files.junit.contains("also rare"));

@@ -3,14 +3,14 @@
 use checker::RunOutcome;
 use expect_test::expect;
 use formats::campaign::{
-    Approach, Aspect, Cell, Dimension, Exploration, Known, PlanHeader, PlannedRun, RunCoverage, RunResult,
-    Status, Step, Summary,
+    Approach, Aspect, Cell, Dimension, Exploration, Known, Past, PlanHeader, PlannedRun, RunCoverage,
+    RunResult, Step, Summary,
 };
-use reports::campaign::{Bug, extent, headline, limits, render, summarize};
+use reports::campaign::{extent, headline, limits, render, summarize};
 
 use crate::campaigns::campaign;
 
-/// Runs as `FAULTS VARIANT RESULT`. The result is `valid`, `low`, `doubt`, `-` for none, or kinds of anomalies. Only
+/// Runs as `FAULTS VARIANT RESULT`. The result is `valid`, `low`, `cut`, `doubt`, `-` for none, or kinds of anomalies. Only
 /// `pause`, which the user has named, and `kill` have an effect.
 fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
     let (_, planned, results) = campaign(1);
@@ -43,11 +43,16 @@ fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
         let (outcome, code, kinds) = match result {
             "-" => continue,
             "valid" => (RunOutcome::Valid, 0, Vec::new()),
-            "low" | "doubt" => (RunOutcome::Unknown, 3, Vec::new()),
+            "low" | "cut" | "doubt" => (RunOutcome::Unknown, 3, Vec::new()),
             kinds => (RunOutcome::Violation, 1, words(kinds)),
         };
         let faults = words(faults).into_iter().filter(|fault| fault != "term").collect();
-        let coverage = Some(RunCoverage { is_low: result == "low", faults, situations: Vec::new() });
+        let coverage = Some(RunCoverage {
+            is_low: matches!(result, "low" | "cut"),
+            is_cut_off: result == "cut",
+            faults,
+            ..RunCoverage::default()
+        });
         let reason = format!("Run {run} says {result}.");
         ended.push(RunResult {
             run,
@@ -73,13 +78,15 @@ fn coverage_is_judged_for_the_night() {
         let summary = night(None, "a", runs);
         format!("{}: {}\n", summary.outcome, limits(&summary).join(" ")).replace(": \n", "\n")
     };
-    let nights: [&[&str]; 6] = [
+    let nights: [&[&str]; 8] = [
         &["kill - valid", "pause values low", "term - valid", "kill bursts -"],
         &["kill - valid", "term - valid", "pause - -"],
         &["kill+pause - valid", "kill - low", "pause - low"],
         &["kill+pause - valid", "kill - valid", "pause - doubt"],
         &["kill+pause - -"],
         &["term - lost"],
+        &["kill - valid", "pause - cut", "kill - cut"],
+        &["kill+pause - cut"],
     ];
     expect![[r#"
         passed
@@ -88,6 +95,8 @@ fn coverage_is_judged_for_the_night() {
         unknown
         unknown: The night has covered too little of kv: no run has ended; use a longer --budget.
         failed: The night has covered too little of kv: `pause` had no effect in any run.
+        passed: The end of --budget cut off 2 runs; allow more time, or lower --jobs.
+        unknown: The night has covered too little of kv: no run has ended; use a longer --budget. The end of --budget cut off 1 run; allow more time, or lower --jobs.
     "#]]
     .assert_eq(&nights.map(judged).concat());
 }
@@ -121,11 +130,12 @@ fn bug_is_one_entry_with_its_smallest_run() {
 
     let entries = Vec::from_iter(files.markdown.lines().filter(|line| line.starts_with("- ")));
     expect![[r#"
-        - **kv: set, kill, 3 nodes** lost, 3 of 5 runs, also as crash: Run 2 says lost.
-        - **kv: set, pause, 3 nodes** stale, 1 of 5 runs: Run 4 says stale."#]]
+        - **lost**, 3 of 5 runs in 3 combinations, beside crash: Run 2 says lost.
+        - **crash**, 1 of 5 runs, beside lost: The run has an anomaly of the kind `crash`.
+        - **stale**, 1 of 5 runs: Run 4 says stale."#]]
     .assert_eq(&entries.join("\n"));
-    assert_eq!(files.junit.matches("<failure").count(), 2, "{}", files.junit);
-    assert_eq!(files.junit.matches("<testcase").count(), 4, "{}", files.junit);
+    assert_eq!(files.junit.matches("<failure").count(), 3, "{}", files.junit);
+    assert_eq!(files.junit.matches("<testcase").count(), 5, "{}", files.junit);
 }
 
 #[test]
@@ -136,7 +146,7 @@ fn one_title_joins_kinds_but_not_different_assertions() {
             result.kind = result.kinds.first().cloned();
             result.title = Some(title.to_owned());
         }
-        Bug::all(&summary.plan, &summary.runs).len()
+        Past::after(&PlanHeader::default(), &summary.runs).bugs.len()
     };
 
     assert_eq!(bugs("lost write", &["kill - lost", "pause - nonlinearizable"]), 1);
@@ -148,22 +158,10 @@ fn known_bug_does_not_absorb_a_new_one_beside_it() {
     let mut before = night(None, "a", &["pause - valid"]);
     let until = jiff::civil::date(2027, 2, 1);
     before.plan.known =
-        vec![Known { issue: "1".into(), cell: "kv".into(), kind: "lost".into(), until, absent: 0 }];
+        vec![Known { issue: "1".into(), cell: "kv".into(), kind: "lost".into(), until, ..Known::default() }];
 
     let summary = night(Some(&before), "a", &["kill - lost", "kill+pause - lost+crash"]);
-    let bugs = Bug::all(&summary.plan, &summary.runs);
-    assert_eq!(Vec::from_iter(bugs.iter().map(|bug| bug.rows[0].status)), [Status::Known, Status::Failed]);
-}
-
-#[test]
-fn bug_is_expected_where_everything_is_that_its_runs_share() {
-    let summary = night(None, "a", &["kill+pause values lost", "kill+term values+bursts lost"]);
-    let bug = &Bug::all(&summary.plan, &summary.runs)[0];
-
-    let is_likely =
-        |faults, variant| bug.is_likely_in(&Cell::new("kv", "set", words(faults), 5).varied(words(variant)));
-    assert!(is_likely("kill", "values"));
-    assert!(!is_likely("kill+pause", "bursts") && !is_likely("pause+term", "values"));
+    assert!(headline(&summary).starts_with("1 new, 0 ongoing, 0 fixed, 1 known"));
 }
 
 #[test]
@@ -182,4 +180,14 @@ fn bug_stays_old_in_other_cells_until_it_is_fixed() {
 
     summary = night(Some(&summary), "d", &["pause bursts lost"]);
     expect!["1 new, 0 ongoing, 0 fixed since 2027-01-03. 1 run: 1 failed"].assert_eq(&headline(&summary));
+}
+
+#[test]
+fn new_symptom_of_the_same_build_names_what_had_not_run() {
+    let first = night(None, "a", &["pause - stale"]);
+    let text =
+        |commit| render(&night(Some(&first), commit, &["pause values stale+crash"]), "").unwrap().markdown;
+
+    assert!(text("a").starts_with("## 1 new, 1 ongoing"));
+    assert!(text("a").contains("`values` had not run on it before") && !text("b").contains("had not run"));
 }

@@ -5,5 +5,6 @@ mod campaigns;
 mod exploration;
 mod fixture;
 mod markup;
+mod record;
 mod render;
 mod snapshot;

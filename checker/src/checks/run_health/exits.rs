@@ -4,6 +4,7 @@ use history::{FaultPhase, Nanos, NodeId, RunEvent};
 
 use super::{anomaly, first_acknowledged, show};
 use crate::grouping::Keyed;
+use crate::symptom::{LOG_SAYS, LOGGED};
 use crate::text::{count, duration, joined};
 use crate::{Anomaly, CheckOutcome, Finding, Sighting};
 
@@ -61,7 +62,7 @@ impl EndedNode<'_> {
         let more = exits.len();
         let more = if more > 0 { format!(", and {}", count(more, "more time")) } else { String::new() };
         let log = match self.lines.last() {
-            Some(line) => format!(". Its log says: {line}"),
+            Some(line) => format!(". {LOG_SAYS}{line}"),
             None => format!("; see its logs in nodes/{}", self.node),
         };
         let text = format!("Node {} crashed {first}{more}{log}.", self.node);
@@ -162,9 +163,12 @@ pub fn forbidden_log(events: &[RunEvent]) -> Finding {
     for ended in ended_nodes(events).into_iter().filter(|ended| !ended.lines.is_empty()) {
         match ended.exits.is_empty() {
             false if ended.has_crashed => crashed.push(ended.node),
-            true => anomalies.extend(ended.lines.iter().map(|line| {
-                anomaly("forbidden-log", format!("Node {} logged a forbidden line: {line}", ended.node))
-            })),
+            true => anomalies.extend(
+                ended
+                    .lines
+                    .iter()
+                    .map(|line| anomaly("forbidden-log", format!("Node {} {LOGGED}{line}", ended.node))),
+            ),
             false => anomalies.push(ended.anomaly("forbidden-log", events)),
         }
     }

@@ -11,22 +11,21 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use formats::campaign::{Approach, Exploration, PlannedRun, Row, Step, Summary};
+use formats::campaign::{Approach, Cell, Exploration, PlannedRun, Row, Step, Summary};
 use nemesis::situations::POSITIONS;
-use reports::campaign::Bug;
 
 use self::space::Space;
 use super::cells::{MOST_RUNS, PlannedCell};
-use super::plan::{CampaignPlan, Inputs, failure, number, planned};
+use super::plan::{CampaignPlan, Inputs, number, planned};
 use super::timing;
 use crate::plan::arguments::Arguments;
 
-/// One round of turns. A short night gets only its beginning, so that has what a default run lacks.
+/// One round of turns. A short night gets only its beginning.
 ///
-/// The sweep comes first, because it needs the longest time that is left. Later in a short night it would be passed over.
+/// A default run finds the most bugs. The sweep needs the longest time that is left, and would be passed over later.
 const ROUND: [Approach; 10] = {
     use Approach::{Crashes, Data, Default, Faults, Scenarios, Workloads};
-    [Crashes, Data, Scenarios, Data, Workloads, Default, Faults, Scenarios, Workloads, Faults]
+    [Default, Crashes, Data, Scenarios, Data, Workloads, Faults, Scenarios, Workloads, Faults]
 };
 
 /// How many times longer than its budget a plan is.
@@ -60,11 +59,13 @@ pub fn plan(mut inputs: Inputs, previous: Option<&Summary>, length: Length) -> a
         cells: BTreeMap::new(),
     };
 
-    let mut runs = Vec::new();
-    for row in previous.map(to_repeat).unwrap_or_default() {
-        let earlier = previous.and_then(|summary| failure(row, summary.plan.date, inputs.header.date));
-        let again = planner.again(&row.planned).filter(|_| earlier.is_some());
-        runs.extend(again.map(|run| PlannedRun { earlier, ..run }));
+    let record = previous.map(Summary::record).unwrap_or_default();
+    let mut runs: Vec<PlannedRun> = Vec::new();
+    for (bug, smallest) in record.to_repeat() {
+        let Some(run) = planner.again(smallest).filter(|_| bug.fixed.is_none()) else { continue };
+        if runs.iter().all(|other| other.arguments != run.arguments) {
+            runs.push(PlannedRun { earlier: Some(bug.earlier()), ..run });
+        }
     }
     for control in controls {
         let seed = number(&[&inputs.header.seed.to_string(), &control.cell.name]);
@@ -85,16 +86,6 @@ fn next_turn(previous: &Summary) -> u64 {
     let steps = previous.runs.iter().filter(is_new).filter_map(|row| row.planned.step.as_ref());
     let first = previous.plan.exploration.as_ref().map_or(0, |night| night.first_turn);
     steps.map(|step| step.turn.saturating_add(1)).max().unwrap_or(first)
-}
-
-/// The smallest run of each bug, and the runs of earlier bugs that have not failed again.
-fn to_repeat(previous: &Summary) -> Vec<&Row> {
-    let bugs = Bug::all(&previous.plan, &previous.runs);
-    let has_failed =
-        |row: &Row| bugs.iter().flat_map(|bug| &bug.rows).any(|one| one.planned.run == row.planned.run);
-    let absent = previous.runs.iter().filter(|row| row.planned.earlier.is_some() && !has_failed(row));
-
-    bugs.iter().map(|bug| bug.rows[0]).chain(absent).collect()
 }
 
 struct Planner<'a> {
@@ -160,7 +151,7 @@ impl Planner<'_> {
         self.run(step, &options, drawn - drawn % POSITIONS + (first_case + position) % POSITIONS)
     }
 
-    /// A run of an earlier night, with the present options of its cell.
+    /// A run of an earlier night, with the present options of its cell, and without faults that are no longer promised.
     fn again(&mut self, run: &PlannedRun) -> Option<PlannedRun> {
         let ordinary = || Step {
             turn: 0,
@@ -169,7 +160,17 @@ impl Planner<'_> {
             options: Vec::new(),
         };
         let step = run.step.clone().unwrap_or_else(ordinary);
-        let options = Arguments::parse_options(&step.options).ok()?;
+
+        // The faults are part of the name of a cell.
+        let is_same = |space: &&Space<'_>| space.base.cell.name == step.base;
+        let has_other_faults = |space: &&Space<'_>| {
+            let Cell { target, workload, .. } = &space.base.cell;
+            run.step.is_some() && step.base.starts_with(&format!("{target}/{workload}/"))
+        };
+        let space = self.spaces.iter().find(is_same).or_else(|| self.spaces.iter().find(has_other_faults))?;
+
+        let options = space.promised(Arguments::parse_options(&step.options).ok()?)?;
+        let step = Step { base: space.base.cell.name.clone(), options: options.words(), ..step };
         self.run(step, &options, run.seed)
     }
 

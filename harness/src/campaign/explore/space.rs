@@ -77,6 +77,20 @@ impl<'a> Space<'a> {
         }
     }
 
+    /// The options of an earlier night with only the faults that are promised today; `None` if none of them is.
+    pub(super) fn promised(&self, mut options: Arguments) -> Option<Arguments> {
+        if options.sweep.crashes && !self.allows(Approach::Crashes) {
+            return None;
+        }
+        if options.nemesis.is_empty() {
+            return Some(options);
+        }
+
+        let mut named = crate::plan::separated(&std::mem::take(&mut options.nemesis));
+        named.retain(|name| self.faults.iter().any(|fault| fault.to_string() == *name));
+        (!named.is_empty()).then(|| Arguments::of_faults(named).over(&options))
+    }
+
     pub(super) fn variant(&self, options: &Arguments) -> anyhow::Result<PlannedCell> {
         Ok(self.planned(options)?.0)
     }

@@ -17,7 +17,8 @@ const SERVER: &str = "command = ['true', '{data}']\nport = 8001\nnodes = 3\npeer
 fn night(block: &str, previous: Option<&Summary>, length: Length) -> CampaignPlan {
     let cells = Cells::of(&toml::from_str(&format!("[[cells]]\n{block}")).unwrap()).unwrap().all;
     let seed = previous.map_or(1, |night| night.plan.seed + 1);
-    let header = PlanHeader { seed, ..PlanHeader::default() };
+    let past = previous.map(Summary::record).unwrap_or_default();
+    let header = PlanHeader { seed, past, ..PlanHeader::default() };
     plan(Inputs { header, cells, earlier: Vec::new() }, previous, length).unwrap()
 }
 
@@ -135,4 +136,46 @@ fn existing_cluster_gets_no_faults_and_small_data() {
 
     let aspects = plan.header.exploration.unwrap().aspects;
     assert!(aspects.iter().all(|aspect| aspect.dimension != Dimension::Fault));
+}
+
+#[test]
+fn bug_is_repeated_after_an_empty_night_and_without_a_withdrawn_fault() {
+    let dir = tempfile::tempdir().unwrap();
+    let with = |faults: &str, previous: Option<&Summary>| {
+        let file = description(dir.path(), &format!("{SERVER}\nfaults = [{faults}]"));
+        night(&format!("target = '{}'\noptions.net = 'links'", file.display()), previous, Length::Rounds(2))
+    };
+
+    let first = with("'partition', 'pause', 'term'", None);
+    assert_eq!(step(&first.runs[0]).approach, Approach::Default);
+    let failed = first.runs.iter().find(|run| run.cell.nemesis == ["partition", "term"]).unwrap();
+
+    let second = with("'partition', 'pause', 'term'", Some(&ended(&first, first.runs.len(), &[failed.run])));
+    let third = with("'partition', 'pause'", Some(&ended(&second, 0, &[])));
+    assert_eq!((third.runs[0].seed, third.runs[0].cell.faults()), (failed.seed, "partition".to_owned()));
+}
+
+#[test]
+fn runs_wait_if_they_have_all_that_the_runs_of_a_bug_share() {
+    let plan = night("nemesis = 'kill'", None, Length::Rounds(1));
+    let varied = plan.runs.iter().find(|run| step(run).approach == Approach::Data).unwrap();
+    let default = &plan.runs[0];
+
+    for (failed, expected) in
+        [(vec![varied.run], [true, false]), (vec![varied.run, default.run], [true, true])]
+    {
+        let summary = ended(&plan, plan.runs.len(), &failed);
+        let repeats = crate::campaign::repeats::Repeats::of(&plan.header, &summary.runs);
+        assert_eq!([varied, default].map(|run| repeats.should_wait(run)), expected);
+    }
+}
+
+#[test]
+fn extension_ends_within_the_time_that_is_left() {
+    let plan = night("options.extend = '3m'", None, Length::Rounds(1));
+    let extension = |spare| {
+        let arguments = timing::arguments_within(&plan.runs[0], Duration::from_secs(spare));
+        Arguments::parse(&arguments).unwrap().plan().unwrap().extend_ms
+    };
+    assert_eq!([0, 100, 1000].map(extension), [0, 50_000, 180_000]);
 }

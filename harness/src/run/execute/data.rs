@@ -20,6 +20,7 @@ impl Run<'_> {
         let summary = found.summary(plan);
         self.progress.line("Varying", &summary);
         cluster.vary_data(plan, &found.limits);
+        Record::update(self.paths, |record| found.add_to(record))?;
 
         sink.caveat(Caveat::Remark { detail: format!("The load had {summary}.") });
         for caveat in found.caveats {
@@ -29,11 +30,17 @@ impl Run<'_> {
             sink.caveat(caveat);
         }
         self.step_ended(Step::Samples, found.problems);
-        Record::update(self.paths, |record| record.limits = Some(found.limits))
+        Ok(())
     }
 
     pub(super) fn report_data(&self) {
-        let Some(varied) = self.cluster.data.get().filter(|varied| varied.limits.has_texts()) else { return };
+        let Some(varied) = self.cluster.data.get() else { return };
+
+        // Without the file, proofs only lack the sizes of their values.
+        let _not_stored = crate::judge::varied::store(self.paths, &varied.data);
+        if !varied.limits.has_texts() {
+            return;
+        }
 
         let (values, bytes) = varied.data.spent();
         let detail = format!("Clients sent {} with {}.", count(values, "large value"), mebibytes(bytes));

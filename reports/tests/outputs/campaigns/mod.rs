@@ -32,6 +32,7 @@ fn header(runs: u32) -> PlanHeader {
         kind: kind.into(),
         until: until.parse().unwrap(),
         absent,
+        ..Known::default()
     };
     PlanHeader {
         positions: [].into(),

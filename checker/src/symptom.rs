@@ -1,0 +1,114 @@
+//! The name that tells two failed tests or two panics apart, and stays the same from run to run.
+//!
+//! A stored anomaly has it only as a quotation, so the checks begin theirs with the constants here. Users copy names into their
+//! known failures: the rules must not change.
+
+use crate::Anomaly;
+use crate::assertions::covers;
+
+pub(crate) const FIRST_FAILURE: &str = "Its first failure was `";
+pub(crate) const LOG_SAYS: &str = "Its log says: ";
+pub(crate) const LOGGED: &str = "logged a forbidden line: ";
+
+/// The message of a panic begins with a word that contains one of these. Times and threads come before it.
+const MARKS: [&str; 6] = ["panic", "fatal", "assert", "exception", "sanitizer", "error:"];
+const NAME_CHARS: usize = 100;
+
+/// Whether anomalies of this kind can have a [`name`].
+pub fn can_have_name(kind: &str) -> bool {
+    matches!(kind, "crash" | "forbidden-log") || covers(crate::commands::FAILED, kind)
+}
+
+/// The failed test or the panic, without numbers, addresses and folders; empty if there is none.
+pub fn name(anomaly: &Anomaly) -> String {
+    let quoted = match anomaly.kind.as_str() {
+        kind if !can_have_name(kind) => None,
+        "crash" | "forbidden-log" => panic(anomaly),
+        _ => test(anomaly),
+    };
+
+    let words = quoted.unwrap_or_default().split_whitespace().map(general);
+    Vec::from_iter(words).join(" ").chars().take(NAME_CHARS).collect()
+}
+
+fn test(anomaly: &Anomaly) -> Option<&str> {
+    let (_, rest) = anomaly.explanation.split_once(FIRST_FAILURE)?;
+    let failure = rest.split('`').next()?;
+    let name = failure.split(": ").next()?;
+    Some(if matches!(name, "panic" | "fatal error") { failure } else { name })
+}
+
+/// A crash without a panic quotes the last line of the log, which is another one each time.
+fn panic(anomaly: &Anomaly) -> Option<&str> {
+    let (_, last) = [LOG_SAYS, LOGGED].iter().find_map(|start| anomaly.explanation.split_once(start))?;
+    let line = without_place(last);
+
+    let lower = line.to_ascii_lowercase();
+    match MARKS.iter().filter_map(|mark| lower.find(mark)).min() {
+        Some(at) => Some(&line[line[..at].trim_end_matches(char::is_alphabetic).len()..]),
+        None => (anomaly.kind != "crash").then_some(line),
+    }
+}
+
+/// A quoted line ends with `(FILE:LINE)`.
+fn without_place(quoted: &str) -> &str {
+    let is_place = |at: &usize| {
+        let inside = quoted[at + 2..].split(')').next().unwrap_or_default();
+        inside.rsplit_once(':').is_some_and(|(_, line)| line.parse::<u64>().is_ok())
+    };
+    quoted.rmatch_indices(" (").map(|(at, _)| at).find(is_place).map_or(quoted, |at| &quoted[..at])
+}
+
+fn general(word: &str) -> String {
+    // An absolute path has the directory of the run.
+    let is_absolute = word.split('/').next().is_some_and(|first| !first.ends_with(char::is_alphanumeric));
+    let word = if is_absolute { word.rsplit('/').next().unwrap_or(word) } else { word };
+
+    let characters = Vec::from_iter(word.chars());
+    let mut kept = Vec::new();
+    for part in characters.chunk_by(|one, next| one.is_alphanumeric() && next.is_alphanumeric()) {
+        let is_number =
+            part.iter().any(char::is_ascii_digit) && part.iter().all(|c| c.is_ascii_hexdigit() || *c == 'x');
+        kept.extend(part.iter().map(|c| if is_number || c.is_ascii_digit() { '#' } else { *c }));
+    }
+    kept.dedup_by(|next, one| *one == '#' && *next == '#');
+    String::from_iter(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn of(kind: &str, explanation: String) -> String {
+        name(&Anomaly { kind: kind.into(), explanation, ..Anomaly::default() })
+    }
+
+    fn of_crash(line: &str) -> String {
+        of(
+            "crash",
+            format!("Node n1 crashed. {LOG_SAYS}{line} (nodes/n1/stderr.log:7). It had just been stopped."),
+        )
+    }
+
+    #[test]
+    fn name_is_the_panic_or_the_test() {
+        assert_eq!(of_crash("Sat 10:02 panic: index out of range [12]"), "panic: index out of range [#]");
+        assert_eq!(of_crash("KeyError: '/tmp/xq/wal'"), "KeyError: wal'");
+        assert_eq!(of_crash("became follower"), "");
+        assert_eq!(
+            of("command-failed:run", format!("{FIRST_FAILURE}TestGet/empty: got x`.")),
+            "TestGet/empty"
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn numbers_and_addresses_make_no_difference(text in "\\PC{0,40}", one: u32, other: u32) {
+            let with = |number: u32| of_crash(&format!("{number} panic: at {number:#x} on n{number} {text}"));
+            prop_assert_eq!(with(one), with(other));
+            prop_assert!(of("forbidden-log", [LOGGED, &text].concat()).chars().all(|c| !c.is_ascii_digit()));
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! One bug of the record, and what a night's runs say about it.
+//!
+//! A bug that no run had is *flaky* if the same build ran with the same options. It is *fixed* if the build is another one, and
+//! so many runs passed in a row that chance explains them in less than one of twenty cases. Only runs in the cell of its smallest
+//! run count, because its frequency is known only there.
+
+use checker::run_health::NOT_STARTED;
+use internal::lists::Order;
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use super::build::{Build, Change, OTHER_OPTIONS};
+use super::past::{REMEMBERED_DAYS, has_started, is_within};
+use super::plan::{Earlier, PlanHeader, PlannedRun, is_zero};
+use super::summary::{Row, Status};
+use super::symptom::{Occurrence, Symptom};
+use crate::text::{plural, share};
+
+/// Chance explains less than this.
+const RARE: f64 = 0.05;
+/// The most runs that a failure is said to need before it counts as fixed.
+const MOST_RUNS: u32 = 1000;
+
+/// Earlier versions stored the fields up to `build`, once for each cell and kind.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Bug {
+    /// The cell of its smallest run.
+    pub cell: String,
+    /// The kind of its worst symptom.
+    pub kind: String,
+    /// The same in words, if it is known.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub title: String,
+    /// The date of the first campaign that had it.
+    pub since: Date,
+    /// The date of the last one.
+    pub last: Date,
+    /// On how many dates it appeared.
+    pub nights: u32,
+    /// Whether the last campaign was the first that had it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_new: bool,
+    /// Whether the last campaign that tested its cell had it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_gone: bool,
+    /// How many runs had it, of those with the failing build.
+    pub failed: u32,
+    /// The runs with the failing build.
+    pub runs: u32,
+    /// How many runs in a row have passed with other builds since.
+    #[serde(default)]
+    pub passed: u32,
+    /// Since when it counts as fixed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fixed: Option<Date>,
+    /// When it had counted as fixed before it came back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fixed_before: Option<Date>,
+    /// The build that had it last.
+    pub build: Build,
+    /// It never changes. Empty in records of earlier versions.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub id: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub target: String,
+    /// The worst first. No other bug of the target has any of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub symptoms: Vec<Symptom>,
+    /// Whether it stands for all symptoms of its kinds, because an earlier version did not tell them apart.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub covers_kinds: bool,
+    /// Its smallest run in the last campaign that had it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<PlannedRun>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub first_commit: String,
+    /// In how many later campaigns it appeared, or its runs passed.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub retests: u32,
+    /// Why the last campaign did not have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<Gone>,
+    /// The evidence for that state; or of a new bug, why it may be older than its build.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub remark: String,
+    /// Since when its state lets it leave the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed: Option<Date>,
+}
+
+/// What became of a bug that no run of a campaign had.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
+pub enum Gone {
+    /// None of its runs has passed.
+    #[strum(to_string = "not retested")]
+    NotRetested,
+    /// Another build passed so often that chance does not explain it.
+    Fixed,
+    /// The same build passed with the same options.
+    Flaky,
+    /// Runs have passed, but neither of the two is known.
+    #[strum(to_string = "not seen this time")]
+    NotSeen,
+    /// The campaign no longer has its cell.
+    #[strum(to_string = "no longer tested")]
+    Dropped,
+}
+
+impl Gone {
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+}
+
+impl Bug {
+    pub(super) fn new(plan: &PlanHeader, first: &Occurrence<'_>) -> Self {
+        let mut bug = Self {
+            target: first.cell().target.clone(),
+            run: Some(first.row.planned.clone()),
+            since: plan.date,
+            first_commit: plan.commit().to_owned(),
+            is_new: true,
+            ..Self::default()
+        };
+        bug.add_symptom(&first.symptom);
+
+        // The oldest versions remember only which runs had failed before.
+        let earlier = first.row.planned.earlier.as_ref().filter(|_| plan.past.is_empty());
+        if let Some(earlier) = earlier.filter(|run| run.date < plan.date && run.kinds.contains(&bug.kind)) {
+            bug.first_commit.clear();
+            return Self { since: earlier.date, last: earlier.date, nights: 1, is_new: false, ..bug };
+        }
+        bug
+    }
+
+    pub fn has(&self, one: &Occurrence<'_>) -> bool {
+        self.target == one.cell().target
+            && (self.symptoms.contains(&one.symptom) || self.covers_kinds && self.has_kind(&one.symptom.kind))
+    }
+
+    pub fn has_kind(&self, kind: &str) -> bool {
+        self.symptoms.iter().any(|symptom| symptom.kind == kind)
+    }
+
+    /// The first one gives the bug its id, so that shards and repeated merges agree on that.
+    pub(super) fn add_symptom(&mut self, symptom: &Symptom) {
+        if self.id.is_empty() {
+            let text = format!("{} {} {} {}", self.target, self.since, symptom.kind, symptom.words());
+            self.id = format!("{:08x}", checker::assertions::fnv1a(&text));
+        }
+        if !self.symptoms.contains(symptom) {
+            self.symptoms.push(symptom.clone());
+        }
+
+        self.symptoms.order_by_key(Symptom::rank);
+        self.kind.clone_from(&self.symptoms[0].kind);
+        self.title.clone_from(&self.symptoms[0].title);
+    }
+
+    /// What a plan says about the run that repeats it.
+    pub fn earlier(&self) -> Earlier {
+        Earlier {
+            date: self.last,
+            kinds: internal::lists::distinct(self.symptoms.iter().map(|symptom| symptom.kind.clone())),
+            target_digest: self.build.executable.clone(),
+        }
+    }
+
+    /// Whether a run repeats its smallest one. Its cell is another one if a fault is no longer promised.
+    pub fn is_repeated_by(&self, other: &PlannedRun) -> bool {
+        let has_seed = self.run.as_ref().is_some_and(|own| own.seed == other.seed);
+        has_seed && other.earlier.is_some() && other.cell.target == self.target
+    }
+
+    /// Adds a campaign that had it. `found` has at least one occurrence, the smallest first.
+    pub(super) fn appear(&mut self, plan: &PlanHeader, found: &[&Occurrence<'_>], runs: &[Row]) {
+        let mut equals = found.iter().take_while(|one| one.size() == found[0].size());
+        let smallest = equals.find(|one| one.cell().name == self.cell).unwrap_or(&found[0]);
+        if smallest.cell().name != self.cell {
+            self.cell.clone_from(&smallest.cell().name);
+            self.failed = 0;
+            self.runs = 0;
+        }
+        self.run = Some(PlannedRun { earlier: None, ..smallest.row.planned.clone() });
+        self.build = smallest.row.build(plan.commit()).unwrap_or_default();
+
+        let in_cell = found.iter().filter(|one| one.cell().name == self.cell);
+        let failed = internal::lists::distinct(in_cell.map(|one| one.row.planned.run)).len() as u32;
+        self.failed += failed;
+        self.runs += failed + self.passing(runs).len() as u32;
+
+        self.nights += u32::from(self.nights == 0 || self.last != plan.date);
+        self.retests += u32::from(!self.is_new);
+        self.last = plan.date;
+        self.passed = 0;
+        self.is_gone = false;
+        self.state = None;
+        self.closed = None;
+    }
+
+    /// Adds a campaign that did not have it.
+    pub(super) fn miss(&mut self, plan: &PlanHeader, runs: &[Row]) {
+        let passing = self.passing(runs);
+        self.is_gone |= !passing.is_empty();
+        self.retests += u32::from(!passing.is_empty());
+
+        match self.change(plan, &passing) {
+            Some(Change::Nothing) => self.runs += passing.len() as u32,
+            Some(Change::Build) => {
+                self.passed += passing.len() as u32;
+                let is_fixed = self.chance(self.passed) < RARE;
+                self.fixed = self.fixed.or(is_fixed.then_some(plan.date));
+            }
+            Some(Change::Unknown(_)) | None => {}
+        }
+        self.update_state(plan, runs);
+    }
+
+    pub(super) fn update_state(&mut self, plan: &PlanHeader, runs: &[Row]) {
+        let (state, since) = self.evidence(plan, runs);
+        let is_closed = matches!(state, Gone::Fixed | Gone::Flaky | Gone::Dropped);
+
+        let closed = self.closed.filter(|_| self.state == Some(state));
+        self.closed = is_closed.then(|| closed.unwrap_or(plan.date));
+        self.state = Some(state);
+        self.remark = format!("before: {}{since}", share(self.failed as usize, self.runs as usize));
+    }
+
+    fn evidence(&self, plan: &PlanHeader, runs: &[Row]) -> (Gone, String) {
+        let passed = plural(self.passed as usize, "run");
+        match self.change(plan, &self.passing(runs)) {
+            _ if self.fixed.is_some() => {
+                (Gone::Fixed, format!("; since then {passed} of other builds passed"))
+            }
+            None => match self.own(runs).map(|row| row.status).min() {
+                None => (Gone::Dropped, "; this campaign does not have its combination".to_owned()),
+                Some(Status::Failed | Status::Known) => {
+                    (Gone::NotRetested, "; its run failed in another way".to_owned())
+                }
+                Some(Status::NotRun) => (Gone::NotRetested, "; its run did not end".to_owned()),
+                Some(_) => (Gone::NotRetested, "; its run decided nothing".to_owned()),
+            },
+            Some(Change::Nothing) => (Gone::Flaky, ", with the same build and options".to_owned()),
+            Some(Change::Unknown(why)) => {
+                let is_replaced = why == OTHER_OPTIONS && !is_within(self.last, REMEMBERED_DAYS, plan.date);
+                let state = if is_replaced { Gone::Dropped } else { Gone::NotSeen };
+                (state, format!("; the builds cannot be compared: {why}"))
+            }
+            Some(Change::Build) => {
+                let missing = (self.passed..MOST_RUNS).position(|passed| self.chance(passed) < RARE);
+                let more = missing
+                    .map(|runs| format!("; it counts as fixed after {}", plural(runs, "more passing run")));
+                (Gone::NotSeen, format!("; another build passed {passed}{}", more.unwrap_or_default()))
+            }
+        }
+    }
+
+    fn own<'a>(&self, runs: &'a [Row]) -> impl Iterator<Item = &'a Row> {
+        runs.iter().filter(|row| row.planned.cell.name == self.cell || self.is_repeated_by(&row.planned))
+    }
+
+    /// The runs that show that it does not always appear. A known failure beside it may stay for months.
+    fn passing<'a>(&self, runs: &'a [Row]) -> Vec<&'a Row> {
+        let passes = |row: &&Row| match row.status {
+            _ if self.kind == NOT_STARTED => has_started(row),
+            Status::Known => !row
+                .result
+                .iter()
+                .flat_map(|result| result.symptoms())
+                .any(|one| self.symptoms.contains(&one)),
+            status => status == Status::Passed,
+        };
+        self.own(runs).filter(passes).collect()
+    }
+
+    /// What is different in these runs, if there are any.
+    fn change(&self, plan: &PlanHeader, rows: &[&Row]) -> Option<Change> {
+        let row = rows.iter().min_by_key(|row| row.planned.cell.name != self.cell)?;
+        if row.planned.cell.name != self.cell {
+            return Some(Change::Unknown(OTHER_OPTIONS));
+        }
+        Some(self.build.change(&row.build(plan.commit())?))
+    }
+
+    /// The chance that so many runs in a row pass although runs fail as often as before (Laplace's rule of succession).
+    fn chance(&self, passed: u32) -> f64 {
+        let passes = self.runs.saturating_sub(self.failed);
+        (0..passed).map(|n| f64::from(passes + 1 + n) / f64::from(self.runs + 2 + n)).product()
+    }
+}
