@@ -4,6 +4,7 @@
 //! The requirements of the plan are assessed by the code that makes the verdict, from the files that the run writes. Each event
 //! of the history is read once.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use anyhow::Context;
 use checker::{Assessed, Assessment, Measured, Need};
 use formats::requirement::Requirement;
 use history::operation::Pairing;
-use history::{RunEvent, RunInfo, RunPaths, read_run_events};
+use history::{FaultPhase, RunEvent, RunInfo, RunPaths, read_run_events};
 use nemesis::runner::Cases;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -246,7 +247,10 @@ impl CoverageMeter {
     fn shortfall(&mut self) -> anyhow::Result<Option<Shortfall>> {
         let (events, _) = read_run_events(&self.paths.nemesis())?;
         let measured = self.measure(&events)?;
-        let low = Vec::from_iter(measured.into_iter().filter(|one| !one.is_met()));
+        let mut low = Vec::from_iter(measured.into_iter().filter(|one| !one.is_met()));
+        if low.is_empty() {
+            low = self.low_under_healed_faults(&events);
+        }
 
         let mut for_faults = self.unmet_by_faults(&events);
         let unshown = for_faults.first().map(|one| format!("not shown yet: {one}"));
@@ -267,6 +271,27 @@ impl CoverageMeter {
 
         let first = low.first().map(|one| one.words.clone()).or(unshown);
         Ok(first.map(|first| Shortfall { first, for_faults }))
+    }
+
+    /// Operations under a fault that seems active may not count in the end: its heal may be on its way to the file, or it is skipped.
+    fn low_under_healed_faults(&self, events: &[RunEvent]) -> Vec<Measured> {
+        let mut active = BTreeSet::new();
+        for event in events {
+            match event {
+                RunEvent::Fault { fault, phase: FaultPhase::Injected, .. } => _ = active.insert(*fault),
+                RunEvent::Fault { fault, phase: FaultPhase::Healed, .. } => _ = active.remove(fault),
+                _ => {}
+            }
+        }
+        if active.is_empty() {
+            return Vec::new();
+        }
+
+        let mut certain = events.to_vec();
+        certain.retain(|event| !matches!(event, RunEvent::Fault { fault, .. } if active.contains(fault)));
+        let mut measured = self.counted.measure(&self.info, self.pairing.operations(), &certain, &[]);
+        measured.retain(|one| one.need == Need::OperationsUnderFaults && !one.is_met());
+        measured
     }
 
     fn unmet_by_faults(&self, events: &[RunEvent]) -> Vec<Requirement> {
