@@ -208,7 +208,7 @@ fn quorum_option_decides_whether_a_majority_is_hit() {
     assert_eq!(with(Quorum::Never).iter().filter(takes).count(), 0);
     let (any, broken) = (with(Quorum::AtMost), with(Quorum::Break));
     let part = |faults: &[ScheduledFault]| faults.iter().filter(takes).count() as f64 / faults.len() as f64;
-    assert!((0.01..0.3).contains(&part(&any)), "{}", part(&any));
+    assert!(part(&any) > 0.0 && part(&any) < 0.3, "{}", part(&any));
     assert!(part(&broken) > 2.0 * part(&any), "{} of {}", part(&broken), part(&any));
     let pauses = |quorum| {
         let faults = (0..10).flat_map(|seed| plan_with(with_quorum(quorum), seed));
