@@ -236,7 +236,7 @@ impl Explanation<'_> {
 
             // A value that several keys had is no clue.
             let origin = match keys.next().filter(|first| keys.all(|key| key == *first)) {
-                Some(key) => format!("The value {shown} belongs to another key: it was written to {key}"),
+                Some(key) => format!("The value {shown} belongs to another key: it was written to key {key}"),
                 None => format!("No operation ever wrote {shown}"),
             };
             return Some((format!("{origin}. {}", self.ended()), "garbage read"));
