@@ -15,8 +15,75 @@ fn summary(machine: &Machine, campaign: &str) -> Summary {
     serde_json::from_str(&machine.dir.read(&format!("{campaign}/summary.json"))).unwrap()
 }
 
+/// It drops zero bytes, and after a kill it loads a key only when that has been read once.
+const CARELESS: &str = r#"
+import json, os, signal, socketserver, sys, threading
+from http.server import BaseHTTPRequestHandler
+log = open(sys.argv[3] + "/log", "a+b", buffering=0)
+log.seek(0)
+stored, values, lock = dict(json.loads(line) for line in log if line.endswith(b"\n")), {}, threading.Lock()
+if stored.get("stopped"):
+    values = stored
+log.write(b'["stopped", false]\n')
+signal.signal(signal.SIGTERM, lambda *_: (log.write(b'["stopped", true]\n'), os._exit(0)))
+class Handler(BaseHTTPRequestHandler):
+    def answer(self, code, body):
+        self.wfile.write(b"HTTP/1.0 %d -\r\nContent-Length: %d\r\n\r\n%s" % (code, len(body), body))
+    def do_GET(self):
+        with lock:
+            value = values.get(self.path)
+            values.setdefault(self.path, stored.get(self.path))
+        self.answer(404, b"") if value is None else self.answer(200, value.encode())
+    def do_PUT(self):
+        size = int(self.headers.get("Content-Length", 0))
+        if len(body := self.rfile.read(size)) == size:
+            with lock:
+                values[self.path] = body.decode().replace("\0", "")
+                log.write(json.dumps([self.path, values[self.path]]).encode() + b"\n")
+            self.answer(200, b"")
+class Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address, daemon_threads, request_queue_size = True, True, 128
+Server((sys.argv[1], int(sys.argv[2])), Handler).serve_forever()
+"#;
+const OF_CARELESS: &str = r#"
+name = "careless"
+nodes = 1
+command = ["python3", "careless.py", "{ip}", "{port}", "{data}"]
+port = 28473
+client.http.read = { send = "GET /{key}", absent = 404 }
+client.http.write = { send = "PUT /{key}", body = "{value}" }
+"#;
+
+fn careless() -> Machine {
+    let machine = Machine::without_server(Rights::Own);
+    machine.dir.write("careless.py", CARELESS);
+    machine.dir.write("careless.toml", OF_CARELESS);
+    machine
+}
+
 mod long {
     use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn changed_sample_heads_a_green_night_and_try_prints_the_same_table() {
+        const TABLE: [&str; 2] = ["[limits]\n", r#"value_characters = ["punctuation","control","unicode"]"#];
+        let machine = careless();
+        assert_has(&machine.run(0, "try careless.toml"), &TABLE);
+
+        let night = "campaign --target careless.toml --explore --workload register --faults none --time-limit 2s --out night";
+        assert_has(&machine.run(0, &format!("{night} {OF_RUNS}")), &["A sample came back changed"]);
+        assert_has(&machine.dir.read("night/summary.md"), &TABLE);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn data_that_appears_late_after_a_crash_is_not_lost() {
+        if Rights::Own.are_available_with_disks() {
+            let printed = careless().run(1, "crashes careless.toml --fail-fast --jobs 1 --time-limit 1s");
+            assert_has(&printed, &["VIOLATION: stale read"]);
+        }
+    }
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use formats::campaign::FailedSamples;
 use history::{Caveat, Nanos};
 use workloads::bytes::{Data, Limits};
 
@@ -11,14 +12,15 @@ use crate::plan::Plan;
 /// What the clients of a cluster send.
 pub(crate) struct VariedData {
     pub(crate) limits: Limits,
+    pub(crate) failed_samples: Option<FailedSamples>,
     pub(crate) data: Arc<Data>,
 }
 
 impl RunCluster {
     /// From now on, the clients of a load send data within these limits.
-    pub(crate) fn vary_data(&self, plan: &Plan, limits: &Limits) {
+    pub(crate) fn vary_data(&self, plan: &Plan, limits: &Limits, failed_samples: Option<FailedSamples>) {
         let data = Data::new(plan.seed, limits.clone(), plan.large_values(), is_built_in(plan));
-        self.data.get_or_init(|| VariedData { limits: limits.clone(), data: Arc::new(data) });
+        self.data.get_or_init(|| VariedData { limits: limits.clone(), failed_samples, data: Arc::new(data) });
     }
 
     /// The excuse of a cluster that fails with these errors, if varied data has used up its quota.

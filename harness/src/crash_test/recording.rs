@@ -168,7 +168,11 @@ impl Job<'_> {
             Record::update(shared.paths, |record| found.add_to(record))?;
             shared.limits.get_or_init(|| found);
         }
-        shared.limits.get().into_iter().for_each(|found| cluster.vary_data(plan, &found.limits));
+        shared
+            .limits
+            .get()
+            .into_iter()
+            .for_each(|found| cluster.vary_data(plan, &found.limits, found.failed.clone()));
         Ok(())
     }
 

@@ -375,7 +375,8 @@ fn summary_of_an_older_version_is_complete_and_can_be_continued() {
     let page = render(&again, "").unwrap().html;
     expect![[r#"
         <h1>violation:<span> 0 new, 1 ongoing, 0 fixed since 2026-12-21</span></h1>
-        <h3><span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>"#]].assert_eq(&lines_with(&page, &["since 2026"]));
+        <h3><span class="tag">lost</span> <span class="since">since 2026-12-20, 3 nights</span></h3>"#]]
+    .assert_eq(&lines_with(&page, &["since 2026"]));
     let passed = old.runs.iter().filter_map(|row| row.result.clone()).filter(|result| result.run != 1);
     let summary = summarize(&header, &planned, passed);
     let (state, words) = gone(&summary).unwrap();

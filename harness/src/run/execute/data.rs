@@ -19,7 +19,7 @@ impl Run<'_> {
         let found = FoundLimits::probe(plan, cluster).await;
         let summary = found.summary(plan);
         self.progress.line("Varying", &summary);
-        cluster.vary_data(plan, &found.limits);
+        cluster.vary_data(plan, &found.limits, found.failed.clone());
         Record::update(self.paths, |record| found.add_to(record))?;
 
         sink.caveat(Caveat::Remark { detail: format!("The load had {summary}.") });

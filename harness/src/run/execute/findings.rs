@@ -45,6 +45,7 @@ impl Run<'_> {
         record.info.schedule = schedule;
         record.origin.hits = hits;
         record.limits = self.cluster.data.get().map(|varied| varied.limits.clone());
+        record.failed_samples = self.cluster.data.get().and_then(|varied| varied.failed_samples.clone());
         if self.cluster.has_no_only_writer() {
             self.plan.rule_out_leader(&mut record.origin.family);
         }
