@@ -23,7 +23,7 @@ pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {
     let tool =
         |name: &str, options: &[&str], paths: &[&str]| execute(tools.command(name).args(options).args(paths));
 
-    let all = [&PYTHON[..], &[SYSTEMS]].concat();
+    let all = [&PYTHON[..], &[SYSTEMS, "tests/runs/commands"]].concat();
     tool("ruff", &["check", "--no-cache"], &all)?;
     tool("ruff", &["format", "--no-cache", "--diff"], &all)?;
     let strict = ["--strict", "--cache-dir=target/mypy"];
