@@ -61,20 +61,20 @@ impl Project {
     }
 
     /// One run for each number, which decides what appears in it; `None` has no result. Also returns what has appeared.
-    fn night(&mut self, dice: &[Option<u8>]) -> (Summary, Vec<usize>) {
+    fn night(&mut self, numbers: &[Option<u8>]) -> (Summary, Vec<usize>) {
         let (_, planned, passed) = campaign(1);
         let mut runs = Vec::new();
         let mut results = Vec::new();
         let mut appeared = Vec::new();
 
-        for ((run, die), fault) in (1..).zip(dice).zip(FAULTS.iter().cycle()) {
+        for ((run, number), fault) in (1..).zip(numbers).zip(FAULTS.iter().cycle()) {
             let cell = Cell::new("kv", "set", vec![(*fault).to_owned()], 3);
             runs.push(PlannedRun { run, cell, ..planned[0].clone() });
-            let Some(die) = die else { continue };
+            let Some(number) = number else { continue };
 
             let mut result = RunResult { run, ..passed[0].clone() };
             for (bug, (_, needed, one_in)) in BUGS.iter().enumerate() {
-                if self.has_bug[bug] && needed == fault && die % one_in == 0 {
+                if self.has_bug[bug] && needed == fault && number % one_in == 0 {
                     result = RunResult { outcome: RunOutcome::Violation, code: 1, ..result };
                     result.kinds.push(anomaly(bug).kind);
                     result.anomalies.push(anomaly(bug));
@@ -90,10 +90,10 @@ impl Project {
 
 /// What changes before a night, and its runs. Some are lost, and a night may be cut off after any number of them.
 fn any_night() -> impl Strategy<Value = (usize, Vec<Option<u8>>)> {
-    let dice = prop::collection::vec(prop::option::weighted(0.9, any::<u8>()), 9);
-    (0..5 * BUGS.len(), dice, 0..20usize).prop_map(|(change, mut dice, end)| {
-        dice.iter_mut().skip(end).for_each(|die| *die = None);
-        (change, dice)
+    let numbers = prop::collection::vec(prop::option::weighted(0.9, any::<u8>()), 9);
+    (0..5 * BUGS.len(), numbers, 0..20usize).prop_map(|(change, mut numbers, end)| {
+        numbers.iter_mut().skip(end).for_each(|number| *number = None);
+        (change, numbers)
     })
 }
 
@@ -106,7 +106,7 @@ proptest! {
         let mut open: BTreeMap<usize, String> = BTreeMap::new();
         let mut was_seen = [false; BUGS.len()];
 
-        for (change, dice) in nights {
+        for (change, numbers) in nights {
             let bug = change % BUGS.len();
             match change / BUGS.len() {
                 0 => {
@@ -117,7 +117,7 @@ proptest! {
                 _ => {}
             }
 
-            let (summary, appeared) = project.night(&dice);
+            let (summary, appeared) = project.night(&numbers);
             let bugs = &summary.plan.past.bugs;
             let recorded = |bug: usize| bugs.iter().find(|one| one.symptoms.contains(&anomaly(bug).symptom()));
             prop_assert_eq!(summary.outcome == Status::Failed, appeared.iter().any(|bug| !project.is_known[*bug]));
