@@ -183,3 +183,12 @@ func (c *cluster) compact(leader string) {
 	}
 	c.require(leader, "POST /snapshot", "")
 }
+
+// leaderTerm returns the term of a node that has to be the leader.
+func (c *cluster) leaderTerm(id string) uint64 {
+	node := c.stores[id].node
+	if node.State() != raft.Leader {
+		c.t.Fatalf("%s is not the leader", id)
+	}
+	return node.CurrentTerm()
+}

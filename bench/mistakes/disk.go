@@ -42,6 +42,14 @@ func replaceFile(d disk, name string, data []byte) {
 	d.rename(name+".tmp", name)
 }
 
+// replaceFileUnsynced is atomic after a kill, but not after a power failure.
+func replaceFileUnsynced(d disk, name string, data []byte) {
+	f := d.open(name+".tmp", os.O_TRUNC)
+	_, err := f.Write(data)
+	exitOn(errors.Join(err, f.Close()))
+	d.rename(name+".tmp", name)
+}
+
 type directory struct {
 	handle *os.File
 }

@@ -18,7 +18,7 @@ type journal[Record any] struct {
 
 // openJournal also returns the records before the first incomplete one.
 func openJournal[Record any](d disk, name string, m mistake) (*journal[Record], []Record) {
-	data, _ := d.read(name)
+	data, exists := d.read(name)
 
 	var records []Record
 	validBytes := 0
@@ -41,7 +41,11 @@ func openJournal[Record any](d disk, name string, m mistake) (*journal[Record], 
 	}
 
 	// This also saves records that a killed process had not synced yet.
-	replaceFile(d, name, data)
+	if m == repairsInPlace && exists {
+		writeFile(d, name, data)
+	} else {
+		replaceFile(d, name, data)
+	}
 	return &journal[Record]{d, name, d.open(name, os.O_APPEND)}, records
 }
 

@@ -87,13 +87,27 @@ func (s *logStore) DeleteRange(first, last uint64) error {
 	start, _ := s.search(first)
 	end, _ := s.search(last + 1)
 	s.entries = slices.Delete(s.entries, start, end)
-	s.journal.reset(s.entries)
+	if s.mistake != truncatesInMemory || start == 0 {
+		s.journal.reset(s.entries)
+	}
 
 	if s.mistake == staleEntryCache && start > 0 {
 		return nil
 	}
 	maps.DeleteFunc(s.cache, func(index uint64, _ raft.Log) bool { return first <= index && index <= last })
 	return nil
+}
+
+// moveTo renumbers a log that ends before a snapshot, so that it begins at the snapshot. Call it before Raft starts.
+func (s *logStore) moveTo(snapshotIndex uint64) {
+	if len(s.entries) == 0 || s.entries[len(s.entries)-1].Index >= snapshotIndex {
+		return
+	}
+
+	for position := range s.entries {
+		s.entries[position].Index = snapshotIndex + uint64(position)
+	}
+	s.journal.reset(s.entries)
 }
 
 func (s *logStore) search(index uint64) (position int, exists bool) {

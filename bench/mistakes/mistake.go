@@ -41,5 +41,13 @@ const (
 	omitsEmptyValues
 	leaksSlots
 
-	lastMistake = leaksSlots
+	// Recovery.
+	awaitsLostReply
+	receivedNotSynced
+	oldLogAfterSnapshot
+	truncatesInMemory
+	repairsInPlace
+	forgetsVote
+
+	lastMistake = forgetsVote
 )

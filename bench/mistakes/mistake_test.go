@@ -44,6 +44,13 @@ var cases = map[mistake]struct {
 	decodesEachChunk:  {restoreEntry("k", strings.Repeat("€", chunkBytes)), "intact", "changed"},
 	omitsEmptyValues:  {restoreEntry("k", ""), "intact", "absent"},
 	leaksSlots:        {loseLeadershipRepeatedly, `{"previous":"old"}`, "503"},
+
+	awaitsLostReply:     {cutSnapshotTransfer, "caught up", "behind"},
+	receivedNotSynced:   {losePowerAfterReceivedSnapshot, oldValue, "the snapshot is damaged"},
+	oldLogAfterSnapshot: {crashBetweenSnapshotAndEntries, newValue, oldValue},
+	truncatesInMemory:   {crashAfterTruncation, oldValue + oldValue, oldValue + newValue},
+	repairsInPlace:      {crashDuringStart, newValue, oldValue},
+	forgetsVote:         {crashAfterVote, "different terms", "same term"},
 }
 
 func TestResponsesAreWrongOnlyWithTheMistake(t *testing.T) {

@@ -12,10 +12,11 @@ var errLost = errors.New("the message was lost")
 
 // rules say which messages are lost. An order to take over the leadership always arrives.
 type rules struct {
-	candidate    string // the only node whose vote requests arrive, so that random timeouts decide nothing
-	isolated     string
-	losesReplies bool // to AppendEntries
-	losesEntries bool // heartbeats still arrive
+	candidate     string // the only node whose vote requests arrive, so that random timeouts decide nothing
+	isolated      string
+	losesReplies  bool // to AppendEntries
+	losesEntries  bool // heartbeats still arrive
+	cutsSnapshots bool // only the first half arrives
 }
 
 // lossyTransport is the transport of one node.
@@ -73,6 +74,9 @@ func (t lossyTransport) InstallSnapshot(
 ) error {
 	if !t.reaches(peer) {
 		return errLost
+	}
+	if t.rules.Load().cutsSnapshots {
+		data = io.LimitReader(data, request.Size/2)
 	}
 	return t.InmemTransport.InstallSnapshot(peer, at, request, reply, data)
 }

@@ -22,7 +22,7 @@ const (
 // environment is what tests replace.
 type environment struct {
 	disk      disk
-	transport raft.Transport
+	transport peerTransport
 	relay     relay
 	logOutput io.Writer
 }
@@ -35,6 +35,13 @@ func startNode(opts options, env environment) (*store, error) {
 	snapshots, err := openSnapshotStore(env.disk, m)
 	if err != nil {
 		return nil, err
+	}
+
+	if m == oldLogAfterSnapshot && snapshots.latest != nil {
+		entries.moveTo(snapshots.latest.Meta.Index)
+	}
+	if m == awaitsLostReply {
+		env.transport = &snapshotLimiter{peerTransport: env.transport}
 	}
 
 	if m == recoversAtStart {

@@ -23,6 +23,10 @@ type snapshot struct {
 
 // Persist leaves it to Raft to close or cancel the sink.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
+	if own, ok := sink.(*snapshotSink); ok {
+		own.isLocal = true
+	}
+
 	encoder := json.NewEncoder(sink)
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(s.values)), keysPerPage) {
 		if err := encoder.Encode(s.page(keys)); err != nil {

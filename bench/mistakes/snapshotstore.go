@@ -70,7 +70,7 @@ func (s *snapshotStore) Create(
 	return &snapshotSink{store: s, meta: meta}, nil
 }
 
-func (s *snapshotStore) save(next *storedSnapshot) error {
+func (s *snapshotStore) save(next *storedSnapshot, isLocal bool) error {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 
@@ -79,9 +79,12 @@ func (s *snapshotStore) save(next *storedSnapshot) error {
 		return errSuperseded
 	}
 
-	if s.mistake == snapshotInPlace && s.latest != nil {
+	switch {
+	case s.mistake == snapshotInPlace && s.latest != nil:
 		writeFile(s.disk, snapshotFile, encodeRecord(next))
-	} else {
+	case s.mistake == receivedNotSynced && !isLocal:
+		replaceFileUnsynced(s.disk, snapshotFile, encodeRecord(next))
+	default:
 		replaceFile(s.disk, snapshotFile, encodeRecord(next))
 	}
 	s.latest = next
@@ -91,8 +94,9 @@ func (s *snapshotStore) save(next *storedSnapshot) error {
 // snapshotSink collects a snapshot in memory, and saves it when it is closed.
 type snapshotSink struct {
 	bytes.Buffer
-	store *snapshotStore
-	meta  raft.SnapshotMeta
+	store   *snapshotStore
+	meta    raft.SnapshotMeta
+	isLocal bool // false if it comes from the leader
 }
 
 func (s *snapshotSink) ID() string { return s.meta.ID }
@@ -101,5 +105,5 @@ func (s *snapshotSink) Cancel() error { return nil }
 
 func (s *snapshotSink) Close() error {
 	s.meta.Size = int64(s.Len())
-	return s.store.save(&storedSnapshot{s.meta, s.Bytes()})
+	return s.store.save(&storedSnapshot{s.meta, s.Bytes()}, s.isLocal)
 }

@@ -17,6 +17,13 @@ const (
 	replicationGap = 150 * time.Millisecond
 )
 
+// peerTransport includes the optional methods that Raft looks for, so that a wrapper keeps them.
+type peerTransport interface {
+	raft.Transport
+	raft.WithPreVote
+	raft.WithClose
+}
+
 // tcpTransport helps to avoid two races of the library, which would count as detected mistakes.
 type tcpTransport struct {
 	*raft.NetworkTransport

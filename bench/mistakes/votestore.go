@@ -24,6 +24,9 @@ func openVoteStore(d disk, m mistake) *voteStore {
 	if len(records) > 0 {
 		values = records[len(records)-1]
 	}
+	if m == forgetsVote {
+		delete(values, voteTermKey)
+	}
 	return &voteStore{mistake: m, journal: journal, values: values}
 }
 
