@@ -24,6 +24,7 @@ HEADER = struct.Struct("!III")
 SWITCHES = {
     "limited": "refuses values above 10,000 bytes, empty ones, zero bytes, and keys above 100 bytes",
     "quota": "refuses all writes after the first ones",
+    "folds-case": "takes keys for the same if they differ only in case",
     "truncates": "keeps only the first page of a value",
     "damages-replay": "keeps only the first page of a value at a restart",
     "damages-cache": "damages large values after some writes",
@@ -86,15 +87,19 @@ def serve(ip: str, store: Store) -> None:
         def respond(self, status: int, body: bytes) -> None:
             self.wfile.write(f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
 
+        def key(self) -> bytes:
+            key = unquote_to_bytes(self.path[1:])
+            return key.lower() if "folds-case" in store.switches else key
+
         def do_GET(self) -> None:
-            value = store.values.get(unquote_to_bytes(self.path[1:]))
+            value = store.values.get(self.key())
             self.respond(404 if value is None else 200, value or b"")
 
         def do_PUT(self) -> None:
             length = int(self.headers["Content-Length"])
             value = self.rfile.read(length)
             with store.lock:
-                status = store.write(unquote_to_bytes(self.path[1:]), value) if len(value) == length else 400
+                status = store.write(self.key(), value) if len(value) == length else 400
             self.respond(status, b"")
 
     ThreadingHTTPServer.request_queue_size = 128

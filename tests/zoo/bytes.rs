@@ -50,6 +50,7 @@ fn refusals_set_the_limits_of_a_valid_run() {
             "value_characters": ["punctuation", "control", "unicode"],
             "key_bytes": 64,
             "key_characters": ["punctuation", "control", "nul", "unicode"],
+            "key_differences": ["case", "final-space", "normalization"],
             "total_bytes": 62 << 20,
         });
         assert_eq!(stored_limits(&machine), limits);
@@ -102,6 +103,16 @@ mod long {
         assert_has(&text, &["8,192 bytes were written and 4,096 read", "`value_bytes = 4096`"]);
 
         machine("truncates", &format!("limits.value_bytes = 4096\n{TABLE}")).run(0, &run);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn keys_that_are_taken_for_each_other_are_unknown_until_the_limit_is_stated() {
+        let run = format!("{RUN} --nemesis none");
+        let limit = r#"key_differences = ["final-space","normalization"]"#;
+        assert_has(&machine("folds-case", TABLE).run(3, &run), &["differs from another only in case", limit]);
+
+        machine("folds-case", &format!("limits.{limit}\n{TABLE}")).run(0, &run);
     }
 
     #[test]

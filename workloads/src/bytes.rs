@@ -18,7 +18,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use self::client::{Expanded, UNTERMINATED};
-pub use self::limits::{Characters, LEAST_BYTES, Limits, MOST_KEY_BYTES, MOST_VALUE_BYTES};
+pub use self::limits::{Characters, Difference, LEAST_BYTES, Limits, MOST_KEY_BYTES, MOST_VALUE_BYTES};
 pub use self::sent::Sent;
 pub use self::shape::Shape;
 pub use self::support::{can_vary_key_names, can_vary_values};
@@ -48,7 +48,8 @@ const EMPTY_EVERY: u64 = 8;
 const FIRST_UNIQUE: i64 = 8;
 /// What a system may add to a value before it reaches a boundary.
 const OVERHEAD_BYTES: u64 = 128;
-/// So many successive keys have names that are prefixes of each other.
+/// So many successive keys have names that are prefixes of each other. In half of these families, the last two are
+/// a pair with a [`Difference`] instead.
 pub const FAMILY_KEYS: u64 = 4;
 
 /// The texts and names of one cluster. All its clients share it.
@@ -78,6 +79,8 @@ pub struct LargeValues {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Sample {
     pub key: Option<Shape>,
+    /// That between the last two names of each family.
+    pub difference: Option<Difference>,
     pub value: Option<Shape>,
 }
 
@@ -154,7 +157,7 @@ impl Data {
         Rng::of(hash, purpose as u32, number)
     }
 
-    /// The name that the system sees. It begins with the first key of its family, and has one `x` more than the name before.
+    /// The name that the system sees. It begins with the first key of its family, and only its end is its own.
     fn name(&self, key: &str) -> Option<String> {
         let (prefix, number) = numbered(key)?;
         let position = number % FAMILY_KEYS;
@@ -172,7 +175,21 @@ impl Data {
         };
 
         let shortest = Shape { bytes: longest.bytes - (FAMILY_KEYS as usize - 1), ..longest };
-        Some(shortest.text(&format!("{prefix}{first}"), &mut rng) + &"x".repeat(position as usize))
+        let [third, fourth] = self.difference(prefix, first).map_or(["xx", "xxx"], Difference::endings);
+        Some(
+            shortest.text(&format!("{prefix}{first}"), &mut rng)
+                + ["", "x", third, fourth][position as usize],
+        )
+    }
+
+    /// That of the pair in the family of a key, if it has one.
+    fn difference(&self, prefix: &str, number: u64) -> Option<Difference> {
+        let possible = match &self.choice {
+            Choice::Sample(sample) => return sample.difference,
+            Choice::Drawn { limits, .. } => limits.possible_differences(),
+        };
+        let mut rng = self.rng(prefix, number / FAMILY_KEYS, Purpose::Difference);
+        possible.get(rng.below(1.max(2 * possible.len() as u64)) as usize).copied()
     }
 
     fn has_texts(&self, key: &str) -> bool {
@@ -241,6 +258,7 @@ enum Purpose {
     Name,
     Grant,
     Text,
+    Difference,
 }
 
 /// A size at a boundary, a little below it so that the system's record may end there, or anywhere near it.

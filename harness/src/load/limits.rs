@@ -46,6 +46,7 @@ impl FoundLimits {
         let mut limits = plan.stated_limits();
 
         search.narrow(Part::Key, &mut limits.key_bytes, &mut limits.key_characters).await;
+        search.narrow_differences(&mut limits).await;
         search.narrow(Part::Value, &mut limits.value_bytes, &mut limits.value_characters).await;
         limits.empty_values = limits.empty_values && limits.has_texts() && search.allows_empty_values().await;
 
@@ -93,6 +94,7 @@ fn table(plan: &Plan, found: &Limits) -> Vec<String> {
     if plan.varies(Variation::KeyNames) {
         all.key_bytes = found.key_bytes;
         all.key_characters.clone_from(&found.key_characters);
+        all.key_differences.clone_from(&found.key_differences);
     }
     if plan.varies(Variation::Values) {
         all.value_bytes = found.value_bytes;
@@ -119,8 +121,8 @@ enum Part {
 impl Part {
     fn sample(self, shape: Shape) -> Sample {
         match self {
-            Self::Key => Sample { key: Some(shape), value: None },
-            Self::Value => Sample { key: None, value: Some(shape) },
+            Self::Key => Sample { key: Some(shape), ..Sample::default() },
+            Self::Value => Sample { value: Some(shape), ..Sample::default() },
         }
     }
 }
@@ -156,6 +158,21 @@ impl Search<'_> {
         let widest =
             characters.last().map_or(Shape::plain(0), |class| Shape { bytes: 0, tokens: class.tokens() });
         *bytes = self.largest(part, accepted, *bytes, widest).await;
+    }
+
+    async fn narrow_differences(&mut self, limits: &mut Limits) {
+        if !limits.has_key_names() {
+            return;
+        }
+
+        let key = Some(Shape::plain(CHARACTER_PROBE_BYTES.min(limits.key_bytes)));
+        for difference in limits.possible_differences() {
+            let sample = Sample { key, difference: Some(difference), value: None };
+            if let Err(obstacle) = self.prober.round_trip(sample).await {
+                self.report(&format!("a key that differs from another only in {difference}"), obstacle);
+                limits.key_differences.retain(|other| *other != difference);
+            }
+        }
     }
 
     /// Goes from an accepted size through the powers of two up to `most`. Returns the last one that is accepted.

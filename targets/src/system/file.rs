@@ -263,6 +263,7 @@ pub(super) struct Description {
     /// * `value_characters`: The characters that a value can contain beside letters, digits and `_`. Default: all.
     /// * `key_bytes`: The size of the longest key. Below 16, keys remain as they are. Default: `4097`.
     /// * `key_characters`: The characters that a key can contain beside letters, digits and `_`. Default: all.
+    /// * `key_differences`: The differences that are enough to make two keys distinct. Default: all.
     /// * `total_bytes`: The size of all large values of a run together. Default: 1 MiB for each second of the load,
     ///   from 8 to 256 MiB.
     #[serde(default)]

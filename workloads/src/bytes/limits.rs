@@ -22,6 +22,8 @@ pub struct Limits {
     /// Less than [`LEAST_BYTES`] means that keys stay as they are.
     pub key_bytes: usize,
     pub key_characters: Vec<Characters>,
+    /// The small differences by which the system tells keys apart.
+    pub key_differences: Vec<Difference>,
     /// The most bytes of all large values of a run together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub total_bytes: Option<u64>,
@@ -35,6 +37,7 @@ impl Default for Limits {
             value_characters: Characters::VARIANTS.to_vec(),
             key_bytes: MOST_KEY_BYTES,
             key_characters: Characters::VARIANTS.to_vec(),
+            key_differences: Difference::VARIANTS.to_vec(),
             total_bytes: None,
         }
     }
@@ -47,6 +50,14 @@ impl Limits {
 
     pub fn has_key_names(&self) -> bool {
         self.key_bytes >= LEAST_BYTES
+    }
+
+    /// Those of `key_differences` whose characters keys may have.
+    pub fn possible_differences(&self) -> Vec<Difference> {
+        let is_possible = |difference: &&Difference| {
+            difference.characters().is_none_or(|class| self.key_characters.contains(&class))
+        };
+        self.key_differences.iter().filter(is_possible).copied().collect()
     }
 
     /// Such as `values of 0 to 1,024 bytes with unicode characters`.
@@ -104,6 +115,37 @@ impl Characters {
             Self::Control => &["\n", "\r\n", "\r", "\t", "\u{1}", "\u{1a}", "\u{1b}", "\u{7f}"],
             Self::Nul => &["\0"],
             Self::Unicode => &["é", "e\u{301}", "ß", "İ", "世", "\u{2028}", "\u{feff}", "😀"],
+        }
+    }
+}
+
+/// What two keys may differ in, although a collation or a file system takes them for the same.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, VariantArray)]
+#[serde(rename_all = "kebab-case")]
+pub enum Difference {
+    #[strum(to_string = "case")]
+    Case,
+    #[strum(to_string = "a final space")]
+    FinalSpace,
+    #[strum(to_string = "Unicode normalization")]
+    Normalization,
+}
+
+impl Difference {
+    /// The ends of two such names, of at most three bytes.
+    pub(super) fn endings(self) -> [&'static str; 2] {
+        match self {
+            Self::Case => ["xxx", "xxX"],
+            Self::FinalSpace => ["xx", "xx "],
+            Self::Normalization => ["\u{e9}", "e\u{301}"],
+        }
+    }
+
+    fn characters(self) -> Option<Characters> {
+        match self {
+            Self::Case => None,
+            Self::FinalSpace => Some(Characters::Punctuation),
+            Self::Normalization => Some(Characters::Unicode),
         }
     }
 }

@@ -6,7 +6,7 @@ use internal::text::grouped;
 use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
-use super::{Characters, Choice, Data, LargeValues, Limits};
+use super::{Characters, Choice, Data, FAMILY_KEYS, LargeValues, Limits, numbered};
 
 /// All that is needed to make the texts of a load again. The seed alone does not say which values were empty or large.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,10 +16,17 @@ pub struct Sent {
     large_every: u64,
     /// The empty and the large numbers of each key.
     special: BTreeMap<String, Vec<i64>>,
+    /// Without it, no names were pairs, whatever the default of the limits is.
+    #[serde(default)]
+    has_pairs: bool,
 }
 
 impl From<Sent> for Data {
-    fn from(sent: Sent) -> Self {
+    fn from(mut sent: Sent) -> Self {
+        if !sent.has_pairs {
+            sent.limits.key_differences.clear();
+        }
+
         let large = LargeValues { large_every: sent.large_every.max(1), period: std::time::Duration::ZERO };
         let data = Self::new(sent.seed, sent.limits, large, false);
         for (key, numbers) in &sent.special {
@@ -40,16 +47,31 @@ impl Data {
         for (key, number) in large_ones.map(|((key, number), _)| (key, number)).chain(&granted.empty) {
             special.entry(key.clone()).or_default().push(*number);
         }
-        Some(Sent { seed: *seed, limits: limits.clone(), large_every: large.large_every, special })
+        Some(Sent {
+            seed: *seed,
+            limits: limits.clone(),
+            large_every: large.large_every,
+            special,
+            has_pairs: true,
+        })
     }
 
     /// One clause for the key and for each of its numbers, as far as they were varied.
     pub fn describe(&self, key: &str, numbers: &[i64]) -> Vec<String> {
-        let mut clauses = Vec::from_iter(self.name(key).map(|name| format!("{key} as {}", words(&name))));
+        let pair = self.pair(key).unwrap_or_default();
+        let mut clauses =
+            Vec::from_iter(self.name(key).map(|name| format!("{key} as {}{pair}", words(&name))));
         for number in numbers.iter().filter(|_| self.has_texts(key)) {
             clauses.push(format!("{number} as {}", words(&self.known_text(key, *number))));
         }
         clauses
+    }
+
+    /// A clause about the other key of a pair, after a blank.
+    fn pair(&self, key: &str) -> Option<String> {
+        let (prefix, number) = numbered(key).filter(|(_, number)| number % FAMILY_KEYS >= FAMILY_KEYS - 2)?;
+        let difference = self.difference(prefix, number)?;
+        Some(format!(" that differ from those of {prefix}{} only in {difference}", number ^ 1))
     }
 }
 

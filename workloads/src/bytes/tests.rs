@@ -46,7 +46,10 @@ fn written(
     is_built_in: bool,
     damage: impl Fn(String) -> Value + Send + 'static,
 ) -> Box<dyn Client> {
-    let data = Data::of_sample(Sample { key: None, value: Some(Shape::plain(bytes)) }, is_built_in);
+    let data = Data::of_sample(
+        Sample { key: None, difference: None, value: Some(Shape::plain(bytes)) },
+        is_built_in,
+    );
     let mut client = Expanded::around(Box::new(Register(None, damage)), Some(Arc::new(data)));
     now(client.invoke(&Request::Write { key: key(), value: Sample::NUMBER }));
     client
@@ -140,8 +143,27 @@ fn value_that_comes_too_early_stays_small() {
 }
 
 #[test]
+fn pairs_of_names_differ_only_as_the_limits_allow() {
+    let folds: [fn(&str) -> String; 3] =
+        [str::to_lowercase, |name| name.trim_end().to_owned(), |name| name.replace("e\u{301}", "\u{e9}")];
+    let collisions = |limits| {
+        let data = data(limits);
+        let names = BTreeSet::from_iter((0..400).map(|number| data.name(&format!("k{number}")).unwrap()));
+        assert_eq!(names.len(), 400);
+        folds.map(|fold| BTreeSet::from_iter(names.iter().map(|name| fold(name))).len() < 400)
+    };
+
+    assert_eq!(collisions(Limits::default()), [true; 3]);
+    assert_eq!(collisions(Limits { key_characters: Vec::new(), ..Limits::default() }), [true, false, false]);
+    assert_eq!(
+        collisions(Limits { key_differences: vec![Difference::FinalSpace], ..Limits::default() }),
+        [false, true, false]
+    );
+}
+
+#[test]
 fn names_are_distinct_and_prefixes_of_each_other() {
-    let data = data(Limits::default());
+    let data = data(Limits { key_differences: Vec::new(), ..Limits::default() });
     let names = Vec::from_iter((0..2000).map(|number| data.name(&format!("k{number}")).unwrap()));
 
     assert_eq!(BTreeSet::from_iter(&names).len(), names.len());
@@ -168,7 +190,7 @@ proptest! {
             empty_values: false,
             value_characters: characters.clone(),
             key_characters: characters,
-            total_bytes: None,
+            ..Limits::default()
         });
 
         let key = format!("k{number}");
@@ -184,7 +206,7 @@ proptest! {
             text.replace_range(at..text.len().min(at + removed), &added);
             text
         };
-        let original = Data::of_sample(Sample { key: None, value: Some(Shape::plain(300)) }, true).text("k1", 1);
+        let original = Data::of_sample(Sample { key: None, difference: None, value: Some(Shape::plain(300)) }, true).text("k1", 1);
         let is_same = changed(original.clone()) == original;
         prop_assert_eq!(read(written(300, true, move |text| changed(text).into())).is_ok(), is_same);
     }

@@ -85,7 +85,7 @@ impl<'a> Prober<'a> {
     /// An empty value must differ from an absent key in every function, and must not mean "any value".
     pub(super) async fn empty_value(&mut self) -> Result<(), Obstacle> {
         const EMPTY: i64 = Sample::NUMBER;
-        let sample = Sample { key: None, value: Some(Shape::plain(0)) };
+        let sample = Sample { value: Some(Shape::plain(0)), ..Sample::default() };
 
         let without_empty_write = |key: &str, deleted: &str| {
             let delete = Step(Request::Delete { key: deleted.to_owned() }, Value::Null);
