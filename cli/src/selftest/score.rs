@@ -161,12 +161,7 @@ impl Score {
                 seeds.collect()
             }
             // Another first seed is another attempt, which repeats only the misses.
-            Effort::Explore
-                if !most(self.with(Effort::Default, server), Scored::is_detected)
-                    && !known.clone().any(Scored::is_detected) =>
-            {
-                vec![seeds.start]
-            }
+            Effort::Explore if !known.clone().any(Scored::is_detected) => vec![seeds.start],
             Effort::Repeated => {
                 let next_seed = |exploration: &Scored| {
                     let (runs, has_ended) = self.repetitions(exploration);
@@ -325,7 +320,10 @@ mod tests {
             run(Effort::Default, "", 1, &[]),
         ];
         assert_eq!(due("--effort long,default --seeds 2", &runs), "default-raft-2 long-A5-1");
-        assert_eq!(due("--effort explore,default --seeds 2", &runs), "default-raft-2 explore-A5-1");
+        assert_eq!(
+            due("--effort explore,default --seeds 2", &runs),
+            "default-raft-2 explore-A1-1 explore-A5-1"
+        );
     }
 
     #[test]

@@ -40,14 +40,14 @@ pub(crate) enum Effort {
     Long,
     /// Runs that aim at known mistakes: scenarios, and special options.
     Directed,
-    /// Two minutes of exploring, for bugs that most default runs miss.
+    /// Two minutes of exploring, for bugs that no exploration has found.
     Explore,
     /// Default runs with new seeds, for the CPU time that exploring had for the same bug.
     Repeated,
 }
 
 impl Effort {
-    /// Whether it is only for bugs that other efforts miss.
+    /// Whether its runs depend on earlier results.
     pub(super) fn is_for_misses(self) -> bool {
         self >= Self::Crashes
     }

@@ -19,8 +19,8 @@ This page shows how many planted bugs a test detects in two servers: the [includ
 [server on hashicorp/raft](mistakes/README.md) without assertions or traces (`mistakes`). The scenarios were written with knowledge
 of most of these bugs, so the rates [do not predict](README.md#independence) how many unknown bugs a test finds.
 
-| server | effort | command | detected | runs that detected | with traces | held out | false alarms | CPU s a run |
-|---|---|---|---|---|---|---|---|---|
+| server | effort | command | detected | runs that detected | with traces | held out | false alarms | CPU s a run | finds per CPU minute | commits |
+|---|---|---|---|---|---|---|---|---|---|---|
 ";
 
 const LEGEND: &str = "
@@ -29,6 +29,8 @@ const LEGEND: &str = "
 * **with traces** also counts what only the event traces of `raft` show. In these runs a trace does not trigger `--fail-fast`.
 * **held out** counts a third of the bugs of `raft`, chosen by a hash of their name. They are
   [only partly independent](README.md#independence) of the scenarios.
+* **finds per CPU minute** divides the runs that detected a bug by the CPU time of all runs with bugs, nodes included. A run ends at its find.
+* **explore** counts only the first attempt, and a whole exploration as one run.
 * **crashes**, **situations** and **long** ran with one seed, and only for some of the bugs that most default runs miss.
   **directed** runs use options that were chosen for single bugs. These rows are not rates for all bugs.
 ";
@@ -36,9 +38,8 @@ const LEGEND: &str = "
 const EXPLORING: &str = "
 ## Exploring
 
-Each bug that most default runs miss gets two minutes of `campaign --explore`. It is compared with repeated default runs, which
-start until one finds the bug or they have used the same CPU time. An exploration that ends early counts as two minutes at its rate.
-Further attempts repeat only the misses.
+Further attempts repeat only the misses. `--effort repeated` compares an exploration with default runs, which start until one finds
+the bug or they have used the same CPU time. An exploration that ends early counts as two minutes at its rate.
 
 | server | attempts | bugs | found by exploring | bugs compared | by exploring | by repeated runs | CPU s exploring | CPU s repeated |
 |---|---|---|---|---|---|---|---|---|
@@ -117,8 +118,10 @@ impl Score {
     fn rates(&self, target: &Target) -> String {
         let rates = |effort| {
             let tried = target.bugs.iter().filter(|bug| self.with(effort, bug).next().is_some());
-            let is_detected = |bug: &Server| most(self.with(effort, bug), Scored::is_detected);
-            let runs = self.of_all(&target.bugs).filter(|run| run.case.effort == effort);
+            let attempts = if effort == Effort::Explore { 1 } else { usize::MAX };
+            let is_detected = |bug: &Server| most(self.with(effort, bug).take(attempts), Scored::is_detected);
+            let runs = target.bugs.iter().flat_map(|bug| self.with(effort, bug).take(attempts));
+            let commits = distinct(runs.clone().map(|run| run.commit.as_str()));
             let last = runs.clone().last().filter(|_| effort != Effort::Directed);
             row([
                 target.name.clone(),
@@ -127,17 +130,19 @@ impl Score {
                 share(tried.clone(), is_detected),
                 share(runs.clone(), Scored::is_detected),
                 share(tried.clone().filter(|bug| bug.target.is_none()), |bug| {
-                    most(self.with(effort, bug), Scored::is_violation)
+                    most(self.with(effort, bug).take(attempts), Scored::is_violation)
                 }),
                 share(tried.filter(|bug| is_held_out(bug)), is_detected),
                 share(
                     self.of_all(&target.safe).filter(|run| run.case.effort == effort),
                     Scored::is_violation,
                 ),
-                rounded_median(runs.filter_map(|run| run.cpu_seconds)),
+                rounded_median(runs.clone().filter_map(|run| run.cpu_seconds)),
+                finds_per_cpu_minute(runs),
+                if let [commit] = commits[..] { commit.to_owned() } else { "several".to_owned() },
             ])
         };
-        self.efforts(target).into_iter().filter(|effort| *effort < Effort::Explore).map(rates).collect()
+        self.efforts(target).into_iter().filter(|effort| *effort != Effort::Repeated).map(rates).collect()
     }
 
     fn exploring(&self, targets: &[Target]) -> String {
@@ -248,6 +253,7 @@ impl Score {
 fn command(options: &str) -> String {
     let line = match options.strip_prefix("--crashes") {
         Some(rest) => format!("crashes{rest}"),
+        None if options.starts_with("--explore") => format!("campaign {options}"),
         None => format!("run {options}"),
     };
     format!("`{}`", line.trim_end())
@@ -261,6 +267,13 @@ fn row(cells: impl IntoIterator<Item = String>) -> String {
 fn share<'a, T: 'a>(all: impl Iterator<Item = &'a T>, has: impl Fn(&T) -> bool) -> String {
     let (found, total) = all.fold((0, 0), |(found, total), one| (found + usize::from(has(one)), total + 1));
     if total == 0 { "-".to_owned() } else { format!("{found} of {total}") }
+}
+
+/// Without the time of every run, the figure would be too high.
+fn finds_per_cpu_minute<'a>(runs: impl Iterator<Item = &'a Scored> + Clone) -> String {
+    let finds = runs.clone().filter(|run| run.is_detected()).count();
+    let seconds: Option<f64> = runs.map(|run| run.cpu_seconds).sum();
+    seconds.map_or("-".to_owned(), |seconds| format!("{:.1}", 60.0 * finds as f64 / seconds))
 }
 
 fn rounded_median(values: impl Iterator<Item = f64>) -> String {
@@ -292,7 +305,7 @@ mod tests {
             run(Effort::Default, "m01", 2, &[]),
         ];
         let rows = [
-            "| raft | default | `run` | 1 of 2 | 1 of 2 | 2 of 2 | 1 of 1 | 0 of 1 | 10 |",
+            "| raft | default | `run` | 1 of 2 | 1 of 2 | 2 of 2 | 1 of 1 | 0 of 1 | 10 | 3.0 | abc |",
             "| mistakes | default | `run` | 0 of 1 | 1 of 2 | - | - | - | 10 |",
             "| A1: forgets | 0 of 1 | raft-trace | 7 |",
             "| elections | 5 |",
@@ -322,6 +335,7 @@ mod tests {
             run(Effort::Explore, "A5", 2, FOUND),
         ];
         let rows = [
+            "| `campaign --explore --budget 2m` | 1 of 2 | 1 of 2 |",
             "| raft | first | 2 | 1 | 1 | 0 | 1 | 10 | 10 |",
             "| raft | all | 2 | 2 | 1 | 1 | 1 | 20 | 10 |",
         ];
