@@ -3,13 +3,18 @@
 //! While none waits, a message costs one atomic read. An observer is called before the system goes on, so that it can hold
 //! what it sees: bytes by a rule of their link, an operation of a disk by freezing that disk. Probes are not shown.
 
+mod file_steps;
+
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use history::NodeId;
+use internal::crash::Call;
 use parking_lot::Mutex;
 
+pub use self::file_steps::FileSteps;
 use crate::links::{FaultId, Link};
 
 /// Something that the system, or shakedown, is doing.
@@ -17,10 +22,8 @@ use crate::links::{FaultId, Link};
 pub enum Observation<'a> {
     /// A link has received bytes.
     Bytes(Burst<'a>),
-    /// A node waits for an fsync.
-    Sync(&'a NodeId),
-    /// A node has created, renamed, removed or truncated a file.
-    Names(&'a NodeId),
+    /// A node waits for an fsync of a file with this name, or has created, renamed, removed or truncated one.
+    File(&'a NodeId, Call, &'a Path),
     /// A request of an operator is sent to a node: about members, leadership, or anything else.
     Asked(&'a NodeId),
 }
@@ -43,6 +46,8 @@ pub type Observer = dyn Fn(&Observation<'_>) + Send + Sync;
 /// The observers of a cluster.
 #[derive(Default, derive_more::Debug)]
 pub struct Tap {
+    /// It outlasts the observers.
+    pub file_steps: Mutex<FileSteps>,
     is_open: AtomicBool,
     #[debug(skip)]
     observers: Mutex<Vec<(FaultId, Arc<Observer>)>>,
@@ -61,9 +66,13 @@ impl Tap {
         self.is_open.store(!observers.is_empty(), Ordering::Relaxed);
     }
 
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_open.load(Ordering::Relaxed)
+    }
+
     /// Calls the observers, if there are any.
     pub fn show<'a>(&self, sight: impl FnOnce() -> Observation<'a>) {
-        if !self.is_open.load(Ordering::Relaxed) {
+        if !self.is_open() {
             return;
         }
         // An observer changes links and disks, so no lock is held meanwhile.
@@ -85,6 +94,10 @@ impl Tapped {
     /// Shows received bytes.
     pub(crate) fn received(&mut self, bytes: usize) {
         let is_first = !std::mem::replace(&mut self.has_received, true);
+        self.show(bytes, is_first);
+    }
+
+    pub(crate) fn show(&self, bytes: usize, is_first: bool) {
         let (link, connection) = (&self.link, self.connection);
         self.tap.show(|| Observation::Bytes(Burst { link, connection, bytes, at: Instant::now(), is_first }));
     }

@@ -129,14 +129,17 @@ impl Nemesis {
     /// Whether the nodes must reach each other through proxies or a switch.
     pub fn needs_peer_addresses(&self) -> bool {
         let is_of_links = self.kind.needs_peer_addresses() || self.aim().is_some_and(Aim::names_links);
-        is_of_links && !self.concerns_only_clients()
-            || self.trigger.is_some_and(|trigger| trigger.event.needs_links())
+        is_of_links && !self.concerns_only_clients() || self.watches_peers()
     }
 
     /// Whether it needs proxies between the nodes, which a switch does not offer.
     pub fn needs_links(&self) -> bool {
         self.kind.needs_links() && !self.concerns_only_clients()
-            || self.trigger.is_some_and(|trigger| trigger.event.needs_links())
+    }
+
+    /// Whether it waits for an event in the traffic between nodes.
+    pub fn watches_peers(&self) -> bool {
+        self.trigger.is_some_and(|trigger| trigger.event.needs_links())
     }
 }
 

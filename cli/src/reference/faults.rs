@@ -56,7 +56,10 @@ fn add_events(page: &mut Page) {
     ));
 
     let row = |event: &Event| {
-        let needs = [(event.needs_disks(), "simulated disks"), (event.needs_links(), "`--net links`")];
+        let needs = [
+            (event.needs_disks(), "simulated disks"),
+            (event.needs_links(), "proxies or a switch between the nodes"),
+        ];
         let needs =
             Vec::from_iter(needs.into_iter().filter_map(|(is_needed, need)| is_needed.then_some(need)));
         [code(event), escaped(event.summary()), escaped(event.held()), needs.join(", ")]

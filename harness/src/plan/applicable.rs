@@ -199,7 +199,11 @@ fn network(plan: &Plan) -> anyhow::Result<()> {
     for nemesis in &plan.nemesis {
         let kind = nemesis.kind();
         let why = match plan.net() {
-            Net::Router if kind.needs_switch() || nemesis.needs_links() && !kind.needs_framing() => {
+            Net::Router
+                if kind.needs_switch()
+                    || nemesis.watches_peers()
+                    || nemesis.needs_links() && !kind.needs_framing() =>
+            {
                 &format!("{routed}; try partition, latency or message")
             }
             Net::Links if kind.needs_switch() => "links have no packets; add --net switch",

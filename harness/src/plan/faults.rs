@@ -264,14 +264,13 @@ pub fn events(plan: &Plan) -> anyhow::Result<Vec<(Event, Option<String>)>> {
     Ok(Event::VARIANTS.iter().copied().map(|event| (event, obstacle(event))).collect())
 }
 
-/// Why there are no proxies between the nodes, if that is so.
+/// Why the traffic between the nodes cannot be seen, if that is so.
 fn no_links(plan: &Plan) -> Option<String> {
     match plan.net() {
         _ if plan.nodes.len() < 2 => Some("there is only one node".to_owned()),
-        Net::Switch => Some("needs --net links".to_owned()),
         Net::Router => Some("these nodes have no connections".to_owned()),
         Net::Links if applicable::lacks_peer_links(plan) => Some("its file has no `peer_ports`".to_owned()),
-        Net::Links => None,
+        Net::Links | Net::Switch => None,
     }
 }
 

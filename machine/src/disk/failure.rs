@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
+use internal::crash::Call;
 use parking_lot::{Condvar, Mutex};
 use regex_lite::Regex;
 
@@ -162,17 +163,19 @@ impl Failures {
         self.shown.get_or_init(|| (Arc::clone(tap), node.clone()));
     }
 
-    pub(super) fn syncs(&self) {
-        if let Some((tap, node)) = self.shown.get() {
-            tap.show(|| Observation::Sync(node));
+    pub(super) fn show(&self, call: Call, name: &dyn Fn() -> Option<PathBuf>) {
+        if let Some((tap, node)) = self.shown.get().filter(|(tap, _)| tap.is_open()) {
+            let name = name().unwrap_or_default();
+            tap.show(|| Observation::File(node, call, &name));
         }
     }
 
     /// The name or the length of a file has changed. Waits while a trigger holds the disk.
-    pub(super) fn renames(&self) {
-        let Some((tap, node)) = self.shown.get() else { return };
-        tap.show(|| Observation::Names(node));
-        self.wait(Instant::now());
+    pub(super) fn renames(&self, call: Call, name: &dyn Fn() -> Option<PathBuf>) {
+        if self.shown.get().is_some() {
+            self.show(call, name);
+            self.wait(Instant::now());
+        }
     }
 
     /// Lets no fsync end until [`Self::thaw`], unless the node is stopped or killed. What is not saved yet can still be lost

@@ -23,6 +23,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Instant;
 
 use fuser::{FileAttr, INodeNo};
+use internal::crash::Call;
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, DirEntry, FallocateFlags, FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
@@ -117,7 +118,7 @@ impl DiskFilesystem {
         }]);
         // Another name creates no file, so triggers do not see it.
         if is_new {
-            self.failures.renames();
+            self.failures.renames(Call::Create, &|| Some(name.into()));
         }
         Ok(made)
     }
@@ -130,7 +131,7 @@ impl DiskFilesystem {
 
         self.change_size(inode, size, length)?;
         if length < size {
-            self.failures.renames();
+            self.failures.renames(Call::Truncate, &|| self.inodes.path(inode));
         }
         Ok(())
     }
@@ -264,11 +265,11 @@ impl DiskFilesystem {
         let (written_at, end) = (self.failures.written_at(), Instant::now() + self.failures.delay());
         let (failures, inodes) = (Arc::clone(&self.failures), Arc::clone(&self.inodes));
         Ok(move || {
-            failures.syncs();
+            let path = || inodes.path(&sync.inode);
+            failures.show(Call::Fsync, &path);
             if !failures.wait(end) {
                 return Err(Errno::IO.into());
             }
-            let path = || inodes.path(&sync.inode);
             let well = !failures.fails(Operation::Sync, &Subject { number: number.0, path: &path });
             sync.end(&inodes, well)?;
             failures.saved(written_at);

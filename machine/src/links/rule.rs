@@ -11,6 +11,8 @@ use std::time::Duration;
 pub struct Rule {
     /// Bytes wait until the link is not held; new connections of the pair wait too.
     pub held: bool,
+    /// Packets wait at a switch, which drops those of a held link.
+    pub paused: bool,
     pub delay: Duration,
     /// The maximum of an additional random latency, which keeps the order.
     pub jitter: Duration,
@@ -33,6 +35,7 @@ pub struct Rule {
 impl Rule {
     pub const OPEN: Self = Self {
         held: false,
+        paused: false,
         delay: Duration::ZERO,
         jitter: Duration::ZERO,
         end_delay: Duration::ZERO,
@@ -44,6 +47,7 @@ impl Rule {
         holds_reply_within: None,
     };
     pub const HOLD: Self = Self { held: true, ..Self::OPEN };
+    pub const PAUSE: Self = Self { paused: true, ..Self::OPEN };
     pub const HALF_OPEN: Self = Self { half_open: true, ..Self::OPEN };
 
     /// Adds latency of `delay` and up to `jitter`.
@@ -64,6 +68,7 @@ impl Rule {
     pub fn and(self, other: Self) -> Self {
         Self {
             held: self.held || other.held,
+            paused: self.paused || other.paused,
             delay: self.delay + other.delay,
             jitter: self.jitter + other.jitter,
             end_delay: self.end_delay + other.end_delay,
@@ -89,7 +94,7 @@ impl fmt::Display for Rule {
             |one_in: u16, what: &str| (one_in > 0).then(|| format!("one message in {one_in} is {what}"));
         let share = |percent: usize, what: &str| (percent > 0).then(|| format!("{percent} % {what}"));
         let words = [
-            self.held.then(|| "held".to_owned()),
+            (self.held || self.paused).then(|| "held".to_owned()),
             (!self.latest().is_zero())
                 .then(|| format!("late by {:?} and up to {:?}", self.delay, self.jitter)),
             (!self.end_delay.is_zero()).then(|| format!("ends of connections late by {:?}", self.end_delay)),

@@ -79,7 +79,7 @@ pub(crate) enum Need {
     #[display("permission to signal its own processes")]
     Pausing,
     /// Nodes with simulated clocks.
-    #[display("ptrace of own children, x86-64, a target that reads the time through the vDSO")]
+    #[display("ptrace of own children, x86-64")]
     Clock(Area),
     /// Nodes with their data on simulated disks.
     #[display("/dev/fuse, and root, unprivileged user namespaces or fusermount3")]

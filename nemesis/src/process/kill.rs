@@ -52,7 +52,7 @@ pub(crate) const TERM: Description = Description {
     summary: "terminates the processes of nodes (SIGTERM), and restarts them",
     argument: Argument::None,
     is_fast: false,
-    details: "A node that does not shut down cleanly counts as crashed. A process that takes too long is \
+    details: "A node that panics or gets a fatal signal meanwhile counts as crashed. A process that takes too long is \
               killed, as by a service manager. Verified by the exit status.",
     ..KILL
 };

@@ -96,7 +96,7 @@ impl Setting {
         if self.timing.quorum == Quorum::Never || !matches!(group, Group::Role(_)) {
             within.timing.quorum = Quorum::AtMost;
         }
-        if kind.affects_links() || nemesis.needs_links() {
+        if kind.affects_links() || nemesis.needs_links() || nemesis.watches_peers() {
             within.nodes = within.nodes.max(2);
         }
         let mut selectors = within.unaimed_selectors(nemesis);

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use history::NodeId;
+use internal::crash::Call;
 use machine::disk::Failures;
 use machine::links::Endpoint;
 use machine::operations::{OpenOperations, Operation};
 use machine::tap::{Burst, Observation};
 
 use super::Event;
-use super::traffic::{Bulk, Calls, Hub};
+use super::traffic::{Bulk, Calls, Hub, Replies, Transfer};
 
 /// What detectors have to know of the cluster.
 pub(super) struct Setting {
@@ -30,9 +31,13 @@ pub(super) enum Detector {
     Acked(Answers),
     Sync,
     Names,
+    /// Any file operation. The trap knows which are unusual.
+    Files,
     Hub(Hub),
     Answer(Calls),
+    Replies(Replies),
     Bulk(Bulk),
+    Transfer(Transfer),
     /// The nodes that were down and have not answered since.
     Back(HashSet<NodeId>),
     Asked,
@@ -44,6 +49,7 @@ impl Detector {
             Event::Acked => Self::Acked(Answers { operations: setting.operations, ..Answers::default() }),
             Event::Sync => Self::Sync,
             Event::Names => Self::Names,
+            Event::Unusual => Self::Files,
             Event::Hub => Self::Hub(Hub::new(&setting)),
             Event::Answer => Self::Answer(Calls::new(&setting)),
             Event::Bulk => Self::Bulk(Bulk::new(&setting)),
@@ -81,9 +87,11 @@ impl Detector {
                 link.destination == Endpoint::Clients
                     && link.source.node().is_some_and(|node| down.remove(node))
             }
-            (Self::Sync, Observation::Sync(_))
-            | (Self::Names, Observation::Names(_))
-            | (Self::Asked, Observation::Asked(_)) => true,
+            (Self::Replies(replies), Observation::Bytes(burst)) => replies.begin(burst),
+            (Self::Transfer(transfer), Observation::Bytes(burst)) => transfer.goes_on(burst),
+            (Self::Sync, Observation::File(_, call, _)) => *call == Call::Fsync,
+            (Self::Names, Observation::File(_, call, _)) => *call != Call::Fsync,
+            (Self::Files, Observation::File(..)) | (Self::Asked, Observation::Asked(_)) => true,
             _ => false,
         }
     }
@@ -228,6 +236,22 @@ mod tests {
 
     fn bytes(link: &Link, connection: u64) -> Observation<'_> {
         Observation::Bytes(Burst { link, connection, bytes: 9, at: Instant::now(), is_first: false })
+    }
+
+    #[test]
+    fn known_node_answers_once_for_each_question_and_gets_a_transfer_only_while_it_is_silent() {
+        let node = NodeId::numbered(1);
+        let to_node = Link::new(NodeId::numbered(2), &node);
+        let from_node = to_node.reversed();
+        let events = |mut detector: Detector| {
+            [&from_node, &to_node, &from_node, &from_node, &to_node, &to_node].map(|link| {
+                let burst = Burst { link, connection: 0, bytes: 600, at: Instant::now(), is_first: false };
+                u8::from(detector.sees(&Observation::Bytes(burst)))
+            })
+        };
+
+        assert_eq!(events(Detector::Replies(Replies::of(node.clone()))), [0, 0, 1, 0, 0, 0]);
+        assert_eq!(events(Detector::Transfer(Transfer::to(node))), [0, 0, 0, 0, 0, 1]);
     }
 
     #[test]

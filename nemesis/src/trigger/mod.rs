@@ -44,6 +44,7 @@ pub enum Event {
     Acked,
     Sync,
     Names,
+    Unusual,
     Hub,
     Answer,
     Bulk,
@@ -62,6 +63,9 @@ impl Event {
             Self::Acked => "a node answers a client's write; the response arrives after the fault has begun",
             Self::Sync => "a node waits for an fsync",
             Self::Names => "a node has created, renamed, removed or truncated a file",
+            Self::Unusual => {
+                "a node has a `sync` or `names` that steady operation lacks; those that were hit least come first"
+            }
             Self::Hub => "a node begins to lead, as far as the traffic between nodes shows it",
             Self::Answer => "a node answers another one that begins an election",
             Self::Bulk => "a node that was away is sent what it has missed",
@@ -77,7 +81,7 @@ impl Event {
         match self {
             Self::Acked | Self::Back => "the response to the client",
             Self::Sync => "the fsync",
-            Self::Names => "the end of the file call",
+            Self::Names | Self::Unusual => "the end of the file call",
             Self::Hub => "a message of the new leader",
             Self::Answer => "the response, such as a vote",
             Self::Bulk => "a message to the node",
@@ -87,10 +91,10 @@ impl Event {
 
     /// Whether it is seen on simulated disks.
     pub fn needs_disks(self) -> bool {
-        matches!(self, Self::Sync | Self::Names)
+        matches!(self, Self::Sync | Self::Names | Self::Unusual)
     }
 
-    /// Whether it is seen on proxies between nodes.
+    /// Whether it is seen between nodes, on proxies or at a switch.
     pub fn needs_links(self) -> bool {
         matches!(self, Self::Hub | Self::Answer | Self::Bulk)
     }

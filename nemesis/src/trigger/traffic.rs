@@ -2,7 +2,7 @@
 //!
 //! Two nodes are *partners* while they take turns steadily, as a leader and a follower do.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use history::NodeId;
@@ -222,6 +222,57 @@ impl Bulk {
         let is_soon =
             burst.at.duration_since(*returned) <= self.conversations.election_timeout * BULK_TIMEOUTS;
         is_soon && *bytes >= BULK_BYTES && self.behind.remove(destination).is_some()
+    }
+}
+
+/// Looks for the answers of a node that is known to be in an election. [`Calls`] would miss those on new connections.
+pub(super) struct Replies {
+    node: NodeId,
+    /// The peers that it has heard from since it last sent them something.
+    waiting: HashSet<NodeId>,
+}
+
+impl Replies {
+    pub(super) fn of(node: NodeId) -> Self {
+        Self { node, waiting: HashSet::new() }
+    }
+
+    /// Whether one begins with this burst.
+    pub(super) fn begin(&mut self, Burst { link, .. }: &Burst<'_>) -> bool {
+        let Some((source, destination)) = link.source.node().zip(link.destination.node()) else {
+            return false;
+        };
+        if *destination == self.node {
+            self.waiting.insert(source.clone());
+        }
+        *source == self.node && self.waiting.remove(destination)
+    }
+}
+
+/// Looks for a transfer to a node that is known to have been away: much data, with no message of the node in between.
+pub(super) struct Transfer {
+    receiver: NodeId,
+    unanswered_bytes: usize,
+}
+
+impl Transfer {
+    pub(super) fn to(receiver: NodeId) -> Self {
+        Self { receiver, unanswered_bytes: 0 }
+    }
+
+    /// Whether this burst is a part of one.
+    pub(super) fn goes_on(&mut self, Burst { link, bytes, .. }: &Burst<'_>) -> bool {
+        let Some((source, destination)) = link.source.node().zip(link.destination.node()) else {
+            return false;
+        };
+        if *source == self.receiver {
+            self.unanswered_bytes = 0;
+        }
+        if *destination != self.receiver {
+            return false;
+        }
+        self.unanswered_bytes += bytes;
+        self.unanswered_bytes > CALL_BYTES
     }
 }
 

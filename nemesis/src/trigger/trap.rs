@@ -5,6 +5,7 @@
 //! the failure takes milliseconds, and an fsync would be faster.
 
 use std::fmt;
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,6 +22,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::detector::{Detector, Setting, Unsaved};
+use super::traffic::{Replies, Transfer};
 use super::{Event, Trigger};
 use crate::Cluster;
 use crate::quorum::majority;
@@ -85,6 +87,8 @@ pub(crate) struct Caught {
     writes: Vec<Arc<Operation>>,
     /// If fsyncs are held instead of an answer: the number of writes that have succeeded without them.
     early: usize,
+    /// Empty for other events.
+    file_operation: String,
 }
 
 impl Trap {
@@ -116,6 +120,15 @@ impl Trap {
     /// Ignores the events of other nodes.
     pub(crate) fn only_from(&self, nodes: Vec<NodeId>) {
         self.0.state.lock().sources = Some(nodes);
+    }
+
+    /// The same for one node. A transfer counts if it goes to that node.
+    pub(crate) fn only_on(&self, node: NodeId) {
+        match self.0.trigger.event {
+            Event::Bulk => self.0.state.lock().detector = Detector::Transfer(Transfer::to(node)),
+            Event::Answer => self.0.state.lock().detector = Detector::Replies(Replies::of(node)),
+            _ => self.only_from(vec![node]),
+        }
     }
 
     /// Whether the event has come.
@@ -205,11 +218,19 @@ impl Shared {
         }
         let (node, to) = match *sight {
             Observation::Bytes(Burst { link, .. }) => (link.source.node(), Some(link.destination.clone())),
-            Observation::Sync(node) | Observation::Names(node) | Observation::Asked(node) => {
-                (Some(node), None)
-            }
+            Observation::File(node, ..) | Observation::Asked(node) => (Some(node), None),
         };
-        if state.sources.as_ref().zip(node).is_some_and(|(sources, node)| !sources.contains(node)) {
+        let is_source = state.sources.as_ref().zip(node).is_none_or(|(sources, node)| sources.contains(node));
+
+        // The other nodes show what steady operation is.
+        let mut steps = (self.trigger.event == Event::Unusual).then(|| self.links.tap().file_steps.lock());
+        let counts = match (&mut steps, *sight) {
+            (Some(steps), Observation::File(node, call, name)) => {
+                steps.add(node, call, name) && is_source && steps.has_turn(node)
+            }
+            _ => is_source,
+        };
+        if !counts {
             return;
         }
         state.seen += 1;
@@ -217,10 +238,20 @@ impl Shared {
         // Messages of clients come from no node.
         let Some(node) = node.filter(|_| state.seen >= self.trigger.number) else { return };
         let Some(powerless) = state.aim.take() else { return };
-        state.held = Some(self.hold(Place { node: node.clone(), to }, &powerless, state.seen));
-        if let Observation::Bytes(Burst { link, .. }) = sight {
-            self.links.impose(self.id, link, Rule::HOLD);
+        steps.iter_mut().for_each(|steps| steps.hit(node));
+
+        let (mut caught, frozen) = self.hold(Place { node: node.clone(), to }, &powerless, state.seen);
+        match sight {
+            Observation::Bytes(Burst { link, .. }) => {
+                let has_packets = self.links.are_switched() && link.is_between_nodes();
+                self.links.impose(self.id, link, if has_packets { Rule::PAUSE } else { Rule::HOLD });
+            }
+            Observation::File(_, call, name) => {
+                caught.file_operation = format!("{call} {}", Path::new(".").join(name).display())
+            }
+            Observation::Asked(_) => {}
         }
+        state.held = Some((caught, frozen));
         self.holds.send_replace(true);
     }
 
@@ -234,7 +265,20 @@ impl Shared {
         frozen.iter().for_each(|disk| disk.freeze());
         let (trigger, writes) = (self.trigger, self.links.operations().writes());
         let (since, lasted) = (Instant::now(), Duration::ZERO);
-        (Caught { trigger, number, since, lasted, place, was_in_time: false, writes, early: 0 }, frozen)
+        (
+            Caught {
+                trigger,
+                number,
+                since,
+                lasted,
+                place,
+                was_in_time: false,
+                writes,
+                early: 0,
+                file_operation: String::new(),
+            },
+            frozen,
+        )
     }
 
     fn disks_of(&self, is_wanted: &dyn Fn(&NodeId) -> bool) -> Vec<Arc<Failures>> {
@@ -294,6 +338,9 @@ impl fmt::Display for Caught {
             (None, Event::Acked) => write!(f, "the fsyncs of a majority were held"),
             (None, Event::Sync) => write!(f, "an fsync of {node} was held"),
             (None, Event::Names) => write!(f, "a change of file names of {node} was held"),
+            (None, Event::Unusual) => {
+                write!(f, "`{}` of {node} was held", self.file_operation.escape_debug())
+            }
             (None, _) => write!(f, "another fault sent a request to {node}"),
         }
     }
@@ -323,7 +370,17 @@ mod tests {
             write.end(succeeds);
             let (trigger, place) = (event.parse().unwrap(), Place { node: node.clone(), to: None });
             let (since, lasted) = (Instant::now(), Duration::ZERO);
-            let caught = Caught { trigger, number: 1, since, lasted, place, was_in_time, writes, early };
+            let caught = Caught {
+                trigger,
+                number: 1,
+                since,
+                lasted,
+                place,
+                was_in_time,
+                writes,
+                early,
+                file_operation: String::new(),
+            };
             assert_eq!(caught.acknowledged().len(), acknowledged, "{effect:?}");
             assert_eq!(caught.effect(Some("own".to_owned())).as_deref(), effect);
             assert_eq!(caught.sentence("kill").ends_with("was not active by then"), !was_in_time);

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use fuser::INodeNo;
+use internal::crash::Call;
 use rustix::fs::{AtFlags, FileType, RenameFlags};
 
 use super::{DiskFilesystem, flushed};
@@ -33,7 +34,7 @@ impl DiskFilesystem {
         self.inodes.journal.add([Change::Removed { place, trashed, cause: Cause::Unlink }]);
 
         self.inodes.usage.name_dropped(name);
-        self.failures.renames();
+        self.failures.renames(Call::Remove, &|| Some(name.into()));
         Ok(())
     }
 
@@ -56,7 +57,7 @@ impl DiskFilesystem {
                 self.seal_files_in(&path);
             }
         }
-        self.failures.renames();
+        self.failures.renames(Call::Rename, &|| Some((&old_name).into()));
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! It waits for all packet sockets and for the next delayed packet. Sending never blocks: frames are lost when a queue
 //! is full.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io::{self, PipeReader, PipeWriter};
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
@@ -19,6 +19,7 @@ use crate::links::replies::{HOLD_PERIOD, Loss};
 use crate::links::table::LinkView;
 use crate::links::{LinkStats, Noise, Rule};
 use crate::rng::SeededRng;
+use crate::tap::Tapped;
 
 /// Larger than any frame.
 const FRAME_BYTES: usize = 64 << 10;
@@ -144,8 +145,7 @@ impl Worker {
     }
 
     fn deliver(&mut self, source: usize, destination: usize, packet: &[u8]) {
-        if self.ports[source].paths[destination].as_ref().is_some_and(|path| path.conversations.hold(packet))
-        {
+        if self.ports[source].paths[destination].as_ref().is_some_and(|path| path.keeps(packet)) {
             return self.keep(Instant::now() + HOLD_PERIOD, [source, destination], packet);
         }
 
@@ -198,6 +198,8 @@ pub(super) struct Path {
     waiting: usize,
     /// The next sequence number of each connection, by its ports.
     sent: HashMap<[u8; 4], u32>,
+    /// The connections that have carried no data in this direction yet.
+    unused: HashSet<[u8; 4]>,
     conversations: Conversations,
 }
 
@@ -212,6 +214,7 @@ impl Path {
             last_release: None,
             waiting: 0,
             sent: HashMap::new(),
+            unused: HashSet::new(),
             conversations,
         }
     }
@@ -235,6 +238,8 @@ impl Path {
             self.count(packet, packet.len(), |counters| &mut counters.bytes_held);
             return Vec::new();
         }
+        self.show(packet, sent);
+
         let outcome = Outcome::draw(rule.noise, &mut self.rng);
         let is_hit = outcome != Outcome::SPARED || !rule.latest().is_zero();
         self.count(packet, usize::from(is_hit), |counters| &mut counters.packets_hit);
@@ -247,6 +252,23 @@ impl Path {
             self.count(packet, packet.len(), |counters| &mut counters.bytes_delayed);
         }
         deliveries
+    }
+
+    /// Shows new bytes between nodes to triggers.
+    fn show(&mut self, packet: &[u8], sent: usize) {
+        let is_shown = |tapped: &&Tapped| tapped.link.is_between_nodes() && !frame::is_probe(packet);
+        let Some(tapped) = self.view.tapped.as_ref().filter(is_shown) else { return };
+
+        let segment = frame::segment(packet);
+        self.unused.extend(segment.iter().filter(|segment| segment.is_first).map(|segment| segment.ports));
+        if sent > 0 {
+            tapped.show(sent, segment.is_some_and(|segment| self.unused.remove(&segment.ports)));
+        }
+    }
+
+    /// Whether a packet has to wait for a trigger, or with a late reply.
+    fn keeps(&self, packet: &[u8]) -> bool {
+        self.view.rule.borrow().paused && !frame::is_probe(packet) || self.conversations.hold(packet)
     }
 
     /// The new bytes of a program. Retransmissions of the kernel do not count, because they continue while the program

@@ -16,7 +16,7 @@ use machine::wait::POLL_INTERVAL;
 use tokio::sync::OwnedMutexGuard;
 
 use super::places::nodes_named;
-use super::script::{Line, LinkChange, MemberChange, ProcessChange, Span, Step, Ways};
+use super::script::{Line, LinkChange, MemberChange, ProcessChange, Span, Step, Ways, event_limit};
 use crate::cluster::operate;
 use crate::fault::FaultError::{self, NotApplicable};
 use crate::fault::{Activity, Fault, list, words};
@@ -126,6 +126,9 @@ impl Execution<'_> {
             Step::WaitLeads(name) => self.wait_leads(self.only(name)?).await,
             Step::WaitUncommitted(name) => self.wait_uncommitted(self.only(name)?).await,
             Step::WaitEvent(trigger, name) => self.wait_event(*trigger, name, role).await,
+            Step::WaitEventOn { trigger, node, only_tried } => {
+                self.wait_event_on(*trigger, self.only(node)?, *only_tried).await
+            }
             Step::Pick(names) => self.pick(names, role, self.cluster.leader_of(&role.name).await.as_ref()),
             Step::PickAmong { place, name } => self.pick_among(place, name),
             Step::Others(name) => {
@@ -195,6 +198,24 @@ impl Execution<'_> {
             }
             require(lasts, &format!("the event `{trigger}` did not come, and the time was over"))?;
         }
+    }
+
+    async fn wait_event_on(&mut self, trigger: Trigger, node: NodeId, only_tried: bool) -> Observed {
+        let roles = self.cluster.roles();
+        let trap = Trap::set(trigger, self.id.0, self.cluster, roles.of(&node).map_or("", |role| &role.name));
+        trap.only_on(node.clone());
+        trap.aim(Powerless::These(vec![node]), self.cluster.processes());
+
+        tokio::select! {
+            () = trap.holds() => {}
+            slept = self.sleep(event_limit(self.cluster.election_timeout(), only_tried)) => slept?,
+        }
+        let Some(place) = trap.lower() else {
+            let missed = format!("the event `{trigger}` did not come");
+            return require(only_tried, &missed).map(|()| missed);
+        };
+        self.state.held = Some(trap);
+        Ok(format!("the event came from {}", place.node))
     }
 
     fn pick_among(&mut self, place: &str, name: &str) -> Observed {

@@ -7,6 +7,7 @@
 //! wait E leads                   until E reports that it leads
 //! wait uncommitted on L          until L has entries that it does not know to be committed
 //! wait acked as M                until a node M answers a client's write; the answer waits for the next change
+//! wait bulk on F                 until this node has the event. `try wait` goes on without it after a while
 //! pick follower as F             a node without a name that does not lead
 //! pick 2 followers as A B
 //! pick api as A                  a node of a role that has no name yet; or a certain node
@@ -64,6 +65,11 @@ const SLACK_UNITS: f64 = 4.0;
 const STEPS_LIMIT: usize = 200;
 const NAMES_LIMIT: usize = 12;
 
+/// How long the event of a certain node is waited for. A leader may have backed off from a node that was away.
+pub(super) fn event_limit(unit: Duration, only_tried: bool) -> Duration {
+    if only_tried { unit + Duration::from_secs(1) } else { 4 * unit + Duration::from_secs(5) }
+}
+
 /// A script, and the smallest cluster for it.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Script {
@@ -91,6 +97,12 @@ pub(crate) enum Step {
     WaitUncommitted(String),
     /// Waits for an event, and names its node.
     WaitEvent(Trigger, String),
+    /// Waits for an event of a certain node.
+    WaitEventOn {
+        trigger: Trigger,
+        node: String,
+        only_tried: bool,
+    },
     Pick(Vec<String>),
     /// Names one node of a role, or a certain node.
     PickAmong {
@@ -252,6 +264,7 @@ impl Script {
             }
             Step::Pick(_) | Step::PickAmong { .. } | Step::Others(_) | Step::ResumeClients => 0.0,
             Step::Process(ProcessChange::Start, _) | Step::Heal | Step::HealInjected => units(START),
+            Step::WaitEventOn { only_tried, .. } => units(event_limit(unit, only_tried)),
             Step::PauseClients => units(REQUESTS),
             Step::Members(_) => units(MEMBERS),
             Step::Elect(_) => 2.0 * (WAIT_UNITS + units(CHANGE)),
@@ -312,7 +325,7 @@ impl Step {
             Self::WaitLeads(name) | Self::WaitUncommitted(name) | Self::PickAmong { place: name, .. } => {
                 vec![name]
             }
-            Self::Elect(name) | Self::Transfer(name) => vec![name],
+            Self::Elect(name) | Self::Transfer(name) | Self::WaitEventOn { node: name, .. } => vec![name],
             Self::Keys { at, .. } | Self::Inject(_, at) => at.iter().collect(),
             Self::Links(_, ways) => ways.from.iter().chain(&ways.to).collect(),
             Self::Isolate(names) | Self::Process(_, names) => names.iter().collect(),
@@ -365,7 +378,7 @@ impl Step {
         match self {
             Self::Process(ProcessChange::Power, _) => true,
             Self::Inject(fault, _) => fault.needs_disks(),
-            Self::WaitEvent(trigger, _) => trigger.event.needs_disks(),
+            Self::WaitEvent(trigger, _) | Self::WaitEventOn { trigger, .. } => trigger.event.needs_disks(),
             _ => false,
         }
     }

@@ -15,7 +15,7 @@ type Expected = &'static str;
 
 const A_STEP: Expected = "a step: wait, pick, others, cut, isolate, slow, reset, lose, heal, kill, term, power, start, pause, resume, remove, add, elect, transfer, inject, write, change, ask, read, try, sleep or needs";
 const A_WAIT: Expected = "`wait leader as L`, `wait new leader as L`, `wait L leads`, `wait uncommitted on L`, or an event such as \
-     `wait acked as M`";
+     `wait acked as M` or `wait bulk on F`";
 const A_PICK: Expected =
     "`pick n3 as W`, `pick follower as F` or `pick 2 followers as A B`, with as many names";
 const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
@@ -45,6 +45,11 @@ pub(super) fn step(words: &[&str]) -> Result<Step, Expected> {
         ["wait", "uncommitted", "on", node] => Step::WaitUncommitted(operand(node)?),
         ["wait", node, "leads"] => Step::WaitLeads(operand(node)?),
         ["wait", event, "as", node] => Step::WaitEvent(event.parse().map_err(|_| A_WAIT)?, name(node)?),
+        ["wait", event, "on", node] | ["try", "wait", event, "on", node] => Step::WaitEventOn {
+            trigger: event.parse().map_err(|_| A_WAIT)?,
+            node: operand(node)?,
+            only_tried: words[0] == "try",
+        },
         ["wait", ..] => return Err(A_WAIT),
         ["pick", "follower", "as", follower] => Step::Pick(vec![name(follower)?]),
         ["pick", count, "followers", "as", followers @ ..] if count.parse() == Ok(followers.len()) => {

@@ -21,7 +21,7 @@ use crate::{KeyStep, Kind, Nemesis};
 /// How often a refused request is repeated in one election timeout.
 const ATTEMPTS_PER_UNIT: u32 = 10;
 /// The concurrent writes of `write N times`. Most systems commit these with one fsync.
-const WRITERS: usize = 4;
+const WRITERS: usize = 16;
 
 impl Execution<'_> {
     /// Tries the named nodes in turn, until all operations of the step are served. Only one that failed is repeated.
