@@ -83,6 +83,11 @@ impl Sweep {
             classes: self.total(|tally| tally.classes),
             classes_tried: self.total(|tally| tally.classes_tried),
             other_findings: self.findings.len() - self.violations().count(),
+            strict_findings: self
+                .findings
+                .iter()
+                .filter(|finding| finding.standing == Standing::StrictDisk)
+                .count(),
         }
     }
 
@@ -135,6 +140,8 @@ pub enum Standing {
     Violation,
     /// An exit without a panic or a signal that did not happen again. The outcome is at best `unknown`.
     Unconfirmed,
+    /// Only a strict disk leaves the state, and an exploration has tried it without `--disk strict`.
+    StrictDisk,
     /// The crash came before the first acknowledged write, and `--first-start` was not given.
     FirstStart,
     /// A refusal to start after a torn write, which the description allows.

@@ -28,7 +28,7 @@ pub enum Cause {
     NotCompleted,
     #[strum(to_string = "no time")]
     NoTime,
-    /// The system survives the fault that it needs, but the run does not have it.
+    /// The system survives the fault that it needs, but the run does not have it, or has only another kind.
     #[strum(to_string = "not requested")]
     NotRequested,
     #[strum(to_string = "not possible here")]

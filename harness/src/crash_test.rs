@@ -6,6 +6,7 @@
 //! Start reading at `job`. It uses `recording`, takes states from the `queue`, gives each a `trial`, and passes
 //! what `judging` finds to `triage`.
 
+mod catch_up;
 mod controls;
 mod cut_history;
 mod failure;
@@ -56,6 +57,8 @@ const BUSY_PERIOD: Duration = Duration::from_secs(2);
 const BAR_CHARS: usize = 20;
 /// A sweep that has no result at the end of its budget goes on for at most so many budgets in all.
 const MOST_BUDGETS: u32 = 3;
+/// An exploration leaves this time for the last state and the report.
+const CLOSING_TIME: Duration = Duration::from_secs(8);
 
 /// The context of an error before the first cluster served.
 #[derive(Debug, thiserror::Error)]
@@ -144,6 +147,7 @@ impl Shared<'_> {
             let mut usage = CpuUsage::now();
             let mut shown = Instant::now();
             let mut confirming = Duration::ZERO;
+            let opened = Instant::now();
 
             while !jobs.iter().all(ScopedJoinHandle::is_finished) {
                 let before = self.elapsed();
@@ -156,7 +160,8 @@ impl Shared<'_> {
                     self.stop.request(Reason::Interrupted);
                     self.note_interrupt();
                 }
-                if self.is_time_over(confirming) && !self.stop.is_load_over() {
+                let is_late = self.plan.time_left(opened.elapsed()) < CLOSING_TIME;
+                if (is_late || self.is_time_over(confirming)) && !self.stop.is_load_over() {
                     self.stop.request(Reason::LoadComplete);
                 }
 
@@ -190,8 +195,7 @@ impl Shared<'_> {
         let tally = self.tally.lock();
 
         // In an exploration other runs wait for the time, and make up for too few states.
-        let is_explored = self.plan.labels.campaign.as_ref().is_some_and(|campaign| campaign.explores);
-        let is_enough = match is_explored {
+        let is_enough = match self.plan.is_explored() {
             true => tally.has_enough_states() || elapsed >= budget + budget / 2,
             false => tally.has_enough_states() && elapsed >= budget + confirming,
         };

@@ -120,8 +120,9 @@ fn run(
     }
 
     if plan.sweep.is_some() {
+        let began = std::time::Instant::now();
         let swept = crash_test::sweep(plan, binaries, &open.paths, &record, progress, interrupted);
-        if let (Err(error), Some(larger)) = (&swept, plan.with_usual_nodes())
+        if let (Err(error), Some(mut larger)) = (&swept, plan.with_usual_nodes())
             && error.is::<crash_test::NotStarted>()
         {
             let why = redact::text(&print::with_causes(error), &plan.secrets());
@@ -130,6 +131,11 @@ fn run(
                 &format!("with {nodes} {why}\nTrying the usual number, as `--nodes` does at once."),
             );
             std::fs::remove_dir_all(&open.paths.dir)?;
+            if let Some(left_ms) =
+                larger.labels.campaign.as_mut().and_then(|campaign| campaign.time_left_ms.as_mut())
+            {
+                *left_ms = left_ms.saturating_sub(began.elapsed().as_millis() as u64);
+            }
             return run(&larger, &Binaries::find(&larger)?, store, progress, interrupted);
         }
         return swept.map(|()| Executed {

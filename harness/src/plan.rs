@@ -320,6 +320,7 @@ impl Plan {
             return;
         }
         self.options.situations = None;
+        self.options.only_situation = None;
         self.options.min_cases = None;
 
         let mut used = Vec::from_iter(self.schedule.iter().map(|fault| fault.kind.clone()));

@@ -53,7 +53,7 @@ pub(crate) fn phrase(cause: Cause, is_one: bool) -> String {
     match cause {
         Cause::NotCompleted => "did not get to the last step".to_owned(),
         Cause::NoTime => format!("{needs} more time"),
-        Cause::NotRequested => format!("{needs} other faults"),
+        Cause::NotRequested => format!("{needs} other options"),
         Cause::NotPossible => "cannot be done with this system".to_owned(),
         Cause::NotPromised => format!("{needs} a fault that the system need not survive"),
     }
@@ -65,7 +65,7 @@ pub(crate) fn words(results: &[SituationResult]) -> Option<String> {
     (!results.is_empty()).then(|| format!("{reached} of {} kinds of generated scenarios", results.len()))
 }
 
-/// `6 of 11 kinds of generated scenarios (2 need more time, 4 need other faults)`; `None` if all were reached.
+/// `6 of 11 kinds of generated scenarios (2 need more time, 4 need other options)`; `None` if all were reached.
 pub(crate) fn unreached(results: &[SituationResult]) -> Option<String> {
     let causes = Vec::from_iter(results.iter().filter_map(|one| Some(one.not_reached.as_ref()?.cause)));
     let counted = distinct(causes.iter()).into_iter().map(|cause| {

@@ -37,6 +37,28 @@ fn node_that_missed_a_change_is_asked_about_it() {
 }
 
 #[test]
+fn steps_of_a_catch_up_are_held_on_both_networks() {
+    let mut networks = vec!["links"];
+    networks.extend(has("network namespaces (switch)").then_some("switch"));
+    let on_disk = has("disks (FUSE)").then_some("try start F; wait unusual on F; kill F");
+
+    for network in networks {
+        let dir = Folder::in_memory();
+        let absence = "write keys; pick follower as F; kill F; write 200 times within 60s; try start F";
+        dir.write(
+            "twice.scenario",
+            &format!("{absence}; wait bulk on F; kill F; {}", on_disk.unwrap_or_default()),
+        );
+
+        dir.run(
+            0,
+            &format!("{RUN} --net {network} --faults scenario:twice.scenario --time-limit 4s --extend 90s"),
+        );
+        assert_has(&steps(&dir), &["; the message of n", "was held for", on_disk.map_or("", |_| "` of n")]);
+    }
+}
+
+#[test]
 fn script_chooses_the_leader() {
     let dir = Folder::in_memory();
     let inject = if has("disks (FUSE)") { "inject slow-disk at n1" } else { "" };
@@ -109,8 +131,8 @@ mod long {
         let dir = Folder::in_memory();
         let said = dir
             .run(0, &format!("{RUN} --nemesis kill,partition --situations 70 --time-limit 14s --extend 90s"));
-        assert_has(&said, &["of 15 kinds of generated scenarios", "4 need other faults"]);
-        assert_has(&dir.read("store/latest/report.html"), &["<strong>needs other faults</strong>"]);
+        assert_has(&said, &["of 16 kinds of generated scenarios", "4 need other options"]);
+        assert_has(&dir.read("store/latest/report.html"), &["<strong>needs other options</strong>"]);
 
         let mut active = Vec::new();
         let mut completed = 0;

@@ -389,6 +389,30 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
+    fn failure_of_a_second_start_is_confirmed_from_its_own_data() {
+        let Some(journal) = Journal::new("rare-damage", &[COMPACTION]) else { return };
+        let finding = journal.violation("");
+        assert!(finding.was_repeated && finding.second_crash.is_some(), "{finding:?}");
+        assert!(journal.0.dir.latest().dir.join(&finding.directory).join("nodes/n1/data/broken").exists());
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn exploration_lists_failures_of_a_strict_disk_apart_unless_that_was_asked_for() {
+        let Some(journal) = Journal::new("no-directory-fsync", &[POWER, COMPACTION]) else { return };
+        let explored =
+            r#"--jobs 1 --states 60 --campaign={"name":"night","page":"index.html","explores":true}"#;
+
+        let findings = journal.sweep(0, explored).findings;
+        assert!(
+            !findings.is_empty() && findings.iter().all(|finding| finding.standing == Standing::StrictDisk)
+        );
+        assert_has(&journal.0.dir.read("store/latest/report.html"), &["need a disk less orderly than ext4"]);
+        journal.sweep(1, &format!("{explored} --disk strict --fail-fast"));
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
     fn rerun_records_a_repaired_build() {
         let Some(journal) = Journal::new("removes-first", &[COMPACTION]) else { return };
         assert_eq!(journal.sweep(1, FEW_STATES).findings.len(), 1);

@@ -27,6 +27,7 @@ BATCH_S = 0.04
 # More than a sweep allows a start at first.
 SLOW_START_S = 3
 WARM_UP_S = 4
+RACE = __file__ + ".race"
 
 HABITS = {
     "rolls-back": "saves every third write, takes it back, and reports that it failed",
@@ -62,6 +63,7 @@ BUGS = {
     "third-start": "ignores its journal after two orderly stops",
     "segv-in-recovery": "dies of SIGSEGV at the first start after a crash",
     "segv-in-worker": "loses a worker by SIGSEGV after a crash, and serves on",
+    "rare-damage": "once leaves a file after a crash with which it never starts again",
     "read-only": "fails every write after a crash",
     "prints-error": "prints an error after a crash, and does not flush it",
 }
@@ -137,7 +139,7 @@ def end_worker(number: signal.Signals) -> None:
 
 def misbehave_after_crash(switches: set[str]) -> bool:
     """Returns whether the last process ended without an orderly stop. Only these bugs need to know."""
-    if not switches & {"segv-in-recovery", "segv-in-worker", "read-only", "sold-out", "prints-error"}:
+    if not switches & {"segv-in-recovery", "segv-in-worker", "read-only", "sold-out", "prints-error", "rare-damage"}:
         return False
 
     has_crashed = os.path.exists("running")
@@ -146,6 +148,12 @@ def misbehave_after_crash(switches: set[str]) -> bool:
         os.kill(os.getpid(), signal.SIGSEGV)
     if has_crashed and "segv-in-worker" in switches:
         end_worker(signal.SIGSEGV)
+    if os.path.exists("broken"):
+        sys.exit("error: the data is unusable")
+    # A file outside the data stands for a race that no second attempt wins. Only a crash state has `compacted`.
+    if has_crashed and "rare-damage" in switches and os.path.exists("compacted") and not os.path.exists(RACE):
+        save(RACE, b"")
+        save("broken", b"")
     if has_crashed and "prints-error" in switches:
         print("ERROR the index is damaged")
 

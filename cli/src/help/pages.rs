@@ -108,6 +108,7 @@ pub(super) const HEADINGS: &[(&str, &[&str])] = &[
             "quorum",
             "situations",
             "min-cases",
+            "only-situation",
             "disk",
             "first-start",
         ],

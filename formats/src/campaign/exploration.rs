@@ -32,6 +32,8 @@ pub enum Approach {
     Scenarios,
     #[strum(to_string = "crash states")]
     Crashes,
+    #[strum(to_string = "interrupted recoveries")]
+    Recovery,
 }
 
 /// The place of a run in an exploration.

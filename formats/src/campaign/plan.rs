@@ -455,4 +455,7 @@ pub struct SweepFigures {
     pub classes_tried: u64,
     /// The findings that are not violations.
     pub other_findings: usize,
+    /// Those of them that need a strict disk.
+    #[serde(default)]
+    pub strict_findings: usize,
 }

@@ -228,8 +228,11 @@ impl<'a> Work<'a> {
     /// How much time is left after the end of a run that starts at present.
     fn spare(&self, run: &PlannedRun, overhead: Duration) -> Option<Duration> {
         let needed = timing::reserved(run) + overhead;
-        let Some(deadline) = self.deadline else { return Some(Duration::MAX) };
-        deadline.saturating_duration_since(Instant::now()).checked_sub(needed)
+        self.time_left().map_or(Some(Duration::MAX), |left| left.checked_sub(needed))
+    }
+
+    fn time_left(&self) -> Option<Duration> {
+        self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()))
     }
 
     fn perform(&self, run: &'a PlannedRun) -> anyhow::Result<()> {
@@ -359,6 +362,7 @@ impl<'a> Work<'a> {
             known: whole_kinds.map(|known| known.kind.clone()).collect(),
             explores: run.step.is_some(),
             has_chosen_data: run.step.as_ref().is_some_and(|step| step.has_chosen_data()),
+            time_left_ms: self.time_left().filter(|_| run.step.is_some()).map(|left| left.as_millis() as u64),
         };
         let link = serde_json::to_string(&link).context("cannot name the campaign")?;
         command.args(timing::arguments_within(run, spare)).args(about).arg(format!("--campaign={link}"));

@@ -11,22 +11,34 @@ use crate::plan::arguments::Arguments;
 pub(super) const OVERHEAD: Duration = Duration::from_secs(8);
 /// What the recording of a sweep takes besides its load: maintenance and a restart.
 const RECORDING: Duration = Duration::from_secs(5);
-/// What an exploration allows for writing many keys before a load, and reading them through each node after it.
-const MANY_KEYS: Duration = Duration::from_secs(45);
+/// What that of a cluster takes in addition: elections and a catch-up.
+const CATCH_UP: Duration = Duration::from_secs(15);
+/// The least that an exploration allows for writing many keys before a load, and reading them after it.
+const MANY_KEYS: Duration = Duration::from_secs(22);
 /// The workload whose verdict depends on times. An option of this name has the same effect on others.
 const TIMED: &str = "availability";
 
 /// The usual time of a run, without its [`OVERHEAD`].
 pub(super) fn usual(run: &PlannedRun) -> Duration {
-    let sweep = run.sweep.map(|sweep| RECORDING + Duration::from_millis(sweep.budget_ms));
+    let recording = if run.cell.nodes > 1 { RECORDING + CATCH_UP } else { RECORDING };
+    let sweep = run.sweep.map(|sweep| recording + Duration::from_millis(sweep.budget_ms));
     Duration::from_millis(run.time_limit_ms) + sweep.unwrap_or_default()
 }
 
-/// The time that must be left for a run. After its budget, a sweep may still have to confirm a silent start.
+/// The time that must be left for a run.
 pub(super) fn reserved(run: &PlannedRun) -> Duration {
-    let has_many_keys = run.step.is_some() && run.cell.variant.contains(&Variation::ManyKeys.to_string());
-    let for_keys = if has_many_keys { MANY_KEYS } else { Duration::ZERO };
-    usual(run) + for_keys + Duration::from_millis(run.sweep.map_or(0, |sweep| sweep.start_timeout_ms))
+    match (&run.step, run.sweep) {
+        // After its budget, it may still have to confirm a silent start.
+        (None, Some(sweep)) => usual(run) + Duration::from_millis(sweep.start_timeout_ms),
+        // In an exploration it ends early if it must.
+        (Some(_), Some(sweep)) => usual(run) - Duration::from_millis(sweep.budget_ms / 3),
+        (Some(_), None) if has_many_keys(run) => usual(run) + MANY_KEYS,
+        (_, None) => usual(run),
+    }
+}
+
+fn has_many_keys(run: &PlannedRun) -> bool {
+    run.cell.variant.contains(&Variation::ManyKeys.to_string())
 }
 
 /// What a run has taken besides its planned load. An exploration limits extensions, so there they do not count.
@@ -36,9 +48,10 @@ pub(super) fn overhead(run: &PlannedRun, result: &RunResult) -> Duration {
     Duration::try_from_secs_f64(result.seconds - load_s).unwrap_or_default()
 }
 
-/// The arguments of a run that has this time to spare. Its extension leaves half of that for a slow start or check.
+/// The arguments of a run that has this time to spare. Its extension leaves half of that for a slow start or check,
+/// and more for many keys.
 pub(super) fn arguments_within(run: &PlannedRun, spare: Duration) -> Vec<String> {
-    let most = spare / 2;
+    let most = spare / if has_many_keys(run) { 4 } else { 2 };
     let extension = || Some(Arguments::parse(&run.arguments).ok()?.plan().ok()?.extend_ms);
 
     let mut arguments = run.arguments.clone();

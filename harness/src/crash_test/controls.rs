@@ -100,7 +100,7 @@ impl Job<'_> {
 
         // That is the work of the kill in between, and a crash state shows it better.
         let fails_later =
-            matches!(&attempt.outcome, Outcome::Failed(evidence) if evidence.is_at_second_start);
+            matches!(&attempt.outcome, Outcome::Failed(evidence) if evidence.is_at_second_start());
 
         let result = self.triage(recorded, orderly, attempt).await?;
         let doubt = match &result {

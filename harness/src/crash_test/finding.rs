@@ -56,7 +56,7 @@ impl Job<'_> {
     pub(super) fn evidence(&self, failure: Failure, history: Vec<Event>) -> anyhow::Result<Evidence> {
         Ok(Evidence {
             failure,
-            is_at_second_start: false,
+            second_start: None,
             has_written: false,
             majority: Vec::new(),
             history,
@@ -109,7 +109,7 @@ impl Job<'_> {
         let shared = self.shared;
         let draft = self.draft();
 
-        let first_nodes = if evidence.is_at_second_start { Vec::new() } else { evidence.majority.clone() };
+        let first_nodes = if evidence.is_at_second_start() { Vec::new() } else { evidence.majority.clone() };
         self.write_history(&draft.history_plain(), &evidence.history)?;
         evidence.logs.iter().try_for_each(|(path, text)| files::write(&draft.dir.join(path), text))?;
 
@@ -154,7 +154,7 @@ impl Job<'_> {
         &self,
         symptom: &Symptom,
         case: Option<(&Recorded, Case)>,
-        Evidence { failure, is_at_second_start, majority, .. }: Evidence,
+        Evidence { failure, second_start, majority, .. }: Evidence,
         was_repeated: bool,
     ) -> anyhow::Result<CrashFinding> {
         let cut = match case {
@@ -171,7 +171,7 @@ impl Job<'_> {
             }
             _ => None,
         };
-        let second_crash = case.filter(|_| is_at_second_start).map(|(_, case)| case.second_crash);
+        let second_crash = case.filter(|_| second_start.is_some()).map(|(_, case)| case.second_crash);
 
         let first = match (&cut, case) {
             (Some(cut), _) => {
@@ -198,7 +198,7 @@ impl Job<'_> {
             second_crash,
             states: 0,
             was_repeated,
-            has_failing_data: was_repeated || case.is_some() && !is_at_second_start,
+            has_failing_data: case.is_some(),
         })
     }
 }

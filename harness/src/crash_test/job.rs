@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow};
 use history::{Caveat, Clock, RunEntry, RunPaths};
 use internal::crash::Crash;
 use machine::EventSink;
-use machine::disk::recording::TooLarge;
+use machine::disk::recording::{Class, TooLarge};
 use machine::disk::tree;
 use tokio::sync::mpsc;
 
@@ -162,7 +162,10 @@ impl<'a> Job<'a> {
         let is_brief = self.is_large || self.is_first && shared.can_share_machine.get() != Some(&true);
         let draws = if is_brief { FEW_DRAWS } else { DRAWS };
 
-        let queue = Queue::new(classes, self.plan.seed, draws, shared.options.first_start);
+        let counts = |class: &Class| {
+            self.plan.promises(class.crash) && (shared.options.first_start || !class.is_first_start)
+        };
+        let queue = Queue::new(classes, self.plan.seed, draws, counts);
         let result = Box::pin(self.sweep(&recorded, queue)).await;
         shared.sweeping.fetch_sub(1, Ordering::Relaxed);
         result

@@ -1,7 +1,8 @@
 //! The order in which a job tries the states of its recording: one of each class, and then random ones.
 //!
 //! A budget may end long before the classes do. So every call of the server gets one class before any gets a second
-//! one, the rare ones first, and the kinds of crashes take turns.
+//! one, the rare ones first, and the kinds of crashes take turns. In a cluster, the catch-up of a node gets most turns:
+//! a crash test of one node tries the other states much faster.
 
 use std::collections::HashMap;
 
@@ -11,8 +12,10 @@ use workloads::Rng;
 
 /// How often a point is drawn if the seed selects what its crash keeps.
 const SEEDS_PER_POINT: usize = 3;
-/// So many other classes come between two of the first start, unless these count as violations.
-const FIRST_START_SPACING: usize = 4;
+/// For each class whose failure would not be a violation, so many others are tried.
+const UNCOUNTED_SPACING: usize = 4;
+/// For each class outside a catch-up, so many within one are tried.
+const ORDINARY_SPACING: usize = 3;
 
 pub(super) struct Queue {
     /// One state of each class, the next one last.
@@ -25,16 +28,21 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn new(classes: Classes, seed: u64, draws: u32, counts_first_start: bool) -> Self {
+    /// `counts` tells whether a failure in a class is a violation.
+    pub(super) fn new(classes: Classes, seed: u64, draws: u32, counts: impl Fn(&Class) -> bool) -> Self {
         let mut rng = Rng::of(seed, 0, 0);
         let mut pool = Vec::from_iter(classes);
         pool.order_by_key(|(_, states)| (states.len(), rng.below(u64::MAX)));
 
-        take_turns(&mut pool, |class| (class.is_first_start, class.crash, class.call), |_| 1);
-        take_turns(&mut pool, |class| (class.is_first_start, class.crash), |_| 1);
-        let spacing =
-            |class: &Class| if class.is_first_start && !counts_first_start { FIRST_START_SPACING } else { 1 };
-        take_turns(&mut pool, |class| class.is_first_start, spacing);
+        let part = |class: &Class| (class.is_first_start, class.is_catch_up, counts(class));
+        take_turns(&mut pool, |class| (part(class), class.crash, class.call), |_| 1);
+        take_turns(&mut pool, |class| (part(class), class.crash), |_| 1);
+
+        let spacing = |class: &Class| {
+            let of_place = if class.is_catch_up { 1 } else { ORDINARY_SPACING };
+            of_place * if counts(class) { 1 } else { UNCOUNTED_SPACING }
+        };
+        take_turns(&mut pool, part, spacing);
 
         // The last state of a class has the most acknowledged writes to lose.
         let representatives =
@@ -101,16 +109,17 @@ mod tests {
 
     use super::*;
 
-    /// Classes of kills, each with its call and its number of states. The shape is the position.
+    /// Classes of kills, each with its call and its number of states. The shape is the position. Calls from 100 on
+    /// are in a catch-up, and the call 0 does not count.
     fn queue(classes: &[(u64, usize)], draws: u32) -> Queue {
         let class = |(shape, &(call, states))| {
             let state = |point| CrashState { point, disk: 0, crash: Crash::Kill, seed: 0 };
             (
-                Class { crash: Crash::Kill, is_first_start: false, call, shape },
+                Class { crash: Crash::Kill, is_first_start: false, is_catch_up: call >= 100, call, shape },
                 (0..states).map(state).collect(),
             )
         };
-        Queue::new((0..).zip(classes).map(class).collect(), 1, draws, false)
+        Queue::new((0..).zip(classes).map(class).collect(), 1, draws, |class| class.call != 0)
     }
 
     #[test]
@@ -120,6 +129,16 @@ mod tests {
         assert_eq!(
             Vec::from_iter(order.map(|(class, state)| (class.shape, state.point))),
             [(1, 0), (2, 49), (0, 1)]
+        );
+    }
+
+    #[test]
+    fn catch_up_gets_most_turns_and_what_does_not_count_gets_few() {
+        let mut queue = queue(&[(0, 1), (7, 2), (100, 3)].repeat(20), 0);
+        let first = Vec::from_iter(std::iter::from_fn(|| queue.next(|_| true)).take(17));
+        assert_eq!(
+            [0, 7, 100].map(|call| first.iter().filter(|(class, _)| class.call == call).count()),
+            [1, 4, 12]
         );
     }
 

@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::sync::Arc;
+use std::time::Duration;
 
+use anyhow::Context;
 use checker::Counts;
 use formats::crash_test::{Standing, Step};
 use history::{Caveat, Event, EventKind, Nanos, RunEventWriter, RunPhase};
 use internal::text::count;
 use machine::disk::recording::{DiskRecorder, Recording, without_numbers};
+use tokio::time::timeout;
 
 use super::cut_history;
 use super::failure::Failure;
@@ -27,6 +30,8 @@ use crate::store::Record;
 const NAMED_FILES: usize = 8;
 /// How often a history is cut to find a part without a violation.
 const MOST_CUTS: usize = 20;
+/// The part of the time limit of a start that an exploration spends on fewer nodes than usual.
+const GUESS_DIVISOR: u32 = 3;
 
 pub(super) struct Recorded {
     pub(super) disks: Arc<Recording>,
@@ -131,7 +136,14 @@ impl Job<'_> {
     /// Returns whether all nodes for clients serve reads.
     async fn first_start(&self, disks: &DiskRecorder) -> anyhow::Result<bool> {
         let Self { cluster, plan, .. } = self;
-        cluster.ready().await?;
+
+        // A node that waits for its peers would take the whole time limit from an exploration.
+        let is_guess = self.is_first && plan.is_explored() && plan.with_usual_nodes().is_some();
+        let limit = if is_guess { plan.target.start_timeout() / GUESS_DIVISOR } else { Duration::MAX };
+        timeout(limit, cluster.ready())
+            .await
+            .with_context(|| format!("it did not serve within {limit:.0?}"))??;
+
         disks.end_set_up();
         if !plan.options.first_start && !cluster.nodes_with_entrypoints().is_empty() {
             disks.save_all();

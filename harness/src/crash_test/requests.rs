@@ -42,25 +42,53 @@ pub(super) struct Requests<'a> {
     pub(super) has_written: bool,
 }
 
-impl<'a> Requests<'a> {
-    pub(super) async fn after(job: &'a Job<'a>, recorded: &Recorded, cut: Nanos, mode: Mode) -> Self {
-        job.memory.clear().await;
+/// How far the clients of a trial had got.
+#[derive(Clone)]
+pub(super) struct Position {
+    history: Vec<Event>,
+    time: Nanos,
+    used: u64,
+    has_written: bool,
+}
 
+impl Position {
+    /// That of the recording at the time of a crash.
+    pub(super) fn of_cut(job: &Job<'_>, recorded: &Recorded, cut: Nanos) -> Self {
         // No consumer from before the crash holds a message any more.
         let is_message_queue = job.plan.workload.native() == Some(Feature::MessageQueues);
         let pause = if is_message_queue { checker::total_queue::REDELIVERY } else { Nanos::default() };
 
+        Self {
+            history: cut_history::until(&recorded.history, cut, is_message_queue),
+            time: cut + pause,
+            used: recorded.templates_at(cut),
+            has_written: false,
+        }
+    }
+}
+
+impl<'a> Requests<'a> {
+    pub(super) async fn after(job: &'a Job<'a>, position: Position, mode: Mode) -> Self {
+        job.memory.clear().await;
+
+        let Position { history, time, used, has_written } = position;
         let recorder = &job.memory.recorder;
         Self {
             job,
             load: Load::new(&job.plan, &job.cluster, recorder),
-            history: cut_history::until(&recorded.history, cut, is_message_queue),
-            period: Period { began: recorder.clock.now(), resumed: cut + pause },
-            used: recorded.templates_at(cut),
+            history,
+            period: Period { began: recorder.clock.now(), resumed: time },
+            used,
             mode,
             judgement: None,
-            has_written: false,
+            has_written,
         }
+    }
+
+    pub(super) async fn position(&mut self) -> Position {
+        self.collect().await;
+        let time = self.period.shift(self.job.memory.recorder.clock.now());
+        Position { history: self.history.clone(), time, used: self.used, has_written: self.has_written }
     }
 
     pub(super) async fn into_history(mut self) -> Vec<Event> {

@@ -1,5 +1,5 @@
-//! What a recorded cluster does under load: maintenance, a leader change, an orderly restart, and maintenance again,
-//! which then replaces what it wrote before.
+//! What a recorded cluster does under load: maintenance, a leader change with a long absence, an orderly restart, and
+//! maintenance again, which then replaces what it wrote before.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,11 +10,13 @@ use formats::crash_test::Step;
 use futures_util::future::join_all;
 use history::{Nanos, NodeId, Role};
 use internal::lists::Order;
+use internal::text::count;
 use machine::disk::recording::DiskRecorder;
 use nemesis::{Cluster, Operation};
 use tokio::time::sleep;
 
 use super::POLL_PERIOD;
+use super::catch_up::Received;
 use super::failure::{Halt, Setback};
 use super::job::Job;
 use super::nodes::{Nodes, Wait};
@@ -26,9 +28,14 @@ use crate::plan::Plan;
 const LEAST_OPERATIONS: u64 = 10;
 /// How long a maintenance operation is repeated. It may be refused while an earlier one goes on in the background.
 const OPERATION_PATIENCE: Duration = Duration::from_secs(5);
-/// The writes that a node misses, unless the target knows after how many it needs a snapshot.
-const SNAPSHOT_LAG: u32 = 600;
+/// The writes that a node misses in one absence after the other, until its catch-up is of another kind than usual.
+const LAGS: [u32; 3] = [600, 2400, 11_000];
+/// The writes of all further absences end after this time, or at this share of the size limit. Every state replays them.
+const FURTHER_TIME: Duration = Duration::from_secs(10);
+const FURTHER_SIZE_SHARE: f64 = 0.125;
 const LAG_WRITERS: u32 = 16;
+/// The writes of each between two looks at the limits.
+const LAG_BATCH: u32 = 40;
 
 /// A recording after its first start.
 pub(super) struct Steps<'a> {
@@ -199,50 +206,109 @@ impl<'a> Steps<'a> {
 
         let others = Vec::from_iter(cluster.nodes.iter().filter(|node| *node != leader).cloned());
         match self.nodes.start(&others).await {
-            Ok(()) => self.outrun().await?,
+            Ok(()) => self.keep_away(role, leader).await,
             Err(setback) if setback.is_silence() => {
                 self.remark(format!(
                     "The nodes did not serve without {leader}, so no leader change was recorded."
                 ));
+                self.catch_up(leader).await.map(drop)
             }
-            Err(setback) => return Err(setback),
+            Err(setback) => Err(setback),
+        }
+    }
+
+    /// Lets a node that is down miss more and more writes, until it seems to need a snapshot.
+    async fn keep_away(&mut self, role: &Role, node: &NodeId) -> Result<(), Setback> {
+        let Job { cluster, shared, .. } = self.job;
+        let stated = shared.policy.snapshot_lag;
+
+        let mut most_missed = 0;
+        let mut end = None;
+        for lag in LAGS {
+            if end.is_some() {
+                self.begin(&format!("longer absence of {node}"));
+                self.nodes.kill(node).await?;
+            }
+
+            let at_departure = Received::now(cluster.links(), role);
+            let missed = self.outrun(stated.unwrap_or(lag), end).await?;
+            most_missed = most_missed.max(missed);
+            self.compact(role).await;
+
+            let returned = self.catch_up(node).await?;
+            let is_unusual = self.disks.has_new_name(node, returned)
+                || Received::now(cluster.links(), role).is_unusual(&at_departure, node);
+            if is_unusual || stated.is_some_and(|stated| missed >= stated) {
+                return Ok(());
+            }
+
+            let end = *end.get_or_insert(Instant::now() + FURTHER_TIME);
+            if stated.is_some() || missed < lag || !self.has_room(end) {
+                break;
+            }
         }
 
-        self.begin(&format!("catch-up of {leader}"));
+        self.remark(format!(
+            "{node} missed {}, and neither traffic nor files showed that it was sent a snapshot. If the system has \
+             snapshots, lower their threshold, or set `snapshot_lag` in [crashes].",
+            count(most_missed as usize, "extra write")
+        ));
+        Ok(())
+    }
+
+    fn has_room(&self, end: Instant) -> bool {
+        Instant::now() < end && self.disks.used_share() < FURTHER_SIZE_SHARE
+    }
+
+    /// Writes outside the history, and returns how many writes were acknowledged. Only further absences have an `end`.
+    async fn outrun(&mut self, writes: u32, end: Option<Instant>) -> Result<u32, Setback> {
+        let cluster = &self.job.cluster;
+
+        let mut written = 0;
+        let mut wait = Wait::new(self.nodes.limit);
+        while cluster.can_write() && written < writes && end.is_none_or(|end| self.has_room(end)) {
+            let node = self.nodes.contact();
+            let batch = LAG_BATCH.min((writes - written).div_ceil(LAG_WRITERS));
+            let writers = (0..LAG_WRITERS).map(|_| cluster.write_repeatedly(&node, batch));
+            let acknowledged: u32 = join_all(writers).await.into_iter().sum();
+            written += acknowledged;
+
+            if acknowledged < batch * LAG_WRITERS {
+                match self.nodes.retry(&mut wait, "", "").await {
+                    Err(setback) if setback.is_silence() => return Ok(written),
+                    retried => retried?,
+                }
+            }
+        }
+        self.serve().await?;
+        Ok(written)
+    }
+
+    /// Maintenance often shortens the log that an absent node needs. A system may refuse it while a node is down.
+    async fn compact(&self, role: &Role) {
+        let cluster = &self.job.cluster;
+        for node in self.nodes.up.iter().filter(|node| role.nodes.contains(node)) {
+            for name in cluster.control_of(node).operations() {
+                let _refused = cluster.operate(&Operation::Named(name.to_owned()), node).await;
+            }
+        }
+    }
+
+    /// Starts a node that was away, and returns when that was.
+    async fn catch_up(&mut self, node: &NodeId) -> Result<Nanos, Setback> {
+        let cluster = &self.job.cluster;
+        self.begin(&format!("catch-up of {node}"));
+        let returned = self.load.recorder.clock.now();
+
         self.nodes.start(&cluster.nodes).await?;
-        if let Err(why) = cluster.settle(std::slice::from_ref(leader), self.nodes.limit).await {
+        if let Err(why) = cluster.settle(std::slice::from_ref(node), self.nodes.limit).await {
             self.nodes.check_exits().await?;
             return Halt::silence("The cluster did not settle", self.nodes.limit, &why).raise();
         }
-        self.serve().await
-    }
+        self.serve().await?;
 
-    /// Writes until the node that is down needs a snapshot. These writes are not in the history.
-    async fn outrun(&mut self) -> Result<(), Setback> {
-        let Job { cluster, shared, .. } = self.job;
-        let lag = shared.policy.snapshot_lag.unwrap_or(SNAPSHOT_LAG);
-
-        let mut left = if cluster.can_write() { lag } else { 0 };
-        let mut wait = Wait::new(self.nodes.limit);
-        while left > 0 {
-            let node = self.nodes.contact();
-            let writers =
-                (0..LAG_WRITERS).map(|_| cluster.write_repeatedly(&node, left.div_ceil(LAG_WRITERS)));
-            left = left.saturating_sub(join_all(writers).await.into_iter().sum());
-
-            match self.nodes.retry(&mut wait, "", "").await {
-                Err(setback) if setback.is_silence() && left > 0 => {
-                    self.remark(format!(
-                        "The node that was down missed only {} of {lag} writes.",
-                        lag - left
-                    ));
-                    return Ok(());
-                }
-                Err(setback) if !setback.is_silence() => return Err(setback),
-                _ => {}
-            }
-        }
-        self.serve().await
+        self.disks.add_catch_up(node, returned);
+        Ok(returned)
     }
 
     /// Restarts one node of each role with data, and the roles that may not outlive it.

@@ -12,7 +12,7 @@ use super::recording::Recorded;
 use super::tally::{Claim, StateResult, Strength, Symptom};
 use super::trial::{Attempt, Case, Evidence, Mode, Outcome};
 
-/// How often a state is repeated to get the data from before its failing start.
+/// How often a failing start is repeated until it fails again.
 const REPETITIONS: usize = 3;
 
 impl Job<'_> {
@@ -28,7 +28,7 @@ impl Job<'_> {
         if let Outcome::Failed(evidence) = &mut attempt.outcome
             && let Sign::Exit { is_bug, has_served: false } = evidence.failure.sign
             && attempt.is_torn
-            && !evidence.is_at_second_start
+            && !evidence.is_at_second_start()
         {
             // If nothing is missing without any of the unsynced data, none of it was acknowledged.
             let lost = Case { state: CrashState { crash: Crash::Lost, ..case.state }, ..case };
@@ -64,7 +64,7 @@ impl Job<'_> {
         let tally = &self.shared.tally;
         let symptom = self.symptom(recorded, case, &evidence);
         let strength =
-            Strength::of(case.state.crash, evidence.is_at_second_start.then_some(case.second_crash));
+            Strength::of(case.state.crash, evidence.is_at_second_start().then_some(case.second_crash));
         loop {
             let claim = tally.lock().claim(&symptom, strength);
             match claim {
@@ -91,9 +91,17 @@ impl Job<'_> {
         let repetitions = if evidence.failure.may_be_slow() { 1 } else { REPETITIONS };
 
         let weakest = self.weakest(recorded, case, &evidence).await?;
-        for case in weakest.into_iter().chain(std::iter::repeat_n(case, repetitions)) {
-            let attempt = self.attempt(recorded, case, Mode::Confirming).await?;
-            let Outcome::Failed(again) = attempt.outcome else { continue };
+        let weakest = weakest.as_ref().map(|(case, evidence)| (*case, evidence));
+        for (case, evidence) in weakest.into_iter().chain(std::iter::repeat_n((case, &evidence), repetitions))
+        {
+            let outcome = match &evidence.second_start {
+                Some(start) => self.repeat_second_start(recorded, case, start).await?,
+                None => self.attempt(recorded, case, Mode::Confirming).await?.outcome,
+            };
+            let Outcome::Failed(again) = outcome else { continue };
+
+            // A weaker crash may not need the strict disk.
+            let symptom = self.symptom(recorded, case, evidence);
 
             // With more time, silence may turn out to be something else.
             let repeated = self.symptom(recorded, case, &again);
@@ -110,7 +118,10 @@ impl Job<'_> {
             return Ok(StateResult::Passed);
         }
 
-        recorded.disks.restore(&self.cluster.processes, case.state).await?;
+        match &evidence.second_start {
+            Some(start) => recorded.disks.restore_copy(&self.cluster.processes, start.data.path()).await?,
+            None => _ = recorded.disks.restore(&self.cluster.processes, case.state).await?,
+        }
         if let Sign::Exit { is_bug: false, has_served: false } | Sign::Refusal { is_bug: false } =
             evidence.failure.sign
         {
@@ -128,21 +139,28 @@ impl Job<'_> {
         recorded: &Recorded,
         case: Case,
         evidence: &Evidence,
-    ) -> anyhow::Result<Option<Case>> {
-        let symptom = self.symptom(recorded, case, evidence);
+    ) -> anyhow::Result<Option<(Case, Evidence)>> {
         let states = recorded.disks.weaker(case.state);
 
         let mut cases =
             Vec::from_iter(states.iter().map(|&state| Case { state, second_crash: Crash::Kill, ..case }));
-        if evidence.is_at_second_start && case.second_crash != Crash::Kill {
+        if evidence.is_at_second_start() && case.second_crash != Crash::Kill {
             cases.push(Case { second_crash: Crash::Kill, ..case });
+        }
+        if evidence.is_at_second_start() && case.state.crash.is_strict() {
+            let state = CrashState { crash: Crash::Names, ..case.state };
+            cases.push(Case { state, second_crash: case.second_crash.min(Crash::Names), ..case });
         }
 
         for weaker in cases {
-            let attempt = self.trial(recorded, weaker, Mode::Quick).await?;
-            if matches!(attempt.outcome, Outcome::Failed(other) if self.symptom(recorded, weaker, &other) == symptom)
+            // The symptom of this case, as it would count after the weaker crash.
+            let state = CrashState { crash: weaker.state.crash, ..case.state };
+            let symptom = self.symptom(recorded, Case { state, ..case }, evidence);
+
+            if let Outcome::Failed(other) = self.trial(recorded, weaker, Mode::Quick).await?.outcome
+                && self.symptom(recorded, weaker, &other) == symptom
             {
-                return Ok(Some(weaker));
+                return Ok(Some((weaker, *other)));
             }
         }
         Ok(None)
@@ -159,6 +177,7 @@ impl Job<'_> {
                 Standing::Allowed
             }
             _ if is_first_start && !self.shared.options.first_start => Standing::FirstStart,
+            _ if !self.plan.promises(case.state.crash) => Standing::StrictDisk,
             _ => Standing::Violation,
         };
         Symptom {

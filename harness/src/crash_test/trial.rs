@@ -1,19 +1,23 @@
 //! One crash state from above: start, read, write, crash, start, read. Some damage shows only at the second start.
 
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
 
+use anyhow::Context;
 use history::{Event, Nanos, NodeId, Role, RunEvent};
 use internal::crash::Crash;
 use internal::lists::Order;
 use machine::disk::recording::CrashState;
+use nemesis::{Cluster, Operation};
+use tempfile::TempDir;
 
 use super::failure::{Failure, Setback, Sign};
 use super::job::Job;
-use super::nodes::Nodes;
+use super::nodes::{Nodes, Wait};
 use super::pid_files::PidFiles;
 use super::recording::Recorded;
-use super::requests::Requests;
+use super::requests::{Position, Requests};
 
 /// A state, and the crash that follows its first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +53,7 @@ pub(super) enum Mode {
     Quick,
     /// With the full time limit.
     Patient,
-    /// The same with a copy of the data before each start.
+    /// The same, and the data before each start begins a finding.
     Confirming,
     /// Only the first start and read, judged by the history until this time.
     Reading(Nanos),
@@ -80,13 +84,27 @@ pub(super) enum Outcome {
 /// A failure with what the next trial would overwrite.
 pub(super) struct Evidence {
     pub(super) failure: Failure,
-    pub(super) is_at_second_start: bool,
+    /// Set if the first start has passed.
+    pub(super) second_start: Option<Rc<SecondStart>>,
     /// Whether writes were acknowledged between the crash and the failure.
     pub(super) has_written: bool,
     pub(super) majority: Vec<NodeId>,
     pub(super) history: Vec<Event>,
     /// By their path from the directory of the job.
     pub(super) logs: Vec<(PathBuf, String)>,
+}
+
+impl Evidence {
+    pub(super) fn is_at_second_start(&self) -> bool {
+        self.second_start.is_some()
+    }
+}
+
+/// What the second crash has left. That crash has no fixed moment, so another trial would leave something else.
+pub(super) struct SecondStart {
+    pub(super) data: TempDir,
+    position: Position,
+    majority: Vec<NodeId>,
 }
 
 struct Trial<'a> {
@@ -98,7 +116,7 @@ struct Trial<'a> {
     requests: Requests<'a>,
     /// The nodes that start first, unless all start together.
     majority: Vec<NodeId>,
-    is_at_second_start: bool,
+    second_start: Option<Rc<SecondStart>>,
 }
 
 impl Job<'_> {
@@ -130,7 +148,7 @@ impl Job<'_> {
 
         self.cluster.forget_starts()?;
         let pid_files = PidFiles::before_start(self)?;
-        let mut trial = Trial::new(self, recorded, case, mode, cut).await;
+        let mut trial = Trial::new(self, recorded, case, mode, Position::of_cut(self, recorded, cut)).await;
         let result = Box::pin(trial.run()).await;
         let failure = self.failure(result, trial.requests.period).await?;
         self.cluster.end_all().await?;
@@ -140,21 +158,11 @@ impl Job<'_> {
         attempt.outcome = match failure {
             None => trial.outcome_without_failure(),
             Some(Failure { sign: Sign::Exit { is_bug: false, has_served: false }, .. })
-                if !case.is_control && !trial.is_at_second_start && pid_files.was_one_in_use() =>
+                if !case.is_control && trial.second_start.is_none() && pid_files.was_one_in_use() =>
             {
                 Outcome::PidTaken
             }
-            Some(mut failure) => {
-                if trial.nodes.has_set_up_failed {
-                    failure.anomaly.explanation += " Repeating the set-up had failed before.";
-                }
-                Outcome::Failed(Box::new(Evidence {
-                    is_at_second_start: trial.is_at_second_start,
-                    has_written: trial.requests.has_written,
-                    majority: trial.majority,
-                    ..self.evidence(failure, trial.requests.into_history().await)?
-                }))
-            }
+            Some(failure) => trial.failed(failure).await?,
         };
 
         if !case.is_control {
@@ -165,10 +173,39 @@ impl Job<'_> {
         }
         Ok(attempt)
     }
+
+    /// Repeats only the second start of a trial.
+    pub(super) async fn repeat_second_start(
+        &self,
+        recorded: &Recorded,
+        case: Case,
+        start: &Rc<SecondStart>,
+    ) -> anyhow::Result<Outcome> {
+        recorded.disks.restore_copy(&self.cluster.processes, start.data.path()).await?;
+        self.cluster.forget_starts()?;
+
+        let mut trial = Trial::new(self, recorded, case, Mode::Confirming, start.position.clone()).await;
+        trial.majority.clone_from(&start.majority);
+        trial.second_start = Some(Rc::clone(start));
+
+        let result = Box::pin(trial.start_again()).await;
+        let failure = self.failure(result, trial.requests.period).await?;
+        self.cluster.end_all().await?;
+        match failure {
+            Some(failure) => trial.failed(failure).await,
+            None => Ok(trial.outcome_without_failure()),
+        }
+    }
 }
 
 impl<'a> Trial<'a> {
-    async fn new(job: &'a Job<'a>, recorded: &'a Recorded, case: Case, mode: Mode, cut: Nanos) -> Self {
+    async fn new(
+        job: &'a Job<'a>,
+        recorded: &'a Recorded,
+        case: Case,
+        mode: Mode,
+        position: Position,
+    ) -> Self {
         let limit = match mode {
             Mode::Quick => job.full_limit().min(job.quick_limit.get()),
             Mode::Patient | Mode::Confirming | Mode::Reading(_) | Mode::ExpectingLoss => job.full_limit(),
@@ -179,9 +216,9 @@ impl<'a> Trial<'a> {
             case,
             mode,
             nodes: Nodes::new(job, limit),
-            requests: Requests::after(job, recorded, cut, mode).await,
+            requests: Requests::after(job, position, mode).await,
             majority: Vec::new(),
-            is_at_second_start: false,
+            second_start: None,
         }
     }
 
@@ -197,12 +234,51 @@ impl<'a> Trial<'a> {
         self.requests.check_nodes(Vec::new()).await?;
         self.nodes.crash_all(self.case.second_crash).await?;
 
-        self.is_at_second_start = true;
+        let data = TempDir::new_in(&self.job.paths.dir)?;
+        self.recorded.disks.copy_to(data.path()).context("cannot copy the data after the second crash")?;
+        let position = self.requests.position().await;
+        self.second_start = Some(Rc::new(SecondStart { data, position, majority: self.majority.clone() }));
+        self.start_again().await
+    }
+
+    async fn start_again(&mut self) -> Result<(), Setback> {
         self.keep_data()?;
-        self.nodes.start(all).await?;
+        self.nodes.start(&self.job.cluster.nodes).await?;
+        self.hand_over().await;
         self.requests.read(&mut self.nodes, self.recorded.do_followers_serve).await?;
         self.compare_replicas().await?;
         self.nodes.crash_all(Crash::Kill).await
+    }
+
+    /// Many systems answer every read from the leader's data, and a node that was behind hardly ever wins an election.
+    /// So the leader is asked to hand over to the node of the state. It need not comply.
+    async fn hand_over(&self) {
+        let cluster = &self.job.cluster;
+        let node = self.recorded.disks.node(self.case.state);
+        if self.case.is_control || !cluster.control_of(node).offers_transfer() {
+            return;
+        }
+
+        let mut wait = Wait::new(cluster.election_timeout());
+        while let Some((leader, _)) = cluster.leadership(cluster.role_of(node)).await {
+            let is_done =
+                leader == *node || cluster.operate(&Operation::Transfer(node.clone()), &leader).await.is_ok();
+            if is_done || !wait.goes_on().await {
+                break;
+            }
+        }
+    }
+
+    async fn failed(self, mut failure: Failure) -> anyhow::Result<Outcome> {
+        if self.nodes.has_set_up_failed {
+            failure.anomaly.explanation += " Repeating the set-up had failed before.";
+        }
+        Ok(Outcome::Failed(Box::new(Evidence {
+            second_start: self.second_start,
+            has_written: self.requests.has_written,
+            majority: self.majority,
+            ..self.job.evidence(failure, self.requests.into_history().await)?
+        })))
     }
 
     /// An early state has no operations of some parts of a workload yet. But a control has the whole history, and a

@@ -104,6 +104,7 @@ fn listed_apart(sweep: &Sweep) -> String {
         (states > 0).then(|| format!(" {} {what}.", count(states as usize, "state")))
     };
     let kinds = [
+        (Standing::StrictDisk, "of a disk less orderly than ext4 failed, which only --disk strict counts"),
         (
             Standing::FirstStart,
             "from before the first acknowledged write failed, which only --first-start counts",

@@ -87,6 +87,10 @@ pub struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=1000))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_cases: Option<u32>,
+    /// Generate only this kind of scenario, such as `interrupted-recovery` [default: all kinds]
+    #[arg(long, value_name = "KIND")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only_situation: Option<String>,
     /// What survives a power failure besides fsynced data: `ordered` (all earlier changes of names, as with ext4) or `strict`
     /// (nothing) [default: ordered]
     #[arg(long, value_name = "GUARANTEES")]

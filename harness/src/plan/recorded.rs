@@ -239,6 +239,7 @@ impl Options {
             quorum,
             situations,
             min_cases,
+            only_situation,
             disk,
             first_start,
             availability,
@@ -287,6 +288,7 @@ impl Options {
             situations,
             first_start,
             min_cases,
+            only_situation,
             vary: vary.iter().map(ToString::to_string).collect(),
             latency: name(latency),
             latency_dist: name(latency_dist),
@@ -319,6 +321,7 @@ impl Options {
             quorum: optional(info.quorum.as_deref())?,
             situations: options.situations,
             min_cases: options.min_cases,
+            only_situation: options.only_situation.clone(),
             first_start: options.first_start || crashes.is_some_and(|test| test.first_start),
             disk: optional(info.disk.as_deref())?,
             availability: optional(info.availability.as_deref())?,
@@ -362,7 +365,7 @@ mod tests {
         --at=a:1 --tls-cert=/c --tls-key=/k --tls-server-name=a --tls-insecure \
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \
-        --settle=2s --situations=40 --min-cases=2 --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --test-junit=a.xml --assertions \
+        --settle=2s --situations=40 --min-cases=2 --only-situation=behind --test=true --expects-faults --inconclusive=2,75 --test-timeout=5s --test-junit=a.xml --assertions \
         --vary=values,bursts --topology=line --node-arg=-v --node-env=A=1 --mutant=B1 --kept-keys=9 --as-defaults";
 
     fn repeated(written: Value) -> Plan {

@@ -43,6 +43,8 @@ impl Plan {
         CaseQuota {
             case_share: self.options.situations.unwrap_or(0),
             min_cases: self.options.min_cases.unwrap_or(0),
+            only: super::situations::names()
+                .find(|name| self.options.only_situation.as_deref() == Some(name)),
         }
     }
 

@@ -182,6 +182,7 @@ impl Plan {
             // shakedown chooses generated scenarios, and a correct system may never reach their states. The verdict names a lack.
             situations: _,
             min_cases: _,
+            only_situation: _,
             // These only waive something.
             as_defaults: _,
             accept_missing: _,

@@ -11,6 +11,7 @@ use nemesis::{Kind, Nemesis, schedule};
 use super::faults::every_fault;
 use super::{Net, Plan};
 use crate::exit::usage;
+use crate::spelling;
 
 /// A shorter load needs all its time to cover the random faults.
 const SHORTEST_LOAD: Duration = Duration::from_secs(20);
@@ -63,6 +64,7 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
         plan.time_limit_ms = plan.time_for_all_faults()?.as_millis() as u64;
     }
     let mut plan = plan.with_schedule()?;
+    check_only_situation(&plan).map_err(usage)?;
     if !plan.has_cases() {
         // A default that yields nothing deserves no warning. The report says why there is no case.
         plan.options.situations = typed.situations.or(plan.options.situations.map(|_| 0));
@@ -73,6 +75,22 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
         plan.extend_ms = plan.default_extend_ms().max(for_commands.as_millis() as u64);
     }
     Ok(plan)
+}
+
+pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    situations::ALL.iter().map(|situation| situation.name)
+}
+
+fn check_only_situation(plan: &Plan) -> anyhow::Result<()> {
+    let Some(name) = plan.options.only_situation.as_deref() else { return Ok(()) };
+    let known = Vec::from_iter(names());
+    ensure!(known.contains(&name), "--only-situation: {}", spelling::unknown("kind", name, &known, None));
+
+    let obstacle = family(plan).into_iter().find(|one| one.name == name).and_then(|one| one.obstacle);
+    let why = obstacle
+        .map_or_else(|| "the run has no time for it; use --min-cases".to_owned(), |reason| reason.detail);
+    ensure!(plan.has_cases(), "--only-situation {name}: {why}");
+    Ok(())
 }
 
 impl Plan {
@@ -156,11 +174,16 @@ pub(super) fn family(plan: &Plan) -> Vec<PlannedSituation> {
 
     let planned = situations::ALL.iter().map(|situation| {
         let cases = situation.cases(&plan.nemesis, &setting);
+        let other = plan.options.only_situation.as_ref().filter(|only| *only != situation.name);
+        let left_out = other.map(|only| Reason {
+            cause: Cause::NotRequested,
+            detail: format!("the run has `--only-situation {only}`"),
+        });
         PlannedSituation {
             name: situation.name.to_owned(),
             summary: situation.summary.to_owned(),
             cases: cases.as_ref().map_or(0, Vec::len),
-            obstacle: cases.err().map(|obstacle| reason(obstacle, plan, &setting, &survived)),
+            obstacle: cases.err().map(|obstacle| reason(obstacle, plan, &setting, &survived)).or(left_out),
         }
     });
     planned.collect()

@@ -107,6 +107,7 @@ pub(super) fn plan(mut plan: Plan, is_typed: bool) -> anyhow::Result<Plan> {
 
     plan.options.quorum = None;
     plan.options.situations = None;
+    plan.options.only_situation = None;
     plan.options.min_cases = None;
     plan.options.availability = None;
     applicable::check(&plan)?;
@@ -172,8 +173,24 @@ impl Plan {
         match self.options.disk.as_deref() {
             _ if !self.has_faults(|kind| kind == Kind::Power) => Crash::Kill,
             Some(Promises::Strict) => Crash::StrictSomeNames,
+            None if self.is_explored() => Crash::StrictSomeNames,
             _ => Crash::SomeNames,
         }
+    }
+
+    /// Whether a failure after this kind of crash can be a violation.
+    pub(crate) fn promises(&self, crash: Crash) -> bool {
+        !crash.is_strict() || self.options.disk.as_deref() == Some(&Promises::Strict)
+    }
+
+    pub(crate) fn is_explored(&self) -> bool {
+        self.labels.campaign.as_ref().is_some_and(|campaign| campaign.explores)
+    }
+
+    /// What is left of the budget of an exploration, once this run has taken some time.
+    pub(crate) fn time_left(&self, taken: Duration) -> Duration {
+        let at_start = self.labels.campaign.as_ref().and_then(|campaign| campaign.time_left_ms);
+        at_start.map_or(Duration::MAX, Duration::from_millis).saturating_sub(taken)
     }
 
     /// The same sweep with the usual number of nodes, if it was only a guess that the system can run with fewer.

@@ -241,7 +241,7 @@ impl Run<'_> {
 
     /// Writes the keys of `--vary many-keys`.
     async fn fill(&self) -> anyhow::Result<Filled> {
-        let time = many_keys::filling_time(self.plan);
+        let time = many_keys::fitting_time(self.plan, self.recorder.clock.now().into());
         if time.is_zero() {
             return Ok(Filled::default());
         }

@@ -23,6 +23,9 @@ use crate::plan::Plan;
 /// The time for the writes as a part of `--time-limit`, and its limit.
 const TIME_DIVISOR: u32 = 3;
 const LONGEST_TIME: Duration = Duration::from_secs(60);
+const SHORTEST_TIME: Duration = Duration::from_millis(1500);
+/// What the last restart, the check and the report take.
+const CLOSING_TIME: Duration = Duration::from_secs(15);
 
 /// What was done before the load.
 #[derive(Debug, Clone, Copy, Default)]
@@ -39,6 +42,15 @@ pub(super) fn filling_time(plan: &Plan) -> Duration {
         return Duration::ZERO;
     }
     LONGEST_TIME.min(plan.time_limit() / TIME_DIVISOR)
+}
+
+/// The same for a run that has `taken` some time, and must read the keys through each node before its exploration ends.
+pub(super) fn fitting_time(plan: &Plan, taken: Duration) -> Duration {
+    let spare = plan.time_left(taken + plan.load_time() + plan.extension() + CLOSING_TIME);
+
+    // One pass writes them, and one is for reads that are slower than writes.
+    let passes = 2 + plan.roles().serving_nodes().len() as u32;
+    filling_time(plan).min(SHORTEST_TIME.max(spare / passes))
 }
 
 /// Lets all workers write new keys as fast as the system takes them.

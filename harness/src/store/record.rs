@@ -192,6 +192,9 @@ pub struct RecordedOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) min_cases: Option<u32>,
 
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) only_situation: Option<String>,
+
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) vary: Vec<String>,
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File, Metadata, Permissions};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, FileType, Mode, SeekFrom, mknodat, seek};
@@ -87,6 +87,19 @@ pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
         xattr::copy(&from.join(path), &target);
         File::open(&target)?.set_modified(metadata.modified()?)?;
         fs::set_permissions(&target, metadata.permissions())?;
+    }
+    Ok(())
+}
+
+/// A [`copy`] from which a server can start, also under another account than that of shakedown.
+pub fn copy_with_owners(from: &Path, to: &Path) -> io::Result<()> {
+    copy(from, to)?;
+
+    let own = to.metadata()?;
+    for (path, metadata) in entries(from)?.into_iter().chain([(PathBuf::new(), from.metadata()?)]) {
+        if (metadata.uid(), metadata.gid()) != (own.uid(), own.gid()) {
+            lchown(to.join(path), Some(metadata.uid()), Some(metadata.gid()))?;
+        }
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use super::*;
 use crate::situations::{ALL, Situation};
 
 const DEFAULT: &str = "kill,pause,partition,idle,black-hole,power@acked";
-const HALF: CaseQuota = CaseQuota { case_share: 50, min_cases: 0 };
+const HALF: CaseQuota = CaseQuota { case_share: 50, min_cases: 0, only: None };
 
 fn faults(names: &str) -> Vec<Nemesis> {
     names.split(',').map(|name| name.parse().unwrap()).collect()

@@ -83,6 +83,8 @@ pub struct CaseQuota {
     pub case_share: u32,
     /// The number of them that have to be completed, if necessary after the planned load.
     pub min_cases: u32,
+    /// The name of their situation, if there is to be only one.
+    pub only: Option<&'static str>,
 }
 
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use super::{Cases, Obstacle, Situation, product};
 use crate::Kind;
 
 /// Many systems take a snapshot after 1,000 entries, and many others after at most 10,000.
-const ABSENCE: &str = "write 1100 times within 3s";
+pub(super) const ABSENCE: &str = "write 1100 times within 3s";
 const LONG_ABSENCE: &str = "write 11000 times within 5s";
 
 pub(super) const BEHIND: Situation = Situation {

@@ -10,10 +10,12 @@
 mod elections;
 mod lives;
 mod means;
+mod recovery;
 #[cfg(test)]
 mod tests;
 mod walk;
 
+pub use recovery::INTERRUPTED_RECOVERY;
 pub(crate) use walk::{ATTEMPTS, Walk};
 pub use walk::{POSITIONS, usual_duration};
 
@@ -73,6 +75,7 @@ pub const ALL: &[Situation] = &[
     lives::HANDOVER,
     lives::MEMBER_REPLACED,
     lives::MEMBER_CHANGE_CUT,
+    INTERRUPTED_RECOVERY,
 ];
 
 /// The kinds of faults that some case uses.

@@ -70,6 +70,13 @@ fn cases_use_only_the_faults_of_the_run() {
 }
 
 #[test]
+fn only_runs_with_power_wait_for_file_operations() {
+    let waits =
+        |names| cycle(&faults(names), &setting(3)).iter().any(|(_, script)| has_word(script, "unusual"));
+    assert!(waits("partition,power") && !waits("partition,kill"));
+}
+
+#[test]
 fn list_of_faults_has_every_kind_that_adds_a_case() {
     let scripts =
         |faults: &[Nemesis]| Vec::from_iter(ALL.iter().map(|situation| situation.cases(faults, &setting(5))));
@@ -93,7 +100,10 @@ fn system_without_status_gets_cases_with_and_without_a_leader() {
         assert_eq!(situation.needs_leader(&faults(EVERY), &setting), cases.iter().all(needs_leader));
         without_leader.extend((!cases.iter().all(needs_leader)).then_some(situation.name));
     }
-    assert_eq!(without_leader, ["behind", "late-restart", "failed-writes", "maintenance", "member-replaced"]);
+    assert_eq!(
+        without_leader,
+        ["behind", "late-restart", "failed-writes", "maintenance", "member-replaced", "interrupted-recovery"]
+    );
 }
 
 #[test]

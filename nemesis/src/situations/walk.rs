@@ -49,8 +49,9 @@ impl<'a> Walk<'a> {
     /// `None` if no case is demanded, or none is possible.
     pub(crate) fn new(faults: &[Nemesis], setting: &'a Setting, quota: CaseQuota) -> Option<Self> {
         let is_demanded = quota.case_share > 0 || quota.min_cases > 0;
-        let cycle = is_demanded.then(|| cycle(faults, setting)).filter(|cycle| !cycle.is_empty())?;
-        Some(Self { cycle, setting, quota })
+        let mut cycle = is_demanded.then(|| cycle(faults, setting))?;
+        cycle.retain(|(name, _)| quota.only.is_none_or(|only| only == *name));
+        (!cycle.is_empty()).then_some(Self { cycle, setting, quota })
     }
 
     /// The start of their share of the load, of which so many seconds are not shared. In seconds.

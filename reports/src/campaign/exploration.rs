@@ -75,6 +75,24 @@ pub(super) fn changed_samples(summary: &Summary) -> impl Iterator<Item = String>
     failed_samples(summary).into_iter().filter_map(first)
 }
 
+/// One sentence for each target that fails on a disk that the user has not asked for.
+pub(super) fn strict_disk_failures(summary: &Summary) -> impl Iterator<Item = String> {
+    let mut sentences = BTreeMap::new();
+    for (row, _) in summary
+        .results()
+        .filter(|(_, result)| result.figures.sweep.is_some_and(|sweep| sweep.strict_findings > 0))
+    {
+        let target = &row.planned.cell.target;
+        sentences.entry(target).or_insert_with(|| {
+            format!(
+                "A crash test of {target} (seed {}) failed on a disk less orderly than ext4. That is a violation only with `--disk strict`.",
+                row.planned.seed
+            )
+        });
+    }
+    sentences.into_values()
+}
+
 /// The aspects of each target and dimension, in this order.
 pub(crate) fn grouped(tried: &[Tried]) -> impl Iterator<Item = &[Tried]> {
     let place = |one: &Tried| (one.aspect.target.clone(), one.aspect.dimension);

@@ -84,6 +84,7 @@ fn missing_faults(summary: &Summary) -> Option<String> {
 pub fn limits(summary: &Summary) -> Vec<String> {
     let mut all = Vec::from_iter(interruption(summary));
     all.extend(exploration::changed_samples(summary));
+    all.extend(exploration::strict_disk_failures(summary));
     all.extend(exploration::gaps(&summary.tried, &summary.runs));
     all.extend(exploration::cut_off(&summary.runs));
     all.extend(missing_faults(summary));

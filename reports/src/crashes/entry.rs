@@ -173,6 +173,7 @@ pub(crate) fn heading(standing: Standing) -> &'static str {
     match standing {
         Standing::Violation => "Violations",
         Standing::Unconfirmed => "Unconfirmed failures",
+        Standing::StrictDisk => "Failures that need a disk less orderly than ext4",
         Standing::FirstStart => "Failures before the first acknowledged write",
         Standing::Allowed => "Allowed refusals to start",
     }
@@ -185,6 +186,10 @@ pub(crate) fn explanation(standing: Standing) -> Option<&'static str> {
         Standing::Unconfirmed => Some(
             "These did not happen again from the same state, so the machine may have caused them. They \
                  are not violations, but the outcome cannot be valid.",
+        ),
+        Standing::StrictDisk => Some(
+            "The server relies on more than POSIX promises, for example that an fsync also saves the names of other files. \
+                 Add `--disk strict` to repeat these failures, and to make them violations.",
         ),
         Standing::FirstStart => Some(
             "No acknowledged data was at risk, and many systems promise nothing about a crash during \

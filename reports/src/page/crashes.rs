@@ -58,6 +58,7 @@ impl Group<'_> {
         match self.standing {
             Standing::Violation => "anomalies",
             Standing::Unconfirmed => "unconfirmed",
+            Standing::StrictDisk => "strict-disk",
             Standing::FirstStart => "first-start",
             Standing::Allowed => "allowed",
         }

@@ -22,10 +22,13 @@ use crate::plan::arguments::Arguments;
 
 /// One round of turns. A short night gets only its beginning.
 ///
-/// A default run finds the most bugs. The sweep needs the longest time that is left, and would be passed over later.
-const ROUND: [Approach; 10] = {
-    use Approach::{Crashes, Data, Default, Faults, Scenarios, Workloads};
-    [Default, Crashes, Data, Scenarios, Data, Workloads, Faults, Scenarios, Workloads, Faults]
+/// A default run finds the most bugs. The sweep of a cluster needs the longest time that is left, and would be passed over later.
+const ROUND: [Approach; 12] = {
+    use Approach::{Crashes, Data, Default, Faults, Recovery, Scenarios, Workloads};
+    [
+        Default, Crashes, Data, Recovery, Crashes, Scenarios, Data, Workloads, Faults, Scenarios, Workloads,
+        Faults,
+    ]
 };
 
 /// How many times longer than its budget a plan is.

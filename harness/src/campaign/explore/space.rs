@@ -16,6 +16,7 @@ use workloads::{Variation, Workload};
 
 use crate::campaign::cells::PlannedCell;
 use crate::campaign::plan::number;
+use crate::durations::typed_time;
 use crate::plan::arguments::{Arguments, Scope, described, single_faults};
 use crate::plan::{NodeCounts, Options, Plan, missing, own_workload, variations};
 use crate::print;
@@ -24,8 +25,13 @@ use crate::print;
 const OF_DATA: [Variation; 3] = [Variation::Values, Variation::KeyNames, Variation::ManyKeys];
 /// The rest of the load has each fault once, and leaves terms, snapshots and long logs for the cases.
 const MOSTLY_SCENARIOS_PERCENT: u32 = 85;
-/// A sweep with one job takes as much time and CPU as about two runs.
-const SWEEP_BUDGET: &str = "40s";
+/// The faults that interrupted recoveries use.
+const OF_RECOVERIES: [Kind; 6] =
+    [Kind::Kill, Kind::Power, Kind::Partition, Kind::BlackHole, Kind::Transfer, Kind::Operation];
+/// With its recording, a sweep of a cluster takes about as long as a run.
+const CLUSTER_SWEEP_BUDGET: &str = "30s";
+/// A single node holds no elections, and so tries many more states in less time.
+const SWEEP_BUDGET: &str = "20s";
 /// The smallest cluster that survives a fault. Each of its nodes decides more often than one of five.
 const FEW_NODES: usize = 3;
 /// With so many kinds of faults or fewer, two and a crash would be most of a default run.
@@ -116,7 +122,8 @@ impl<'a> Space<'a> {
         let (mut cell, plan) = PlannedCell::of(Some(&self.base.cell.target), arguments)?;
         missing::check(&plan)?;
         if options.options.situations == Some(MOSTLY_SCENARIOS_PERCENT) {
-            cell.cell = cell.cell.varied([Approach::Scenarios.to_string()]);
+            let only = options.options.only_situation.clone();
+            cell.cell = cell.cell.varied([only.unwrap_or_else(|| Approach::Scenarios.to_string())]);
         }
         let is_base = *options == Arguments::default();
         ensure!(is_base || cell.cell.name != self.base.cell.name, "it is the default run");
@@ -287,6 +294,13 @@ impl<'a> Space<'a> {
             options = Arguments::of_faults(used).over(&options);
         }
 
+        // Otherwise the load would grow until all these faults fit beside the cases, and short nights had no room for it.
+        if self.base.arguments.time_limit.is_none() {
+            options.time_limit = typed_time(self.plan.time_limit_ms).parse().ok();
+            options.options.min_cases =
+                self.plan.options.min_cases.filter(|_| self.base.arguments.options.min_cases.is_none());
+        }
+
         let planned = self.planned(&options).map_err(|error| print::with_causes(&error));
         let family = planned.iter().flat_map(|(_, plan)| plan.to_record().origin.family);
         let family = Vec::from_iter(family.map(|one| (one.name, one.obstacle)));
@@ -307,9 +321,20 @@ impl<'a> Space<'a> {
             self.names.push((Dimension::Situation, (name, reason.or(list.as_ref().err().cloned()))));
         }
         self.lists.push((Approach::Scenarios, list));
+
+        options.options.only_situation = Some(nemesis::situations::INTERRUPTED_RECOVERY.name.to_owned());
+
+        // Other kinds would only lengthen the random faults before the cases.
+        if !self.has_given_faults() {
+            let needed =
+                self.faults.iter().filter(is_used).filter(|fault| OF_RECOVERIES.contains(&fault.kind()));
+            options = Arguments::of_faults(needed).over(&options);
+        }
+        self.add_list(Approach::Recovery, self.sizes().map(|size| size.over(&options)).collect(), "");
     }
 
-    /// Records that cross a page come first. One node tries the most states, and only a cluster receives snapshots.
+    /// Only a cluster receives snapshots, and one node tries the most states, so they take turns. Records that cross a page
+    /// come first, but not in a cluster, which they would leave only a few states.
     fn add_crashes(&mut self, workloads: &[Arguments]) {
         // `shakedown crashes` would fall back to kills, and to nodes of its own.
         if !self.faults.iter().any(|fault| [Kind::Kill, Kind::Power].contains(&fault.kind())) {
@@ -320,23 +345,37 @@ impl<'a> Space<'a> {
             );
         }
 
-        let nodes = self.base.cell.nodes.min(FEW_NODES);
-        let has_size = self.plan.roles().is_uniform()
-            && nodes > 1
-            && (nodes == self.base.cell.nodes || self.is_built_in());
-        let cluster = has_size.then(|| size(nodes));
+        let sweep = |budget: &str| {
+            let mut options = Arguments::default();
+            options.sweep.crashes = true;
+            options.sweep.budget = Some(budget.parse().expect("invariant: it is a duration"));
+            options.sweep.jobs = Some(1);
+            options
+        };
+        let cluster = self.cluster().map(|cluster| cluster.over(&sweep(CLUSTER_SWEEP_BUDGET)));
 
-        let mut variants = vec![vary(&[Variation::Values])];
-        variants.extend(cluster);
-        variants.extend_from_slice(workloads);
+        let varied = [vary(&[Variation::Values])];
+        let mut sweeps = Vec::new();
+        for (of_cluster, of_one) in workloads.iter().chain(&varied).zip(varied.iter().chain(workloads)) {
+            sweeps.extend(cluster.as_ref().map(|cluster| of_cluster.over(cluster)));
+            sweeps.push(of_one.over(&sweep(SWEEP_BUDGET)));
+        }
+        self.add_list(Approach::Crashes, sweeps, "");
+    }
 
-        let mut sweep = Arguments::default();
-        sweep.sweep.crashes = true;
-        sweep.sweep.budget = Some(SWEEP_BUDGET.parse().expect("invariant: it is a duration"));
-        sweep.sweep.jobs = Some(1);
+    /// The options that give a sweep the nodes of a run, unless that has only one of each role.
+    fn cluster(&self) -> Option<Arguments> {
+        let roles = self.plan.roles();
+        let nodes = self.base.cell.nodes;
+        if roles.all().iter().all(|role| role.nodes.len() == 1) {
+            return None;
+        }
+        if self.base.arguments.nodes.is_some() {
+            return Some(Arguments::default());
+        }
 
-        let sweeps = variants.iter().map(|options| options.over(&sweep));
-        self.add_list(Approach::Crashes, sweeps.collect(), "");
+        let nodes = if self.is_built_in() { nodes.min(FEW_NODES) } else { nodes };
+        Some(Arguments { nodes: Some(NodeCounts::of(&roles, nodes).into()), ..Arguments::default() })
     }
 
     /// Each pass has every fault once, in other company. In every second one each run also has a crash or a partition,

@@ -179,3 +179,23 @@ fn extension_ends_within_the_time_that_is_left() {
     };
     assert_eq!([0, 100, 1000].map(extension), [0, 50_000, 180_000]);
 }
+
+#[test]
+fn first_round_crashes_the_described_cluster_and_one_node_and_interrupts_recoveries() {
+    let plan = night("nemesis = 'kill,partition'\nnodes = 5", None, Length::Rounds(1));
+    let recovery = plan.runs.iter().find(|run| step(run).approach == Approach::Recovery).unwrap();
+    let schedule = Arguments::parse(&recovery.arguments).unwrap().plan().unwrap().schedule;
+    let kinds = schedule.iter().filter_map(|fault| fault.kind.strip_prefix(internal::situations::PREFIX));
+    assert_eq!(Vec::from_iter(BTreeSet::from_iter(kinds)), ["interrupted-recovery"]);
+
+    let plan = described("", "", 1);
+    let sizes = Vec::from_iter(plan.runs.iter().filter(|run| run.sweep.is_some()).map(|run| run.cell.nodes));
+    let has_disks = plan
+        .header
+        .exploration
+        .unwrap()
+        .aspects
+        .iter()
+        .any(|aspect| aspect.name == Approach::Crashes.to_string() && aspect.obstacle.is_none());
+    assert_eq!(sizes, if has_disks { vec![3, 1] } else { Vec::new() });
+}

@@ -110,6 +110,7 @@ impl Group for Options {
             quorum,
             situations,
             min_cases,
+            only_situation,
             disk,
             first_start,
             availability,
@@ -146,6 +147,7 @@ impl Group for Options {
         adder.single("quorum", &[RunOnly, StartedNodes], quorum, &other.quorum);
         adder.single("situations", &[RunOnly], situations, &other.situations);
         adder.single("min-cases", &[RunOnly], min_cases, &other.min_cases);
+        adder.single("only-situation", &[RunOnly], only_situation, &other.only_situation);
         adder.single("disk", &[StartedNodes], disk, &other.disk);
         adder.flag("first-start", &[StartedNodes], first_start, other.first_start);
         adder.single("availability", &[RunOnly, RunSize, Operations], availability, &other.availability);

@@ -23,6 +23,8 @@ pub struct Class {
     pub crash: Crash,
     /// Whether no write was acknowledged yet.
     pub is_first_start: bool,
+    /// Whether the node catches up after an absence. A received snapshot often has the same files as its own.
+    pub is_catch_up: bool,
     /// A hash of the node's role, the last call and its file.
     pub call: u64,
     pub shape: u64,
@@ -68,6 +70,7 @@ impl Recording {
                     let class = Class {
                         crash,
                         is_first_start: self.time(point) < first_write,
+                        is_catch_up: self.is_catching_up(node, self.time(point)),
                         call: last_call,
                         shape: survey.shape_for(crash),
                     };

@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use history::{Clock, NodeId};
+use history::{Clock, Nanos, NodeId};
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, Gid, RenameFlags, Uid};
 
 use super::kills::Gaps;
+use super::names::Names;
 use super::{Change, Entry, FileId, Name, Recording};
 use crate::disk::filesystem::{NewEntry, Owner, Purpose};
 use crate::disk::inodes::ROOT;
@@ -65,6 +66,7 @@ struct Log {
     programs: Option<HashMap<Program, usize>>,
     first_point: usize,
     has_unknown_file: bool,
+    catch_ups: Vec<(NodeId, Range<Nanos>)>,
 }
 
 /// A process with its executable. A launch script that ends with `exec` is another program than its server.
@@ -98,6 +100,7 @@ impl DiskRecorder {
             programs: Some(HashMap::new()),
             first_point: 0,
             has_unknown_file: false,
+            catch_ups: Vec::new(),
         }));
 
         for (position, (_, disk)) in disks.iter().enumerate() {
@@ -125,6 +128,31 @@ impl DiskRecorder {
     pub fn save_all(&self) {
         let mut log = self.log.lock();
         log.first_point = log.entries.len();
+    }
+
+    /// A node has caught up from this time until now.
+    pub fn add_catch_up(&self, node: &NodeId, since: Nanos) {
+        let mut log = self.log.lock();
+        let now = log.clock.now();
+        log.catch_ups.push((node.clone(), since..now));
+    }
+
+    /// Whether a node has used a kind of file name since this time that is nowhere else in the recording.
+    pub fn has_new_name(&self, node: &NodeId, since: Nanos) -> bool {
+        let log = self.log.lock();
+        let names = Names::of(&log.entries);
+        let pattern = |entry: &Entry| names.pattern(entry.path_afterwards());
+
+        let changes = log.entries.iter().filter(|entry| entry.change.changes_name());
+        let (own, others): (Vec<&Entry>, Vec<&Entry>) =
+            changes.partition(|entry| entry.time >= since && self.disks[entry.disk].0 == *node);
+        let usual: HashSet<String> = others.into_iter().map(pattern).collect();
+        own.into_iter().any(|entry| !usual.contains(&pattern(entry)))
+    }
+
+    /// How much of its size limit the recording has used, from 0 to 1.
+    pub fn used_share(&self) -> f64 {
+        self.log.lock().bytes as f64 / LIMIT_BYTES as f64
     }
 
     pub fn check(&self) -> Result<(), TooLarge> {
@@ -166,6 +194,7 @@ impl DiskRecorder {
             first_point: log.first_point,
             end: log.clock.now(),
             bytes: log.bytes,
+            catch_ups: log.catch_ups.clone(),
         })
     }
 }

@@ -193,6 +193,7 @@ pub struct Recording {
     end: Nanos,
     bytes: u64,
     gaps: kills::Gaps,
+    catch_ups: Vec<(NodeId, Range<Nanos>)>,
 }
 
 impl Recording {
@@ -203,6 +204,10 @@ impl Recording {
     /// The latest time of a point. With an earlier one, writes that were acknowledged too early would be missed.
     pub fn time(&self, point: usize) -> Nanos {
         self.entries.get(point).map_or(self.end, |next| next.time)
+    }
+
+    fn is_catching_up(&self, node: &NodeId, time: Nanos) -> bool {
+        self.catch_ups.iter().any(|(other, period)| other == node && period.contains(&time))
     }
 
     /// The memory that it takes.
@@ -286,6 +291,27 @@ impl Recording {
             *mounted = Some(disk.begin(processes.guardian(), inodes).await.map_err(io::Error::other)?);
         }
         Ok(Restored { digest: hasher.finish(), is_torn })
+    }
+
+    /// Copies what the disks hold into an empty folder. No node may run.
+    pub fn copy_to(&self, folder: &Path) -> io::Result<()> {
+        self.disks
+            .iter()
+            .try_for_each(|(node, disk)| tree::copy_with_owners(&disk.backing, &folder.join(&node.0)))
+    }
+
+    /// Puts such a copy back on the disks, and mounts them.
+    pub async fn restore_copy(&self, processes: &Processes, folder: &Path) -> io::Result<()> {
+        for (node, disk) in &self.disks {
+            disk.unmount(processes.guardian(), &mut *disk.mounted.lock().await)
+                .await
+                .map_err(io::Error::other)?;
+
+            tree::remove(&disk.backing)?;
+            tree::copy_with_owners(&folder.join(&node.0), &disk.backing)?;
+            disk.provide(processes.guardian()).await.map_err(io::Error::other)?;
+        }
+        Ok(())
     }
 
     /// Replaces a directory with the files of one disk. Also returns whether one of them is torn.
