@@ -89,6 +89,8 @@ struct Shared<'a> {
     limits: OnceLock<FoundLimits>,
     /// The start of the budget.
     began: OnceLock<Instant>,
+    /// That of the sweep.
+    opened: Instant,
 }
 
 /// What limits the number of jobs.
@@ -124,6 +126,7 @@ pub(crate) fn sweep(
         can_share_machine: OnceLock::new(),
         limits: OnceLock::new(),
         began: OnceLock::new(),
+        opened: Instant::now(),
     };
     shared.store()?;
     crate::files::write(&paths.nemesis(), "")?;
@@ -147,7 +150,6 @@ impl Shared<'_> {
             let mut usage = CpuUsage::now();
             let mut shown = Instant::now();
             let mut confirming = Duration::ZERO;
-            let opened = Instant::now();
 
             while !jobs.iter().all(ScopedJoinHandle::is_finished) {
                 let before = self.elapsed();
@@ -160,7 +162,7 @@ impl Shared<'_> {
                     self.stop.request(Reason::Interrupted);
                     self.note_interrupt();
                 }
-                let is_late = self.plan.time_left(opened.elapsed()) < CLOSING_TIME;
+                let is_late = self.night_left() < CLOSING_TIME;
                 if (is_late || self.is_time_over(confirming)) && !self.stop.is_load_over() {
                     self.stop.request(Reason::LoadComplete);
                 }
@@ -252,6 +254,11 @@ impl Shared<'_> {
 
     fn time_left(&self) -> Duration {
         Duration::from_millis(self.options.budget_ms).saturating_sub(self.elapsed())
+    }
+
+    /// What is left of the exploration that it is a part of.
+    fn night_left(&self) -> Duration {
+        self.plan.time_left(self.opened.elapsed())
     }
 
     fn progress_bar(&self) -> String {

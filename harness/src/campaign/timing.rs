@@ -41,11 +41,12 @@ fn has_many_keys(run: &PlannedRun) -> bool {
     run.cell.variant.contains(&Variation::ManyKeys.to_string())
 }
 
-/// What a run has taken besides its planned load. An exploration limits extensions, so there they do not count.
+/// What a run has taken besides its planned load. An exploration limits extensions and many keys, so there they do not count.
 pub(super) fn overhead(run: &PlannedRun, result: &RunResult) -> Duration {
     let rate = result.figures.ok_per_s.filter(|rate| *rate > 0.0 && run.step.is_some());
     let load_s = rate.map_or(run.time_limit_ms as f64 / 1e3, |rate| result.figures.ok as f64 / rate);
-    Duration::try_from_secs_f64(result.seconds - load_s).unwrap_or_default()
+    let taken = Duration::try_from_secs_f64(result.seconds - load_s).unwrap_or_default();
+    taken.saturating_sub(if run.step.is_some() && has_many_keys(run) { MANY_KEYS } else { Duration::ZERO })
 }
 
 /// The arguments of a run that has this time to spare. Its extension leaves half of that for a slow start or check,

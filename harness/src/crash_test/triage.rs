@@ -1,6 +1,8 @@
 //! From a failed state to a finding: what kind of failure it is, the weakest crash that shows it, and whether it
 //! happens again. That costs several trials, so it is done once for each symptom.
 
+use std::time::Duration;
+
 use formats::crash_test::Standing;
 use internal::crash::Crash;
 use machine::disk::recording::CrashState;
@@ -14,6 +16,8 @@ use super::trial::{Attempt, Case, Evidence, Mode, Outcome};
 
 /// How often a failing start is repeated until it fails again.
 const REPETITIONS: usize = 3;
+/// What must be left of an exploration for the search for a weaker crash.
+const SEARCH_TIME: Duration = Duration::from_secs(30);
 
 impl Job<'_> {
     /// A trial that tells the refusal of a torn write from other exits.
@@ -90,7 +94,9 @@ impl Job<'_> {
             evidence.failure.may_be_slow() && self.quick_limit.get() < self.full_limit() && !case.is_control;
         let repetitions = if evidence.failure.may_be_slow() { 1 } else { REPETITIONS };
 
-        let weakest = self.weakest(recorded, case, &evidence).await?;
+        // The search takes many trials, and a failure is lost if the night ends before it is confirmed.
+        let has_time = self.shared.night_left() > SEARCH_TIME;
+        let weakest = if has_time { self.weakest(recorded, case, &evidence).await? } else { None };
         let weakest = weakest.as_ref().map(|(case, evidence)| (*case, evidence));
         for (case, evidence) in weakest.into_iter().chain(std::iter::repeat_n((case, &evidence), repetitions))
         {

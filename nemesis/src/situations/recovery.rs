@@ -15,30 +15,45 @@ pub const INTERRUPTED_RECOVERY: Situation = Situation {
     scripts: interrupted_recovery,
 };
 
-/// How often one case interrupts a node again. Each time it gets to another step, at far less cost than a new case.
-const FURTHER_STARTS: usize = 4;
-const FURTHER_CATCH_UPS: usize = 4;
-
 fn interrupted_recovery(means: &Means) -> Cases {
     let sides = means.sides()?;
     means.need(Kind::Partition)?;
-    let crashes = Vec::from_iter([Kind::Kill, Kind::Power].into_iter().filter(|kind| means.has(*kind)));
-    let hardest = *crashes.last().ok_or(Obstacle::Fault(Kind::Kill))?;
+    let crash = [Kind::Power, Kind::Kill]
+        .into_iter()
+        .find(|kind| means.has(*kind))
+        .ok_or(Obstacle::Fault(Kind::Kill))?;
 
-    let mut cases = transfers(means, &sides, hardest);
+    let mut cases = vec![transfer(means, &sides, crash)];
     if means.has_leader {
-        cases.extend(votes(&sides, hardest));
+        cases.extend(votes(&sides, crash));
     }
+    if means.has(Kind::Power) {
+        cases.push(installation(means, &sides));
+        cases.extend(means.has_leader.then(|| repair(means, &sides)));
 
-    // A run has time for few steps. So one kind of crash takes them in their order, and the other one skips some.
-    let events = ["unusual", "unusual:3"].into_iter().filter(|_| means.has(Kind::Power));
-    for (event, crash) in events.zip([crashes[0], hardest]) {
-        cases.push(installation(means, &sides, event, crash));
         // In an even cluster, the nodes that are left for the writes would be no majority.
-        cases.extend((means.nodes() % 2 == 1).then(|| start(&sides, event, crash)));
-        cases.extend(means.has_leader.then(|| repair(means, &sides, event, crash)));
+        cases.extend((means.nodes() % 2 == 1).then(|| start(means, &sides)));
+    } else {
+        cases.push(format!(
+            "{}; wait bulk on F; kill F; start F; {}",
+            absence(means, None),
+            means.exposure("F", &sides)
+        ));
     }
     Ok(cases.iter().map(|steps| format!("{}; {steps}", sides.opening)).collect())
+}
+
+/// Crashes F at several unusual steps, which costs far less than a case for each. `resumption` leads to the next one.
+///
+/// Power failures come first: they undo steps, while a kill may complete the recovery. Some crashes pass over steps, to
+/// get deeper into it.
+fn interruptions(means: &Means, resumption: &str) -> String {
+    let mildest = if means.has(Kind::Kill) { Kind::Kill } else { Kind::Power };
+    let crashes =
+        [(3, Kind::Power), (1, Kind::Power), (1, mildest), (1, mildest), (2, mildest), (1, mildest)];
+    crashes
+        .map(|(step, crash)| format!("wait unusual:{step} on F; {crash} F"))
+        .join(&format!("; {resumption}; try "))
 }
 
 /// F misses so much that it probably needs a snapshot, and returns.
@@ -50,60 +65,50 @@ fn absence(means: &Means, crash: Option<Kind>) -> String {
     }
 }
 
-/// The sender of a transfer crashes, or its link is cut, or its receiver crashes.
-fn transfers(means: &Means, sides: &Sides, crash: Kind) -> Vec<String> {
-    let cut = format!("isolate F; sleep 2 units; {}", means.lose_held("F", "L"));
-    let mut faults = vec![format!("{crash} L"), cut];
-
-    // With disks, the receiver crashes during the installation instead.
-    faults.extend((!means.has(Kind::Power)).then(|| format!("{crash} F")));
-
-    let absence = absence(means, Some(crash));
-    let exposure = means.exposure("F", sides);
-    faults.iter().map(|fault| format!("{absence}; wait bulk on F; {fault}; heal; {exposure}")).collect()
+/// The link of a transfer is cut, and the sender of the next attempt crashes.
+fn transfer(means: &Means, sides: &Sides, crash: Kind) -> String {
+    let cut = format!("wait bulk on F; isolate F; sleep 1 unit; {}; heal links", means.lose_held("F", "L"));
+    format!(
+        "{}; {cut}; try wait bulk on F; {crash} L; start L; {}",
+        absence(means, Some(crash)),
+        means.exposure("F", sides)
+    )
 }
 
-/// F crashes while it stores what it was sent, and so is sent it again.
-fn installation(means: &Means, sides: &Sides, event: &str, crash: Kind) -> String {
-    let interruption = format!("try wait {event} on F; {crash} F");
-    let further = format!("try start F; try wait bulk on F; {interruption}; ").repeat(FURTHER_CATCH_UPS);
+/// F crashes while it stores what it was sent, and so is sent it again. A catch-up by the log may have no unusual step.
+fn installation(means: &Means, sides: &Sides) -> String {
+    let crashes = interruptions(means, "try start F; try wait bulk on F");
     format!(
-        "{}; wait bulk on F; {interruption}; {further} start F; {}",
+        "{}; wait bulk on F; try {crashes}; start F; {}",
         absence(means, None),
         means.exposure("F", sides)
     )
 }
 
 /// F crashes while it starts. No peer can repair what it loses: it is then the only node of a majority that had the last writes.
-fn start(Sides { near, far, .. }: &Sides, event: &str, crash: Kind) -> String {
+fn start(means: &Means, Sides { near, far, .. }: &Sides) -> String {
     let behind = far.replacen('F', "V", 1);
-    let writes = format!("cut {near} F <-> {behind}; change keys at {near} F; {crash} F; cut {near} <-> F");
-
-    let further = format!("try start F; try wait {event} on F; {crash} F; ").repeat(FURTHER_STARTS);
-    let starts = format!("try start F; wait {event} on F; {crash} F; {further}");
-    format!("{writes}; {starts} heal F <-> {behind}; start F; ask F {behind}; heal links")
+    let writes = format!("cut {near} F <-> {behind}; change keys at {near} F; power F; cut {near} <-> F");
+    let crashes = interruptions(means, "try start F");
+    format!("{writes}; try start F; {crashes}; heal F <-> {behind}; start F; ask F {behind}; heal links")
 }
 
-/// L crashes while it drops writes that it could not commit, and again afterwards. Without other clients, no snapshot
-/// replaces its log meanwhile.
-fn repair(means: &Means, sides: &Sides, event: &str, crash: Kind) -> String {
+/// L crashes while it drops writes that it could not commit, and again afterwards. Its successor writes past them, but
+/// too little for a snapshot, which would replace the log.
+fn repair(means: &Means, sides: &Sides) -> String {
     let Sides { near, far, .. } = sides;
-    let conflict = format!(
-        "cut {near} <-> {far} V; try change keys at L; pause clients; wait new leader as N; change keys at N"
-    );
-    let crashes = format!("try wait {event} on L; {crash} L; start L; sleep 2 units; {crash} L; start L");
-    format!("{conflict}; heal links; {crashes}; {}", means.exposure("L", sides))
+    let tail = format!("cut {near} <-> {far} V; try change keys at L; pause clients");
+    let succession = "wait new leader as N; change keys at N; write 24 times within 1s";
+    let crashes = "try wait unusual on L; power L; start L; sleep 2 units; power L; start L";
+    format!("{tail}; {succession}; heal links; {crashes}; {}", means.exposure("L", sides))
 }
 
-/// L restarts, answers one of two sides that cannot hear each other, and crashes. It then hears only one side. The
-/// first answer to each is often that of a pre-vote.
+/// L restarts, votes for one side, crashes, and is then asked by the other side. Without writes their logs stay equal.
+/// In many systems the first answer is only that of a pre-vote.
 fn votes(Sides { near, far, .. }: &Sides, crash: Kind) -> [String; 2] {
     let other = near.replacen('L', "V", 1);
-    let election = format!(
-        "pause clients; cut {far} <-> {other}; slow L -> {far} {other} by 0.25 units; {crash} L; try start L"
-    );
-    let sequel = format!(
-        "{crash} L; cut {far} -> L; try start L; resume clients; ask {other} L; heal links; change keys"
-    );
-    ["answer", "answer:3"].map(|event| format!("{election}; wait {event} on L; {sequel}"))
+    let election = format!("pause clients; cut L {far} <-> {other}; {crash} L; try start L");
+    let rival = format!("{crash} L; cut {far} -> L; heal L <-> {other}; try start L");
+    let exposure = format!("resume clients; ask {other} L; heal links");
+    ["answer", "answer:2"].map(|event| format!("{election}; wait {event} on L; {rival}; {exposure}"))
 }

@@ -72,7 +72,7 @@ fn cases_use_only_the_faults_of_the_run() {
 #[test]
 fn only_runs_with_power_wait_for_file_operations() {
     let waits =
-        |names| cycle(&faults(names), &setting(3)).iter().any(|(_, script)| has_word(script, "unusual"));
+        |names| cycle(&faults(names), &setting(3)).iter().any(|(_, script)| script.contains("unusual"));
     assert!(waits("partition,power") && !waits("partition,kill"));
 }
 

@@ -28,10 +28,9 @@ const MOSTLY_SCENARIOS_PERCENT: u32 = 85;
 /// The faults that interrupted recoveries use.
 const OF_RECOVERIES: [Kind; 6] =
     [Kind::Kill, Kind::Power, Kind::Partition, Kind::BlackHole, Kind::Transfer, Kind::Operation];
-/// With its recording, a sweep of a cluster takes about as long as a run.
-const CLUSTER_SWEEP_BUDGET: &str = "30s";
-/// A single node holds no elections, and so tries many more states in less time.
-const SWEEP_BUDGET: &str = "20s";
+/// The first sweeps are short, so that a night of two minutes has both sizes. Later ones get to more kinds of states.
+const FIRST_SWEEP_BUDGET: &str = "20s";
+const SWEEP_BUDGET: &str = "40s";
 /// The smallest cluster that survives a fault. Each of its nodes decides more often than one of five.
 const FEW_NODES: usize = 3;
 /// With so many kinds of faults or fewer, two and a crash would be most of a default run.
@@ -352,14 +351,19 @@ impl<'a> Space<'a> {
             options.sweep.jobs = Some(1);
             options
         };
-        let cluster = self.cluster().map(|cluster| cluster.over(&sweep(CLUSTER_SWEEP_BUDGET)));
+        let cluster = self.cluster();
+        let varied =
+            self.unvaried(&self.plan, Variation::Values).is_none().then(|| vary(&[Variation::Values]));
 
-        let varied = [vary(&[Variation::Values])];
         let mut sweeps = Vec::new();
         for (of_cluster, of_one) in workloads.iter().chain(&varied).zip(varied.iter().chain(workloads)) {
-            sweeps.extend(cluster.as_ref().map(|cluster| of_cluster.over(cluster)));
-            sweeps.push(of_one.over(&sweep(SWEEP_BUDGET)));
+            let sweep = sweep(if sweeps.is_empty() { FIRST_SWEEP_BUDGET } else { SWEEP_BUDGET });
+            sweeps.extend(cluster.as_ref().map(|cluster| of_cluster.over(cluster).over(&sweep)));
+            sweeps.push(of_one.over(&sweep));
         }
+        sweeps.extend(
+            cluster.into_iter().chain([Arguments::default()]).map(|size| size.over(&sweep(SWEEP_BUDGET))),
+        );
         self.add_list(Approach::Crashes, sweeps, "");
     }
 
