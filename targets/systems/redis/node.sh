@@ -7,8 +7,13 @@ set -u
 repair=$1 data=$2
 shift 2
 
-log=$data/appendonlydir/appendonly.aof.manifest
-[ -e "$log" ] || log=$data/appendonly.aof
+log=$data/appendonly.aof
+manifest=$data/appendonlydir/appendonly.aof.manifest
+if [ -s "$manifest" ]; then
+    # Only the last file can be repaired. Given the manifest, the tool of Valkey 9.1.0 stops at the intact first one:
+    # https://github.com/valkey-io/valkey/pull/4739
+    log=$data/appendonlydir/$(tail -n 1 "$manifest" | cut -d ' ' -f 2)
+fi
 
 if [ "$repair" = yes ] && [ -s "$log" ]; then
     # The server is also the tool, if it is called by that name. If the tool fails, the server says what is wrong.
