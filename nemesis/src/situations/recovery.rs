@@ -98,7 +98,7 @@ fn start(means: &Means, Sides { near, far, .. }: &Sides) -> String {
 fn repair(means: &Means, sides: &Sides) -> String {
     let Sides { near, far, .. } = sides;
     let tail = format!("cut {near} <-> {far} V; try change keys at L; pause clients");
-    let succession = "wait new leader as N; change keys at N; write 24 times within 1s";
+    let succession = "wait new leader as N; change keys at N; write 32 times within 1s";
     let crashes = "try wait unusual on L; power L; start L; sleep 2 units; power L; start L";
     format!("{tail}; {succession}; heal links; {crashes}; {}", means.exposure("L", sides))
 }

@@ -98,16 +98,16 @@ impl Execution<'_> {
         let nodes = self.nodes_to_ask(Vec::new()).await;
         require(!nodes.is_empty(), "no node can be asked")?;
 
+        let begun = AtomicUsize::new(0);
         let acknowledged = AtomicUsize::new(0);
         let writer = async || {
             let mut at = 0;
-            while acknowledged.load(Ordering::Relaxed) < writes {
-                if self.cluster.accepts_write(&nodes[at]).await {
-                    acknowledged.fetch_add(1, Ordering::Relaxed);
-                } else {
+            while begun.fetch_add(1, Ordering::Relaxed) < writes {
+                while !self.cluster.accepts_write(&nodes[at]).await {
                     at = (at + 1) % nodes.len();
                     tokio::time::sleep(self.cluster.election_timeout() / ATTEMPTS_PER_UNIT).await;
                 }
+                acknowledged.fetch_add(1, Ordering::Relaxed);
             }
         };
 
