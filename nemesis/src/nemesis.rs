@@ -227,7 +227,7 @@ mod tests {
             `command` needs an argument: command:FILE
             `pause` takes no argument, but got "n1"; a node, a role or a link follows after a space
             kill:a(b: what comes after the colon must be a regular expression, in which `.` stands for a comma
-            kill@…: "died" is not an event; expected one of acked, sync, names, hub, answer, bulk, back, asked, each with a number such as `acked:3` for the third
+            kill@…: "died" is not an event; expected one of acked, sync, names, unusual, hub, answer, bulk, back, asked, each with a number such as `acked:3` for the third
             `clock` cannot wait for an event; expected one of kill, pause, partition, black-hole, power, hold
             `hold` needs an event, as in `hold@acked`"#]].assert_eq(&wrong.map(message).join("\n"));
     }
