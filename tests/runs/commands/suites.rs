@@ -12,7 +12,10 @@ fn networks() -> impl Iterator<Item = &'static str> {
 
 #[test]
 fn slow_test_passes_without_faults_between_any_two() {
-    let dir = with_script("sleep 0.5; for _ in 1 2 3 4 5; do ./add && sleep 0.1 || exit 1; done", "");
+    // If it failed at once, one slow restart could meet as many executions as the run wants.
+    let failure = "{ until ./add; do sleep 0.1; done; exit 1; }";
+    let dir =
+        with_script(&format!("sleep 0.5; for _ in 1 2 3 4 5; do ./add && sleep 0.1 || {failure}; done"), "");
     let printed = dir.run(0, &format!("run counter.toml {KILLS} --extend 5m"));
     assert_has(&printed, &["so the load lasts about", "executions met a fault", "No final check ran"]);
 
