@@ -87,7 +87,8 @@ fn failing_first_command_is_a_violation_without_faults() {
 
 #[test]
 fn command_gets_the_time_without_faults_that_it_asks_for() {
-    let checks = r#"while ./ask count; do sleep 0.05; done
+    // A request that fails only during the restart is no effect of the kill, and the verdict needs one.
+    let checks = r#"while ./ask count || ! grep -qs '"phase":"effect"' store/*/nemesis.jsonl; do sleep 0.05; done
         "$ANTITHESIS_STOP_FAULTS" 600 && for _ in $(seq 30); do ./ask count && sleep 0.1 || exit 1; done"#;
     let dir = template(&[("singleton_driver_s", checks)]);
 
