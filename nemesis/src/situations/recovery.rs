@@ -3,10 +3,16 @@
 //! The steps of a recovery are rare and take milliseconds, so these cases wait for them as [events](crate::Event). Only a
 //! run with `power` has simulated disks, on which file operations can be seen.
 
+use std::iter::repeat_n;
+
 use super::lives::ABSENCE;
 use super::means::{Means, Sides};
 use super::{Cases, Obstacle, Situation};
 use crate::Kind;
+
+/// Enough to get past the replacement of a file: create, truncate, fsync, rename, fsync of the directory.
+const FIRST_CRASHES: usize = 6;
+const LAST_CRASHES: usize = 2;
 
 pub const INTERRUPTED_RECOVERY: Situation = Situation {
     name: "interrupted-recovery",
@@ -43,17 +49,12 @@ fn interrupted_recovery(means: &Means) -> Cases {
     Ok(cases.iter().map(|steps| format!("{}; {steps}", sides.opening)).collect())
 }
 
-/// Crashes F at several unusual steps, which costs far less than a case for each. `resumption` leads to the next one.
-///
-/// Power failures come first: they undo steps, while a kill may complete the recovery. Some crashes pass over steps, to
-/// get deeper into it.
-fn interruptions(means: &Means, resumption: &str) -> String {
-    let mildest = if means.has(Kind::Kill) { Kind::Kill } else { Kind::Power };
-    let crashes =
-        [(3, Kind::Power), (1, Kind::Power), (1, mildest), (1, mildest), (2, mildest), (1, mildest)];
-    crashes
-        .map(|(step, crash)| format!("wait unusual:{step} on F; {crash} F"))
-        .join(&format!("; {resumption}; try "))
+/// Crashes F at one unusual step after the other, which costs far less than a case for each. `resumption` leads to the next.
+fn interruptions(means: &Means, [first, last]: [Kind; 2], resumption: &str) -> String {
+    let crashes = repeat_n(first, FIRST_CRASHES).chain(repeat_n(last, LAST_CRASHES));
+    let promised = crashes.map(|crash| if means.has(crash) { crash } else { Kind::Power });
+    let steps = Vec::from_iter(promised.map(|crash| format!("wait unusual on F; {crash} F")));
+    steps.join(&format!("; {resumption}; try "))
 }
 
 /// F misses so much that it probably needs a snapshot, and returns.
@@ -77,7 +78,8 @@ fn transfer(means: &Means, sides: &Sides, crash: Kind) -> String {
 
 /// F crashes while it stores what it was sent, and so is sent it again. A catch-up by the log may have no unusual step.
 fn installation(means: &Means, sides: &Sides) -> String {
-    let crashes = interruptions(means, "try start F; try wait bulk on F");
+    // A power failure undoes the steps so far, while a kill may complete the installation.
+    let crashes = interruptions(means, [Kind::Power, Kind::Kill], "try start F; try wait bulk on F");
     format!(
         "{}; wait bulk on F; try {crashes}; start F; {}",
         absence(means, None),
@@ -89,7 +91,9 @@ fn installation(means: &Means, sides: &Sides) -> String {
 fn start(means: &Means, Sides { near, far, .. }: &Sides) -> String {
     let behind = far.replacen('F', "V", 1);
     let writes = format!("cut {near} F <-> {behind}; change keys at {near} F; power F; cut {near} <-> F");
-    let crashes = interruptions(means, "try start F");
+
+    // Every start repeats its steps, and a kill keeps the half-done ones.
+    let crashes = interruptions(means, [Kind::Kill, Kind::Power], "try start F");
     format!("{writes}; try start F; {crashes}; heal F <-> {behind}; start F; ask F {behind}; heal links")
 }
 
