@@ -124,6 +124,24 @@ impl Roles {
         needed
     }
 
+    /// Whether another role needs this one.
+    pub fn is_needed(&self, role: &Role) -> bool {
+        self.0.iter().any(|other| other.name != role.name && other.needs.contains(&role.name))
+    }
+
+    /// Whether a role uses others, and nothing calls it. It has to fetch its work by itself.
+    pub fn is_worker(&self, role: &Role) -> bool {
+        !role.needs.is_empty() && !role.serves_clients && !self.is_needed(role)
+    }
+
+    /// Whether a role only uses other roles and stores nothing, as a worker does. A restart of such a role shows nothing about
+    /// data, but cures a process that is stuck.
+    pub fn is_dependent(&self, role: &Role) -> bool {
+        // The images of many replicated stores declare no volume. Unlike workers, they have users.
+        let may_replicate = role.nodes.len() > 1 && role.min_up.is_none() && !self.is_worker(role);
+        !role.keeps_data && !role.needs.is_empty() && !may_replicate
+    }
+
     /// The nodes that clients send requests to.
     pub fn serving_nodes(&self) -> Vec<NodeId> {
         let serving = self.0.iter().filter(|role| role.serves_clients);
