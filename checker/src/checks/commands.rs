@@ -9,6 +9,7 @@
 //! The check is satisfied only if a command succeeded, and a fault with an effect overlapped an execution.
 
 mod message;
+mod seeds;
 
 use history::{FaultPhase, History, Nanos, Operation, Operations, Outcome, RunEvent};
 use internal::lists::{Order, distinct, merge_ranges};
@@ -29,6 +30,8 @@ pub const FAILED: &str = "command-failed";
 const QUOTED_LINES: usize = 20;
 /// The faults that are named one by one; others are counted.
 const NAMED_FAULTS: usize = 3;
+/// The same for the executions whose seeds a final check has printed.
+const NAMED_EXECUTIONS: usize = 3;
 
 /// Checks the executions of a run.
 pub fn check(history: &History, events: &[RunEvent]) -> Finding {
@@ -61,9 +64,16 @@ pub fn check(history: &History, events: &[RunEvent]) -> Finding {
     }
 
     let describe = |(execution, cut_off): &(Operation, _)| {
+        if is_final_check(&execution.f) {
+            let named = seeds::named_by(execution, &history.operations);
+            let course = faults.before_check(execution, &named);
+            return anomaly(execution, &named, vec![course], failures[&execution.f]);
+        }
+
         let successes = successes.get(&execution.f).map_or(&[][..], Vec::as_slice);
         let course = course(execution, successes, &faults, *cut_off);
-        anomaly(execution, &faults, course, failures[&execution.f])
+        let sentences = course.into_iter().chain([faults.around(execution)]).collect();
+        anomaly(execution, &[], sentences, failures[&execution.f])
     };
     let anomalies = first_failures.iter().map(describe).collect();
 
@@ -86,6 +96,11 @@ pub fn under_faults(operations: &Operations, events: &[RunEvent]) -> Vec<Operati
 /// Whether an anomaly is the failure of a command.
 pub fn has_failed(anomaly: &Anomaly) -> bool {
     crate::assertions::covers(FAILED, &anomaly.kind)
+}
+
+/// Whether a command examines the state that all faults have left.
+pub fn is_final_check(function: &str) -> bool {
+    function == "final" || function.starts_with("finally_") || function.starts_with("eventually_")
 }
 
 /// Whether a command only prepares the system.
@@ -128,7 +143,8 @@ fn course(
     }
 }
 
-fn anomaly(execution: &Operation, faults: &Faults, course: Option<String>, failures: usize) -> Anomaly {
+/// `named` are the executions whose seeds it has printed, and `course` are sentences on the faults.
+fn anomaly(execution: &Operation, named: &[Operation], course: Vec<String>, failures: usize) -> Anomaly {
     let mut lines = execution.error.as_deref().unwrap_or("an unknown status").lines();
     let status = lines.next().unwrap_or_default();
     let output = Vec::from_iter(lines);
@@ -145,16 +161,16 @@ fn anomaly(execution: &Operation, faults: &Faults, course: Option<String>, failu
         (None, None) => "It printed no message.".to_owned(),
     });
     sentences.extend(course);
-    sentences.push(faults.around(execution));
     if failures > 1 {
         sentences.push(format!("It failed {failures} times."));
     }
 
     let quoted = &output[output.len().saturating_sub(QUOTED_LINES)..];
+    let operations = named.iter().take(NAMED_EXECUTIONS).chain([execution]).map(|one| one.index).collect();
     Anomaly {
         kind: format!("{FAILED}:{}", execution.f),
         details: quoted.iter().map(|line| (*line).to_owned()).collect(),
-        ..Anomaly::new(FAILED, None, &sentences.join(" "), vec![execution.index])
+        ..Anomaly::new(FAILED, None, &sentences.join(" "), operations)
     }
 }
 
@@ -202,6 +218,40 @@ impl<'a> Faults<'a> {
             ([], _) => format!("No fault was active during it. Before it: {}.", self.listed(&before)),
             (_, []) => format!("During it: {}. There was no earlier fault.", self.listed(&during)),
             _ => format!("During it: {}. Before it: {}.", self.listed(&during), self.listed(&before)),
+        }
+    }
+
+    /// A sentence for a final check. It comes after all faults, so only the executions that it has `named` point at one.
+    fn before_check(&self, check: &Operation, named: &[Operation]) -> String {
+        let before = Vec::from_iter(self.windows.iter().filter(|window| window.from <= end(check)));
+        let kinds = distinct(before.iter().map(|window| self.names[&window.fault].0)).join("`, `");
+
+        let described = named.iter().take(NAMED_EXECUTIONS).map(|execution| {
+            let during = Vec::from_iter(self.during(execution));
+            let next = self.windows.iter().find(|window| window.from > end(execution));
+            let faults = match next {
+                _ if !during.is_empty() => format!("during {}", self.listed(&during)),
+                Some(next) => format!("without a fault, before {}", self.listed(&[next])),
+                None => "without a fault".to_owned(),
+            };
+            format!(
+                "`{}` with seed {} at {}, {faults}",
+                execution.f,
+                execution.input["seed"],
+                time(execution.call)
+            )
+        });
+        let described = joined(described, "; ");
+
+        match named.len() {
+            0 if before.is_empty() => "There was no fault before or during it.".to_owned(),
+            0 => format!(
+                "It ran after {} (`{kinds}`), and printed no seed that would point at one.",
+                count(before.len(), "fault")
+            ),
+            1 => format!("It printed the seed of an execution: {described}."),
+            all @ ..=NAMED_EXECUTIONS => format!("It printed the seeds of {all} executions: {described}."),
+            all => format!("It printed the seeds of {all} executions, first {described}."),
         }
     }
 
@@ -275,6 +325,36 @@ pub(crate) mod tests {
             The command `run` ended with exit status 1 at 9.5 s. Its last message was `assert 99 == 100`. Faults had cut off earlier executions, the first at 1.5 s; what they left behind can be the cause. No fault was active during it. Before it: `kill` of n1 at 5.2 s; `kill` of n1 at 4.2 s; `kill` of n1 at 3.2 s; and 2 earlier faults (`kill`).
             The command `run` ended with exit status 1 at 9.5 s. Its last message was `assert 99 == 100`. No execution passed after `kill` of n1 at 3.2 s; the cause can also be what an interrupted cleanup left behind. No fault was active during it. Before it: `kill` of n1 at 8.2 s; `kill` of n1 at 3.2 s; `kill` of n1 at 1.2 s.
             The command `run` ended with exit status 1 at 3.5 s. Its last message was `assert 99 == 100`. 1 later execution passed, so the test may be flaky. No fault was active during it. Before it: `kill` of n1 at 1.2 s."#]].assert_eq(&all.join("\n"));
+    }
+
+    #[test]
+    fn final_check_points_at_a_fault_only_through_the_seed_of_an_execution() {
+        let explained = |output: &str| {
+            let executions = [
+                ("run", Outcome::Info, 1),
+                ("run", Outcome::Ok, 2),
+                ("run", Outcome::Ok, 3),
+                ("final", Outcome::Fail, 9),
+            ];
+            let all = history(&executions);
+            let with_seed = |execution: Operation| Operation {
+                input: serde_json::json!({"seed": 7_000_000 + execution.index}),
+                error: execution.error.as_ref().map(|_| format!("exit status 1\n{output}")),
+                ..execution
+            };
+
+            let history =
+                History { header: None, operations: all.operations.iter().map(with_seed).collect() };
+            let anomaly = check(&history, &kills(&[1, 3, 5], true)).anomalies.remove(0);
+            format!("{:?} {}\n", anomaly.operations, anomaly.explanation)
+        };
+        let outputs = ["2 lost", "duplicated: order-7000002", "7000001,7000002", "17000002 7000003"];
+        expect![[r#"
+            [3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `2 lost`. It ran after 3 faults (`kill`), and printed no seed that would point at one.
+            [2, 3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `duplicated: order-7000002`. It printed the seed of an execution: `run` with seed 7000002 at 3.0 s, during `kill` of n1 at 3.2 s.
+            [1, 2, 3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `7000001,7000002`. It printed the seeds of 2 executions: `run` with seed 7000001 at 2.0 s, without a fault, before `kill` of n1 at 3.2 s; `run` with seed 7000002 at 3.0 s, during `kill` of n1 at 3.2 s.
+            [3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `17000002 7000003`. It ran after 3 faults (`kill`), and printed no seed that would point at one.
+        "#]].assert_eq(&outputs.map(explained).concat());
     }
 
     #[test]
