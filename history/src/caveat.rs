@@ -100,6 +100,11 @@ pub enum Caveat {
         /// Complete sentences.
         detail: String,
     },
+    /// After a heal, TCP waited before it sent again what the switch had dropped.
+    Retransmissions {
+        /// Each from the heal to the first packet of a connection, in ascending order.
+        waits: Vec<(Nanos, Nanos)>,
+    },
     /// shakedown chose these faults, and not the user. It is enough that one of them has an effect.
     ChosenFaults {
         /// The faults, as named on the command line.
@@ -156,6 +161,15 @@ impl Caveat {
         let missing =
             MissingFault { fault: fault.into(), cause: cause.into(), fix: fix.into(), required: true };
         Self::MissingFault(missing)
+    }
+
+    /// The longest part of an outage that TCP spent waiting to send again, if this caveat shows one.
+    pub fn retransmission_wait(&self, from: Nanos, to: Nanos) -> Option<Nanos> {
+        let Self::Retransmissions { waits } = self else { return None };
+
+        // A connection that was still waiting when the outage ended has not caused it.
+        let within = waits.iter().filter(|(_, resumed)| from < *resumed && *resumed <= to);
+        within.map(|(healed, resumed)| resumed.saturating_sub(from.max(*healed))).max()
     }
 
     /// The fault, if this caveat is about one.

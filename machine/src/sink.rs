@@ -1,6 +1,7 @@
 //! Where mechanisms, and the faults that use them, record what happens during a run.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use history::{Caveat, Clock, Nanos, RunEntry, RunEvent};
 use parking_lot::Mutex;
@@ -40,6 +41,15 @@ impl EventSink {
 
     pub fn now(&self) -> Nanos {
         self.clock.now()
+    }
+
+    pub fn instant(&self, time: Nanos) -> Instant {
+        self.clock.instant(time)
+    }
+
+    /// The reverse of [`Self::instant`].
+    pub fn time_of(&self, instant: Instant) -> Nanos {
+        instant.saturating_duration_since(self.instant(Nanos(0))).into()
     }
 
     /// Sends an event, and waits while the channel is full. A closed channel is no error.

@@ -81,7 +81,8 @@ pub fn check_limits(
 }
 
 /// The period without service, if the anomaly is one of [`availability`]. That reports the first case of each kind.
-pub(crate) fn sighting(
+#[doc(hidden)]
+pub fn sighting(
     anomaly: &Anomaly,
     limits: AvailabilityLimits,
     history: &History,

@@ -4,7 +4,7 @@
 //! The far ends of the cables are in a separate namespace. They have no addresses, so the holder of the packet sockets
 //! there controls all traffic between hosts. The guardian stays in the network of the machine, because an ordinary user
 //! could not return to it; short-lived children work in the other namespaces. Hosts use neither ARP nor checksum
-//! offload: all have the same hardware address, and send complete frames, so that the receiver detects a changed bit.
+//! offload: the switch fills in hardware addresses, and they send complete frames, so that the receiver detects a changed bit.
 
 #![allow(unsafe_code, reason = "packet sockets and ethtool have no safe wrapper")]
 
@@ -19,12 +19,9 @@ use rustix::net::{AddressFamily, Protocol, SocketFlags, SocketType, netlink, soc
 use rustix::thread::{LinkNameSpaceType, UnshareFlags, move_into_link_name_space};
 
 use super::{Context, sys};
-use crate::links::netlink::{Interfaces, Mac};
+use crate::links::netlink::{Interfaces, mac_of};
 
 const INTERFACE: &str = "eth0";
-/// The hardware address of every host: locally administered. Without ARP the kernel sends to its own address, so all
-/// hosts have the same one.
-const MAC: Mac = [0x02, 0, 0, 0, 0, 0x01];
 /// The receive buffer for frames of a host, in bytes; an ordinary user gets less (`net.core.rmem_max`).
 const BACKLOG_BYTES: usize = 8 << 20;
 
@@ -105,8 +102,9 @@ fn furnish(addresses: &[HostAddress], far_name: &str, hub: &OwnedFd) -> Result<(
     // As in Docker, a server needs no privilege for port 80. Where /proc/sys is read-only, such a server says what it lacks.
     let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
 
+    let first = addresses.first().ok_or("a host needs an address")?;
     interfaces
-        .lay_cable(INTERFACE, MAC, far_name, hub)
+        .lay_cable(INTERFACE, mac_of(first.ip), far_name, hub)
         .context("cannot create a pair of interfaces (kernel module veth)")?;
     leave_no_checksums_to_hardware().context("cannot turn off checksum offload")?;
     let index = interfaces.index(INTERFACE).context("cannot find the new interface")?;

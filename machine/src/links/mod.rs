@@ -21,6 +21,7 @@
 //! prevented.
 
 mod audit;
+mod connections;
 mod endpoint;
 mod messages;
 pub(crate) mod netlink;
@@ -54,6 +55,7 @@ use switch::Switch;
 use table::Table;
 
 pub use audit::{Bypass, audit_until};
+pub use connections::{LinkService, Silent};
 pub use endpoint::{CLIENTS, Endpoint, Link};
 pub use netlink::SockDiag;
 pub use probe::ProbeEnds;

@@ -45,6 +45,12 @@ const NO_PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0
 /// A hardware address.
 pub(crate) type Mac = [u8; 6];
 
+/// The hardware address of the host whose first IP address this is. It is locally administered.
+pub(crate) fn mac_of(address: Ipv4Addr) -> Mac {
+    let [first, second, third, fourth] = address.octets();
+    [0x02, 0x42, first, second, third, fourth]
+}
+
 /// A socket for requests about interfaces: the parts of `ip link` and `ip address` that a virtual cable needs.
 pub(crate) struct Interfaces(OwnedFd);
 

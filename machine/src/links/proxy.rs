@@ -218,7 +218,7 @@ pub(super) struct Route {
     back: LinkView,
     /// The framing of the client's messages, if it is known.
     framing: Option<Framing>,
-    /// The seed for jitter and for faults of messages.
+    /// The seed for jitter and for faults of messages, and the number of the connection.
     seed: u64,
 }
 
@@ -259,17 +259,29 @@ impl Route {
     /// Serves a connection to its end.
     pub(super) async fn serve(mut self, client: Socket) {
         let (mut forth, mut back) = (self.forth.resets.clone(), self.back.resets.clone());
+        let tracker = self.forth.tracker.clone();
+        let id = self.seed;
+        tracker.opened(id, client.stream.local_addr().map_or(0, |address| address.port()));
+        let _closed = OnDrop(|| tracker.closed(id));
+
         tokio::select! {
             biased;
-            () = notified(&mut forth) => self.forth.counters.lock().resets += 1,
-            () = notified(&mut back) => self.forth.counters.lock().resets += 1,
-            () = self.establish(client) => {}
+            () = notified(&mut forth) => {}
+            () = notified(&mut back) => {}
+            () = self.establish(client) => return,
         }
+        self.forth.counters.lock().resets += 1;
+        tracker.broken(id);
     }
 
     async fn establish(&mut self, mut client: Socket) {
         let counters = Arc::clone(&self.forth.counters);
-        let refuse = || counters.lock().refused += 1;
+        let tracker = self.forth.tracker.clone();
+        let id = self.seed;
+        let refuse = || {
+            counters.lock().refused += 1;
+            tracker.broken(id);
+        };
         if self.forth.is_held() || self.back.is_held() {
             counters.lock().waited += 1;
             counters.lock().waiting += 1;
@@ -290,6 +302,7 @@ impl Route {
         let Ok(Ok(server)) = connected else { return refuse() };
         let mut server = Socket::new(server);
         counters.lock().connections += 1;
+        tracker.accepted(id);
         let _open = OnDrop(|| counters.lock().ended += 1);
         let (mut forth, mut back) = (self.forth.clone(), self.back.clone());
         let (source, destination, view) = tokio::select! {
@@ -302,6 +315,7 @@ impl Route {
             }
         };
         drop(destination);
+        tracker.broken(id);
         outlive(source, view).await;
     }
 
@@ -312,7 +326,7 @@ impl Route {
         }
         let (from_client, to_client) = client.split();
         let (from_server, to_server) = server.split();
-        let requests = Pump::new(self.forth.clone(), self.framing, self.seed);
+        let requests = Pump::new(self.forth.clone(), self.framing, self.seed).of_connection(self.seed);
         let replies = Pump::new(self.back.clone(), None, !self.seed).replying_to(&requests);
         let forth = requests.run(from_client, to_server);
         let back = replies.run(from_server, to_client);

@@ -75,6 +75,8 @@ pub(super) struct Pump {
     rng: SeededRng,
     /// Whether this pump has delivered bytes since the other one last saw a reply.
     has_delivered: Arc<AtomicBool>,
+    /// Its number in the tracker of the requests.
+    connection: u64,
     /// Set for the direction towards the side that opened the connection.
     replying: Option<Replying>,
 }
@@ -104,8 +106,13 @@ impl Pump {
             messages: framing.map(Messages::new),
             rng: SeededRng::new(seed),
             has_delivered: Arc::default(),
+            connection: 0,
             replying: None,
         }
+    }
+
+    pub(super) fn of_connection(self, connection: u64) -> Self {
+        Self { connection, ..self }
     }
 
     /// Makes this the pump of the replies to what another one delivers.
@@ -115,13 +122,16 @@ impl Pump {
             is_asked: Arc::clone(&requests.has_delivered),
             replies: Replies::new(&mut self.rng, self.view.tapped.is_none()),
         });
-        self
+        self.of_connection(requests.connection)
     }
 
     /// Whether the bytes that were just read begin a reply that is lost.
-    fn lost_reply(&mut self) -> Option<Loss> {
+    fn lost_reply(&mut self, length: usize) -> Option<Loss> {
         let Replying { requests, is_asked, replies } = self.replying.as_mut()?;
-        is_asked.swap(false, Ordering::Relaxed).then(|| replies.begin_next(requests))?
+        let loss =
+            is_asked.swap(false, Ordering::Relaxed).then(|| replies.begin_next(requests, length))??;
+        requests.tracker.broken(self.connection);
+        Some(loss)
     }
 
     fn holds_reply(&mut self) -> bool {
@@ -129,7 +139,7 @@ impl Pump {
         if is_asked.load(Ordering::Relaxed) {
             replies.asked_again();
         }
-        replies.are_held(requests)
+        replies.are_held(requests) || requests.tracker.is_silent(self.connection)
     }
 
     /// Moves bytes until the stream ends or breaks.
@@ -223,7 +233,10 @@ impl Pump {
     /// Queues received bytes.
     fn take(&mut self, bytes: &[u8], rule: Rule) {
         self.view.counters.lock().bytes_in += bytes.len();
-        match self.lost_reply() {
+        if self.replying.is_none() {
+            self.view.tracker.asked(self.connection);
+        }
+        match self.lost_reply(bytes.len()) {
             Some(Loss::Reset) => return self.end(Piece::Reset, rule),
             Some(Loss::Close) => return self.end(Piece::End, rule),
             None => {}
@@ -263,6 +276,10 @@ impl Pump {
         if std::mem::replace(&mut self.source_ended, true) {
             return;
         }
+        if self.replying.is_none() {
+            self.view.tracker.closed(self.connection);
+        }
+
         let left = self.messages.as_mut().map(Messages::finish);
         left.into_iter().flatten().for_each(|(bytes, due)| self.queue_bytes(bytes, due, rule));
         self.view.counters.lock().late_ends += usize::from(!rule.end_delay.is_zero());
@@ -296,6 +313,12 @@ impl Pump {
     fn wrote(&mut self, wrote: io::Result<usize>) -> Option<Result<PumpEnd, Reset>> {
         let Ok(count_out) = wrote else { return Some(Ok(PumpEnd::Unwritable)) };
         let front = self.queue.front_mut()?;
+        match (&self.replying, &front.piece) {
+            (Some(replying), Piece::Bytes(_)) => replying.requests.tracker.answered(self.connection),
+            (Some(replying), Piece::End | Piece::Reset) => replying.requests.tracker.ended(self.connection),
+            (None, _) => {}
+        }
+
         match &front.piece {
             Piece::Bytes(bytes) => {
                 front.written += count_out;

@@ -7,7 +7,8 @@
 //! connection would end in its handshake, and no transaction would reach its commit.
 //!
 //! A late reply waits until the client sends again, as it does after a timeout. It then arrives in place of the next reply,
-//! whatever the length of that timeout.
+//! whatever the length of that timeout. The end of the rule releases it too, unless the fault has
+//! [silenced](super::Links::silence) its connection.
 
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
@@ -46,6 +47,8 @@ pub(super) struct Replies {
     loss: Loss,
     /// The replies since a rule began to apply.
     seen: u32,
+    /// The length of the first bytes of the last reply.
+    last_length: Option<usize>,
     /// The one late reply under the present rule, also after its release.
     held: Option<Held>,
     is_probe: bool,
@@ -62,19 +65,23 @@ impl Replies {
     pub(super) fn new(rng: &mut SeededRng, is_probe: bool) -> Self {
         let fraction = if is_probe { 0.0 } else { rng.fraction() };
         let loss = if is_probe || rng.one_in(2) { Loss::Reset } else { Loss::Close };
-        Self { fraction, loss, seen: 0, held: None, is_probe }
+        Self { fraction, loss, seen: 0, last_length: None, held: None, is_probe }
     }
 
-    /// Counts a reply to a request over this link, and returns whether it is lost.
-    pub(super) fn begin_next(&mut self, requests: &LinkView) -> Option<Loss> {
-        let Rule { loses_reply_within, holds_reply_within, .. } = *requests.rule.borrow();
+    /// Counts a reply to a request over this link, and returns whether it is lost. It begins with so many bytes.
+    pub(super) fn begin_next(&mut self, requests: &LinkView, length: usize) -> Option<Loss> {
+        let Rule { loses_reply_within, spares_short_replies, holds_reply_within, .. } =
+            *requests.rule.borrow();
+        let is_longer = self.last_length.replace(length).is_some_and(|last| length > 2 * last);
+        let is_spared = spares_short_replies && !is_longer && !self.is_probe;
+
         let within = loses_reply_within.or(holds_reply_within);
-        self.seen = if within.is_some() { self.seen + 1 } else { 0 };
+        self.seen = if within.is_some() { self.seen + u32::from(!is_spared) } else { 0 };
         self.asked_again();
 
         // A logarithmic scale suits both connections with one request and long conversations.
         let position = within.map(|within| (f64::from(within) + 1.0).powf(self.fraction) as u32);
-        let is_hit = position.is_some_and(|position| self.seen >= position);
+        let is_hit = !is_spared && position.is_some_and(|position| self.seen >= position);
         let is_lost = is_hit && loses_reply_within.is_some();
         let is_late = is_hit && !is_lost && self.held.is_none();
 
@@ -187,18 +194,27 @@ mod tests {
         let view = LinkView::of_probe(Rule::losing_reply_within(16));
         let position = |percent: u8| {
             let mut replies = replies(f64::from(percent) / 100.0);
-            (1..100).find(|_| replies.begin_next(&view).is_some()).unwrap()
+            (1..100).find(|_| replies.begin_next(&view, 1).is_some()).unwrap()
         };
         assert_eq!((0..100).map(position).collect::<BTreeSet<_>>(), (1..=16).collect());
+    }
+
+    #[test]
+    fn handshake_and_empty_polls_can_be_spared() {
+        let view = LinkView::of_probe(Rule { spares_short_replies: true, ..Rule::losing_reply_within(1) });
+        let mut replies = replies(0.0);
+        let lost =
+            [150, 5, 4, 3, 4, 210].into_iter().find(|length| replies.begin_next(&view, *length).is_some());
+        assert_eq!(lost, Some(210));
     }
 
     #[test]
     fn replies_before_the_rule_do_not_count() {
         let mut replies = replies(0.99);
         let open = LinkView::of_probe(Rule::OPEN);
-        assert!(!(0..100).any(|_| replies.begin_next(&open).is_some()));
+        assert!(!(0..100).any(|_| replies.begin_next(&open, 1).is_some()));
 
         let losing = LinkView::of_probe(Rule::losing_reply_within(4));
-        assert_eq!((1..100).find(|_| replies.begin_next(&losing).is_some()), Some(4));
+        assert_eq!((1..100).find(|_| replies.begin_next(&losing, 1).is_some()), Some(4));
     }
 }

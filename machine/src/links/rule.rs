@@ -28,6 +28,8 @@ pub struct Rule {
     pub noise: Noise,
     /// Each connection that the source has opened loses one of its next so many replies, and is reset or closed.
     pub loses_reply_within: Option<u16>,
+    /// A reply counts for that only if it is more than twice as long as the one before it in its connection.
+    pub spares_short_replies: bool,
     /// In each such connection, one of the next so many replies waits for another request, or for the end of the rule.
     pub holds_reply_within: Option<u16>,
 }
@@ -44,6 +46,7 @@ impl Rule {
         messages: Odds::NONE,
         noise: Noise::NONE,
         loses_reply_within: None,
+        spares_short_replies: false,
         holds_reply_within: None,
     };
     pub const HOLD: Self = Self { held: true, ..Self::OPEN };
@@ -77,6 +80,7 @@ impl Rule {
             messages: self.messages.and(other.messages),
             noise: self.noise.and(other.noise),
             loses_reply_within: self.loses_reply_within.into_iter().chain(other.loses_reply_within).min(),
+            spares_short_replies: self.spares_short_replies || other.spares_short_replies,
             holds_reply_within: self.holds_reply_within.into_iter().chain(other.holds_reply_within).min(),
         }
     }

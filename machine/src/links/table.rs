@@ -4,14 +4,17 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use history::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::Links;
+use super::connections::{Connections, Faults, Tracker};
 use super::pump::Meter;
 use super::rule::{FaultId, Rule};
+use super::switch::Backoffs;
 use crate::links::{Endpoint, Link};
 use crate::operations::OpenOperations;
 use crate::tap::{Tap, Tapped};
@@ -88,6 +91,7 @@ pub(super) struct Table {
     next_seed: AtomicU64,
     tap: Arc<Tap>,
     operations: OpenOperations,
+    pub(super) faults: Faults,
 }
 
 #[derive(Debug, Default)]
@@ -102,6 +106,8 @@ struct LinkState {
     closes: watch::Sender<()>,
     counters: Arc<Mutex<LinkStats>>,
     meter: Arc<Meter>,
+    connections: Arc<Mutex<Connections>>,
+    backoffs: Arc<Mutex<Backoffs>>,
 }
 
 impl Table {
@@ -113,8 +119,11 @@ impl Table {
         let connection = self.next_seed();
         let tapped = |link| Tapped { tap: Arc::clone(&self.tap), link, connection, has_received: false };
         let mut links = self.links.lock();
-        let view =
-            |link: Link| links.entry(link.clone()).or_default().view((!is_probe).then(|| tapped(link)));
+        let view = |link: Link| {
+            let mut view = links.entry(link.clone()).or_default().view((!is_probe).then(|| tapped(link)));
+            view.tracker.faults = Arc::clone(&self.faults);
+            view
+        };
         [link.clone(), link.reversed()].map(view).into()
     }
 
@@ -191,6 +200,16 @@ impl Links {
         self.grown_under_load(|stats| stats.replies)
     }
 
+    /// The nodes that commands have used since the load began. Without a switch, also those that the harness has.
+    pub fn used_by_commands(&self) -> Vec<NodeId> {
+        let used = self.grown_under_load(match self.are_switched() {
+            true => |stats| stats.switched.made,
+            false => |stats| stats.connections + stats.bytes_in,
+        });
+        let of_clients = used.iter().filter(|link| link.source == Endpoint::Clients);
+        of_clients.filter_map(|link| link.destination.node().cloned()).collect()
+    }
+
     /// The links of which a counter has grown since then.
     fn grown_under_load(&self, counter: fn(&LinkStats) -> usize) -> Vec<Link> {
         let before = |link: &Link| self.0.table.before_load.get()?.get(link).map(counter);
@@ -245,6 +264,15 @@ impl Links {
         &self.0.table.tap
     }
 
+    /// The times from a heal until TCP sent again what the switch had dropped.
+    pub fn retransmission_waits(&self) -> Vec<(Instant, Instant)> {
+        self.states().values().flat_map(|state| state.backoffs.lock().waits.clone()).collect()
+    }
+
+    pub(super) fn connections(&self) -> BTreeMap<Link, Arc<Mutex<Connections>>> {
+        self.states().iter().map(|(link, state)| (link.clone(), Arc::clone(&state.connections))).collect()
+    }
+
     fn states(&self) -> MutexGuard<'_, BTreeMap<Link, LinkState>> {
         self.0.table.links.lock()
     }
@@ -256,6 +284,9 @@ impl LinkState {
         self.rules.retain(|(fault, _)| is_kept(*fault));
         self.rules.extend(new);
         let total = self.rules.iter().map(|(_, rule)| *rule).fold(Rule::OPEN, Rule::and);
+        if self.rule.borrow().held && !total.held {
+            self.backoffs.lock().reopened = Some(Instant::now());
+        }
         self.rule.send_if_modified(|rule| std::mem::replace(rule, total) != total);
     }
 
@@ -266,7 +297,18 @@ impl LinkState {
             Some(_) => (self.closes.subscribe(), Arc::clone(&self.counters), Arc::clone(&self.meter)),
             None => (watch::Sender::default().subscribe(), Arc::default(), Arc::default()),
         };
-        LinkView { rule, resets, closes, counters, meter, tapped }
+        let connections = tapped.as_ref().map_or_else(Arc::default, |_| Arc::clone(&self.connections));
+        let tracker = Tracker { connections, ..Tracker::default() };
+        LinkView {
+            rule,
+            resets,
+            closes,
+            counters,
+            meter,
+            tracker,
+            backoffs: Arc::clone(&self.backoffs),
+            tapped,
+        }
     }
 }
 
@@ -278,6 +320,9 @@ pub(super) struct LinkView {
     pub(super) closes: watch::Receiver<()>,
     pub(super) counters: Arc<Mutex<LinkStats>>,
     pub(super) meter: Arc<Meter>,
+    /// For the connections that its source opens.
+    pub(super) tracker: Tracker,
+    pub(super) backoffs: Arc<Mutex<Backoffs>>,
     /// What triggers see of it.
     pub(super) tapped: Option<Tapped>,
 }

@@ -14,7 +14,7 @@ use crate::rng::SeededRng;
 #[derive(Debug)]
 pub(super) struct Conversations {
     /// The link of their requests.
-    requests: LinkView,
+    pub(super) requests: LinkView,
     by_ports: HashMap<[u8; 4], Conversation>,
     rng: SeededRng,
 }
@@ -53,7 +53,14 @@ impl Conversations {
             conversation.replies.asked_again();
             if frame::carried_bytes(packet) > 0 {
                 conversation.answered = acknowledged;
-                conversation.loss = conversation.replies.begin_next(&self.requests);
+                conversation.loss =
+                    conversation.replies.begin_next(&self.requests, frame::carried_bytes(packet));
+            }
+            if conversation.loss.is_some() {
+                self.requests.tracker.broken(segment.as_reply());
+            }
+            if conversation.loss == Some(Loss::Reset) {
+                self.requests.tracker.closed(segment.as_reply());
             }
         }
         conversation.loss
@@ -61,8 +68,32 @@ impl Conversations {
 
     /// Whether a packet has to wait with a late reply. Bare acknowledgements pass, as they do from a slow server.
     pub(super) fn hold(&self, packet: &[u8]) -> bool {
-        let conversation = frame::segment(packet).and_then(|segment| self.by_ports.get(&segment.ports));
-        conversation.is_some_and(|one| one.replies.are_held(&self.requests))
-            && frame::carried_bytes(packet) > 0
+        let Some(segment) = frame::segment(packet).filter(|_| frame::carried_bytes(packet) > 0) else {
+            return false;
+        };
+        let is_held = |one: &Conversation| {
+            one.replies.are_held(&self.requests) || self.requests.tracker.is_silent(segment.as_reply())
+        };
+        self.by_ports.get(&segment.ports).is_some_and(is_held)
+    }
+
+    /// Reports what a client has received.
+    pub(super) fn delivered(&self, packet: &[u8]) {
+        let Some(segment) = frame::segment(packet).filter(|_| !frame::is_probe(packet)) else { return };
+        let tracker = &self.requests.tracker;
+        let id = segment.as_reply();
+
+        if segment.is_first && segment.acknowledged.is_some() {
+            tracker.accepted(id);
+        }
+        if frame::carried_bytes(packet) > 0 && self.by_ports.contains_key(&segment.ports) {
+            tracker.answered(id);
+        }
+        if segment.is_last || segment.is_reset {
+            tracker.ended(id);
+        }
+        if segment.is_reset {
+            tracker.closed(id);
+        }
     }
 }

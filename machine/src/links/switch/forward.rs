@@ -13,8 +13,10 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
+use super::backoff::Blocked;
 use super::conversations::Conversations;
 use super::frame;
+use crate::links::netlink::mac_of;
 use crate::links::replies::{HOLD_PERIOD, Loss};
 use crate::links::table::LinkView;
 use crate::links::{LinkStats, Noise, Rule};
@@ -105,6 +107,8 @@ impl Worker {
         let Some(address) = frame::destination(packet) else { return };
         let destination = self.ports.iter().position(|port| port.addresses.contains(&address));
         let Some(destination) = destination else { return };
+        frame::address_to(packet, mac_of(self.ports[destination].addresses[0]));
+
         let Some(path) = &mut self.ports[source].paths[destination] else {
             return self.send(destination, packet);
         };
@@ -201,6 +205,7 @@ pub(super) struct Path {
     /// The connections that have carried no data in this direction yet.
     unused: HashSet<[u8; 4]>,
     conversations: Conversations,
+    blocked: Blocked,
 }
 
 impl Path {
@@ -216,6 +221,7 @@ impl Path {
             sent: HashMap::new(),
             unused: HashSet::new(),
             conversations,
+            blocked: Blocked::default(),
         }
     }
 
@@ -228,6 +234,7 @@ impl Path {
     fn admit(&mut self, packet: &mut [u8], now: Instant) -> Vec<Option<Instant>> {
         let rule = *self.view.rule.borrow();
         let sent = self.newly_sent(packet);
+        self.track(packet, sent);
         self.count(packet, sent, |counters| &mut counters.bytes_in);
         self.count(packet, sent, |counters| &mut counters.switched.made);
         if self.is_from_clients && frame::segment(packet).is_some_and(|segment| segment.is_first) {
@@ -252,6 +259,28 @@ impl Path {
             self.count(packet, packet.len(), |counters| &mut counters.bytes_delayed);
         }
         deliveries
+    }
+
+    /// Reports what the source does with its connections, whether or not that arrives.
+    fn track(&mut self, packet: &[u8], sent: usize) {
+        let Some(segment) = frame::segment(packet).filter(|_| !frame::is_probe(packet)) else { return };
+        let tracker = &self.view.tracker;
+        let id = segment.as_request();
+
+        let is_opening = segment.is_first && segment.acknowledged.is_none();
+        if is_opening {
+            tracker.opened(id, segment.destination_port());
+        }
+        if sent > 0 {
+            tracker.asked(id);
+        }
+        if segment.is_last || segment.is_reset {
+            tracker.closed(id);
+        }
+
+        let needs_acknowledgement = is_opening || frame::carried_bytes(packet) > 0;
+        let views = [&self.view, &self.conversations.requests];
+        self.blocked.observe(&segment, [needs_acknowledgement, sent > 0], views);
     }
 
     /// Shows new bytes between nodes to triggers.
@@ -324,6 +353,7 @@ impl Path {
     /// Counts a delivered packet.
     fn delivered(&self, packet: &[u8]) {
         self.count(packet, frame::carried_bytes(packet), |counters| &mut counters.bytes_out);
+        self.conversations.delivered(packet);
     }
 
     /// Probes are not counted as effects.

@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 
+use crate::links::netlink::Mac;
 use crate::links::replies::Loss;
 use crate::rng::SeededRng;
 
@@ -59,9 +60,32 @@ pub(super) struct Segment {
     pub(super) sequence: u32,
     /// Whether it starts a connection with new sequence numbers.
     pub(super) is_first: bool,
+    /// Whether it ends the stream.
+    pub(super) is_last: bool,
     pub(super) is_reset: bool,
     /// The sequence number that its sender expects next.
     pub(super) acknowledged: Option<u32>,
+}
+
+impl Segment {
+    /// The number of its connection, if its sender has opened that. The highest bit keeps it apart from those of proxies.
+    pub(super) fn as_request(&self) -> u64 {
+        1 << 63 | u64::from(u32::from_be_bytes(self.ports))
+    }
+
+    /// The same if its receiver has.
+    pub(super) fn as_reply(&self) -> u64 {
+        1 << 63 | u64::from(u32::from_be_bytes(self.ports).rotate_left(16))
+    }
+
+    pub(super) fn destination_port(&self) -> u16 {
+        u16::from_be_bytes([self.ports[2], self.ports[3]])
+    }
+}
+
+/// Addresses a frame to the interface of a host. Its sender uses no ARP, and so has written its own hardware address.
+pub(super) fn address_to(frame: &mut [u8], host: Mac) {
+    frame[..host.len()].copy_from_slice(&host);
 }
 
 /// Parses the TCP header (RFC 9293), if there is one.
@@ -73,6 +97,7 @@ pub(super) fn segment(frame: &[u8]) -> Option<Segment> {
         ports: header.get(..4)?.try_into().ok()?,
         sequence: u32::from_be_bytes(header.get(4..8)?.try_into().ok()?),
         is_first: flags & SYN != 0,
+        is_last: flags & FIN != 0,
         is_reset: flags & RST != 0,
         acknowledged: (flags & ACK != 0).then_some(acknowledged),
     })
@@ -86,17 +111,17 @@ pub(super) fn ends(frame: &[u8], loss: Loss) -> Option<[Vec<u8>; 2]> {
     let Segment { mut ports, sequence, acknowledged, .. } = segment(frame)?;
     let mut addresses: [u8; 8] = frame.get(SOURCE_AT..SOURCE_AT + 8)?.try_into().ok()?;
 
-    // All hosts have the same hardware address.
-    let ethernet = &frame[..ETHERNET_BYTES];
+    let mut ethernet: [u8; ETHERNET_BYTES] = frame.get(..ETHERNET_BYTES)?.try_into().ok()?;
     let flags = match loss {
         Loss::Reset => RST,
         Loss::Close => FIN | ACK,
     };
-    let onwards = without_data(ethernet, addresses, ports, [sequence, acknowledged?], flags);
+    let onwards = without_data(&ethernet, addresses, ports, [sequence, acknowledged?], flags);
 
+    ethernet[..2 * size_of::<Mac>()].rotate_left(size_of::<Mac>());
     addresses.rotate_left(4);
     ports.rotate_left(2);
-    Some([onwards, without_data(ethernet, addresses, ports, [acknowledged?, 0], RST)])
+    Some([onwards, without_data(&ethernet, addresses, ports, [acknowledged?, 0], RST)])
 }
 
 fn without_data(

@@ -16,6 +16,7 @@
 //! ones arrive too. Their payload repeats the label, so that a corruption is visible.
 
 mod addresses;
+mod backoff;
 mod conversations;
 mod forward;
 mod frame;
@@ -34,6 +35,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinSet;
 
 pub use self::addresses::Addresses;
+pub(super) use self::backoff::Backoffs;
 use self::frame::PROBE_PORT;
 use super::table::Table;
 use crate::guardian::commands_host;

@@ -1,0 +1,346 @@
+//! What becomes of the connections that one side of a link opens: which are answered, refused, broken or left waiting.
+//!
+//! Proxies and the switch report the same events here, without any knowledge of the protocol. The result tells a failure that a
+//! link explains from one that it does not. A fault can also keep a connection *silent* beyond its heal.
+//!
+//! Many protocols end with a message that has no reply, after which the server closes. So the end of an answered connection is
+//! a break only if the faults have changed since it was opened, and a request is unanswered only after [`PATIENCE`].
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::{Link, Links};
+use crate::{FaultActivity, FaultPeriod};
+
+/// The shortest wait that a client is assumed to give up.
+const PATIENCE: Duration = Duration::from_millis(250);
+
+/// The faults of the run, once a link knows them.
+pub(super) type Faults = Arc<OnceLock<FaultActivity>>;
+
+/// The latest events on the connections of a link.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LinkService {
+    /// The source has connected or sent.
+    pub request: Option<Instant>,
+    pub answer: Option<Instant>,
+    /// A connection was refused or has broken, or the source has come upon such a connection.
+    pub broken: Option<Instant>,
+    /// The source has sent on a connection that a fault had broken, or that has turned out so.
+    pub stale_request: Option<Instant>,
+    /// The start of a wait that no answer has ended.
+    pub unanswered: Option<Instant>,
+    /// The number of broken connections that the source still holds.
+    pub stale: usize,
+}
+
+impl LinkService {
+    /// The same for two links together.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            request: self.request.max(other.request),
+            answer: self.answer.max(other.answer),
+            broken: self.broken.max(other.broken),
+            stale_request: self.stale_request.max(other.stale_request),
+            unanswered: self.unanswered.max(other.unanswered),
+            stale: self.stale + other.stale,
+        }
+    }
+}
+
+/// A connection whose client waits for a reply that is held.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Silent {
+    pub link: Link,
+    /// That of the server.
+    pub port: u16,
+    pub waited: Duration,
+}
+
+#[derive(Debug)]
+struct Connection {
+    port: u16,
+    opened_in: Option<FaultPeriod>,
+    waits_since: Option<Instant>,
+    is_accepted: bool,
+    is_answered: bool,
+    is_broken: bool,
+    is_silent: bool,
+}
+
+impl Connection {
+    fn unanswered(&self, now: Instant) -> Option<Instant> {
+        self.waits_since.filter(|since| !self.is_answered || now >= *since + PATIENCE)
+    }
+}
+
+/// Those of one link, by numbers that their mechanism chooses.
+#[derive(Debug, Default)]
+pub(super) struct Connections {
+    open: HashMap<u64, Connection>,
+    service: LinkService,
+    /// How many waiting connections were considered for silence.
+    considered: usize,
+}
+
+impl Connections {
+    fn opened(&mut self, id: u64, port: u16, period: Option<FaultPeriod>, now: Instant) {
+        self.service.request = Some(now);
+
+        // The kernel repeats the first segment until it is answered.
+        let repeated = self.open.get(&id).filter(|known| !known.is_accepted);
+        let connection = Connection {
+            port,
+            opened_in: period,
+            waits_since: repeated.and_then(|known| known.waits_since).or(Some(now)),
+            is_accepted: false,
+            is_answered: false,
+            is_broken: false,
+            is_silent: false,
+        };
+        self.open.insert(id, connection);
+    }
+
+    fn asked(&mut self, id: u64, now: Instant) {
+        let Some(connection) = self.open.get_mut(&id) else { return };
+        connection.waits_since.get_or_insert(now);
+        connection.is_silent = false;
+
+        self.service.request = Some(now);
+        if connection.is_broken {
+            self.service.broken = Some(now);
+            self.service.stale_request = Some(now);
+        }
+    }
+
+    fn answered(&mut self, id: u64, now: Instant) {
+        // A client may have closed its direction, and still read.
+        self.service.answer = Some(now);
+        if let Some(connection) = self.open.get_mut(&id) {
+            connection.waits_since = None;
+            connection.is_answered = true;
+        }
+    }
+
+    /// The destination has closed or reset it. `is_forced` is whether a fault has done that in its name.
+    fn ended(&mut self, id: u64, is_forced: bool, period: Option<FaultPeriod>, now: Instant) {
+        let Some(connection) = self.open.get_mut(&id).filter(|connection| !connection.is_broken) else {
+            return;
+        };
+        let has_met_fault = connection.opened_in != period;
+        if connection.is_answered && !has_met_fault && !is_forced {
+            return self.closed(id, now);
+        }
+
+        connection.is_broken = true;
+        connection.is_silent = false;
+        self.service.broken = Some(now);
+        if connection.waits_since.take().is_some() && has_met_fault {
+            self.service.stale_request = Some(now);
+        }
+    }
+
+    /// The source has closed or reset it.
+    fn closed(&mut self, id: u64, now: Instant) {
+        let Some(connection) = self.open.remove(&id) else { return };
+        if connection.is_broken {
+            self.service.broken = Some(now);
+        } else {
+            self.service.unanswered = self.service.unanswered.max(connection.unanswered(now));
+        }
+    }
+
+    fn service(&self, now: Instant) -> LinkService {
+        let waiting = self.open.values().filter_map(|connection| connection.unanswered(now)).max();
+        let stale = self.open.values().filter(|connection| connection.is_broken).count();
+        LinkService { unanswered: self.service.unanswered.max(waiting), stale, ..self.service }
+    }
+
+    /// Silences the first of every so many connections that wait for a reply. Returns their number.
+    fn silence(&mut self, one_in: usize) -> usize {
+        let waits = |one: &&mut Connection| one.is_accepted && !one.is_broken && one.waits_since.is_some();
+
+        let mut silenced = 0;
+        for connection in self.open.values_mut().filter(waits) {
+            let is_chosen = self.considered.is_multiple_of(one_in);
+            self.considered += usize::from(one_in > 1);
+            connection.is_silent |= is_chosen;
+            silenced += usize::from(is_chosen);
+        }
+        silenced
+    }
+}
+
+/// Reports the events of the connections of one link. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Tracker {
+    pub(super) connections: Arc<Mutex<Connections>>,
+    pub(super) faults: Faults,
+}
+
+impl Tracker {
+    fn period(&self) -> Option<FaultPeriod> {
+        self.faults.get().map(FaultActivity::period)
+    }
+
+    pub(super) fn opened(&self, id: u64, port: u16) {
+        let period = self.period();
+        self.connections.lock().opened(id, port, period, Instant::now());
+    }
+
+    pub(super) fn accepted(&self, id: u64) {
+        if let Some(connection) = self.connections.lock().open.get_mut(&id).filter(|one| !one.is_accepted) {
+            connection.is_accepted = true;
+            connection.waits_since = None;
+        }
+    }
+
+    pub(super) fn asked(&self, id: u64) {
+        self.connections.lock().asked(id, Instant::now());
+    }
+
+    pub(super) fn answered(&self, id: u64) {
+        self.connections.lock().answered(id, Instant::now());
+    }
+
+    /// The destination has closed or reset it.
+    pub(super) fn ended(&self, id: u64) {
+        let period = self.period();
+        self.connections.lock().ended(id, false, period, Instant::now());
+    }
+
+    /// A fault has ended it.
+    pub(super) fn broken(&self, id: u64) {
+        let period = self.period();
+        self.connections.lock().ended(id, true, period, Instant::now());
+    }
+
+    /// The source has closed it, or has got a reset, after which it sends nothing.
+    pub(super) fn closed(&self, id: u64) {
+        self.connections.lock().closed(id, Instant::now());
+    }
+
+    pub(super) fn is_silent(&self, id: u64) -> bool {
+        self.connections.lock().open.get(&id).is_some_and(|connection| connection.is_silent)
+    }
+}
+
+impl Links {
+    /// Lets the links tell connections that a fault has broken from those that end in order.
+    pub fn follow_faults(&self, faults: &FaultActivity) {
+        self.0.table.faults.get_or_init(|| faults.clone());
+    }
+
+    pub fn services(&self) -> BTreeMap<Link, LinkService> {
+        let now = Instant::now();
+        self.connections().into_iter().map(|(link, all)| (link, all.lock().service(now))).collect()
+    }
+
+    /// Holds the replies to the first of every so many connections of a link that wait for one. Each stays silent until its client
+    /// sends again or closes. Returns their number.
+    pub fn silence(&self, link: &Link, one_in: usize) -> usize {
+        self.connections().get(link).map_or(0, |all| all.lock().silence(one_in))
+    }
+
+    /// Lets the replies of all silent connections pass.
+    pub fn end_silence(&self) {
+        for all in self.connections().into_values() {
+            all.lock().open.values_mut().for_each(|connection| connection.is_silent = false);
+        }
+    }
+
+    /// The connection that has been silent for the longest time.
+    pub fn longest_silent(&self) -> Option<Silent> {
+        let mut silent = Vec::new();
+        for (link, all) in self.connections() {
+            for connection in all.lock().open.values().filter(|connection| connection.is_silent) {
+                let waited = connection.waits_since.map(|since| since.elapsed()).unwrap_or_default();
+                silent.push(Silent { link: link.clone(), port: connection.port, waited });
+            }
+        }
+        silent.into_iter().max_by_key(|one| one.waited)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use history::Nanos;
+
+    use super::*;
+
+    /// What is known after some events of one connection, which come 100 ms apart.
+    fn after(events: &str) -> String {
+        let mut connections = Connections::default();
+        let mut period = Some(FaultPeriod::BeforeFaults);
+        let mut now = Instant::now();
+
+        connections.opened(1, 80, period, now);
+        for event in events.split(' ') {
+            now += Duration::from_millis(100);
+            match event {
+                "ask" => connections.asked(1, now),
+                "answer" => connections.answered(1, now),
+                "end" => connections.ended(1, false, period, now),
+                "lose" => connections.ended(1, true, period, now),
+                "close" => connections.closed(1, now),
+                "fault" => period = Some(FaultPeriod::Healed { since: Nanos(1) }),
+                _ => assert_eq!(event, "wait"),
+            }
+        }
+
+        let service = connections.service(now);
+        let facts = [
+            (service.broken > service.answer, "broken"),
+            (service.stale_request.is_some(), "stale"),
+            (service.unanswered > service.answer, "unanswered"),
+        ];
+        Vec::from_iter(facts.into_iter().filter(|(is_so, _)| *is_so).map(|(_, fact)| fact)).join(" ")
+    }
+
+    #[test]
+    fn orderly_ends_are_told_from_failures() {
+        for (events, expected) in [
+            ("ask answer close", ""),
+            ("ask answer end", ""),
+            ("ask answer ask end wait wait wait", ""),
+            ("ask answer ask close wait wait wait", ""),
+            ("ask close answer", ""),
+            ("end", "broken"),
+            ("ask end", "broken"),
+            ("ask answer ask lose", "broken"),
+            ("ask answer fault end", "broken"),
+            ("ask answer fault end ask", "broken stale"),
+            ("ask answer fault ask end", "broken stale"),
+            ("ask close", "unanswered"),
+            ("ask answer ask wait wait wait", "unanswered"),
+            ("ask answer ask wait wait wait close", "unanswered"),
+            ("ask answer ask wait wait wait answer", ""),
+        ] {
+            assert_eq!(after(events), expected, "{events}");
+        }
+    }
+
+    #[test]
+    fn every_second_waiting_connection_is_silent_until_its_client_sends_again() {
+        let tracker = Tracker::default();
+        let is_silenced = |id| {
+            tracker.opened(id, 80);
+            tracker.accepted(id);
+            assert_eq!(tracker.connections.lock().silence(1), 0, "no connection waits");
+
+            tracker.asked(id);
+            tracker.connections.lock().silence(2);
+            let is_silent = tracker.is_silent(id);
+
+            tracker.asked(id);
+            assert!(!tracker.is_silent(id));
+            tracker.closed(id);
+            is_silent
+        };
+        assert_eq!([1, 2, 3, 4].map(is_silenced), [true, false, true, false]);
+    }
+}
