@@ -41,6 +41,8 @@ pub enum Occasion {
     Fault,
     /// It had got its stop signal.
     StopSignal,
+    /// An outage of a role that it needs, whose length the user had not chosen.
+    LongOutage,
 }
 
 impl RunEntry {

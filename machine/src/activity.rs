@@ -2,7 +2,7 @@
 //!
 //! It follows the events of the run. A fault is recorded before it is applied, so nothing that it causes is seen earlier.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use history::{FaultPhase, Nanos, RunEvent};
@@ -14,8 +14,15 @@ pub struct FaultActivity(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    active: BTreeSet<u32>,
+    /// With their starts.
+    active: BTreeMap<u32, Nanos>,
     last_change: Option<Nanos>,
+    /// When a fault last began while none was active.
+    last_disturbance: Nanos,
+    /// The latest of the heals, if each is moved on by the length of its fault.
+    backoff_end: Nanos,
+    /// The start of the last fault of each kind, and its heal.
+    last_of_kind: BTreeMap<String, (Nanos, Option<Nanos>)>,
 }
 
 /// The time between two changes of the faults. Two are equal only if nothing has happened in between.
@@ -30,8 +37,18 @@ impl FaultActivity {
     pub(crate) fn observe(&self, event: &RunEvent) {
         let mut state = self.0.lock();
         match event {
-            RunEvent::Fault { fault, phase: FaultPhase::Injected, .. } => _ = state.active.insert(*fault),
-            RunEvent::Fault { fault, phase: FaultPhase::Healed, .. } => _ = state.active.remove(fault),
+            RunEvent::Fault { time, fault, kind, phase: FaultPhase::Injected, .. } => {
+                if state.active.is_empty() {
+                    state.last_disturbance = *time;
+                }
+                state.active.insert(*fault, *time);
+                state.last_of_kind.insert(kind.clone(), (*time, None));
+            }
+            RunEvent::Fault { time, fault, kind, phase: FaultPhase::Healed, .. } => {
+                let start = state.active.remove(fault).unwrap_or(*time);
+                state.backoff_end = state.backoff_end.max(*time + time.saturating_sub(start));
+                state.last_of_kind.insert(kind.clone(), (start, Some(*time)));
+            }
             // A node can die of a fault after the heal, and is then started again.
             RunEvent::Exited { .. } | RunEvent::Started { .. } if state.last_change.is_some() => {}
             _ => return,
@@ -45,6 +62,22 @@ impl FaultActivity {
         if !std::mem::take(&mut state.active).is_empty() {
             state.last_change = Some(now);
         }
+    }
+
+    /// When a fault last began while none was active.
+    pub fn last_disturbance(&self) -> Nanos {
+        self.0.lock().last_disturbance
+    }
+
+    /// From when the time to recover counts. A client that doubles its pauses tries again within the length of the fault.
+    pub fn recovery_start(&self) -> Nanos {
+        let state = self.0.lock();
+        state.backoff_end.max(state.last_change.unwrap_or_default())
+    }
+
+    /// The start of the last fault with this name, and its heal.
+    pub fn last_of(&self, kind: &str) -> Option<(Nanos, Option<Nanos>)> {
+        self.0.lock().last_of_kind.get(kind).copied()
     }
 
     pub fn period(&self) -> FaultPeriod {
@@ -80,5 +113,8 @@ mod tests {
         assert_eq!(after(fault(5, 1, "healed")), FaultPeriod::Active { since: Nanos(5) });
         assert_eq!(after(fault(6, 2, "healed")), FaultPeriod::Healed { since: Nanos(6) });
         assert_eq!(after(start(7)), FaultPeriod::Healed { since: Nanos(7) });
+
+        assert_eq!(activity.last_disturbance(), Nanos(3));
+        assert_eq!(activity.recovery_start(), Nanos(8));
     }
 }

@@ -3,6 +3,8 @@
 //!
 //! Faults say here what they hit, before they do. The decision is recorded with the exit, so checking a stored
 //! run gives the same verdict. Log lines are never excused.
+//!
+//! In the long outage of a default run, a node may *give up* without any policy: the user has not chosen that length.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,6 +49,8 @@ pub(super) struct Excuses {
     pub(super) period: Duration,
     /// The disturbances by the position of their fault, each with its end once it has one.
     disturbances: BTreeMap<(u32, Disturbance), Option<Instant>>,
+    /// The fault in which nodes may give up.
+    long_outage: Option<u32>,
 }
 
 impl Excuses {
@@ -72,6 +76,19 @@ impl Excuses {
             ExitStatus::Code(0) => Err(NoExcuse::Success),
             ExitStatus::Code(code) => Err(NoExcuse::SignalBehindShell(code)),
         }
+    }
+
+    /// Whether an exit is that of a node which has lacked a role in the long outage. It may end as if it had no more work.
+    pub(super) fn has_given_up(&self, node: &NodeId, status: ExitStatus, now: Instant) -> bool {
+        let Some(fault) = self.long_outage else { return false };
+        let uses_roles = self.roles.of(node).is_some_and(|role| !role.needs.is_empty());
+        let was_stopped = self.disturbances.contains_key(&(fault, Disturbance::Node(node.clone())));
+        let is_recent = |((of, hit), end): (&(u32, Disturbance), &Option<Instant>)| {
+            *of == fault && self.concerns(hit, node) && end.is_none_or(|end| now <= end + self.period)
+        };
+
+        let is_own_exit = status.class() == ExitClass::Failure || status == ExitStatus::Code(0);
+        is_own_exit && uses_roles && !was_stopped && self.disturbances.iter().any(is_recent)
     }
 
     /// The active fault that concerns a node, or else the one that ended last.
@@ -115,6 +132,11 @@ impl Processes {
     pub fn begin_disturbances(&self, fault: FaultId, disturbances: impl IntoIterator<Item = Disturbance>) {
         self.state
             .send_modify(|state| disturbances.into_iter().for_each(|hit| state.excuses.begin(fault.0, hit)));
+    }
+
+    /// Lets the nodes that use what a fault stops give up. They are started again.
+    pub fn allow_giving_up(&self, fault: FaultId) {
+        self.state.send_modify(|state| state.excuses.long_outage = Some(fault.0));
     }
 
     /// Notes that a fault is healed.
@@ -178,8 +200,7 @@ mod tests {
             role
         });
 
-        let mut excuses =
-            Excuses { roles: Roles::new(roles.to_vec()), period: PERIOD, disturbances: BTreeMap::new() };
+        let mut excuses = Excuses { roles: Roles::new(roles.to_vec()), period: PERIOD, ..Excuses::default() };
         excuses.begin(7, hit);
         excuses
     }
@@ -214,6 +235,25 @@ mod tests {
             vec![Code(0), Code(1), Code(128), Code(134), Code(139), Code(255), Signal(9), Signal(15)];
         exits.retain(|exit| excuses.of_exit(&node("db1"), *exit, Instant::now()).is_ok());
         assert_eq!(exits, [Code(1), Code(128), Code(255)]);
+    }
+
+    #[test]
+    fn only_users_of_the_stopped_role_give_up_and_only_in_the_long_outage() {
+        let mut excuses = after(Disturbance::Node(node("db1")));
+        let now = Instant::now();
+        assert!(!excuses.has_given_up(&node("worker1"), Code(1), now));
+
+        excuses.long_outage = Some(7);
+        let mut nodes = vec!["etcd1", "db1", "worker1", "hook1"];
+        nodes.retain(|name| excuses.has_given_up(&node(name), Code(1), now));
+        assert_eq!(nodes, ["worker1", "hook1"]);
+
+        let mut exits = vec![Code(0), Code(1), Code(139), Signal(6)];
+        exits.retain(|exit| excuses.has_given_up(&node("worker1"), *exit, now));
+        assert_eq!(exits, [Code(0), Code(1)]);
+
+        excuses.end(now, |_, _| true);
+        assert!(!excuses.has_given_up(&node("worker1"), Code(1), now + 2 * PERIOD));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The state of the restart policy `on-failure`: whether a node is due to be started again after an
 //! [excused](super::excuses) exit, and after which pause. The policy `always` is the same, but also restarts after status 0.
+//! A node without a policy gets this state when it gives up in the long outage.
 
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ pub(super) struct OnFailure {
     /// Whether its last process has failed by itself, with an excuse, and none was started since.
     is_due: bool,
     has_failed: bool,
+    /// Whether the description has the policy.
+    pub(super) is_described: bool,
     pub(super) restarts_after_success: bool,
     last_start: Option<Instant>,
     pause: Duration,
@@ -56,7 +59,8 @@ impl Processes {
     /// Gives a node this policy. It takes effect with [`Self::excuse_exits`].
     pub fn restart_on_failure(&self, node: &NodeId, restarts_after_success: bool) {
         self.modify(node, |state| {
-            state.on_failure = Some(OnFailure { restarts_after_success, ..OnFailure::default() })
+            state.on_failure =
+                Some(OnFailure { is_described: true, restarts_after_success, ..OnFailure::default() })
         });
     }
 
@@ -75,7 +79,7 @@ impl Processes {
     }
 
     pub fn has_restart_policy(&self, node: &NodeId) -> bool {
-        self.get(node, |state| state.on_failure.is_some()).unwrap_or(false)
+        self.get(node, |state| state.on_failure.is_some_and(|policy| policy.is_described)).unwrap_or(false)
     }
 
     /// The time until a node is started again, if it is down after an excused exit.

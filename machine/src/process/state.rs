@@ -217,8 +217,10 @@ async fn record_exit(
     let refusal = state.borrow().nodes[node].refusal();
     let has_completed = state.borrow().nodes[node].completes_with(status);
     let is_expected = has_completed || refusal.is_some() || state.borrow().expects(node, status);
-    let excused_by = if is_expected { None } else { state.borrow().excuse(sink, node, status) };
-    let licensed = is_expected || excused_by.is_some();
+    let has_given_up = !is_expected && state.borrow().excuses.has_given_up(node, status, Instant::now());
+    let excused_by =
+        if is_expected || has_given_up { None } else { state.borrow().excuse(sink, node, status) };
+    let licensed = is_expected || has_given_up || excused_by.is_some();
 
     if !is_expected && state.borrow().nodes[node].reports_unsupported_call() {
         let detail = format!("{node} exited with \"Operation not supported\": {UNSUPPORTED_CALLS}");
@@ -237,6 +239,7 @@ async fn record_exit(
     entry.excused_by = excused_by;
     entry.is_restarted = has_completed;
     entry.failed_at = state.borrow().occasion(node, status).filter(|_| is_expected && !has_completed);
+    entry.failed_at = entry.failed_at.or(has_given_up.then_some(Occasion::LongOutage));
     sink.record_entry(entry).await;
 
     state.send_modify(|State { nodes, excuses, .. }| {
@@ -250,8 +253,8 @@ async fn record_exit(
             state.keep_newer(refusal);
         }
 
-        if let Some(policy) = state.on_failure.as_mut().filter(|_| has_completed || excused_by.is_some()) {
-            policy.ended(!has_completed);
+        if has_completed || has_given_up || excused_by.is_some() {
+            state.on_failure.get_or_insert_default().ended(!has_completed);
         }
 
         // Such an exit can come late, and disturb other roles after its fault is healed.
@@ -267,7 +270,7 @@ impl State {
     /// The fault by which the restart policy of a node excuses an exit. If it does not, the verdict says why.
     fn excuse(&self, sink: &EventSink, node: &NodeId, status: ExitStatus) -> Option<u32> {
         // The roles are known from the start of the load on.
-        self.nodes[node].on_failure.and(self.excuses.roles.of(node))?;
+        self.nodes[node].on_failure.filter(|policy| policy.is_described).and(self.excuses.roles.of(node))?;
 
         let excuse = self.excuses.of_exit(node, status, Instant::now());
         if let Err(why) = excuse {
