@@ -107,6 +107,10 @@ fn nemeses() -> Rows {
             "FAULT A -> B",
             "only these links: `partition api -> db`, `latency n1 <-> n2`, `lost-reply clients`",
         ),
+        (
+            "FAULT SIZE",
+            "the length of an outage, a latency, or the largest jump of a clock: `kill db 8s`, `latency 200ms`, `clock 500ms`",
+        ),
     ];
     let aims = aims.map(|(form, text)| (form.to_owned(), text.to_owned()));
     kinds.into_iter().chain(aims).chain(events).chain(scenarios()).collect()

@@ -89,9 +89,16 @@ impl Aim {
     pub(crate) async fn links(&self, cluster: &dyn Cluster) -> Result<Vec<Link>, Skip> {
         let roles = cluster.roles();
         let (from, to, and_back) = self.sides();
+
+        // Commands choose their nodes themselves, also among the other roles.
+        let mut reached = cluster.client_nodes();
+        if from != ALL && to != ALL {
+            reached.extend(roles.serving_nodes());
+        }
+
         let from = Group::named(from, &roles).map_err(Skip)?.ends(cluster).await?;
         let to = Group::named(to, &roles).map_err(Skip)?.ends(cluster).await?;
-        Ok(links_between(&from, &to, and_back, &roles))
+        Ok(links_between(&from, &to, and_back, &reached))
     }
 
     /// The links that it can mean, whichever nodes lead.
@@ -99,7 +106,7 @@ impl Aim {
         let ends =
             |name| Group::named(name, roles).map(|group| group.possible_ends(roles)).unwrap_or_default();
         let (from, to, and_back) = self.sides();
-        links_between(&ends(from), &ends(to), and_back, roles)
+        links_between(&ends(from), &ends(to), and_back, &roles.serving_nodes())
     }
 }
 
@@ -107,9 +114,8 @@ fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
 }
 
-/// Clients have links only with the nodes that serve them.
-fn links_between(from: &[Endpoint], to: &[Endpoint], and_back: bool, roles: &Roles) -> Vec<Link> {
-    let serving = roles.serving_nodes();
+/// Clients have links only with the `serving` nodes.
+fn links_between(from: &[Endpoint], to: &[Endpoint], and_back: bool, serving: &[NodeId]) -> Vec<Link> {
     let exists = |link: &Link| match (link.source.node(), link.destination.node()) {
         (Some(node), None) | (None, Some(node)) => serving.contains(node),
         (source, destination) => source != destination,
@@ -279,7 +285,7 @@ pub(crate) mod tests {
     proptest! {
         #[test]
         fn accepted_fault_is_read_as_it_is_printed(
-            text in "(kill|partition|operation|command)(@acked(:2)?)?( |:|db|n1|-|->|<->|→|\\||\\.leader|é){0,7}",
+            text in "(kill|partition|operation|command)(@acked(:2)?)?( |:|db|n1|-|->|<->|→|\\||\\.leader|é|8s|0.5|1ms){0,7}",
         ) {
             for nemesis in Nemesis::parse_each(&text).unwrap_or_default() {
                 prop_assert_eq!(nemesis.to_string().parse(), Ok(nemesis));

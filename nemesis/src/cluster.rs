@@ -16,7 +16,7 @@ use machine::links::Links;
 use machine::process::{Processes, Upgrade};
 use machine::tap::Observation;
 
-use crate::CustomFault;
+use crate::{CustomFault, Nemesis};
 
 /// Is called with the emptied data directory of a node that has no process.
 pub type Refill = Box<dyn FnOnce(&Path) -> io::Result<()> + Send>;
@@ -88,6 +88,26 @@ pub trait Cluster: Send + Sync + 'static {
     /// The nodes of other roles that are usually deployed on one host with this node of the main role.
     fn colocated(&self, _node: &NodeId) -> Vec<NodeId> {
         Vec::new()
+    }
+
+    /// The nodes whose links the faults of clients hit, unless they name one.
+    fn client_nodes(&self) -> Vec<NodeId> {
+        self.roles().serving_nodes()
+    }
+
+    /// Whether the clients are written for faults, and so have to give up a connection that stays silent.
+    fn expects_timeouts(&self) -> bool {
+        false
+    }
+
+    /// Whether this is the long outage that shakedown chose, in which nodes may give up.
+    fn is_own_outage(&self, _fault: &Nemesis) -> bool {
+        false
+    }
+
+    /// The largest difference between the wall clocks of two nodes that the system tolerates.
+    fn clock_offset(&self) -> Option<Duration> {
+        None
     }
 
     /// The links between nodes, and between clients and nodes.

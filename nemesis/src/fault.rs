@@ -100,6 +100,7 @@ pub(crate) struct Request<'a> {
     pub(crate) id: FaultId,
     pub(crate) kind: Kind,
     pub(crate) argument: Option<&'a str>,
+    pub(crate) size: Option<Duration>,
     /// The variant of the fault after [`Request::split_variant`], or nothing.
     pub(crate) variant: &'a str,
     pub(crate) selector: &'a str,

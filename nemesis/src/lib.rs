@@ -36,6 +36,7 @@ pub mod runner;
 pub mod schedule;
 mod selection;
 pub mod situations;
+mod size;
 mod trigger;
 
 pub use aim::{Aim, names_in};
@@ -48,4 +49,5 @@ pub use internal::cluster::{CustomFault, RequestError};
 pub use nemesis::{Nemesis, UnknownNemesis};
 pub use process::on_failure::restart_failed_nodes;
 pub use recovery::heal_everything;
+pub use size::Size;
 pub use trigger::{Event, Trigger};

@@ -1,32 +1,38 @@
-//! A fault as requested on the command line: its kind, its aim, its argument, and the event that it waits for.
+//! A fault as requested on the command line: its kind, its aim, its size, its argument, and the event that it waits for.
 
 use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
+use std::time::Duration;
 
 use regex_lite::Regex;
 
 use crate::fault::list;
 use crate::faults::description::Argument;
-use crate::{Aim, Kind, Trigger};
+use crate::{Aim, Kind, Size, Trigger, size};
 
 /// A kind of fault with its argument or its trigger: `kill`, `command:./drain.sh`, `kill@acked:3`.
 ///
-/// An aim stands before an argument, which may contain anything: `kill db`, `kill@acked db`, `kill db:REGEX`.
+/// An aim and a size stand before an argument, which may contain anything: `kill db`, `kill@acked db`, `kill db 8s:REGEX`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Nemesis {
     kind: Kind,
     argument: Option<String>,
     trigger: Option<Trigger>,
     aim: Option<Aim>,
+    size: Option<Duration>,
 }
 
 impl Nemesis {
     /// Parses a fault whose aim may have alternatives: `kill api|worker` is `kill api` and `kill worker`.
     pub fn parse_each(text: &str) -> Result<Vec<Self>, UnknownNemesis> {
         let kind = Kind::find(text).ok_or_else(|| UnknownNemesis::Kind(text.to_owned()))?;
-        let (rest, aim) = split_aim(kind, &text[kind.name().len()..]);
-        let nemesis = Self::with(kind, rest).map_err(UnknownNemesis::Invalid)?;
+        let (rest, words) = split_aim(kind, &text[kind.name().len()..]);
+        let (aim, size) = words.map(size::split).unwrap_or_default();
+
+        let mut nemesis = Self::with(kind, rest).map_err(UnknownNemesis::Invalid)?;
+        nemesis.size =
+            size.map(|size| size::parse(kind, size)).transpose().map_err(UnknownNemesis::Invalid)?;
         let Some(aim) = aim else { return Ok(vec![nemesis]) };
 
         let aims = Aim::parse_each(aim).map_err(UnknownNemesis::Invalid)?;
@@ -54,6 +60,20 @@ impl Nemesis {
 
     pub fn aim(&self) -> Option<&Aim> {
         self.aim.as_ref()
+    }
+
+    pub fn size(&self) -> Option<Duration> {
+        self.size
+    }
+
+    /// Its size, if that says how long it lasts.
+    pub fn length(&self) -> Option<Duration> {
+        self.size.filter(|_| self.kind.size() == Some(Size::Length))
+    }
+
+    #[must_use]
+    pub fn with_size(&self, size: Option<Duration>) -> Self {
+        Self { size, ..self.clone() }
     }
 
     pub fn without_aim(&self) -> Self {
@@ -112,7 +132,7 @@ impl Nemesis {
 
     /// Waits for the same event, but only holds it.
     pub(crate) fn control(self) -> Self {
-        Self { kind: Kind::Hold, ..self }
+        Self { kind: Kind::Hold, size: None, ..self }
     }
 
     pub fn needs_disks(&self) -> bool {
@@ -143,7 +163,7 @@ impl Nemesis {
     }
 }
 
-/// Splits the text after the name of a kind into its argument or event, and its aim.
+/// Splits the text after the name of a kind into its argument or event, and its aim with its size.
 fn split_aim(kind: Kind, text: &str) -> (&str, Option<&str>) {
     if text.starts_with(' ') {
         let (aim, rest) = text.split_at(text.find([':', '@']).unwrap_or(text.len()));
@@ -160,13 +180,14 @@ fn split_aim(kind: Kind, text: &str) -> (&str, Option<&str>) {
 /// A kind without an argument.
 impl From<Kind> for Nemesis {
     fn from(kind: Kind) -> Self {
-        Self { kind, argument: None, trigger: None, aim: None }
+        Self { kind, argument: None, trigger: None, aim: None, size: None }
     }
 }
 
 impl fmt::Display for Nemesis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let aim = self.aim().map(|aim| format!(" {aim}")).unwrap_or_default();
+        let words = self.aim().map(Aim::to_string).into_iter().chain(self.size.map(size::shown));
+        let aim = String::from_iter(words.map(|word| format!(" {word}")));
         match (&self.argument, self.trigger) {
             (Some(argument), _) => write!(f, "{}{aim}:{argument}", self.kind),
             (None, Some(trigger)) => write!(f, "{}@{trigger}{aim}", self.kind),

@@ -1,7 +1,7 @@
 //! Chooses the nodes of a process fault: `one`, `leader`, `working-leader`, `minority`, `majority`, `all`, or `nodes n1
 //! n2`. Leaders and majorities are those of one role: the role of the aim, or else the main role.
 
-use history::NodeId;
+use history::{NodeId, Role};
 use machine::SeededRng;
 use machine::wait::retry;
 use tokio::sync::OwnedMutexGuard;
@@ -28,7 +28,9 @@ impl Request<'_> {
             _ if self.selector.starts_with(NODES_PREFIX) => Group::All,
             Some(Aim::Nodes(name)) => Group::named(name, &roles).map_err(Skip)?,
             _ if ["all", "any"].contains(&self.selector) => {
-                let hit = roles.all().iter().filter(|role| !role.is_spared || self.kind.affects_links());
+                // With roles, only the last restart has no aim. It must not cure a process that is stuck.
+                let is_left_alone = |role: &Role| role.is_spared || roles.is_dependent(role);
+                let hit = roles.all().iter().filter(|role| !is_left_alone(role) || self.kind.affects_links());
                 return Ok(hit.flat_map(|role| role.nodes.clone()).collect());
             }
             _ => roles.main().map_or(Group::All, Group::Role),

@@ -94,6 +94,8 @@ pub struct Properties<'a> {
     pub start_timeout: Duration,
     /// The election timeout of the nodes. Fault durations scale with it.
     pub election_timeout: Duration,
+    /// The largest difference between the wall clocks of two nodes that it tolerates.
+    pub clock_offset: Option<Duration>,
     /// How long a client waits for a response.
     pub request_timeout: Duration,
     /// The consistency of single operations, if it is weaker than that of the workloads.
@@ -129,6 +131,7 @@ impl Properties<'static> {
         framing: None,
         start_timeout: Duration::from_secs(30),
         election_timeout: Duration::from_secs(1),
+        clock_offset: None,
         request_timeout: Duration::from_secs(1),
         claim: None,
         survives_wrong_bytes: false,

@@ -38,6 +38,7 @@ fn add_faults(page: &mut Page) {
         if kind.fewest_nodes() > 1 {
             facts.push(format!("Nodes: at least {}", kind.fewest_nodes()));
         }
+        facts.extend(kind.size().map(|size| format!("Size: {size}")));
         if !kind.selectors().is_empty() {
             facts.push(format!("Selectors: {}", codes(kind.selectors())));
         }

@@ -33,7 +33,8 @@ pub(crate) const CLOCK: Description = Description {
     needs: &[Need::Clock(Area::Wall)],
     selectors: &["leader", "leader", "one", "minority", "majority", "all"],
     details: "A clock jumps by milliseconds to days, or runs up to twice as fast or half as fast, \
-              differently on each node. All processes of a node share its clock. Readings and absolute \
+              differently on each node. With a size, or the `clock_offset` of a description, it only jumps, \
+              and no further than that allows. All processes of a node share its clock. Readings and absolute \
               deadlines follow that clock; the CPU's counter and io_uring do not. The fault counts as \
               missing if no server reads the clock during the load, or if a program of a node cannot be \
               given the clock. Verified by a probe that reads the same clock.",
@@ -67,7 +68,9 @@ const MONOTONIC_JUMP_SECONDS: (f64, f64) = (0.01, 600.0);
 
 /// The variant for scenarios and compositions: a jump back, which prolongs every lease that is measured with this clock.
 pub(crate) const BACK: &str = "back";
-const MINUTE_BACK: Movement = Movement::Jump(-60_000_000_000);
+const BACK_JUMP: Duration = Duration::from_secs(60);
+/// Under a limit, half of the jumps reach it, and the others are at least this share of it.
+const LEAST_SHARE: f64 = 0.1;
 
 struct WrongClock {
     area: Area,
@@ -113,12 +116,23 @@ impl Fault for WrongClock {
                 && processes.clock(node).is_some_and(|clock| clock.claim(area).is_some())
         };
         let victims = Victims::choose(request, cluster, &eligible).await?;
+
+        // Two nodes can be wrong in opposite directions.
+        let tolerated = cluster.clock_offset().filter(|_| area == Area::Wall).map(|offset| offset / 2);
+        let limit = request.size.or(tolerated);
+
         let (mut rng, mut clocks) = (request.rng(), Vec::new());
         for node in victims.nodes.clone() {
             let Some(clock) = processes.clock(&node) else { continue };
             let Some(_claim) = clock.claim(area) else { continue };
             let id = request.id.0;
-            let movement = if request.variant == BACK { MINUTE_BACK } else { draw(&mut rng, area) };
+            let movement = match limit {
+                _ if request.variant == BACK => {
+                    Movement::Jump(-nanoseconds(limit.unwrap_or(BACK_JUMP).min(BACK_JUMP).as_secs_f64()))
+                }
+                Some(limit) => draw_within(limit, &mut rng, area),
+                None => draw(&mut rng, area),
+            };
             let pages = processes.server_pages(&node);
             let readings_before = clock.wrong_readings(&pages, area);
             clocks.push(ChangedClock {
@@ -214,8 +228,24 @@ impl ChangedClock {
     }
 }
 
+fn nanoseconds(seconds: f64) -> i64 {
+    (seconds * 1e9) as i64
+}
+
+/// No drift: its error would grow for as long as the heal is delayed.
+fn draw_within(limit: Duration, rng: &mut SeededRng, area: Area) -> Movement {
+    let share = if rng.one_in(2) { 1.0 } else { rng.log_even(LEAST_SHARE, 1.0) };
+    let length = nanoseconds(limit.as_secs_f64() * share);
+    if area == Area::Monotonic {
+        return Movement::Jump(length);
+    }
+
+    let by_ns = if rng.one_in(2) { -length } else { length };
+    let period = Duration::from_secs_f64(rng.log_even(STROBE_SECONDS.0, STROBE_SECONDS.1));
+    if rng.one_in(4) { Movement::Strobe(by_ns, period) } else { Movement::Jump(by_ns) }
+}
+
 fn draw(rng: &mut SeededRng, area: Area) -> Movement {
-    let nanoseconds = |seconds: f64| (seconds * 1e9) as i64;
     if area == Area::Monotonic {
         let by_ns = nanoseconds(rng.log_even(MONOTONIC_JUMP_SECONDS.0, MONOTONIC_JUMP_SECONDS.1));
         let rate = rng.log_even(DRIFT.0, DRIFT.1);
@@ -240,6 +270,18 @@ fn draw(rng: &mut SeededRng, area: Area) -> Movement {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn jumps_reach_their_limit_in_both_directions_and_never_exceed_it() {
+        let mut rng = SeededRng::new(1);
+        let jump = |_| match draw_within(Duration::from_millis(250), &mut rng, Area::Wall) {
+            Movement::Jump(by_ns) | Movement::Strobe(by_ns, _) => by_ns,
+            other => panic!("{other}"),
+        };
+        let jumps = Vec::from_iter((0..200).map(jump));
+        assert_eq!(jumps.iter().min(), Some(&-250_000_000));
+        assert_eq!(jumps.iter().max(), Some(&250_000_000));
+    }
 
     #[test]
     fn wall_clock_changes_cover_all_movements_and_magnitudes() {

@@ -203,6 +203,11 @@ impl Kind {
         ends || restarts || limits || self.has(Need::Pausing) || self.clock().is_some()
     }
 
+    /// Whether nodes can have a new process after it.
+    pub(crate) fn restarts_nodes(self) -> bool {
+        self.affects_processes() && !self.has(Need::Pausing) && self.clock().is_none()
+    }
+
     /// Whether it works on links, and so can be aimed at one.
     pub fn affects_links(self) -> bool {
         let is_between_nodes = self.needs_peer_addresses() || self.needs_switch();

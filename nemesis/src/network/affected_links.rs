@@ -40,6 +40,20 @@ impl AffectedLinks {
         self.all.iter().for_each(|link| links.impose(self.fault, link, rule));
     }
 
+    /// Lets the first of every so many waiting connections of clients stay silent, if these have to give up by themselves.
+    /// Returns a clause for the evidence.
+    pub(crate) fn silence(&self, cluster: &dyn Cluster, one_in: usize) -> String {
+        let nodes =
+            nodes_of(&Vec::from_iter(self.all.iter().filter(|link| !link.is_between_nodes()).cloned()));
+        let silence = |node: &NodeId| cluster.links().silence(&Link::new(Endpoint::Clients, node), one_in);
+
+        match nodes.iter().filter(|_| cluster.expects_timeouts()).map(silence).sum() {
+            0 => String::new(),
+            1 => "; 1 connection stays silent".to_owned(),
+            silent => format!("; {silent} connections stay silent"),
+        }
+    }
+
     /// How much a counter has grown since they were chosen.
     pub(crate) fn grown(&self, cluster: &dyn Cluster, counter: fn(&LinkStats) -> usize) -> usize {
         let after = cluster.links().stats();

@@ -43,7 +43,7 @@ pub(crate) const LATENCY: Description = Description {
     name: "latency",
     summary: "adds latency and jitter to links between nodes",
     needs: &[Need::NETWORK],
-    details: "The delay is 0.1 to 0.8 election timeouts, plus a jitter of at most the same length. Bytes \
+    details: "Without a size, the delay is 0.1 to 0.8 election timeouts, plus a jitter of at most the same length. Bytes \
               stay in order. Verified by probes that arrive late.",
     ..BANDWIDTH
 };
@@ -93,7 +93,10 @@ impl Fault for LinkFault {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let links = AffectedLinks::choose(request, cluster).await?;
         let mut rng = request.rng();
-        let rule = draw(request.kind, cluster.election_timeout(), &mut rng);
+        let rule = match request.size {
+            Some(latency) => Rule::late(latency, Duration::ZERO),
+            None => draw(request.kind, cluster.election_timeout(), &mut rng),
+        };
         let scope = Scope::of_links(request, cluster, &links.all, &[]);
         let scope = if rule == Rule::OPEN { scope } else { scope.with(rule) };
         Ok((scope, Box::new(Self { kind: request.kind, links, rule, rng, probes: Vec::new() })))

@@ -4,7 +4,8 @@
 //! stream that was not reset. Half of all partitions reset the connections of the separated nodes, and `strand-leader`
 //! always does. In a *black hole* the bytes never arrive: connections seem to be established while it is active, and
 //! the heal resets them with everything that waited in them. Clients can reach separated nodes, unless the partition is
-//! between clients and nodes. Packets are not reordered.
+//! between clients and nodes. Packets are not reordered. If the clients expect faults, some of their waiting connections
+//! stay silent after a partition, as if the server had gone.
 //!
 //! With a switch the packets are dropped and the sender retransmits them, so a black hole equals any other cut, except
 //! for clients.
@@ -60,7 +61,8 @@ pub(crate) const PARTITION: Description = Description {
     }),
     is_fast: true,
     details: "Half of all partitions also reset the connections. With `--net switch`, packets between nodes \
-              are dropped, and TCP sends them again. Verified by probes that do not arrive.",
+              are dropped, and TCP sends them again. For commands that expect faults, every second connection that \
+              waits for a reply at the heal stays silent, until its client sends again or closes. Verified by probes that do not arrive.",
     ..Description::new(
         "partition",
         "cuts the network between nodes, or between clients and a node; what was sent is delivered after the heal",
@@ -94,11 +96,14 @@ pub(crate) const ALL_CLIENTS: &str = "clients-all";
 
 /// One in so many partitions resets connections.
 const RESETS_ONE_IN: usize = 2;
+/// One in so many connections of clients that wait at the heal stays silent. The others show what a client does when bytes flow again.
+const SILENT_ONE_IN: usize = 2;
 
 #[derive(Debug)]
 pub(crate) struct Partition {
     links: AffectedLinks,
     resets: Resets,
+    silences: bool,
     /// The number of probes that passed before the cut.
     passed_before: usize,
 }
@@ -131,7 +136,9 @@ impl Fault for Partition {
         let mut scope = Scope::of_links(request, cluster, &cut, &cut).with(words);
         // No client can expect an answer.
         scope.leaves_quorum &= request.kind != Kind::Idle;
-        let fault = Self { links: AffectedLinks::new(request, cluster, cut), resets, passed_before: 0 };
+
+        let links = AffectedLinks::new(request, cluster, cut);
+        let fault = Self { links, resets, silences: request.kind == Kind::Partition, passed_before: 0 };
         Ok((scope, Box::new(fault)))
     }
 
@@ -170,7 +177,8 @@ impl Fault for Partition {
             // A connection checks for resets before its rule, so nothing that waited is sent.
             self.links.all.iter().for_each(|link| cluster.links().reset(link));
         }
-        self.links.reopen(cluster).await
+        let silent = if self.silences { self.links.silence(cluster, SILENT_ONE_IN) } else { String::new() };
+        Ok(self.links.reopen(cluster).await? + &silent)
     }
 }
 

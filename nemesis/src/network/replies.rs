@@ -41,10 +41,10 @@ pub(crate) const LOST_REPLY: Description = Description {
 
 pub(crate) const LATE_REPLY: Description = Description {
     name: "late-reply",
-    summary: "holds back one reply of each connection, until its client sends again or the fault ends",
+    summary: "holds back one reply of each connection, until its client sends again",
     details: "It finds clients that keep a connection after a timeout, and take the late reply for that of \
-              their next request. One of the next 16 replies is affected, also in a handshake. Links and \
-              limits are those of `lost-reply`. Verified by a probe whose reply arrives only after a second \
+              their next request. One of the next 16 replies is affected, also in a handshake. The heal \
+              releases it, except for commands that expect faults: those need a timeout. Links and limits are those of `lost-reply`. Verified by a probe whose reply arrives only after a second \
               request.",
     ..LOST_REPLY
 };
@@ -59,6 +59,9 @@ const HITS_LIMIT: usize = 32;
 /// Until a reply is affected, the limit of positions is halved so often in each election timeout. A link with few
 /// requests would not be hit otherwise.
 const HALVINGS_PER_UNIT: u32 = 8;
+/// Most replies to a worker are empty polls and acknowledgements, and after one loss it often pauses for seconds. So its first loss
+/// waits for a longer reply, which may carry a job, for at most this part of an election timeout.
+const DELIVERY_WAIT: f64 = 0.75;
 const COUNT_INTERVAL: Duration = Duration::from_millis(10);
 /// The time for the first probe, without the delays of its link.
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
@@ -66,6 +69,9 @@ const PROBE_LIMIT: Duration = Duration::from_secs(1);
 struct ReplyFault {
     links: AffectedLinks,
     is_late: bool,
+    awaits_delivery: bool,
+    /// A clause on the connections that stay silent.
+    silent: String,
 }
 
 #[async_trait]
@@ -85,8 +91,16 @@ impl Fault for ReplyFault {
         }
 
         let scope = Scope::of_links(request, cluster, &links, &[]);
+        let is_late = request.kind == Kind::LateReply;
+
+        let roles = cluster.roles();
+        let is_of_worker = |link: &Link| {
+            link.source.node().and_then(|node| roles.of(node)).is_some_and(|role| roles.is_worker(role))
+        };
+        let awaits_delivery = !is_late && links.iter().all(is_of_worker);
+
         let links = AffectedLinks::new(request, cluster, links);
-        Ok((scope, Box::new(Self { links, is_late: request.kind == Kind::LateReply })))
+        Ok((scope, Box::new(Self { links, is_late, awaits_delivery, silent: String::new() })))
     }
 
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
@@ -113,7 +127,14 @@ impl Fault for ReplyFault {
                 HITS_LIMIT.. => break,
                 _ => 0,
             };
+            self.awaits_delivery &= self.hits(cluster) == 0
+                && begin.elapsed() < cluster.election_timeout().mul_f64(DELIVERY_WAIT);
             self.links.impose(cluster.links(), self.rule(halvings));
+        }
+
+        // The length of the fault follows from the server, and may be far below the timeout of a client.
+        if self.is_late {
+            self.silent = self.links.silence(cluster, 1);
         }
         cluster.links().lift(self.links.fault);
         Ok(())
@@ -132,7 +153,7 @@ impl Fault for ReplyFault {
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
         cluster.links().lift(self.links.fault);
         Ok(match probe_until(cluster.links(), &self.links.all, ReplyProbe::Answered).await? {
-            Some(link) => format!("a request over {link} was answered"),
+            Some(link) => format!("a request over {link} was answered{}", self.silent),
             None => "its links are still affected by other faults".to_owned(),
         })
     }
@@ -143,7 +164,10 @@ impl ReplyFault {
         let within = |limit: u16| limit.unbounded_shr(halvings).max(1);
         match self.is_late {
             true => Rule::holding_reply_within(within(LATE_POSITION_LIMIT)),
-            false => Rule::losing_reply_within(within(POSITION_LIMIT)),
+            false => Rule {
+                spares_short_replies: self.awaits_delivery,
+                ..Rule::losing_reply_within(within(POSITION_LIMIT))
+            },
         }
     }
 

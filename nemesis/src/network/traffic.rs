@@ -74,7 +74,12 @@ pub(crate) fn busy_links(links: &Links, roles: &Roles) -> Vec<BusyLink> {
 pub(crate) async fn visit(number: usize, kind: Kind, seed: u64, cluster: &dyn Cluster) -> Result<Aim, Skip> {
     let roles = cluster.roles();
     let mut busy = busy_links(cluster.links(), &roles);
-    busy.retain(|link| !link.aim().possible_links(&roles).is_empty());
+    let reached = cluster.client_nodes();
+    let is_used = |link: &Link| link.destination.node().is_some_and(|node| reached.contains(node));
+    busy.retain(|busy| match busy.aim().concerns_clients() {
+        true => busy.links.iter().any(is_used),
+        false => !busy.aim().possible_links(&roles).is_empty(),
+    });
     busy.retain(|busy| !busy.links.iter().any(|link| is_spared(link, &roles)));
     busy.retain(|link| link.has_replies || !kind.affects_replies());
     busy.retain(|link| kind.affects_client_links() || !link.aim().concerns_clients());

@@ -1,4 +1,5 @@
-//! Carries out the restart policy `on-failure`: starts a node again after an excused exit, as a service manager would.
+//! Carries out the restart policy `on-failure`: starts a node again after an excused exit, as a service manager would. So it
+//! does for a node without the policy that has given up in the long outage.
 //!
 //! A node that a fault has ended stays down until that fault is healed. The lock of a node is held only for its
 //! start, so faults can hit it while it gets ready.
@@ -8,20 +9,19 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use history::{NodeId, RunEvent};
 use machine::process::{ProcessError, READY_LIMIT};
+use machine::wait::POLL_INTERVAL;
 use machine::{Answer, EventSink};
 use tokio::time::sleep;
 
 use super::restart::start;
 use crate::Cluster;
 
-/// Applies the policy to the nodes that have it, until the result is dropped.
+/// Starts the nodes whose exits were excused, until the result is dropped.
 pub fn restart_failed_nodes(cluster: Arc<dyn Cluster>, sink: EventSink) -> Answer<'static, ()> {
     cluster.processes().excuse_exits(cluster.roles(), cluster.election_timeout());
 
     Box::pin(async move {
-        let mut nodes = cluster.processes().nodes();
-        nodes.retain(|node| cluster.processes().has_restart_policy(node));
-
+        let nodes = cluster.processes().nodes();
         let watchers = Vec::from_iter(nodes.iter().map(|node| watch(&*cluster, &sink, node)));
         join_all(watchers).await;
     })
@@ -45,6 +45,11 @@ async fn watch(cluster: &dyn Cluster, sink: &EventSink, node: &NodeId) {
 async fn restart(cluster: &dyn Cluster, node: &NodeId) -> Result<(), ProcessError> {
     let processes = cluster.processes();
     sleep(processes.restart_pause(node).unwrap_or_default()).await;
+
+    // Without a policy, a node is not written to start before what it needs is back.
+    while !processes.has_restart_policy(node) && processes.is_disturbed(node) {
+        sleep(POLL_INTERVAL).await;
+    }
 
     // A fault may have started or removed it meanwhile.
     let lock = processes.lock(node).await?;

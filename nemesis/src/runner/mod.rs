@@ -130,7 +130,7 @@ pub fn run<'a>(
         let mut lives = JoinSet::new();
         let mut begun = done;
         let limits = waiting::limits(schedule);
-        let mut pace = Pace::new(schedule);
+        let mut pace = Pace::new(schedule, runner.cluster.roles());
         for (index, fault) in (0..).zip(schedule.iter().cloned()).skip(done) {
             let moment = begin + Duration::from(fault.at).saturating_sub(elapsed);
             let latest_start = begin + limits[begun].saturating_sub(elapsed);
@@ -335,6 +335,7 @@ impl Record<'_> {
             id: FaultId(self.index),
             kind: self.nemesis.kind(),
             argument: self.nemesis.argument(),
+            size: self.nemesis.size(),
             variant: "",
             selector,
             aim: self.aim.as_ref(),
@@ -379,7 +380,11 @@ impl Record<'_> {
             cluster.open_writes(true).await;
         }
 
-        let early_heal = (!self.is_script()).then(|| self.runner.early_heal.subscribe());
+        let length = self.nemesis.length();
+        let early_heal = (!self.is_script() && length.is_none()).then(|| self.runner.early_heal.subscribe());
+        if cluster.is_own_outage(&self.nemesis) {
+            cluster.processes().allow_giving_up(FaultId(self.index));
+        }
         cluster.processes().begin_disturbances(FaultId(self.index), touched.disturbances());
         // Recorded before the fault is applied, so that the recorded time is never too short.
         self.record(FaultPhase::Injected, nodes, Some(scope.leaves_quorum), choice.clone(), scope.detail)
@@ -400,6 +405,10 @@ impl Record<'_> {
         match verified {
             Ok(evidence) => {
                 self.record(FaultPhase::Verified, nodes, None, fault.last_step(), evidence + &at_line).await;
+
+                // A length counts from here. The schedule has less after `--shrink`, and more if the fault waits for an event.
+                let planned = Duration::from(self.scheduled.duration);
+                let until = length.map_or(until, |length| Instant::now() + length.min(planned));
                 self.keep_active(&mut *fault, nodes, &mut leaders, until, early_heal.as_ref()).await;
 
                 let hit = fault.touched().unwrap_or(touched).disturbed_since(&counters, cluster.links());

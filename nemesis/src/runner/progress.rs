@@ -8,17 +8,20 @@
 //! or with an overlap.
 //!
 //! Behind a [`Gate`](super::Gate) steps keep their gaps too, and are left out only to make room for generated scenarios.
+//!
+//! The restarts of dependent roles open a schedule. Those that are late must not take the time of the faults that they precede.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use history::{Nanos, ScheduledFault};
+use history::{Nanos, Roles, ScheduledFault};
 use internal::situations::is_case;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Rules, Runner, Served};
 use crate::Nemesis;
+use crate::schedule::restarts_dependent;
 
 /// The longest wait after the heal, in election timeouts. A system may stay unavailable until the next fault.
 const WAIT_UNITS: u32 = 6;
@@ -50,12 +53,23 @@ pub(super) struct Pace<'a> {
     kinds: BTreeMap<&'a str, usize>,
     overlaps: usize,
     last_case: Option<Nanos>,
+    roles: Roles,
+    /// The planned start of the last restart of a dependent role, and the kinds and selectors of those so far.
+    last_restart: Nanos,
+    restarts: BTreeSet<[&'a str; 2]>,
 }
 
 impl<'a> Pace<'a> {
-    pub(super) fn new(schedule: &[ScheduledFault]) -> Self {
+    pub(super) fn new(schedule: &[ScheduledFault], roles: Roles) -> Self {
         let last_case = schedule.iter().rfind(|fault| is_case(&fault.kind));
-        Self { last_case: last_case.map(|case| case.at), ..Self::default() }
+        let last_restart =
+            schedule.iter().rfind(|fault| restarts_dependent(&fault.kind, &fault.selector, &roles));
+        Self {
+            last_case: last_case.map(|case| case.at),
+            last_restart: last_restart.map(|fault| fault.at).unwrap_or_default(),
+            roles,
+            ..Self::default()
+        }
     }
 
     /// Waits until the first fault of `rest` may be started with the delay that is returned; `None` if it is left out.
@@ -96,6 +110,10 @@ impl<'a> Pace<'a> {
             if is_before_case { Some(planned_start) } else { progress.as_ref().map(|progress| progress.end) };
 
         self.is_disturbed = is_needed || limit.is_none_or(|limit| Instant::now() <= limit.max(latest_start));
+        if self.is_repeated_restart(&rest[0]) {
+            self.is_disturbed &=
+                Instant::now() <= planned_start + Duration::from(self.last_restart - rest[0].at);
+        }
         if let Some(gate) = gate.as_ref().filter(|_| self.is_disturbed) {
             tokio::select! {
                 biased;
@@ -107,6 +125,10 @@ impl<'a> Pace<'a> {
         self.step_end = end;
         self.delay = self.is_disturbed.then(|| planned_start.elapsed());
         self.delay
+    }
+
+    fn is_repeated_restart(&mut self, ScheduledFault { kind, selector, .. }: &'a ScheduledFault) -> bool {
+        restarts_dependent(kind, selector, &self.roles) && !self.restarts.insert([kind, selector])
     }
 
     /// Counts a fault, and returns whether the run needs it.

@@ -70,6 +70,8 @@ pub(super) struct DraftedStep {
     pub(super) kind: String,
     /// The part of its length to which it can be shortened.
     pub(super) least_factor: f64,
+    /// Whether one of its faults has a length as its size. It is left out rather than shortened.
+    pub(super) has_length: bool,
 }
 
 /// The part of a load in which random faults can be, in seconds.
@@ -138,6 +140,15 @@ pub(super) fn lay_out(
     let end = end_before(&cases);
     placed.retain(|(at, step)| at + step.length <= end + ROUNDING);
 
+    // Only now, so that the order has no effect on which steps have room.
+    if placed.iter().any(|(_, step)| step.restarts_dependent(&setting.roles)) {
+        let mut steps = Vec::from_iter(placed.into_iter().map(|(_, step)| step));
+        steps.order_by_key(|step| !step.restarts_dependent(&setting.roles));
+
+        placed = in_sequence(steps, load.start, setting.timing.quiet);
+        placed.retain(|(at, _)| *at < setting.time_limit.as_secs_f64());
+    }
+
     let faults = placed.into_iter().flat_map(|(start, step)| {
         step.faults.into_iter().map(move |Drafted { at, duration, kind, selector, seed }| ScheduledFault {
             at: milliseconds(start + at),
@@ -157,6 +168,10 @@ impl DraftedStep {
     }
 
     pub(super) fn multiply(&mut self, factor: f64) {
+        if self.has_length {
+            return;
+        }
+
         self.length *= factor;
         self.until_next *= factor;
         for fault in &mut self.faults {
@@ -166,8 +181,8 @@ impl DraftedStep {
     }
 }
 
-/// Each step with its start. One that would overlap a fault-free time moves to the next period, and is shortened if it is
-/// longer than that. The first period begins with the load.
+/// Each step with its start. One that would overlap a fault-free time moves to the next period, and is shortened or left out if
+/// it is longer than that. The first period begins with the load.
 fn in_sequence(steps: Vec<DraftedStep>, start: f64, quiet: Option<Quiet>) -> Vec<(f64, DraftedStep)> {
     let mut next = start;
     let place = |mut step: DraftedStep| {
@@ -178,14 +193,17 @@ fn in_sequence(steps: Vec<DraftedStep>, start: f64, quiet: Option<Quiet>) -> Vec
             let period = quiet.period.as_secs_f64();
             let active = (quiet.period - quiet.quiet).as_secs_f64();
             step.multiply((active / step.length).min(1.0));
+            if step.length > active + ROUNDING {
+                return None;
+            }
             if at % period + step.length > active + ROUNDING {
                 at = (at / period).floor() * period + period + ROUNDING;
             }
         }
         next = at + until_next;
-        (at, step)
+        Some((at, step))
     };
-    steps.into_iter().map(place).collect()
+    steps.into_iter().filter_map(place).collect()
 }
 
 /// Whole milliseconds, so that rounding errors of floating point never show in a schedule.

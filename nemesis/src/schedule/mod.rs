@@ -9,6 +9,7 @@
 //! | `rounds` | lists the steps: the required ones, then rounds in random order with every kind at every place |
 //! | `steps` | draws the faults of one step |
 //! | `fitting` | shortens the first round, or leaves steps out by their priorities |
+//! | `dependents` | tells the steps that have to come first, because they would cure what others have caused |
 //! | `layout` | gives the list its times, once |
 //!
 //! Guarantees: every kind at least once, unless the kinds rotate; no random fault at the beginning and at the end of the load.
@@ -18,6 +19,7 @@
 mod aims;
 #[cfg(test)]
 mod demand_tests;
+mod dependents;
 mod fitting;
 mod layout;
 mod required;
@@ -43,6 +45,7 @@ use crate::quorum::{majority, minority};
 use crate::{Event, Kind, Nemesis};
 
 pub use aims::Offers;
+pub use dependents::restarts_dependent;
 pub use required::{Obstacle, RequiredFault, Victim, required_time};
 pub use resolved::resolved;
 pub(crate) use timing::length;
@@ -113,8 +116,14 @@ pub fn plan(
     required: &[RequiredFault],
     cases: CaseQuota,
 ) -> Schedule {
-    let possible = possible(nemeses, setting);
+    let mut possible = possible(nemeses, setting);
     let (first, unplaced) = required::choose(required, &possible, setting);
+
+    // The long outage comes only once.
+    let is_outage = |nemesis: &Nemesis| {
+        required.iter().any(|one| matches!(one, RequiredFault::Outage { fault, .. } if fault == nemesis))
+    };
+    possible.retain(|nemesis| !is_outage(nemesis));
     if possible.is_empty() {
         return Schedule { unplaced, ..Schedule::default() };
     }

@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::NodeId;
+use machine::links::{Endpoint, Link};
 
 use super::layout::{QUIET_HEAD, quiet_tail, random_time};
 use super::rounds::Placed;
 use super::steps::{ELECTION_UNITS, RECOVERY_UNITS, Step};
 use super::{Quorum, Setting, Timing, Visit};
-use crate::fault::NODES_PREFIX;
+use crate::fault::{LINKS_PREFIX, NODES_PREFIX, words};
 use crate::{Kind, Nemesis};
 
 /// The length of a long fault as a multiple of the limit, so that an outage until its end clearly exceeds the limit.
@@ -26,6 +27,8 @@ pub enum RequiredFault {
     Failover,
     /// One of the faults with these names that leaves a quorum, and outlasts the limit.
     Long { faults: Vec<String>, victim: Victim, limit: Duration },
+    /// Takes these nodes away from all others and from the clients, for the length that the fault has.
+    Outage { fault: Nemesis, nodes: Vec<NodeId> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,6 +105,7 @@ fn candidate(fault: &RequiredFault, nemeses: &[Nemesis], setting: &Setting) -> R
     let length = match fault {
         RequiredFault::Failover => election,
         RequiredFault::Long { limit, .. } => limit.mul_f64(LIMIT_FACTOR).max(*limit + election),
+        RequiredFault::Outage { fault, .. } => fault.length().unwrap_or_default(),
     };
 
     let of_kind = |nemesis: &Nemesis| {
@@ -109,6 +113,8 @@ fn candidate(fault: &RequiredFault, nemeses: &[Nemesis], setting: &Setting) -> R
             RequiredFault::Failover => for_failover(nemesis, setting)?,
             RequiredFault::Long { faults, .. } if !faults.contains(&nemesis.to_string()) => return None,
             RequiredFault::Long { victim, .. } => for_long_fault(nemesis, victim, setting)?,
+            RequiredFault::Outage { fault, .. } if fault != nemesis => return None,
+            RequiredFault::Outage { nodes, .. } => (for_outage(nemesis, nodes, setting), None),
         };
         Some(Candidate { nemesis: nemesis.clone(), selector, visit, length })
     };
@@ -130,9 +136,22 @@ fn for_failover(nemesis: &Nemesis, setting: &Setting) -> Option<(String, Option<
         .then(|| ("leader".to_owned(), visit))
 }
 
+fn for_outage(nemesis: &Nemesis, nodes: &[NodeId], setting: &Setting) -> String {
+    if !nemesis.kind().affects_links() {
+        return format!("{NODES_PREFIX}{}", words(nodes));
+    }
+
+    let all = setting.roles.all().iter().flat_map(|role| &role.nodes);
+    let others = all.filter(|node| !nodes.contains(node) && !nemesis.concerns_only_clients());
+    let ends = others.map(Endpoint::from).chain([Endpoint::Clients]);
+    let links = ends.flat_map(|end| nodes.iter().flat_map(move |node| Link::both(end.clone(), node)));
+    format!("{LINKS_PREFIX}{}", words(links))
+}
+
 fn for_long_fault(nemesis: &Nemesis, victim: &Victim, setting: &Setting) -> Option<(String, Option<Visit>)> {
     // A script has its own times, and an event may come at any time.
-    if setting.scripts.get(nemesis).is_some() || nemesis.trigger().is_some() || nemesis.waits_long() {
+    let has_own_times = setting.scripts.get(nemesis).is_some() || nemesis.length().is_some();
+    if has_own_times || nemesis.trigger().is_some() || nemesis.waits_long() {
         return None;
     }
 

@@ -27,7 +27,7 @@ use super::{Setting, Visit, names_a_role, removed, stops_chosen};
 use crate::clock::wrong_clock::BACK;
 use crate::network::partition::ALL_CLIENTS;
 use crate::quorum::minority;
-use crate::{Kind, Nemesis};
+use crate::{Kind, Nemesis, Size};
 
 // Ranges and lengths are in election timeouts.
 
@@ -67,6 +67,9 @@ const WATCHED: &[&str] = &["any", "any", "one", "leader"];
 const FAULTS_PER_CONTROL: usize = 20;
 /// For so many kinds a round after the first one has every composition with a node that returns once.
 const KINDS_PER_COMPOSITION: usize = 4;
+
+/// A latency of a given size lasts at least this many times as long, so that some round trips fit into it.
+const LEAST_LATENCIES: f64 = 6.0;
 
 /// Times are rounded down to this, in seconds.
 const MILLISECOND: f64 = 1e-3;
@@ -136,6 +139,7 @@ pub(super) struct Draft {
     drawn: BTreeSet<Nemesis>,
     /// Those of the present step.
     faults: Vec<Drafted>,
+    has_length: bool,
 }
 
 impl Draft {
@@ -150,6 +154,7 @@ impl Draft {
             controls_due: 0,
             drawn: BTreeSet::new(),
             faults: Vec::new(),
+            has_length: false,
         }
     }
 
@@ -250,7 +255,8 @@ impl Draft {
             Step::KillDuringFault(fault) => self.kill_during_fault(fault),
             Step::Both(first, second) => self.both(first, second),
         };
-        let least_factor = self.noticed_factor().clamp(least_factor, 1.0);
+        let has_length = std::mem::take(&mut self.has_length);
+        let least_factor = if has_length { 1.0 } else { self.noticed_factor().clamp(least_factor, 1.0) };
         if transfers {
             length = self.transfer_after(length);
         }
@@ -267,6 +273,7 @@ impl Draft {
             priority,
             kind,
             least_factor,
+            has_length,
         }
     }
 
@@ -285,7 +292,7 @@ impl Draft {
 
     fn is_flap(&mut self, nemesis: &Nemesis) -> bool {
         let can_flap = matches!(nemesis.kind(), Kind::Pause | Kind::Partition | Kind::BlackHole);
-        let is_plain = nemesis.trigger().is_none() && !nemesis.waits_long();
+        let is_plain = nemesis.trigger().is_none() && !nemesis.waits_long() && nemesis.size().is_none();
 
         // A user who sets the times has few faults.
         can_flap && is_plain && self.setting.timing.is_free() && self.rng.one_in(FAULTS_PER_FLAP)
@@ -413,7 +420,18 @@ impl Draft {
 
     /// Adds a fault and returns its end.
     fn add(&mut self, at: f64, units: (f64, f64), nemesis: Nemesis, selector: &str) -> f64 {
-        let duration = self.rng.log_even(units.0, units.1) * self.election_timeout;
+        let drawn = self.rng.log_even(units.0, units.1) * self.election_timeout;
+        let waits = nemesis.trigger().is_some() || nemesis.waits_long();
+        let duration = match (nemesis.kind().size(), nemesis.size().map(|size| size.as_secs_f64())) {
+            // Times are rounded down.
+            (Some(Size::Length), Some(length)) => {
+                length + MILLISECOND / 2.0 + if waits { drawn } else { 0.0 }
+            }
+            (Some(Size::Latency), Some(latency)) => drawn.max(latency * LEAST_LATENCIES),
+            _ => drawn,
+        };
+        self.has_length |= nemesis.length().is_some();
+
         let seed = self.rng.seed();
         let selector =
             self.visit.as_ref().map_or_else(|| selector.to_owned(), |visit| visit.appended_to(selector));

@@ -60,7 +60,8 @@ pub enum Quorum {
 /// A duration with its unit: `300ms`, `1.5s`, `2m`.
 pub(crate) fn length(text: &str) -> Option<Duration> {
     let with_unit = |(unit, seconds)| Some((text.strip_suffix(unit)?, seconds));
-    let (number, seconds) = [("ms", 1e-3), ("s", 1.0), ("m", 60.0)].into_iter().find_map(with_unit)?;
+    let (number, seconds) =
+        [("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)].into_iter().find_map(with_unit)?;
     let number = number.parse::<f64>().ok().filter(|number| (0.0..1e9).contains(number))?;
     Some(Duration::from_secs_f64(number * seconds))
 }

@@ -242,6 +242,10 @@ pub(super) struct Description {
     /// longest one counts.
     #[serde(default = "seconds::<1>", deserialize_with = "time")]
     pub(super) election_timeout: Duration,
+    /// The largest difference between the wall clocks of two nodes that the system tolerates. `clock` then moves each
+    /// clock by at most half of it, unless the fault has a size. With roles, the smallest one counts. Default: no limit.
+    #[serde(default, deserialize_with = "optional_time")]
+    pub(super) clock_offset: Option<Duration>,
     /// The time that background work gets before the final reads.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) settle: Option<Duration>,

@@ -68,8 +68,8 @@ pub(super) mod role {
     pub(in crate::system) const AFTER: Key<Vec<Spanned<String>>> = Key::new("after");
     /// A built-in or shipped system that the role runs, such as `postgres`, `etcd`, `raft` or `redis`. The role takes
     /// everything that describes the system's nodes, but not its client, faults or options. Keys beside `from`
-    /// override those of the system. Of the top level, only `env`, `lists`, `keep`, `fault`, `start_timeout` and
-    /// `election_timeout` apply.
+    /// override those of the system. Of the top level, only `env`, `lists`, `keep`, `fault`, `start_timeout`,
+    /// `election_timeout` and `clock_offset` apply.
     pub(in crate::system) const FROM: Key<Spanned<String>> = Key::new("from");
     /// With a shipped system in `from`: the setting of that system whose values apply. It can contain `{value.NAME}`
     /// of your file.

@@ -40,6 +40,7 @@ impl Target for System {
                 .map(|role| role.description.election_timeout)
                 .max()
                 .unwrap_or_default(),
+            clock_offset: self.each_role().filter_map(|role| role.description.clock_offset).min(),
             request_timeout: self.description.request_timeout,
             claim: self.description.claim,
             is_colocated: self.description.role.is_colocated,

@@ -25,7 +25,7 @@ use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::hits::Touched;
 use crate::network::affected_links::all_links;
 use crate::network::link_probes;
-use crate::quorum::{minority, reaches_majority};
+use crate::quorum::{is_undisturbed, minority, reaches_majority};
 use crate::{Cluster, Kind, Nemesis};
 use execution::{Execution, State};
 use script::{Line, LinkChange, Step};
@@ -248,9 +248,18 @@ impl Fault for Scenario {
         Ok(())
     }
 
-    fn effect(&self, _cluster: &dyn Cluster) -> Option<String> {
+    fn effect(&self, cluster: &dyn Cluster) -> Option<String> {
         let steps = self.script.steps.len();
-        (self.done == steps).then(|| format!("all {steps} steps were done"))
+        if self.done == steps {
+            return Some(format!("all {steps} steps were done"));
+        }
+
+        // A sleep at the end, with nothing left to heal, only keeps the next fault away.
+        let only_sleeps =
+            self.script.steps[self.done..].iter().all(|line| matches!(line.step, Step::Sleep(_)));
+        let has_undone_all =
+            self.script.steps[..self.done].iter().any(|line| line.step.changes()) && is_undisturbed(cluster);
+        (only_sleeps && has_undone_all).then(|| "all steps but the closing sleep were done".to_owned())
     }
 
     fn last_step(&self) -> Option<FaultScope> {

@@ -37,7 +37,8 @@ const OWN_KEYS: &[&str] = &[
     "skip",
 ];
 /// The top-level keys that also apply to a role with `from`. The others are about the user's programs.
-const PART_DEFAULTS: &[&str] = &["env", "lists", "fault", "keep", "start_timeout", "election_timeout"];
+const PART_DEFAULTS: &[&str] =
+    &["env", "lists", "fault", "keep", "start_timeout", "election_timeout", "clock_offset"];
 /// The keys of the whole system from which the placeholders of every role get their values.
 const SHARED_KEYS: &[&str] = &["name", "values", "settings", "python", "crashes", "public_env"];
 /// The keys whose placeholders are not given to a node.

@@ -152,6 +152,7 @@ impl Execution<'_> {
             id: self.id,
             kind: nemesis.kind(),
             argument: nemesis.argument(),
+            size: nemesis.size(),
             variant,
             selector: &format!("{NODES_PREFIX}{}", words(nodes)),
             aim: None,
