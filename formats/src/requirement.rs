@@ -41,6 +41,14 @@ pub enum Requirement {
         victim: Victim,
         limit_ms: u64,
     },
+    /// A fault lasts for the length that it has as its size.
+    Outage {
+        fault: String,
+        length_ms: u64,
+        /// What it stops, if shakedown chose it. The verdict then only says that it fell short.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        chosen_nodes: Vec<NodeId>,
+    },
     Failover,
     /// A session is served both before and after a fault.
     Session,
@@ -182,6 +190,13 @@ impl fmt::Display for Requirement {
                 };
                 let limit = *limit_ms as f64 / 1000.0;
                 write!(f, "{}{victim} leaves a quorum and outlasts the limit of {limit} s", any_of(faults))
+            }
+            Self::Outage { fault, chosen_nodes, .. } if chosen_nodes.is_empty() => {
+                write!(f, "`{fault}` lasts for its whole length")
+            }
+            Self::Outage { length_ms, chosen_nodes, .. } => {
+                let nodes = Vec::from_iter(chosen_nodes.iter().map(|node| node.0.as_str())).join(", ");
+                write!(f, "an outage of {nodes} lasts {} s", *length_ms as f64 / 1000.0)
             }
             Self::Failover => f.write_str("another node leads after a fault"),
             Self::Session => f.write_str("a session is served before and after a fault"),

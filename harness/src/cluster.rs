@@ -27,6 +27,7 @@ mod own_requests;
 pub(crate) mod reach;
 mod ready;
 mod ready_logs;
+mod recovery;
 mod replicas;
 pub(crate) mod restarts;
 mod retries;
@@ -50,7 +51,7 @@ use history::{NodeId, Roles, RunPaths};
 use machine::EventSink;
 use machine::links::{Latency, Links, Messaging};
 use machine::process::{Processes, Upgrade};
-use nemesis::{KeyStep, Kind, async_trait};
+use nemesis::{KeyStep, Kind, Nemesis, async_trait};
 use parking_lot::Mutex;
 use rustix::process::Signal;
 use targets::access::Hosts;
@@ -58,6 +59,7 @@ use targets::access::Hosts;
 use targets::{Clients, Inside, Launch, NODE_LIMIT, Node, Routes, Server, StackSignal, Target, maelstrom};
 use tokio::task::JoinSet;
 use workloads::Request;
+use workloads::commands::Commands;
 
 use self::assertions::Assertions;
 use self::controls::RoleControl;
@@ -153,6 +155,9 @@ pub(crate) struct RunCluster {
     pub(crate) paths: RunPaths,
     pub(crate) assertions: Option<Arc<Assertions>>,
     stop_faults: Option<StopFaults>,
+    /// Set if the workload is commands.
+    commands: Option<Commands>,
+    pub(crate) own_outage: Option<Nemesis>,
     /// Kept, so that no other run uses them.
     addresses: AddressBlock,
 }
@@ -172,9 +177,6 @@ impl RunCluster {
         if plan.commands.is_some() {
             files::create_folder(&paths.dir.join(COMMAND_STATE))?;
         }
-        let stop_faults = stop_faults::is_offered(plan)
-            .then(|| StopFaults::start(paths, sink, target.start_timeout()))
-            .transpose()?;
 
         let mut guardian = guardian()?;
         guardian.env(RUN_VARIABLE, &paths.dir);
@@ -184,6 +186,11 @@ impl RunCluster {
 
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &processes, paths, sink).await?;
+        links.follow_faults(sink.activity());
+        let stop_faults = stop_faults::is_offered(plan)
+            .then(|| StopFaults::start(paths, sink, &links, target.start_timeout()))
+            .transpose()?;
+
         let mut network = match plan.net() {
             Net::Links if !network::needs_proxies(plan) => {
                 links.exclude_nodes();
@@ -192,7 +199,7 @@ impl RunCluster {
             _ => Network::open(&plan.nodes, &links, &addresses).await?,
         };
         // Only a proxy shows that commands use an existing cluster.
-        if plan.commands.is_some() || plan.nemesis.iter().any(nemesis::Nemesis::concerns_only_clients) {
+        if plan.commands.is_some() || plan.nemesis.iter().any(Nemesis::concerns_only_clients) {
             network.intercept_clients(&links, &addresses).await?;
         }
 
@@ -244,6 +251,8 @@ impl RunCluster {
             paths: paths.clone(),
             assertions,
             stop_faults,
+            commands: plan.commands.clone(),
+            own_outage: plan.own_outage().cloned(),
             addresses,
         };
         for launch in cluster.launches.values() {

@@ -2,6 +2,7 @@
 //!
 //! It needs no plan, target or nemesis. The only processes that it starts are users' models and checks.
 
+mod after_heal;
 mod assertions;
 pub(crate) mod check_progress;
 mod command_end;
@@ -169,7 +170,8 @@ fn load(
 
     let mut incidents = Incidents::default();
     if let Some(commands) = &record.commands {
-        command_end::judge(commands, paths, &mut history, &mut incidents)?;
+        let quotes = command_end::judge(commands, paths, &mut history, &mut incidents)?;
+        caveats.extend(quotes.into_iter().map(|detail| Caveat::Remark { detail }));
     }
 
     crashes::explain(paths, &mut events);

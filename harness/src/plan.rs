@@ -25,6 +25,7 @@ pub(crate) mod node_env;
 mod nodes;
 mod omissions;
 mod options;
+mod outage;
 pub(crate) mod own_workload;
 mod recorded;
 mod required_faults;
@@ -290,7 +291,7 @@ impl Plan {
         self
     }
 
-    /// The end of all processes after the load, if the run has such faults.
+    /// The restart after the load, if the run has such faults. It leaves out the roles that only use other roles.
     pub(crate) fn last_restart(&self, load: Duration) -> Option<ScheduledFault> {
         let kind = self.cause_of_last_restart()?.kind();
         (self.fault_timing().quorum != Quorum::Never).then(|| ScheduledFault {

@@ -1,5 +1,6 @@
 //! Workloads that are commands: ordinary tests, tests for faults, and commands inside a node. Folders are in [`templates`].
 
+mod applications;
 mod suites;
 mod templates;
 
@@ -86,12 +87,8 @@ fn final_command_finds_lost_data_and_the_run_can_be_repeated() {
     let dir = system("[workload.suite]\nrun = ['./add']\nfinal = ['./verify']");
     let verdict = dir.judged(RunOutcome::Violation, &format!("run counter.toml --setting forgets {KILLS}"));
 
-    let found = [
-        "`final` ended with exit status 3",
-        "`lost some additions`",
-        "Before it: `kill` of n1",
-        "left behind",
-    ];
+    let found =
+        ["`final` ended with exit status 3", "`lost some additions`", "It ran after", "printed no seed"];
     assert_has(&verdict.reason, &found);
     assert_eq!(verdict.anomalies[0].kind, "command-failed:final");
     assert_has(&dir.read("store/latest/junit.xml"), &["lost some additions"]);

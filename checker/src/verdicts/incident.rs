@@ -25,6 +25,12 @@ const MOST_OCCURRENCES: usize = 10;
 pub enum Excuse {
     #[strum(to_string = "a fault was active, or the system was recovering from one")]
     Fault,
+    #[strum(to_string = "a probe said that the system did not serve yet")]
+    NotServing,
+    #[strum(to_string = "a link that it needs had a refused, broken or unanswered connection")]
+    Connection,
+    #[strum(to_string = "it gave up in the long outage, whose length shakedown chose")]
+    LongOutage,
     #[strum(to_string = "the command said that it could not tell")]
     Inconclusive,
     #[strum(to_string = "`restart` allows the exit")]
@@ -61,6 +67,8 @@ pub enum Doubt {
     NotRepeated,
     #[strum(to_string = "the test ended before it could be repeated")]
     Unconfirmed,
+    #[strum(to_string = "it met a connection that the last restart had broken, and cannot be repeated")]
+    StaleConnection,
     #[strum(to_string = "there was no answer, which proves no wrong data")]
     NoAnswer,
     #[strum(to_string = "the system had not served steadily before the first fault")]

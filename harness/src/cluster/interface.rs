@@ -10,9 +10,10 @@ use history::{NodeId, Roles};
 use internal::cluster::Reply;
 use machine::links::Links;
 use machine::process::{Processes, Upgrade};
-use nemesis::{Cluster, CustomFault, KeyStep, LeaderSource, NodeStatus, Operation, async_trait};
+use nemesis::{Cluster, CustomFault, KeyStep, LeaderSource, Nemesis, NodeStatus, Operation, async_trait};
 use targets::{Membership, NodeProcess, Peer};
 use workloads::Request;
+use workloads::commands::Commands;
 
 use super::{KeyClient, RunCluster, WRITE_PAUSE};
 use crate::recorder::stall::Patience;
@@ -68,6 +69,26 @@ impl Cluster for RunCluster {
         let same_index = self.roles.all().iter().filter_map(|role| role.nodes.get(position));
         let others = same_index.filter(|other| *other != node);
         others.filter(|other| self.part_of(other).properties().is_colocated).cloned().collect()
+    }
+
+    fn client_nodes(&self) -> Vec<NodeId> {
+        let mut used = self.links.used_by_commands();
+        used.retain(|node| !self.role_of(node).has_spared_links);
+
+        let has_clients = self.commands.as_ref().is_some_and(Commands::are_clients);
+        if has_clients && !used.is_empty() { used } else { self.serving.clone() }
+    }
+
+    fn expects_timeouts(&self) -> bool {
+        self.commands.as_ref().is_some_and(|commands| commands.expects_faults)
+    }
+
+    fn is_own_outage(&self, fault: &Nemesis) -> bool {
+        self.own_outage.as_ref() == Some(fault)
+    }
+
+    fn clock_offset(&self) -> Option<Duration> {
+        self.target.properties().clock_offset
     }
 
     fn processes(&self) -> &Processes {

@@ -70,27 +70,52 @@ pub(crate) fn last_words(paths: &RunPaths, node: &NodeId, server: Option<&dyn Se
         find(cause::cause).or_else(|| find(before_end))
     });
     match found {
-        Some(Quote { file, line, text }) => format!("Its log says: {text} ({file}:{line})."),
+        Some(Quote { file, line, text }) => {
+            format!("Its log says: {text} ({file}:{line}).{}", standard_error(paths, node, file.as_ref()))
+        }
         None => end(paths, node, server),
     }
 }
 
-/// What a node wrote last, for error messages: the end of the log that it wrote to last. A line that is repeated with other numbers
-/// is shown once: a node that hangs may log each refused client, and the cause comes before that.
+/// What a node wrote last, for error messages: the end of the log that it wrote to last, and of its standard error.
 pub(crate) fn end(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> String {
     let last = by_time(of_node(paths, node, server)).pop();
     let last = last.unwrap_or_else(|| paths.node(node).join("stderr.log"));
+    let file = last.strip_prefix(&paths.dir).unwrap_or(&last);
+
+    let lines = distinct_end(&last);
+    let end = if lines.is_empty() { "(empty)".to_owned() } else { lines.join("\n") };
+    format!("{} ends with: {end}{}", file.display(), standard_error(paths, node, file))
+}
+
+/// Further lines with its end, unless it is empty or is the `quoted` log. A launch script prints its progress to standard
+/// output, and the program that it runs prints the cause here.
+fn standard_error(paths: &RunPaths, node: &NodeId, quoted: &Path) -> String {
+    let [_, log] = output(paths, node);
+    let file = log.strip_prefix(&paths.dir).unwrap_or(&log);
+    if file == quoted {
+        return String::new();
+    }
+
+    match &distinct_end(&log)[..] {
+        [] => String::new(),
+        lines => format!("\n{} ends with: {}", file.display(), lines.join("\n")),
+    }
+}
+
+/// The last lines of a log. A line that is repeated with other numbers is shown once: a node that hangs may log each
+/// refused client, and the cause comes before that.
+fn distinct_end(log: &Path) -> Vec<String> {
     let mut later = None;
     let is_new = |line: &String| {
         let without_digits = Some(line.replace(|letter: char| letter.is_ascii_digit(), ""));
         std::mem::replace(&mut later, without_digits.clone()) != without_digits
     };
-    let mut lines: Vec<String> = block_in_place(|| {
-        last_lines(&last, 0..usize::MAX).1.into_iter().rev().filter(is_new).take(SHOWN_LINES).collect()
-    });
+
+    let (_, lines) = block_in_place(|| last_lines(log, 0..usize::MAX));
+    let mut lines = Vec::from_iter(lines.into_iter().rev().filter(is_new).take(SHOWN_LINES));
     lines.reverse();
-    let end = if lines.is_empty() { "(empty)".to_owned() } else { lines.join("\n") };
-    format!("{} ends with: {end}", last.strip_prefix(&paths.dir).unwrap_or(&last).display())
+    lines
 }
 
 /// The first and the last lines of a log, for error messages: the cause is often in the first ones.
@@ -137,12 +162,19 @@ mod tests {
         let explained = || end(&paths, &node, None);
         write("stderr.log", "WARNING: an option is deprecated\n", 1);
         write("stdout.log", "started\nERROR no such file\n", 2);
-        assert_eq!(explained(), "nodes/n2/stdout.log ends with: started\nERROR no such file");
+        let warning = "nodes/n2/stderr.log ends with: WARNING: an option is deprecated";
+        assert_eq!(
+            explained(),
+            format!("nodes/n2/stdout.log ends with: started\nERROR no such file\n{warning}")
+        );
         let refusals: String = (8..20).map(|pid| format!("[{pid}] not ready\n")).collect();
         write("stdout.log", &format!("[7] PANIC\n{refusals}"), 2);
-        assert_eq!(explained(), "nodes/n2/stdout.log ends with: [7] PANIC\n[19] not ready");
+        assert_eq!(
+            explained(),
+            format!("nodes/n2/stdout.log ends with: [7] PANIC\n[19] not ready\n{warning}")
+        );
         write("stdout.log", "", 3);
-        assert_eq!(explained(), "nodes/n2/stderr.log ends with: WARNING: an option is deprecated");
+        assert_eq!(explained(), warning);
     }
 
     #[test]

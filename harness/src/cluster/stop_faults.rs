@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use history::{Caveat, RunPaths};
+use machine::links::Links;
 use machine::{EventSink, FaultPeriod};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -45,7 +46,12 @@ pub(crate) fn program(run: &RunPaths) -> PathBuf {
 
 impl StopFaults {
     /// A request is answered after `heal_limit` even if a fault is still active.
-    pub(crate) fn start(run: &RunPaths, sink: &EventSink, heal_limit: Duration) -> anyhow::Result<Self> {
+    pub(crate) fn start(
+        run: &RunPaths,
+        sink: &EventSink,
+        links: &Links,
+        heal_limit: Duration,
+    ) -> anyhow::Result<Self> {
         let folder = run.dir.join(COMMAND_TOOLS);
         let requests = folder.join("requests");
         files::create_folder(&requests)?;
@@ -57,7 +63,7 @@ impl StopFaults {
             .context("cannot make stop-faults executable")?;
 
         let (suspend, is_suspended) = watch::channel(false);
-        let task = JoinSet::from_iter([serve(requests, suspend, sink.clone(), heal_limit)]);
+        let task = JoinSet::from_iter([serve(requests, suspend, sink.clone(), links.clone(), heal_limit)]);
         Ok(Self { is_suspended, folder, _task: task })
     }
 }
@@ -68,7 +74,13 @@ impl Drop for StopFaults {
     }
 }
 
-async fn serve(folder: PathBuf, suspend: watch::Sender<bool>, sink: EventSink, heal_limit: Duration) {
+async fn serve(
+    folder: PathBuf,
+    suspend: watch::Sender<bool>,
+    sink: EventSink,
+    links: Links,
+    heal_limit: Duration,
+) {
     let mut until = None;
     loop {
         let requests = files::entries(&folder);
@@ -83,6 +95,7 @@ async fn serve(folder: PathBuf, suspend: watch::Sender<bool>, sink: EventSink, h
         while matches!(sink.activity().period(), FaultPeriod::Active { .. }) && Instant::now() < deadline {
             sleep(POLL_PERIOD).await;
         }
+        links.end_silence();
 
         if until.is_none() {
             let detail = format!("The faults were stopped with {VARIABLE}, first at {}.", sink.now());

@@ -13,16 +13,19 @@ use history::{EventReader, Format, History, Operation, RunPaths};
 use internal::lists::distinct;
 use serde::Deserialize;
 use workloads::commands::Commands;
-use workloads::commands::end::{End, Outcome, status};
+use workloads::commands::end::{Cause, End, Outcome, status};
 use workloads::commands::results::{TestResults, listed, quoted};
 
+use super::after_heal::{Quotes, about};
+
 /// Decides which failures count. Runs of earlier versions have no exits in their history, and keep their outcomes.
+/// Returns remarks that quote the failures which were excused although no ordinary fault explains them.
 pub(super) fn judge(
     commands: &Commands,
     paths: &RunPaths,
     history: &mut History,
     incidents: &mut Incidents,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<String>> {
     // The reader of the operations has already reported a damaged end of the file.
     let mut reader = EventReader::open(&paths.history(), Some(Format::Jsonl))?;
     let events = std::iter::from_fn(|| reader.next_event().ok().flatten());
@@ -30,14 +33,26 @@ pub(super) fn judge(
         .filter_map(|event| Some(((event.process, Some(event.time)), End::deserialize(&event.value).ok()?)))
         .collect();
 
+    let mut last_passed = HashMap::new();
+    for passed in history.operations.iter().filter(|execution| execution.outcome == history::Outcome::Ok) {
+        last_passed.insert(passed.f, passed.call);
+    }
+    let mut quotes = Quotes::default();
+
     let judged = history.operations.iter().map(|execution| {
         let end = ends.get(&(execution.process, execution.ret));
         let standing = match end {
-            Some(end) => standing(end, commands),
+            Some(end) => standing(end, commands, last_passed.get(&execution.f).copied() >= execution.ret),
             None => (execution.outcome == history::Outcome::Fail).then_some(Standing::Violation),
         };
         if let Some(standing) = standing {
-            incidents.extend(failures(&execution, end.and_then(|end| end.tests.as_ref()), standing));
+            let mut failures = failures(&execution, end.and_then(|end| end.tests.as_ref()), standing);
+            if let Some(circumstance) = end.and_then(|end| end.circumstance.as_ref()) {
+                quotes.add(&execution, circumstance, standing);
+                let sentences = about(circumstance, standing, commands);
+                failures.iter_mut().for_each(|failure| failure.explanation += &sentences);
+            }
+            incidents.extend(failures);
         }
 
         let outcome = match end {
@@ -48,16 +63,26 @@ pub(super) fn judge(
         Operation { outcome, ..execution }
     });
     history.operations = judged.collect();
-    Ok(())
+    Ok(quotes.remarks())
 }
 
-/// `None` if nothing has failed.
-fn standing(end: &End, commands: &Commands) -> Option<Standing> {
+/// `None` if nothing has failed. `has_passed_later` is whether the same command has.
+fn standing(end: &End, commands: &Commands, has_passed_later: bool) -> Option<Standing> {
     Some(match end.outcome(commands) {
         // The runner might still have retried the test.
         Outcome::Failure if end.was_cut => Standing::Doubt(Doubt::Unconfirmed),
         Outcome::Failure => Standing::Violation,
-        Outcome::Excused => Standing::Excused(Excuse::Fault),
+        Outcome::Excused => Standing::Excused(match end.cause() {
+            Some(Cause::NotServing) => Excuse::NotServing,
+            Some(Cause::Connection) => Excuse::Connection,
+            Some(Cause::LongOutage) => Excuse::LongOutage,
+            Some(Cause::Election | Cause::Unexplained) | None => Excuse::Fault,
+        }),
+        Outcome::Doubtful if end.cause() == Some(Cause::Connection) => {
+            Standing::Doubt(Doubt::StaleConnection)
+        }
+        Outcome::Doubtful if has_passed_later => Standing::Doubt(Doubt::NotRepeated),
+        Outcome::Doubtful => Standing::Doubt(Doubt::Unconfirmed),
         Outcome::Inconclusive => Standing::Excused(Excuse::Inconclusive),
         Outcome::Unread => Standing::Doubt(Doubt::Undecided),
         Outcome::FailedWithoutFault | Outcome::NotStarted => Standing::Doubt(Doubt::NotStarted),

@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use history::{FaultPhase, Operations, Outcome, RunEvent};
 use internal::text::{count, shortened};
+use workloads::commands::Commands;
 use workloads::commands::end::{NoContact, has_passed_no_test};
-use workloads::commands::{Commands, Prefix, Step};
 
 use super::requirements::executions::under_faults;
 
@@ -26,11 +26,7 @@ pub(super) fn worth(operations: &Operations, events: &[RunEvent]) -> String {
         ),
     };
 
-    let is_check = |name: &str| {
-        name == Step::Final.to_string()
-            || matches!(Prefix::of(name), Some(Prefix::Eventually | Prefix::Finally))
-    };
-    match successes().find(|one| is_check(&one.f)) {
+    match successes().find(|one| checker::commands::is_final_check(&one.f)) {
         Some(check) => format!("{executions}. The final check `{}` passed.", check.f),
         None => format!(
             "{executions}. No final check ran, so only the test itself can have examined earlier data."

@@ -30,6 +30,7 @@ fn lack(requirement: &Requirement) -> Lack {
         | Requirement::Replicas
         | Requirement::Effect { .. }
         | Requirement::AnyEffect { .. }
+        | Requirement::Outage { .. }
         | Requirement::Failover
         | Requirement::Session
         | Requirement::CommandMeetsFault

@@ -6,6 +6,7 @@ use checker::incident::{Excuse, Incident, Incidents, Standing};
 use checker::run_health::first_acknowledged;
 use checker::symptom::{Symptom, name_of_panic};
 use history::{Caveat, FaultPhase, LineSort, Nanos, NodeId, Occasion, RunEntry, RunEvent};
+use internal::lists::distinct;
 
 /// For how long after a fault a watchdog may still react to it: Gunicorn's default `timeout` of 30 s, and a margin.
 const WATCHDOG_TIME: Nanos = Nanos::from_millis(35_000);
@@ -18,6 +19,7 @@ pub(super) fn exits(entries: &[RunEntry], events: &[RunEvent], incidents: &mut I
         let excuse = match entry.failed_at {
             _ if entry.excused_by.is_some() || entry.is_restarted => Excuse::Restart,
             Some(Occasion::StopSignal) => Excuse::StopSignal,
+            Some(Occasion::LongOutage) => Excuse::LongOutage,
             Some(_) if began.is_none_or(|began| *time < began) => Excuse::Restart,
             Some(_) => Excuse::Fault,
             None => continue,
@@ -27,6 +29,18 @@ pub(super) fn exits(entries: &[RunEntry], events: &[RunEvent], incidents: &mut I
         let text = format!("Node {node} ended with {status}.");
         incidents.add(Incident::new(symptom, Standing::Excused(excuse), text).on(Some(node)).at(*time));
     }
+}
+
+/// A sentence on the nodes that have given up in the long outage.
+pub(super) fn given_up(entries: &[RunEntry]) -> Option<Caveat> {
+    let exits = entries.iter().filter(|entry| entry.failed_at == Some(Occasion::LongOutage));
+    let nodes = distinct(exits.filter_map(|entry| match &entry.event {
+        RunEvent::Exited { node, status, .. } => Some(format!("{node} ({status})")),
+        _ => None,
+    }));
+
+    let detail = format!("Gave up in the long outage, and had to be started again: {}.", nodes.join(", "));
+    (!nodes.is_empty()).then_some(Caveat::Remark { detail })
 }
 
 /// Adds the log lines that something excuses. Each other one becomes the crash of a child process.

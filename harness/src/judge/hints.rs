@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use checker::availability::{self, AvailabilityLimits};
 use checker::verdict::LOST_WRITE;
 use checker::{Anomaly, Finding};
 use history::{Caveat, Operations, Outcome, RunEvent, RunPhase};
@@ -66,6 +67,25 @@ pub(super) fn mark_early_reads(findings: &mut [Finding], operations: &Operations
                 "#{index} was read before `settle` was over. Wrong and duplicate effects count there; a check \
                  should look for missing ones only in operations with \"final\": true."
             ));
+        }
+    }
+}
+
+/// Says of an outage that violates a limit how much of it was TCP waiting to send again.
+pub(super) fn add_retransmissions(
+    findings: &mut [Finding],
+    run: &workloads::Run<'_>,
+    limits: Option<AvailabilityLimits>,
+    caveats: &[Caveat],
+) {
+    let Some(limits) = limits else { return };
+    for anomaly in findings.iter_mut().flat_map(|finding| &mut finding.anomalies) {
+        let Some(outage) = availability::sighting(anomaly, limits, run.history, run.events) else { continue };
+        if let Some(wait) =
+            caveats.iter().find_map(|caveat| caveat.retransmission_wait(outage.from, outage.to))
+        {
+            anomaly.explanation +=
+                &format!(" For {wait} of that time after a heal, TCP waited to retransmit.");
         }
     }
 }

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::bail;
+use checker::availability::AvailabilityLimits;
 use checker::coverage::faults_without_service;
 use checker::incident::{Excuse, Incident, Incidents};
 use checker::wrong_bytes::wrong_bytes;
@@ -73,6 +74,7 @@ impl Observed {
 
         let mut incidents = Incidents::default();
         excuses::exits(entries, &events, &mut incidents);
+        caveats.extend(excuses::given_up(entries));
         excuses::lines(&mut events, &mut caveats, &mut incidents);
         Self {
             history,
@@ -255,11 +257,14 @@ impl Judge {
         &self,
         observed: &'a Observed,
     ) -> impl Fn(Incident, &Anomaly) -> Incident + use<'a> {
-        let limits = match self.load.as_ref().and_then(|load| load.promised) {
-            Some(Promised::Limits(limits)) => Some(limits),
-            Some(Promised::Share(_)) | None => None,
-        };
-        Sighting::locator(&observed.history, &observed.events, limits)
+        Sighting::locator(&observed.history, &observed.events, self.limits())
+    }
+
+    fn limits(&self) -> Option<AvailabilityLimits> {
+        match self.load.as_ref()?.promised? {
+            Promised::Limits(limits) => Some(limits),
+            Promised::Share(_) => None,
+        }
     }
 
     fn not_started(&self, run: &Run<'_>) -> Vec<Caveat> {
@@ -308,6 +313,7 @@ impl Judge {
         if let Some(data) = &observed.data {
             varied::describe(&mut findings, operations, data);
         }
+        hints::add_retransmissions(&mut findings, run, self.limits(), &observed.caveats);
         super::command_end::name_tests(&mut findings, &observed.incidents);
         findings.extend(unreadable_reads(operations));
         findings.extend(self.bytes(observed, budget));

@@ -4,6 +4,7 @@ pub(super) mod executions;
 mod failover;
 mod last_command;
 mod long_fault;
+mod outage;
 mod sessions;
 
 use std::collections::BTreeMap;
@@ -86,6 +87,13 @@ pub(crate) fn of_faults(
         Requirement::Failover => failover::missing(events),
         Requirement::CommandMeetsFault => executions::none_under_faults(operations, events),
         Requirement::Session => sessions::short_sessions(operations, events),
+        Requirement::Outage { fault, length_ms, chosen_nodes } => {
+            match outage::course(fault, Nanos::from_millis(*length_ms), events) {
+                // It comes only once.
+                outage::Course::Short(_) if !chosen_nodes.is_empty() => return None,
+                course => outage::shortfall(fault, &course),
+            }
+        }
         Requirement::LongFault { faults, victim, limit_ms } => {
             let is_met =
                 long_fault::was_survived(faults, victim, Nanos::from_millis(*limit_ms), operations, events);
@@ -153,7 +161,13 @@ impl Facts<'_> {
             | Effect { .. }
             | AnyEffect { .. }
             | MissingFault { .. } => Vec::new(),
-            Failover | Session | CommandMeetsFault | LongFault { .. } => {
+            // A command may have stopped the faults, or ended the load.
+            Outage { fault, length_ms, chosen_nodes } if !chosen_nodes.is_empty() => {
+                let course = outage::course(fault, Nanos::from_millis(*length_ms), events);
+                remarks.extend(outage::shortfall(fault, &course));
+                if course == outage::Course::Complete { shown_if(true) } else { Vec::new() }
+            }
+            Failover | Session | CommandMeetsFault | LongFault { .. } | Outage { .. } => {
                 Vec::from_iter(of_faults(requirement, operations, events))
             }
             Results => unless_any(self.missing_results(remarks), requirement),

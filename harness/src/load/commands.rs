@@ -11,6 +11,7 @@ mod contact;
 mod execution;
 mod junit;
 mod launch;
+mod needed_links;
 mod output;
 mod pacing;
 mod recovery;
@@ -25,6 +26,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use history::{Caveat, NodeId, Process};
+use machine::links::Link;
 use machine::{EventSink, FaultPeriod};
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, watch};
@@ -54,6 +56,8 @@ const POLL_PERIOD: Duration = Duration::from_millis(10);
 const REPEAT_PAUSE: Duration = Duration::from_millis(200);
 /// So often it is tried if it reaches no node: a driver may choose by its seed to do nothing.
 const CONTACT_ATTEMPTS: usize = 5;
+/// Before a final check, the test is repeated until so many executions in a row have cleared no stale connection.
+const CLEARING_ATTEMPTS: usize = 3;
 
 pub(crate) struct CommandLoad {
     commands: Commands,
@@ -113,7 +117,7 @@ impl CommandLoad {
             recorder: recorder.clone(),
             sink: sink.clone(),
             stop: stop.clone(),
-            recovery: Recovery::new(plan),
+            recovery: Recovery::new(plan, cluster),
             secrets: plan.secrets().into_iter().map(str::to_owned).collect(),
             seed: plan.seed,
             workers: plan.concurrency,
@@ -235,6 +239,9 @@ impl CommandLoad {
                 }
             };
             let Some(permission) = self.during_load(permission).await else { break };
+            if !self.commands.expects_faults && self.during_load(self.until_serving(true)).await.is_none() {
+                break;
+            }
             let job = Job { command, worker: Some(worker), node: None, is_final: false };
             self.execute(job, self.end_of_load(command)).await?;
             drop(permission);
@@ -270,6 +277,7 @@ impl CommandLoad {
                 .wait_for(|is_healed| *is_healed)
                 .await
                 .expect("invariant: this is a sender");
+            sleep_until(self.sink.instant(self.sink.activity().recovery_start()).into()).await;
             self.time_limit().await
         };
         tokio::select! {
@@ -287,7 +295,9 @@ impl CommandLoad {
             sleep(REPEAT_PAUSE).await;
             let now = self.sink.now();
             since = match self.sink.activity().period() {
-                FaultPeriod::Healed { since: heal } if !*self.is_suspended.borrow() => since.max(heal),
+                FaultPeriod::Healed { .. } if !*self.is_suspended.borrow() => {
+                    since.max(self.sink.activity().recovery_start())
+                }
                 _ => now,
             };
             if Duration::from(now.saturating_sub(since)) >= self.commands.timeout() {
@@ -309,15 +319,15 @@ impl CommandLoad {
 
     /// Everything after the last restart. `is_served` is whether a request of shakedown has succeeded since.
     pub(crate) async fn finish(&self, is_served: bool) -> anyhow::Result<()> {
-        let period = self.sink.activity().period();
-        if is_served {
-            self.recovery.served(period);
+        if let FaultPeriod::Healed { since } = self.sink.activity().period() {
+            sleep_until((self.sink.instant(since) + self.cluster.election_time()).into()).await;
         }
+        self.until_serving(!is_served).await;
         self.silence_own_clients();
-        sleep(self.recovery.calm_in(period, self.sink.now())).await;
 
         if let Some(test) = self.test_after_healing() {
             self.repeat_until_served(test).await?;
+            self.clear_stale_connections(test).await?;
         }
 
         if let Some(last) = self.choice.last_after(self.has_cut_one.load(Ordering::Relaxed)) {
@@ -342,12 +352,14 @@ impl CommandLoad {
         self.choice.drivers.iter().find(is_repeatable).filter(|_| self.choice.last.is_none())
     }
 
-    /// One more execution of the test. Where nothing else shows that the system serves again, it is repeated until it does.
+    /// One more execution of the test. It is repeated while it does not pass, until the system has had its time to recover.
     async fn repeat_until_served(&self, test: &Command) -> anyhow::Result<()> {
         for attempt in 1.. {
-            let is_due = self.recovery.serves(self.sink.activity().period(), self.sink.now());
+            self.until_serving(true).await;
+            let is_due = self.has_had_its_time(self.sink.activity().period(), self.sink.now());
             match self.alone(test, None, true).await?.outcome {
                 Outcome::Excused
+                | Outcome::Doubtful
                 | Outcome::Inconclusive
                 | Outcome::NoTestPassed
                 | Outcome::NoContact(NoContact::Refused)
@@ -356,6 +368,26 @@ impl CommandLoad {
                 _ => break,
             }
             sleep(REPEAT_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// A pool drops a broken connection only when it is used. A final check that meets one cannot be repeated, but the test can.
+    async fn clear_stale_connections(&self, test: &Command) -> anyhow::Result<()> {
+        let stale = || -> usize {
+            let services = self.cluster.links.services().into_iter();
+            let is_of_users = |link: &Link| self.recovery.links.is_needed(link, &self.cluster.roles);
+            services.filter(|(link, _)| is_of_users(link)).map(|(_, service)| service.stale).sum()
+        };
+
+        let mut in_vain = 0;
+        while let before @ 1.. = stale()
+            && self.choice.last.is_some()
+            && in_vain < CLEARING_ATTEMPTS
+            && !self.has_had_its_time(self.sink.activity().period(), self.sink.now())
+        {
+            self.repeat_until_served(test).await?;
+            in_vain = if stale() < before { 0 } else { in_vain + 1 };
         }
         Ok(())
     }

@@ -50,21 +50,26 @@ impl Plan {
         self.target.election_timeout() * FAULT_UNITS + if is_ordinary { 2 * test } else { test }
     }
 
+    /// The time for each kind, the repeats and the outages.
+    fn time_for_every_fault(&self, test: Duration) -> Duration {
+        let faults = self.nemesis.len() + self.repeated_faults().len() * WANTED_REPLY_FAULTS;
+        let outages: Duration = self.nemesis.iter().filter_map(Nemesis::length).sum();
+        self.time_for_each_fault(test) * faults as u32 + outages
+    }
+
     /// An estimate for a test of this duration.
     pub(crate) fn expected_load(&self, test: Duration) -> Duration {
         let time_for = |faults: usize| self.time_for_each_fault(test) * faults as u32;
         let named = self.nemesis.len().saturating_sub(self.chosen_faults.len());
 
-        let repeats = self.repeated_faults().len() * WANTED_REPLY_FAULTS;
-        let for_all = time_for(self.nemesis.len() + repeats).min(TIME_FOR_CHOSEN_FAULTS);
+        let for_all = self.time_for_every_fault(test).min(TIME_FOR_CHOSEN_FAULTS);
         let needed = time_for(named.max(WANTED_EXECUTIONS)).max(for_all);
         Duration::from_secs(needed.as_secs()).clamp(self.load_time(), self.load_time() + self.extension())
     }
 
     /// Keeps maintenance operations from using up the few executions of a slow test, unless the user has named them.
     pub(crate) fn fit_to_test(&mut self, test: Duration) {
-        let needed = self.time_for_each_fault(test) * self.nemesis.len() as u32;
-        if needed <= TIME_FOR_CHOSEN_FAULTS.max(self.time_limit()) {
+        if self.time_for_every_fault(test) <= TIME_FOR_CHOSEN_FAULTS.max(self.time_limit()) {
             return;
         }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use formats::requirement::Requirement;
 use history::{Nanos, ScheduledFault};
-use nemesis::schedule::{self, CaseQuota, Quorum, Setting};
+use nemesis::schedule::{self, CaseQuota, Quorum, RequiredFault, Setting, restarts_dependent};
 
 use super::Plan;
 use super::required_faults::required_fault;
@@ -25,7 +25,9 @@ impl Plan {
     /// The part with this number, from 0: faults for the requirements that are not met yet, or of all kinds.
     pub(crate) fn extension_part(&self, number: u64, unmet: &[Requirement]) -> anyhow::Result<ExtensionPart> {
         let mut nemeses = self.nemesis.clone();
-        nemeses.retain(|nemesis| !self.rotated_out.contains(&nemesis.to_string()));
+        nemeses.retain(|nemesis| {
+            !self.rotated_out.contains(&nemesis.to_string()) && self.own_outage() != Some(nemesis)
+        });
 
         let seed = (!self.seed).wrapping_sub(number);
         let mut setting = Setting { seed, time_limit: self.extension(), ..self.setting()? };
@@ -36,6 +38,7 @@ impl Plan {
         let lacks_kinds = nemeses.iter().any(lacks_effect);
         let lacks_operations = unmet.iter().any(|one| matches!(one, Requirement::Operations { .. }));
         let mut required = Vec::from_iter(unmet.iter().filter_map(required_fault));
+        required.retain(|fault| !matches!(fault, RequiredFault::Outage { .. }));
 
         // They take turns, because a missing kind may never be applied, or leave no quorum.
         if lacks_kinds && !number.is_multiple_of(3) {
@@ -53,6 +56,13 @@ impl Plan {
         }
 
         let mut faults = schedule::plan(&nemeses, &setting, &required, CaseQuota::default()).faults;
+        if required.is_empty() {
+            // Only a fault that names the role has no other place for its effect.
+            let is_needed = |kind: &str| {
+                kind.parse().is_ok_and(|nemesis| lacks_effect(&nemesis) && nemesis.aim().is_some())
+            };
+            leave_out_cures(&mut faults, &setting, is_needed);
+        }
         if is_for_operations && timing.interval.is_some() {
             // At a given interval the longer faults would overlap, and together take the quorum.
             let pause = self.target.election_timeout().into();
@@ -70,6 +80,19 @@ impl Plan {
         };
         Ok(ExtensionPart { faults, length })
     }
+}
+
+/// A restart of a dependent role would cure what the faults so far have done. Such restarts open a schedule, and the other faults
+/// move up in their place.
+fn leave_out_cures(faults: &mut Vec<ScheduledFault>, setting: &Setting, is_needed: impl Fn(&str) -> bool) {
+    let is_cure = |fault: &ScheduledFault| {
+        restarts_dependent(&fault.kind, &fault.selector, &setting.roles) && !is_needed(&fault.kind)
+    };
+    let Some(other) = faults.iter().find(|fault| !is_cure(fault)) else { return };
+
+    let gap = if setting.timing.quiet.is_some() { Nanos(0) } else { other.at - faults[0].at };
+    faults.retain(|fault| !is_cure(fault));
+    faults.iter_mut().for_each(|fault| fault.at = fault.at - gap);
 }
 
 /// The number of faults before the first one that starts after `time`, and while no other is active.

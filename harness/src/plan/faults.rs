@@ -137,7 +137,19 @@ pub(super) fn default_faults(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
     names.extend(extra);
 
     let faults = parse_for(&*plan.target, &names).map_err(|error| usage(format!("--faults: {error}")))?;
-    Ok(each_once(with_faults_of_clients(faults, plan)))
+    keeping_quorum(each_once(with_faults_of_clients(faults, plan)), plan)
+}
+
+/// Leaves out the faults that shakedown chose and `--quorum never` forbids, if others remain. A single server has only those of its links.
+fn keeping_quorum(faults: Vec<Nemesis>, plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
+    if plan.commands.is_none() || plan.fault_timing().quorum != Quorum::Never {
+        return Ok(faults);
+    }
+
+    let setting = Plan { nemesis: faults.clone(), ..plan.clone() }.setting()?;
+    let is_kept = |fault: &&Nemesis| setting.allows(fault) || missing::is_named_by_user(plan, fault);
+    let kept = Vec::from_iter(faults.iter().filter(is_kept).cloned());
+    Ok(if kept.is_empty() { faults } else { kept })
 }
 
 /// Adds them for commands, unless the user has listed the faults or the cluster is not the run's own.
@@ -423,12 +435,12 @@ mod tests {
     fn commands_get_faults_of_clients_unless_the_user_chose_the_faults() {
         let of_clients = "partition clients,lost-reply clients,late-reply clients";
         let short = |faults: String| faults.replace(" <-> all", "");
-        assert_eq!(short(faults_of("", "--test true")), format!("kill,pause,{of_clients}"));
-        assert_eq!(faults_of("faults = ['kill']", "--test true"), "kill");
+        assert_eq!(short(faults_of("", "--test true")), format!("kill,pause,{of_clients},kill 20s"));
+        assert_eq!(faults_of("faults = ['kill']", "--test true"), "kill,kill 20s");
         assert_eq!(faults_of("", "--test true --faults kill"), "kill");
 
         let of = |line| short(super::joined(&plan_of(line).unwrap().nemesis));
-        assert!(of("redis --net links --test true --accept-missing power").ends_with(of_clients));
+        assert!(of("redis --net links --test true --accept-missing power").contains(of_clients));
         assert_eq!(of("etcd --at 127.0.0.1:1 --dry-run --test true"), "");
     }
 

@@ -101,7 +101,7 @@ fn is_network_fault(nemesis: &Nemesis) -> bool {
 }
 
 /// Whether a description of the user has the fault, in a list or in its options.
-fn is_named_by_user(plan: &Plan, nemesis: &Nemesis) -> bool {
+pub(super) fn is_named_by_user(plan: &Plan, nemesis: &Nemesis) -> bool {
     let policy = plan.target.faults();
     let in_options = described(&*plan.target).unwrap_or_default().nemesis;
 

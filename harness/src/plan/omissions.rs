@@ -11,7 +11,8 @@ use crate::files;
 impl Plan {
     /// One sentence for each cause.
     pub(super) fn omissions(&self) -> Vec<String> {
-        let all = [self.unoffered_parts(), self.other_templates(), self.keys_beyond_limits()];
+        let all =
+            [self.unoffered_parts(), self.other_templates(), self.keys_beyond_limits(), self.outage_note()];
         all.into_iter().flatten().collect()
     }
 

@@ -30,6 +30,9 @@ pub(super) fn required_fault(requirement: &Requirement) -> Option<RequiredFault>
                 limit: Duration::from_millis(*limit_ms),
             })
         }
+        Requirement::Outage { fault, chosen_nodes, .. } if !chosen_nodes.is_empty() => {
+            Some(RequiredFault::Outage { fault: fault.parse().ok()?, nodes: chosen_nodes.clone() })
+        }
         _ => None,
     }
 }
@@ -57,6 +60,11 @@ impl Plan {
 
         let others = OTHERS_TIME.max(setting.election_timeout * OTHERS_UNITS).min(time_limit / 2);
         Duration::from_secs((required + others).as_secs_f64().ceil() as u64)
+    }
+
+    /// The shortest time limit with room for the required faults and the others.
+    pub(super) fn needed_time(&self) -> anyhow::Result<Duration> {
+        Ok(self.needed_load(&self.setting()?, Duration::MAX))
     }
 
     /// Raises a time limit that the user has left open to what the requirements need.
@@ -136,7 +144,10 @@ impl Plan {
         let unplaced = self.unplaced();
         let mut notes = Vec::new();
 
-        if let placed @ 1.. = self.required_faults().len() - unplaced.len() {
+        notes.extend(self.outage_note().map(|note| ("note:", note)));
+
+        let outages = usize::from(self.own_outage().is_some());
+        if let placed @ 1.. = self.required_faults().len().saturating_sub(unplaced.len() + outages) {
             let load = self.load_time().as_secs_f64();
             let faults = internal::text::count(placed, "fault");
             let source = if self.extended_ms > 0 { " (with a part of --extend)" } else { "" };

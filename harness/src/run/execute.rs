@@ -149,6 +149,7 @@ impl Run<'_> {
         drop(judging);
 
         self.report_data();
+        self.report_retransmissions();
         self.record_message_counts().await;
         self.report_client_problems().await;
         result
@@ -317,7 +318,7 @@ impl Run<'_> {
         Ok(EndedLoad { lasted, planned, is_extended: extension.is_extended(), cases, nemesis, workers })
     }
 
-    /// Ends all faults, waits for the last requests, and restarts all nodes. Returns how many templates the
+    /// Ends all faults, waits for the last requests, and makes the last restart. Returns how many templates the
     /// busiest worker used.
     async fn heal(&self, ended: EndedLoad, reach: &Reach) -> anyhow::Result<u64> {
         let stop = &self.stop;

@@ -6,7 +6,7 @@ use history::{FaultPhase, Outcome, RunEvent};
 use super::{KILLS, NO_FAULTS, SWITCH, executions, system, with_script};
 use crate::common::{assert_has, has};
 
-fn networks() -> impl Iterator<Item = &'static str> {
+pub(super) fn networks() -> impl Iterator<Item = &'static str> {
     ["links"].into_iter().chain(has(SWITCH).then_some("switch"))
 }
 

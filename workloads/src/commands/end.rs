@@ -1,7 +1,7 @@
 //! What the end of a command says about the system.
 //!
-//! An ordinary test fails at any broken connection. So its failure counts only if the system was known to serve when it began,
-//! and no fault came before its end.
+//! An ordinary test fails at any broken connection. So its failure counts only if it began when the system had had its time
+//! to recover, and no fault came before its end. Within that time a failure needs a [`Cause`], or else it is in doubt.
 
 use std::time::Duration;
 
@@ -28,6 +28,20 @@ pub fn status(execution: &Operation) -> Option<&str> {
 /// Whether it has ended as [`Cut::Late`].
 pub fn was_late(execution: &Operation) -> bool {
     status(execution).is_some_and(|status| status.starts_with(LATE))
+}
+
+/// What follows [`Cut::Late`] in a status, if the command was waiting on a connection that a fault had left silent. It is a
+/// stored format.
+const WAITING: &str = ", while it waited for a reply on ";
+
+/// The status of a command that has used up its time on this connection.
+pub fn late_on(cut: Cut, connection: &str) -> String {
+    format!("{cut}{WAITING}{connection}")
+}
+
+/// The two parts of [`late_on`].
+pub fn silent_connection(execution: &Operation) -> Option<(&str, &str)> {
+    status(execution)?.split_once(WAITING)
 }
 
 pub fn has_passed_no_test(execution: &Operation) -> bool {
@@ -76,6 +90,8 @@ pub enum Outcome {
     Failure,
     /// A failure that a fault may have caused.
     Excused,
+    /// A failure after a heal that is neither excused nor proven.
+    Doubtful,
     /// The command has said that it could not tell.
     Inconclusive,
     Cut(Cut),
@@ -110,11 +126,35 @@ pub struct Exit {
     /// `None` after a signal.
     pub code: Option<i32>,
     pub step: Step,
-    /// Whether the system served at its start, and no fault has come since.
+    /// Whether the system had had its time to recover at its start, and no fault has come since. In runs of earlier versions
+    /// an execution that had passed ended that time.
     pub is_undisturbed: bool,
     pub is_before_faults: bool,
     /// Whether the same command has succeeded before.
     pub has_worked: bool,
+}
+
+/// What a run has seen of the system while an execution failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// After a heal, several nodes may still have been electing a leader.
+    Election,
+    /// After a heal, a probe said that the system did not serve yet.
+    NotServing,
+    /// After a heal, a link that it needs had a refused, broken or unanswered connection, and answered nothing more.
+    Connection,
+    /// It waited through a part of the long outage, whose length the user had not chosen.
+    LongOutage,
+    /// After a heal, and none of the above.
+    Unexplained,
+}
+
+/// A [`Cause`] with its evidence, as a clause.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Circumstance {
+    pub cause: Cause,
+    pub detail: String,
 }
 
 /// The value of a completion that is no success.
@@ -128,12 +168,14 @@ pub struct End {
     /// Whether shakedown has ended the command after a test had failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_cut: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub circumstance: Option<Circumstance>,
 }
 
 impl End {
     /// A pipe can hide the status of a runner, so status 0 also needs a passed test and no failed one.
     pub fn outcome(&self, commands: &Commands) -> Outcome {
-        let of_failure = self.exit.of_failure(commands);
+        let of_failure = self.exit.of_failure(commands, self.cause());
         match &self.tests {
             _ if self.exit.code != Some(0) => of_failure,
             Some(tests) if tests.has_failure => of_failure,
@@ -143,10 +185,14 @@ impl End {
             _ => Outcome::Success,
         }
     }
+
+    pub fn cause(&self) -> Option<Cause> {
+        self.circumstance.as_ref().map(|circumstance| circumstance.cause)
+    }
 }
 
 impl Exit {
-    fn of_failure(&self, commands: &Commands) -> Outcome {
+    fn of_failure(&self, commands: &Commands, cause: Option<Cause>) -> Outcome {
         let is_inconclusive =
             commands.inconclusive.iter().any(|status| Some(i32::from(*status)) == self.code);
         let is_not_executed = self.code.is_some_and(|code| NOT_EXECUTED.contains(&code));
@@ -155,10 +201,14 @@ impl Exit {
             _ if is_inconclusive => Outcome::Inconclusive,
             _ if is_not_executed && !self.has_worked => Outcome::NotStarted,
             Step::Setup if !commands.is_template() => Outcome::FailedWithoutFault,
+            // It cannot be repeated, because it may consume the data.
+            Step::Final if cause == Some(Cause::Connection) => Outcome::Doubtful,
             Step::Setup | Step::Final => Outcome::Failure,
+            Step::Run if cause == Some(Cause::LongOutage) => Outcome::Excused,
             Step::Run if commands.expects_faults => Outcome::Failure,
             Step::Run if self.is_before_faults => Outcome::FailedWithoutFault,
             Step::Run if self.is_undisturbed => Outcome::Failure,
+            Step::Run if cause == Some(Cause::Unexplained) => Outcome::Doubtful,
             Step::Run => Outcome::Excused,
         }
     }

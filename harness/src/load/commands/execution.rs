@@ -8,15 +8,16 @@ use anyhow::{Context, anyhow};
 use history::{Event, EventKind, Nanos, NodeId, Process};
 use machine::FaultPeriod;
 use machine::guardian::ExitStatus;
-use machine::links::Contacts;
+use machine::links::{Contacts, Silent};
 use machine::process::RunningCommand;
 use serde_json::json;
 use workloads::Rng;
-use workloads::commands::end::{Cut, End, Exit, NO_TEST_PASSED, Outcome};
+use workloads::commands::end::{Cut, End, Exit, NO_TEST_PASSED, Outcome, late_on};
 use workloads::commands::results::{TestResults, listed};
 
 use super::choice::Command;
 use super::output::Output;
+use super::recovery::Start;
 use super::results::Awaited;
 use super::{CommandLoad, POLL_PERIOD};
 use crate::cluster::assertions::AssertionFiles;
@@ -98,7 +99,7 @@ struct Started {
     /// These four are from before the start of the process.
     time: Nanos,
     period: FaultPeriod,
-    is_served: bool,
+    has_had_its_time: bool,
     contacts: Contacts,
 }
 
@@ -137,6 +138,14 @@ impl CommandLoad {
         if self.choice.drivers.contains(job.command) {
             self.pacing.begin(slot, &command, started.period);
         }
+
+        // The kill closes its connections.
+        let mut silent = None;
+        let cut = async {
+            let cut = cut.await;
+            silent = self.cluster.links.longest_silent().filter(|_| matches!(cut, Cut::Late(_)));
+            cut
+        };
         let end = self.follow(&mut started, slot, cut).await?;
         let time = self.sink.now();
         let exit = self.exit(job.command, end.ok(), &started);
@@ -147,7 +156,10 @@ impl CommandLoad {
         let mut tests = self.results(job.command, junit, shown, has_status_0).await?.unwrap_or_default();
         tests.is_complete &= exit.code.is_some_and(|code| code < FIRST_ABORT_STATUS);
 
-        let facts = End { exit, tests: Some(tests.clone()), was_cut: end.is_err() };
+        let mut facts = End { exit, tests: Some(tests.clone()), was_cut: end.is_err(), circumstance: None };
+        if matches!(facts.outcome(&self.commands), Outcome::Failure | Outcome::Excused) && end.is_ok() {
+            facts.circumstance = self.circumstance(job.command, self.start_of(&started)).await;
+        }
         let outcome = self.outcome(job.command, end.map(|_| &facts), &started).await;
         self.pacing.end(slot, outcome, end.is_ok() && exit.is_undisturbed);
         open.end(outcome == Outcome::Success);
@@ -155,7 +167,7 @@ impl CommandLoad {
         let has_passed = matches!(outcome, Outcome::Success | Outcome::NoContact(_));
         let reported = tests.failed.first().map(|test| checker::commands::failure(&test.name, &test.message));
         let output = started.output.finish(has_passed, reported);
-        let status = status(end, outcome, &tests);
+        let status = status(end, outcome, &tests, silent);
         drop(started.assertions);
 
         let is_unconnected = self.commands.are_clients() && self.contacts(None).made == started.contacts.made;
@@ -208,10 +220,13 @@ impl CommandLoad {
         }
 
         self.succeeded.lock().insert(command.name.clone());
-        if self.sink.activity().period() == started.period {
-            self.recovery.served(started.period);
-        }
+        self.learn_links(command, self.start_of(started));
         outcome
+    }
+
+    fn start_of<'a>(&'a self, started: &Started) -> Start<'a> {
+        let inside = self.launch.inside.iter().find(|node| **node == started.node);
+        Start { time: started.time, period: started.period, inside }
     }
 
     /// The process of a worker, and the seed of its next execution.
@@ -244,7 +259,7 @@ impl CommandLoad {
         let junit = self.await_junit(&node, seed).await?;
         let time = self.sink.now();
         let period = self.sink.activity().period();
-        let is_served = self.recovery.serves(period, time);
+        let has_had_its_time = self.has_had_its_time(period, time);
         let contacts = self.contacts(inside);
         let number = self.started.fetch_add(1, Ordering::Relaxed);
         let name = NodeId(format!("command-{number}"));
@@ -262,7 +277,7 @@ impl CommandLoad {
             number,
             time,
             period,
-            is_served,
+            has_had_its_time,
             contacts,
         }))
     }
@@ -273,7 +288,7 @@ impl CommandLoad {
         Exit {
             code: if let Some(ExitStatus::Code(code)) = status { Some(code) } else { None },
             step: command.step,
-            is_undisturbed: started.is_served && is_same_period,
+            is_undisturbed: started.has_had_its_time && is_same_period,
             is_before_faults: period == FaultPeriod::BeforeFaults,
             has_worked: self.succeeded.lock().contains(&command.name),
         }
@@ -300,8 +315,20 @@ impl CommandLoad {
 }
 
 /// The first line of the error of an execution.
-fn status(end: Result<ExitStatus, Cut>, outcome: Outcome, tests: &TestResults) -> String {
+fn status(
+    end: Result<ExitStatus, Cut>,
+    outcome: Outcome,
+    tests: &TestResults,
+    silent: Option<Silent>,
+) -> String {
     let status = match (end, outcome) {
+        (Err(cut), _) if let Some(Silent { link, port, waited }) = silent => {
+            let seconds = waited.as_secs();
+            return late_on(
+                cut,
+                &format!("its connection to {} (port {port}), silent for {seconds} s", link.destination),
+            );
+        }
         (Err(cut), _) => return cut.to_string(),
         (_, Outcome::NoContact(lack)) => return lack.to_string(),
         (_, Outcome::NoTestPassed) => return NO_TEST_PASSED.to_owned(),

@@ -41,6 +41,8 @@ struct State {
     last_step: Instant,
     /// The last period in which an execution has judged the system.
     judged_in: FaultPeriod,
+    /// Whether a failure after a heal has yet to be repeated. The next fault would excuse it, or cure its cause.
+    is_in_doubt: bool,
     /// The executions that have met a fault and ended.
     met: usize,
     silent_in_a_row: usize,
@@ -71,6 +73,7 @@ impl Pacing {
             steps: 0,
             last_step: Instant::now(),
             judged_in: FaultPeriod::BeforeFaults,
+            is_in_doubt: false,
             met: 0,
             silent_in_a_row: 0,
             is_decided: false,
@@ -136,8 +139,11 @@ impl Pacing {
                 state.silent_in_a_row = if is_silent { state.silent_in_a_row + 1 } else { 0 };
                 if outcome == Outcome::Success || is_undisturbed {
                     state.judged_in = period;
+                    state.is_in_doubt = false;
                 }
             }
+
+            state.is_in_doubt |= outcome == Outcome::Doubtful;
 
             // The failure of one command of a template may be known, and must not take the time from the others.
             state.is_decided |= matches!(outcome, Outcome::Cut(Cut::Late(_)))
@@ -151,7 +157,10 @@ impl Pacing {
 
     /// Why the load should go on, as a clause.
     pub(crate) fn shortfall(&self) -> Option<String> {
-        let State { met, profiles, .. } = &*self.state.borrow();
+        let State { met, profiles, is_in_doubt, .. } = &*self.state.borrow();
+        if *is_in_doubt {
+            return Some("the test has failed after a heal, and has not passed since".to_owned());
+        }
         if *met < WANTED_EXECUTIONS {
             return Some(format!("only {met} of {WANTED_EXECUTIONS} executions have met a fault and ended"));
         }
@@ -211,7 +220,7 @@ impl Gate for Pacing {
 
 impl State {
     fn is_due(&self, worker: usize, before: &Activity, expects_faults: bool) -> bool {
-        let Some(share) = self.wanted_share else { return false };
+        let Some(share) = self.wanted_share.filter(|_| !self.is_in_doubt) else { return false };
         let own = &self.running[&worker];
 
         // The longest command chooses. Shorter ones are at any place of their work then.

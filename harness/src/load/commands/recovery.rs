@@ -1,76 +1,180 @@
-//! When a system is known to serve again, so that the failure of an ordinary test counts.
+//! The time after a heal: when an ordinary test may start, and what explains a failure then.
+//!
+//! A test is not its own probe of readiness. If it were repeated until it passes, the one execution that sees lost data would be
+//! excused. So a test waits for the probes, and a failure needs a fact as its [`Cause`].
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use history::Nanos;
+use history::{Nanos, NodeId};
 use machine::FaultPeriod;
+use machine::links::Endpoint;
 use parking_lot::Mutex;
+use tokio::time::sleep;
+use workloads::commands::Step;
+use workloads::commands::end::{Cause, Circumstance};
 
+use super::CommandLoad;
+use super::choice::Command;
+use super::needed_links::{Execution, NeededLinks};
+use crate::cluster::RunCluster;
 use crate::plan::Plan;
 
-/// A healed node can cause another election, also after a first success. One takes up to two election timeouts.
-const CALM_TIMEOUTS: u32 = 3;
+const PROBE_PAUSE: Duration = Duration::from_millis(50);
+/// How long the load waits for a worker to connect again, beside the length of the fault. A stuck one must not stop the load.
+const WORKER_PATIENCE: Duration = Duration::from_secs(3);
 
-/// Tells whether the system serves again after its last fault.
 pub(super) struct Recovery {
-    /// The time after a heal in which a success proves nothing about the next request.
-    calm: Duration,
-    /// The time after a heal within which the system has to serve.
+    /// The time within which the system has to serve, beside the length of the fault.
     limit: Duration,
-    /// The last period in which something succeeded from its start to its end.
-    served: Mutex<Option<FaultPeriod>>,
+    /// The last period in which all probes have passed.
+    probed: Mutex<Option<FaultPeriod>>,
+    /// Whether a probe has objected until the limit. A test may have removed what it asks for.
+    has_useless_probe: AtomicBool,
+    pub(super) links: NeededLinks,
+}
+
+/// When and where an execution began.
+#[derive(Clone, Copy)]
+pub(super) struct Start<'a> {
+    pub(super) time: Nanos,
+    pub(super) period: FaultPeriod,
+    pub(super) inside: Option<&'a NodeId>,
 }
 
 impl Recovery {
-    pub(super) fn new(plan: &Plan) -> Self {
-        let has_elections = plan.nodes.len() > 1;
-        let calm =
-            if has_elections { CALM_TIMEOUTS * plan.target.election_timeout() } else { Duration::ZERO };
-        Self { calm, limit: plan.recovery_limit().max(calm), served: Mutex::default() }
-    }
-
-    pub(super) fn served(&self, period: FaultPeriod) {
-        *self.served.lock() = Some(period);
-    }
-
-    /// How long it takes until a success counts.
-    pub(super) fn calm_in(&self, period: FaultPeriod, now: Nanos) -> Duration {
-        let FaultPeriod::Healed { since } = period else { return Duration::ZERO };
-        self.calm.saturating_sub(now.saturating_sub(since).into())
-    }
-
-    /// Whether the system serves, or has had all its time to do so.
-    pub(super) fn serves(&self, period: FaultPeriod, now: Nanos) -> bool {
-        match period {
-            FaultPeriod::BeforeFaults => true,
-            FaultPeriod::Active { .. } => false,
-            FaultPeriod::Healed { since } => {
-                let is_served = *self.served.lock() == Some(period) && self.calm_in(period, now).is_zero();
-                is_served || Duration::from(now.saturating_sub(since)) >= self.limit
-            }
+    pub(super) fn new(plan: &Plan, cluster: &RunCluster) -> Self {
+        Self {
+            limit: plan.recovery_limit().max(cluster.election_time()),
+            probed: Mutex::default(),
+            has_useless_probe: AtomicBool::new(false),
+            links: NeededLinks::default(),
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl CommandLoad {
+    /// Whether no fault is active, and the system has had all its time to recover.
+    pub(super) fn has_had_its_time(&self, period: FaultPeriod, now: Nanos) -> bool {
+        match period {
+            FaultPeriod::BeforeFaults => true,
+            FaultPeriod::Active { .. } => false,
+            FaultPeriod::Healed { .. } => {
+                now >= self.sink.activity().recovery_start() + self.recovery.limit.into()
+            }
+        }
+    }
 
-    #[test]
-    fn system_serves_after_a_success_and_the_elections_or_at_the_limit() {
-        let second = |second: u64| Nanos::from_millis(1000 * second);
-        let recovery = Recovery {
-            calm: Duration::from_secs(3),
-            limit: Duration::from_secs(15),
-            served: Mutex::default(),
+    /// Waits after a heal until the probes pass and the workers are connected. `asks_client` is whether shakedown's own client
+    /// still has to be asked.
+    pub(super) async fn until_serving(&self, asks_client: bool) {
+        let activity = self.sink.activity();
+        loop {
+            let period = activity.period();
+            if !matches!(period, FaultPeriod::Healed { .. }) || *self.recovery.probed.lock() == Some(period) {
+                return;
+            }
+
+            let objection = self.objection(asks_client).await;
+            let now = self.sink.now();
+            let is_over = self.has_had_its_time(period, now);
+            let waits_for_worker = now < activity.recovery_start() + WORKER_PATIENCE.into()
+                && self.cluster.has_unconnected_worker();
+
+            if is_over || objection.is_none() && !waits_for_worker {
+                self.recovery.has_useless_probe.fetch_or(objection.is_some(), Ordering::Relaxed);
+                *self.recovery.probed.lock() = Some(period);
+            } else {
+                sleep(PROBE_PAUSE).await;
+            }
+        }
+    }
+
+    async fn objection(&self, asks_client: bool) -> Option<String> {
+        if self.recovery.has_useless_probe.load(Ordering::Relaxed) {
+            return None;
+        }
+
+        let objection = Box::pin(self.cluster.why_not_serving(asks_client)).await;
+        self.silence_own_clients();
+        objection
+    }
+
+    fn execution<'a>(&'a self, command: &'a Command, start: Start<'a>) -> Execution<'a> {
+        Execution {
+            command: &command.name,
+            source: start.inside.map_or(Endpoint::Clients, Endpoint::from),
+            start: self.sink.instant(start.time),
+            last_fault: self.sink.instant(self.sink.activity().last_disturbance()),
+            roles: &self.cluster.roles,
+            services: self.cluster.links.services(),
+        }
+    }
+
+    /// Notes which links an execution has needed to pass.
+    pub(super) fn learn_links(&self, command: &Command, start: Start<'_>) {
+        self.recovery.links.learn(&self.execution(command, start));
+    }
+
+    /// What is known about an execution that has just failed, if that can change what the failure means.
+    pub(super) async fn circumstance(&self, command: &Command, start: Start<'_>) -> Option<Circumstance> {
+        let execution = self.execution(command, start);
+        let broken_link = self.recovery.links.broken(&execution);
+        let with = |cause, detail| Circumstance { cause, detail };
+
+        match (command.step, start.period) {
+            (Step::Final, FaultPeriod::Healed { .. }) => {
+                self.recovery.links.stale(&execution).map(|detail| with(Cause::Connection, detail))
+            }
+            (Step::Run, _) if self.commands.expects_faults => {
+                self.why_given_up(start, broken_link).await.map(|detail| with(Cause::LongOutage, detail))
+            }
+            (Step::Run, FaultPeriod::Healed { since }) if self.is_in_recovery(start) => {
+                if let Some(detail) = broken_link {
+                    return Some(with(Cause::Connection, detail));
+                }
+                if start.time < since + self.cluster.election_time().into() {
+                    return Some(with(Cause::Election, "an election could still take place".to_owned()));
+                }
+
+                // A fault that has begun meanwhile would make any probe fail.
+                let objection = self.objection(true).await;
+                let Some(detail) = objection.filter(|_| self.sink.activity().period() == start.period) else {
+                    return Some(with(Cause::Unexplained, String::new()));
+                };
+                *self.recovery.probed.lock() = None;
+                Some(with(Cause::NotServing, detail))
+            }
+            _ => None,
+        }
+    }
+
+    fn is_in_recovery(&self, start: Start<'_>) -> bool {
+        self.sink.activity().period() == start.period && !self.has_had_its_time(start.period, start.time)
+    }
+
+    /// For a command that expects faults. Its failure has to be one that a shorter outage would not have caused.
+    async fn why_given_up(&self, start: Start<'_>, broken_link: Option<String>) -> Option<String> {
+        let outage = self.cluster.own_outage.as_ref()?;
+        let activity = self.sink.activity();
+        let (began, healed) = activity.last_of(&outage.to_string())?;
+
+        let now = self.sink.now();
+        let waited = now.saturating_sub(began.max(start.time));
+        if Duration::from(waited) < self.cluster.target.election_timeout() {
+            return None;
+        }
+        let Some(healed) = healed else { return Some(format!("it gave up after {waited} of `{outage}`")) };
+
+        // A system that has answered again may have given a wrong answer.
+        let recovery_end = healed + healed.saturating_sub(began) + self.recovery.limit.into();
+        if start.time >= recovery_end || activity.last_disturbance() > healed {
+            return None;
+        }
+        let why = match broken_link {
+            Some(link) => link,
+            None => self.objection(true).await?,
         };
-        let healed = FaultPeriod::Healed { since: second(10) };
-        let serves = || [12, 13, 25].map(|now| recovery.serves(healed, second(now)));
-
-        recovery.served(FaultPeriod::Healed { since: second(5) });
-        assert_eq!(serves(), [false, false, true], "the success came before the last fault");
-        recovery.served(healed);
-        assert_eq!(serves(), [false, true, true]);
-        assert!(!recovery.serves(FaultPeriod::Active { since: second(10) }, second(99)));
+        Some(format!("it gave up after `{outage}`, while {why}"))
     }
 }

@@ -91,6 +91,7 @@ fn plan(merged: Merged) -> anyhow::Result<Plan> {
         Origin::Options => given.nemesis.is_empty(),
         Origin::Typed => !is_explored,
     };
+    let has_default_faults = origin == Origin::Defaults || given.nemesis.is_empty();
     let open = Open {
         faults: origin == Origin::Defaults,
         time_limit: has_open_time,
@@ -127,6 +128,9 @@ fn plan(merged: Merged) -> anyhow::Result<Plan> {
     plan.chosen_faults = missing::chosen(&plan, origin);
     plan.options.as_defaults = !plan.nemesis.is_empty() && (origin != Origin::Typed || is_explored);
     applicable::check(&plan)?;
+    if has_default_faults {
+        plan.add_outage(has_open_time)?;
+    }
     situations::scheduled(plan, open)
 }
 

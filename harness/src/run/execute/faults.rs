@@ -122,8 +122,8 @@ impl Run<'_> {
         ended?.context("the nemesis panicked")?
     }
 
-    /// Restarts all nodes at once if the run ends their processes at all, so that the final reads show what is on
-    /// their disks.
+    /// Restarts the nodes at once if the run ends their processes at all, so that the final reads show what is on
+    /// their disks. Dependent roles stay as the faults left them.
     pub(super) async fn restart_all(&self, injected: &mut Injected, load: Duration) {
         let Some(fault) = self.plan.last_restart(load) else { return };
         let done = injected.schedule.len();

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use formats::hits::{HitRow, Hits};
 use formats::requirement::{Step, StepEnd};
 use history::{Caveat, RunEvent, ScheduledFault};
+use internal::lists::Order;
 use internal::situations::is_case;
 use nemesis::HitCounts;
 use nemesis::runner::Cases;
@@ -111,6 +112,17 @@ impl Run<'_> {
         if let Some([between_nodes, with_services]) = self.cluster.links.message_counts() {
             let event = RunEvent::Messages { time: self.recorder.clock.now(), between_nodes, with_services };
             self.recorder.run_event(event).await;
+        }
+    }
+
+    pub(super) fn report_retransmissions(&self) {
+        let waits = self.cluster.links.retransmission_waits().into_iter();
+        let mut waits =
+            Vec::from_iter(waits.map(|(from, to)| (self.sink.time_of(from), self.sink.time_of(to))));
+        waits.order_by_key(|(_, resumed)| *resumed);
+
+        if !waits.is_empty() {
+            self.sink.caveat(Caveat::Retransmissions { waits });
         }
     }
 

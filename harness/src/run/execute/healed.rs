@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use formats::requirement::Step;
 use history::{Caveat, NodeId, Role, RunEvent, RunPhase, read_history};
+use machine::wait::until;
 use targets::Replica;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
@@ -32,10 +33,16 @@ const REPLICA_KINDS: [&str; 2] = ["replicas-diverged", "replica-stuck"];
 const STACKS_TIME: Duration = Duration::from_secs(2);
 
 impl Run<'_> {
+    /// What is left of the time to recover, which grows by the length of a recent outage.
+    fn time_to_recover(&self) -> Duration {
+        let backoff = self.sink.activity().recovery_start().saturating_sub(self.sink.now());
+        self.plan.recovery_limit() + Duration::from_secs(Duration::from(backoff).as_secs())
+    }
+
     /// Waits until the system serves again after healing, and records whether it does.
     async fn recovery(&self, load: &Arc<Load>, used: &mut u64) -> anyhow::Result<bool> {
         let began = Instant::now();
-        let limit = self.plan.recovery_limit();
+        let limit = self.time_to_recover();
         let repeats_functions = self.plan.own_workload().is_some() && !self.plan.nemesis.is_empty();
 
         // The harness could not tell whether a function of the user refuses its request rightly.
@@ -117,6 +124,11 @@ impl Run<'_> {
         let processes = &self.cluster.processes;
         if processes.may_be_in_crash_loop() && !self.stop.is_early() {
             self.phases.run("Waiting", "for restarted nodes to stay up", processes.restarts_over()).await?;
+        }
+
+        if self.cluster.has_unconnected_worker() && !self.stop.is_early() {
+            let connected = until(self.time_to_recover(), || !self.cluster.has_unconnected_worker());
+            self.phases.run("Waiting", "for the workers to connect again", connected).await?;
         }
 
         if load.workload.properties().is_eventual && self.plan.settle().is_none() {

@@ -1,0 +1,202 @@
+//! Whether a link explains the failure of an execution.
+//!
+//! An execution *reaches* the nodes that got requests from it, or from a node that it reaches. Only their links can explain
+//! anything: a worker that has lost its queue does not excuse a wrong answer of that queue. The links from one source to the nodes of
+//! a role count as one, because a client may go on with another node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use history::Roles;
+use machine::links::{Endpoint, Link, LinkService};
+use parking_lot::Mutex;
+
+/// An execution that has just ended, and the state of all links.
+pub(super) struct Execution<'a> {
+    pub(super) command: &'a str,
+    pub(super) source: Endpoint,
+    pub(super) start: Instant,
+    /// The start of the last fault.
+    pub(super) last_fault: Instant,
+    pub(super) roles: &'a Roles,
+    pub(super) services: BTreeMap<Link, LinkService>,
+}
+
+/// The role of a source, or `None` for the clients, and that of the destinations.
+type RolePair = (Option<String>, String);
+
+/// The links from one source to one role.
+struct Used {
+    roles: RolePair,
+    name: String,
+    service: LinkService,
+}
+
+impl Execution<'_> {
+    fn is_during(&self, time: Option<Instant>) -> bool {
+        time >= Some(self.start)
+    }
+
+    /// The links of what it has reached. One that has never answered is not there to be waited for.
+    fn used(&self) -> Vec<Used> {
+        let role_of = |end: &Endpoint| Some(self.roles.of(end.node()?)?.name.clone());
+        let mut used = Vec::new();
+
+        let mut reached = vec![&self.source];
+        let mut next = 0;
+        while let Some(&source) = reached.get(next) {
+            next += 1;
+
+            let mut by_role: BTreeMap<String, LinkService> = BTreeMap::new();
+            for (link, service) in self.services.iter().filter(|(link, _)| link.source == *source) {
+                // Peers send each other many messages that have no reply.
+                let is_other =
+                    |role: &String| *source == self.source || Some(role) != role_of(source).as_ref();
+                let Some(role) = role_of(&link.destination).filter(is_other) else { continue };
+
+                let all = by_role.entry(role).or_default();
+                *all = all.and(*service);
+                if self.is_during(service.request) && !reached.contains(&&link.destination) {
+                    reached.push(&link.destination);
+                }
+            }
+
+            for (role, service) in by_role.into_iter().filter(|(_, service)| service.answer.is_some()) {
+                let name = format!("{source} to {}", if role.is_empty() { "the nodes" } else { &role });
+                used.push(Used { roles: (role_of(source), role), name, service });
+            }
+        }
+        used
+    }
+}
+
+/// For each command, the links that have answered in all of its executions that passed.
+#[derive(Default)]
+pub(super) struct NeededLinks(Mutex<BTreeMap<String, BTreeSet<RolePair>>>);
+
+impl NeededLinks {
+    pub(super) fn learn(&self, passed: &Execution<'_>) {
+        let answered = passed.used().into_iter().filter(|link| passed.is_during(link.service.answer));
+        let answered = BTreeSet::from_iter(answered.map(|link| link.roles));
+
+        let mut all = self.0.lock();
+        let needed = all.entry(passed.command.to_owned()).or_insert_with(|| answered.clone());
+        needed.retain(|link| answered.contains(link));
+    }
+
+    /// Whether a command needs this link between two nodes.
+    pub(super) fn is_needed(&self, link: &Link, roles: &Roles) -> bool {
+        let role_of = |end: &Endpoint| Some(roles.of(end.node()?)?.name.clone());
+        let Some((source, destination)) = role_of(&link.source).zip(role_of(&link.destination)) else {
+            return false;
+        };
+        let pair = (Some(source), destination);
+        self.0.lock().values().any(|needed| needed.contains(&pair))
+    }
+
+    /// A clause on a link that had a refused, broken or unanswered connection, and answered nothing more during the execution.
+    pub(super) fn broken(&self, failed: &Execution<'_>) -> Option<String> {
+        let needed = self.0.lock().get(failed.command).cloned().unwrap_or_default();
+
+        failed.used().into_iter().find_map(|Used { roles, name, service }| {
+            let is_last = |time| failed.is_during(time) && time > service.answer;
+            let is_needed = needed.contains(&roles);
+
+            // A pool finds out without any packet that its connection was reset. A new process has no pool.
+            let has_stale_pool = is_needed
+                && roles.0.is_some()
+                && service.broken >= Some(failed.last_fault)
+                && !failed.is_during(service.answer);
+
+            if is_last(service.broken) || has_stale_pool {
+                return Some(format!("a connection from {name} was refused or broken"));
+            }
+            (is_needed && is_last(service.unanswered))
+                .then(|| format!("a request from {name} was not answered"))
+        })
+    }
+
+    /// A clause on a connection of a node that a fault had broken, and that a final check has met.
+    pub(super) fn stale(&self, failed: &Execution<'_>) -> Option<String> {
+        let needed = BTreeSet::from_iter(self.0.lock().values().flatten().cloned());
+
+        let is_stale = |Used { roles, service, .. }: &Used| {
+            // A check may go on after an error, so later answers do not rule that out.
+            let was_met = failed.is_during(service.stale_request)
+                || failed.is_during(service.broken) && service.broken > service.answer;
+            let is_unused = needed.contains(roles) && service.stale > 0 && !failed.is_during(service.answer);
+            roles.0.is_some() && (was_met || is_unused)
+        };
+        let link = failed.used().into_iter().find(is_stale)?;
+        Some(format!("a connection from {} was stale", link.name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use history::{NodeId, Role};
+
+    use super::*;
+
+    /// What explains an execution that began at second 10, after a fault at second 5. Each link has the seconds of its last
+    /// request, answer, break and unanswered request; 0 for none.
+    fn explanation(links: &[(&str, [u64; 4])]) -> String {
+        let role = |name: &str| Role::new(name, [1, 2].map(|index| NodeId(format!("{name}{index}"))).into());
+        let roles = Roles::new(["db", "api", "worker"].map(role).into());
+
+        let origin = Instant::now();
+        let at = |second| origin + Duration::from_secs(second);
+        let execution = |links: &[(&str, [u64; 4])]| {
+            let service = |(link, seconds): &(&str, [u64; 4])| {
+                let [request, answer, broken, unanswered] =
+                    seconds.map(|second| (second > 0).then(|| at(second)));
+                (
+                    link.parse().unwrap(),
+                    LinkService { request, answer, broken, unanswered, ..LinkService::default() },
+                )
+            };
+            let services = links.iter().map(service).collect();
+            Execution {
+                command: "run",
+                source: Endpoint::Clients,
+                start: at(10),
+                last_fault: at(5),
+                roles: &roles,
+                services,
+            }
+        };
+
+        let needed = NeededLinks::default();
+        needed.learn(&execution(
+            &["clients→api1", "api1→db1", "worker1→db1"].map(|link| (link, [11, 11, 0, 0])),
+        ));
+        needed.broken(&execution(links)).unwrap_or_default()
+    }
+
+    #[test]
+    fn only_a_needed_link_that_answers_nothing_more_explains_a_failure() {
+        let served = ("clients→api1", [11, 14, 6, 0]);
+        let stale = "a connection from api1 to db was refused or broken";
+
+        for (links, expected) in [
+            (vec![served, ("api1→db1", [12, 3, 12, 0])], stale),
+            (vec![served, ("api1→db1", [2, 3, 6, 0])], stale),
+            (vec![served, ("api1→db1", [12, 11, 0, 12])], "a request from api1 to db was not answered"),
+            (
+                vec![("clients→api1", [11, 3, 11, 0])],
+                "a connection from clients to api was refused or broken",
+            ),
+            (vec![served, ("api1→db1", [13, 13, 12, 0])], ""),
+            (vec![served, ("api1→db1", [12, 3, 12, 0]), ("api1→db2", [13, 13, 0, 0])], ""),
+            (vec![served, ("api1→db1", [2, 3, 4, 0])], ""),
+            (vec![served, ("api2→db1", [12, 3, 12, 0])], ""),
+            (vec![served, ("worker1→db1", [12, 3, 12, 0])], ""),
+            (vec![served, ("api1→worker1", [12, 0, 12, 0])], ""),
+            (vec![("clients→api1", [2, 3, 6, 0])], ""),
+        ] {
+            assert_eq!(explanation(&links), expected, "{links:?}");
+        }
+    }
+}
