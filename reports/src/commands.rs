@@ -1,10 +1,11 @@
 //! Runs whose operations are executions of commands. Their results are text of many lines, which fits into no table.
 
-pub(crate) use checker::commands::has_failed;
+use checker::Counts;
 use checker::commands::{NAME, first_failure, last_message};
+pub(crate) use checker::commands::{has_failed, is_final_check};
 use history::{Operation, Outcome, RunInfo};
 
-use crate::text::{plural, shortened};
+use crate::text::{grouped, plural, shortened};
 
 /// The maximum length of a status, and of a line of output in a table or in a terminal, in characters.
 const STATUS_CHARACTERS: usize = 200;
@@ -12,6 +13,14 @@ const LINE_CHARACTERS: usize = 300;
 
 pub(crate) fn are_run(info: &RunInfo) -> bool {
     info.claim == NAME
+}
+
+/// `40 executions: 30 passed, 10 did not`. A failure that does not count is `info` in the history, but it has not passed.
+pub(crate) fn by_result(counts: Counts) -> String {
+    let counted =
+        if counts.fail > 0 { format!(" ({} as a violation)", grouped(counts.fail)) } else { String::new() };
+    let all = plural(counts.all() as usize, "execution");
+    format!("{all}: {} passed, {} did not{counted}", grouped(counts.ok), grouped(counts.fail + counts.info))
 }
 
 /// The operation of a command.

@@ -37,6 +37,7 @@ const MARK: char = '\0';
 pub(crate) struct Errors {
     /// The number of all operations.
     operations: u64,
+    are_executions: bool,
     /// The number of operations that did not end `ok`.
     unsuccessful: u64,
     pub(crate) rows: Vec<ErrorRow>,
@@ -45,6 +46,7 @@ pub(crate) struct Errors {
 /// An error, and the operations that had it.
 pub(crate) struct ErrorRow {
     count: u64,
+    are_executions: bool,
     /// The share of all operations that did not end `ok`: `58 %`.
     pub(crate) share: String,
     pub(crate) text: String,
@@ -101,10 +103,11 @@ impl Errors {
             }
         }
         let unsuccessful: u64 = groups.values().map(|group| group.count).sum();
+        let are_executions = operations.clone().next().is_some_and(|first| Execution::of(&first).is_some());
         let mut rows: Vec<ErrorRow> =
-            groups.iter().map(|(shape, group)| group.row(shape, unsuccessful)).collect();
+            groups.iter().map(|(shape, group)| group.row(shape, unsuccessful, are_executions)).collect();
         rows.order_by(|a, b| b.count.cmp(&a.count).then_with(|| a.text.cmp(&b.text)));
-        Self { operations: operations.len() as u64, unsuccessful, rows }
+        Self { operations: operations.len() as u64, are_executions, unsuccessful, rows }
     }
 
     /// The errors of a run; none if its history cannot be read.
@@ -117,7 +120,7 @@ impl Errors {
         format!(
             "{} of {} did not succeed",
             grouped(self.unsuccessful),
-            plural(self.operations as usize, "operation")
+            plural(self.operations as usize, noun(self.are_executions))
         )
     }
 
@@ -151,20 +154,24 @@ impl Errors {
 impl ErrorRow {
     /// `3,102 operations`.
     pub(crate) fn operations(&self) -> String {
-        plural(self.count as usize, "operation")
+        plural(self.count as usize, noun(self.are_executions))
     }
 }
 
 impl Group {
-    fn row(&self, shape: &str, unsuccessful: u64) -> ErrorRow {
+    fn row(&self, shape: &str, unsuccessful: u64, are_executions: bool) -> ErrorRow {
         let mut parts = self.parts.iter().map(shown_part);
         let text =
             shape.split(MARK).map(|text| text.to_owned() + &parts.next().unwrap_or_default()).collect();
         let percent = 100.0 * self.count as f64 / unsuccessful as f64;
         let share = if percent < 1.0 { "<1 %".to_owned() } else { format!("{percent:.0} %") };
         let [functions, nodes] = [&self.functions, &self.nodes].map(tally);
-        ErrorRow { count: self.count, share, text, functions, nodes }
+        ErrorRow { count: self.count, are_executions, share, text, functions, nodes }
     }
+}
+
+fn noun(are_executions: bool) -> &'static str {
+    if are_executions { "execution" } else { "operation" }
 }
 
 /// A part that may differ: its only value, `‹2 (310×), 5 (12×)›`, or an ellipsis.

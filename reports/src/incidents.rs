@@ -1,5 +1,7 @@
 //! The failures of a run that are no violations: its doubts, and what the judge has excused.
 
+use checker::assertions::covers;
+use checker::commands::FAILED;
 use checker::incident::{Incident, Standing};
 use internal::lists::distinct;
 
@@ -13,13 +15,54 @@ pub(crate) const MAX_ROWS: usize = 200;
 pub(crate) struct Listed {
     pub(crate) doubts: Vec<Incident>,
     pub(crate) excused: Vec<Incident>,
+    /// The failures of commands, also the violations.
+    of_commands: Vec<Incident>,
 }
 
 impl Listed {
     pub(crate) fn of(mut incidents: Vec<Incident>) -> Self {
+        let is_of_command = |incident: &&Incident| covers(FAILED, &incident.symptom.kind);
+        let of_commands = incidents.iter().filter(is_of_command).cloned().collect();
+
         incidents.retain(|incident| incident.standing != Standing::Violation);
         let (doubts, excused) = incidents.into_iter().partition(|incident| incident.standing.is_doubt());
-        Self { doubts, excused }
+        Self { doubts, excused, of_commands }
+    }
+
+    /// Rows for the first screen, each with a test that has failed, or with a command if its runner is not known.
+    pub(crate) fn failed_tests(&self) -> Vec<(&'static str, String)> {
+        const MAX_TESTS: usize = 5;
+
+        // The first screen has the output of a violation.
+        let is_news = |incident: &&Incident| {
+            incident.standing != Standing::Violation || !incident.symptom.name.is_empty()
+        };
+        let all = Vec::from_iter(self.of_commands.iter().filter(is_news));
+
+        let row = |incident: &&Incident| {
+            let standing = match incident.standing {
+                Standing::Violation => "a violation",
+                Standing::Doubt(_) => "in doubt",
+                Standing::Excused(_) => "excused",
+            };
+            let evidence = first_sentences(first_sentences(&incident.explanation, 1).1, 1).0;
+            let command = incident.symptom.kind.split_once(':').map_or("a command", |(_, name)| name);
+            (
+                "failed",
+                format!(
+                    "{} of `{command}`, {standing}. {evidence}",
+                    plural(incident.count as usize, "execution")
+                ),
+            )
+        };
+        let mut rows = Vec::from_iter(all.iter().take(MAX_TESTS).map(row));
+        if all.len() > MAX_TESTS {
+            rows.push((
+                "failed",
+                format!("{}; see the tables below.", plural(all.len() - MAX_TESTS, "more test")),
+            ));
+        }
+        rows
     }
 
     /// Each table that has rows, with its anchor, its heading and its caption.

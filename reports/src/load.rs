@@ -12,8 +12,8 @@ use formats::read_json;
 use formats::run::StoredVerdict;
 use history::Operations;
 use history::{
-    EventReader, Format, History, Message, MissingFault, Nanos, Operation, ReadError, RunEntry, RunEvent,
-    RunInfo, RunPaths, RunPhase, Truncation, read_history, read_run_entries,
+    Caveat, EventReader, Format, History, Message, MissingFault, Nanos, Operation, ReadError, RunEntry,
+    RunEvent, RunInfo, RunPaths, RunPhase, Truncation, read_history, read_run_entries,
 };
 use internal::lists::{distinct, merge_ranges};
 use serde::Deserialize;
@@ -28,10 +28,12 @@ use crate::logs::{self, Log};
 use crate::text::plural;
 use crate::{ReportError, spread};
 
-/// An entry of `run.json`.
+/// Further entries of `run.json`.
 #[derive(Deserialize)]
-struct ChosenSetting {
+struct Further {
     setting: Option<String>,
+    #[serde(default)]
+    caveats: Vec<Value>,
 }
 
 pub(crate) struct Run {
@@ -39,6 +41,8 @@ pub(crate) struct Run {
     pub(crate) info: RunInfo,
     pub(crate) origin: Origin,
     pub(crate) setting: Option<String>,
+    /// Those that this version knows.
+    pub(crate) caveats: Vec<Caveat>,
     pub(crate) verdict: Verdict,
     pub(crate) missing_faults: Vec<MissingFault>,
     pub(crate) sightings: checker::Sightings,
@@ -110,6 +114,7 @@ impl Run {
             info: RunInfo::default(),
             origin: Origin::default(),
             setting: None,
+            caveats: Vec::new(),
             verdict,
             missing_faults: Vec::new(),
             sightings: checker::Sightings::new(),
@@ -138,7 +143,7 @@ impl Run {
     ) -> Result<Self, ReportError> {
         let info: RunInfo = read_json(&dir.run())?;
         let origin: Origin = read_json(&dir.run())?;
-        let ChosenSetting { setting } = read_json(&dir.run())?;
+        let Further { setting, caveats } = read_json(&dir.run())?;
         let StoredVerdict { mut verdict, missing_faults, sightings, incidents } = stored?;
         KnownKinds::of_run(&info.expect, origin.campaign.as_ref()).sort(&mut verdict);
         let messages = spread::read(dir, &verdict);
@@ -171,6 +176,7 @@ impl Run {
             info,
             origin,
             setting,
+            caveats: caveats.iter().filter_map(|caveat| Caveat::deserialize(caveat).ok()).collect(),
             verdict,
             missing_faults,
             sightings,

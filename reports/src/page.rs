@@ -196,7 +196,8 @@ impl RunPage<'_> {
     }
 
     fn about_coverage(&self) -> String {
-        let operations = plural(self.metrics.operations.all() as usize, "operation");
+        let noun = if self.run.has_commands() { "execution" } else { "operation" };
+        let operations = plural(self.metrics.operations.all() as usize, noun);
         format!(
             "{operations} and their errors, faults by kind, {}",
             plural(self.verdict.checks.len(), "check")
@@ -235,6 +236,7 @@ pub(crate) fn of_run(
     page.promise.clone_from(&run.origin.promise);
     page.expectation = expect::compare(&run.info.expect, verdict);
     page.facts = context::system(run);
+    page.conclusion.rows.extend(run.incidents.failed_tests());
     page.problems = &run.problems;
     page.commands.push(("Repeat", verdict.repro.clone()));
     page.commands.extend(first.map(|_| ("Logs", crate::merged::logs_command(".", first))));

@@ -8,7 +8,7 @@ use checker::{Anomaly, CheckOutcome, CheckResult, FaultTally, RunOutcome, Verdic
 use formats::crash_test::Sweep;
 use formats::known::first_of_each_kind;
 use formats::text::fault_name;
-use history::RunPaths;
+use history::{Operation, RunPaths};
 
 use crate::commands::{self, Execution};
 use crate::conclusion::{self, Conclusion};
@@ -138,10 +138,15 @@ pub(crate) fn report_path(dir: &RunPaths) -> Option<(&'static str, String)> {
 
 fn operation_counts(verdict: &Verdict, layout: &Layout) -> String {
     let has_commands = verdict.checks.iter().any(|check| check.name == checker::commands::NAME);
-    let (label, noun) = if has_commands { ("tests", "execution") } else { ("clients", "operation") };
 
     let counts = verdict.operations;
-    layout.labelled(label, &format!("{}: {}", plural(counts.all() as usize, noun), by_outcome(counts)))
+    if has_commands {
+        return layout.labelled("tests", &commands::by_result(counts));
+    }
+    layout.labelled(
+        "clients",
+        &format!("{}: {}", plural(counts.all() as usize, "operation"), by_outcome(counts)),
+    )
 }
 
 /// What a reader of a valid run wants to know, with labels.
@@ -229,7 +234,9 @@ fn anomaly(anomaly: &Anomaly, run: Option<&Run>, proof: &Proof, said: &str, widt
     out.extend(run.map(|run| terminal::lines(run, &Evidence::of(anomaly, &found), width)));
     out += &operations(anomaly, proof);
 
-    for execution in found.iter().filter(|_| commands::has_failed(anomaly)).filter_map(Execution::of) {
+    let has_failed =
+        |one: &&Operation| commands::has_failed(anomaly) && anomaly.operations.last() == Some(&one.index);
+    for execution in found.iter().filter(has_failed).filter_map(Execution::of) {
         out += &prefixed("\n", &execution.last_lines(MAX_OUTPUT_LINES, "   | "));
     }
     out

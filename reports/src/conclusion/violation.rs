@@ -65,7 +65,8 @@ pub(super) fn of_run(run: &Run, anomaly: &Anomaly, proof: &[Operation]) -> Concl
 
     let without_faults =
         if run.verdict.nemesis.is_empty() { ", in a run without faults" } else { ", before the first fault" };
-    let (faults, words) = faults_of(&run.faults, &run.events, &evidence, &sighting)
+    let (faults, words) = of_final_check(&run.faults, &evidence)
+        .or_else(|| faults_of(&run.faults, &run.events, &evidence, &sighting))
         .unwrap_or_else(|| (Vec::new(), without_faults.to_owned()));
     conclusion.headline += &words;
     conclusion.steps = with_faults(sighting, &faults);
@@ -225,6 +226,23 @@ fn of_events<'a>(run: &'a Run, evidence: &Evidence<'_>) -> Option<Sighting<'a>> 
     let traced = run.traced.moments(evidence.anomaly, &run.events, run.wall_origin_ms);
     let last = traced.iter().map(|moment| moment.time).max()?;
     Some(at(last, None, name(evidence.anomaly)))
+}
+
+/// The same as [`faults_of`] for a final check, which comes after all faults. Only an execution that it names points at one.
+fn of_final_check<'a>(all: &'a [Fault], evidence: &Evidence<'_>) -> Option<(Vec<&'a Fault>, String)> {
+    let is_check =
+        |check: &&Operation| commands::has_failed(evidence.anomaly) && commands::is_final_check(&check.f);
+    let check = evidence.failing.filter(is_check)?;
+    let before = active(all, Nanos(0), end(check)).len();
+
+    let during = evidence.contradicted.map(|named| active(all, named.call, end(named))).unwrap_or_default();
+    let faults = Vec::from_iter(during.into_iter().map(|(fault, _)| fault));
+    let words = match &faults[..] {
+        [] if before == 0 => return None,
+        [] => format!("; the final check failed after {}", plural(before, "fault")),
+        faults => format!("; the final check names an execution that met {}", listed(faults)),
+    };
+    Some((faults, words))
 }
 
 /// The faults that were active at that time, or else the last one before it; and the end of the headline, which names them.

@@ -154,7 +154,7 @@ fn drawn<'a>(
     AnomalyView {
         anomaly,
         anchor,
-        outputs: found.iter().filter(|_| commands::has_failed(anomaly)).filter_map(output).collect(),
+        outputs: found.iter().rev().filter(|_| commands::has_failed(anomaly)).filter_map(output).collect(),
         has_errors: operations.iter().any(|row| !row.error.is_empty()),
         has_nodes: found.iter().any(|operation| operation.node.is_some()),
         has_lines: false,

@@ -65,7 +65,10 @@ pub(super) fn options(run: &Run, metrics: &Metrics) -> Vec<Fact> {
     let mut facts = vec![
         Fact::new("Claim", claim),
         Fact::new("Nemesis", nemesis_words(&info.nemesis)),
-        Fact::new("Operations", operations(run, metrics.operations)),
+        match run.has_commands() {
+            true => Fact::new("Commands", commands::by_result(metrics.operations)),
+            false => Fact::new("Operations", operations(run, metrics.operations)),
+        },
         Fact::new("Load", load(run, metrics)),
     ];
     facts.extend(info.net.as_ref().map(|net| Fact::new("Network", net)));
@@ -96,7 +99,7 @@ fn operations(run: &Run, counts: Counts) -> String {
     let all = by_outcome(counts);
     let is_striking = run.verdict.outcome == RunOutcome::Valid && counts.fail > counts.all() / STRIKING;
     let meaning = "fail: refused, without effect; normal during faults and where followers refuse requests";
-    if is_striking && !run.has_commands() { format!("{all}. {meaning}") } else { all }
+    if is_striking { format!("{all}. {meaning}") } else { all }
 }
 
 fn load(run: &Run, metrics: &Metrics) -> String {
@@ -190,7 +193,10 @@ fn of_commands(metrics: &Metrics) -> Vec<Fact> {
 fn of_requests(metrics: &Metrics, run: &Run) -> Vec<Fact> {
     let mut facts = Vec::from_iter(metrics.response_time.words().map(|words| Fact::new("Latency", words)));
     if let Some(Outage { window: (from, to), access }) = metrics.availability.longest {
-        let words = format!("no {} served for {}, from {from} to {to}", access.name(), span(to - from));
+        let mut words = format!("no {} served for {}, from {from} to {to}", access.name(), span(to - from));
+        if let Some(wait) = run.caveats.iter().find_map(|caveat| caveat.retransmission_wait(from, to)) {
+            words += &format!("; for {} of that after a heal, TCP waited to retransmit", span(wait));
+        }
         facts.push(Fact::new("Longest outage", words));
     }
     facts.extend(silence(metrics, run).map(|words| Fact::new("Outage although a majority was up", words)));

@@ -8,7 +8,7 @@ use crate::faults::tallies;
 use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::text::{by_outcome, prefixed, shortened};
-use crate::{conclusion, situations};
+use crate::{commands, conclusion, situations};
 
 /// The maximum length of an item, in characters. The section on coverage has the rest.
 const ITEM_CHARACTERS: usize = 300;
@@ -23,7 +23,12 @@ impl Tested {
         let reached = metrics.situations.iter().filter(|one| one.not_reached.is_none());
         let reached = Vec::from_iter(reached.map(|one| one.name.as_str())).join(", ");
         let tested = [
-            format!("Workload {}: {}", run.info.workload, by_outcome(metrics.operations)),
+            match run.has_commands() {
+                true => {
+                    format!("Workload {}, {}", run.info.workload, commands::by_result(metrics.operations))
+                }
+                false => format!("Workload {}: {}", run.info.workload, by_outcome(metrics.operations)),
+            },
             prefixed("Faults: ", &conclusion::by_kind(run)),
             prefixed("Generated scenarios: ", &reached),
             prefixed("Reached: ", &run.assertions.reached().unwrap_or_default()),
@@ -54,11 +59,15 @@ impl Tested {
 /// What the plan required. The run is valid, so it has met all but those on faults that may be missing. The items on the
 /// workload and the faults have the real numbers, and the section on coverage has the steps of the run.
 fn requirements(run: &Run) -> Vec<String> {
-    use Requirement::{AnyEffect, Effect, Operations, Step};
+    use Requirement::{AnyEffect, Effect, Operations, Outage, Step};
 
     let all = run.origin.requirements.iter().flatten();
-    let others =
-        all.filter(|one| !matches!(one, Operations { .. } | Effect { .. } | AnyEffect { .. } | Step { .. }));
+    let is_unmet = |one: &Requirement| {
+        matches!(one, Outage { .. }) && !run.verdict.coverage.met.contains(&one.to_string())
+    };
+    let others = all.filter(|one| {
+        !matches!(one, Operations { .. } | Effect { .. } | AnyEffect { .. } | Step { .. }) && !is_unmet(one)
+    });
     others.map(|one| internal::text::capitalized(&one.to_string().replace('`', ""))).collect()
 }
 
