@@ -228,11 +228,12 @@ impl<'a> Faults<'a> {
 
         let described = named.iter().take(NAMED_EXECUTIONS).map(|execution| {
             let during = Vec::from_iter(self.during(execution));
-            let next = self.windows.iter().find(|window| window.from > end(execution));
-            let faults = match next {
+            let later = Vec::from_iter(before.iter().copied().filter(|window| window.from > end(execution)));
+            let faults = match later.len() {
                 _ if !during.is_empty() => format!("during {}", self.listed(&during)),
-                Some(next) => format!("without a fault, before {}", self.listed(&[next])),
-                None => "without a fault".to_owned(),
+                0 => "without a fault".to_owned(),
+                1 => format!("without a fault, before {}", self.listed(&later)),
+                all => format!("without a fault, before {all} faults"),
             };
             format!(
                 "`{}` with seed {} at {}, {faults}",
@@ -352,7 +353,7 @@ pub(crate) mod tests {
         expect![[r#"
             [3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `2 lost`. It ran after 3 faults (`kill`), and printed no seed that would point at one.
             [2, 3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `duplicated: order-7000002`. It printed the seed of an execution: `run` with seed 7000002 at 3.0 s, during `kill` of n1 at 3.2 s.
-            [1, 2, 3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `7000001,7000002`. It printed the seeds of 2 executions: `run` with seed 7000001 at 2.0 s, without a fault, before `kill` of n1 at 3.2 s; `run` with seed 7000002 at 3.0 s, during `kill` of n1 at 3.2 s.
+            [1, 2, 3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `7000001,7000002`. It printed the seeds of 2 executions: `run` with seed 7000001 at 2.0 s, without a fault, before 2 faults; `run` with seed 7000002 at 3.0 s, during `kill` of n1 at 3.2 s.
             [3] The command `final` ended with exit status 1 at 9.5 s. Its last message was `17000002 7000003`. It ran after 3 faults (`kill`), and printed no seed that would point at one.
         "#]].assert_eq(&outputs.map(explained).concat());
     }
