@@ -28,8 +28,8 @@ pub(super) fn about(circumstance: &Circumstance, standing: Standing, commands: &
 
     match standing {
         Standing::Doubt(Doubt::StaleConnection) => format!(
-            " It runs only once, and {detail}: the last restart had broken it. Let it retry after an error, or let the pool test \
-             its connections."
+            " It runs only once, and {detail}: the last restart had broken it. If it has retried after that error, believe \
+             its message. Otherwise let it retry, or let the pool test its connections."
         ),
         Standing::Doubt(Doubt::NotRepeated) => format!(
             " It passed when it was repeated, but no fault was active, and no probe or connection explains the failure. {advice}"

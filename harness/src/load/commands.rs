@@ -56,8 +56,10 @@ const POLL_PERIOD: Duration = Duration::from_millis(10);
 const REPEAT_PAUSE: Duration = Duration::from_millis(200);
 /// So often it is tried if it reaches no node: a driver may choose by its seed to do nothing.
 const CONTACT_ATTEMPTS: usize = 5;
-/// Before a final check, the test is repeated until so many executions in a row have cleared no stale connection.
+/// Before a final check, the test is repeated until so many executions in a row have cleared no stale connection, for at
+/// least this time. A server with several processes gives most requests to the same one.
 const CLEARING_ATTEMPTS: usize = 3;
+const CLEARING_TIME: Duration = Duration::from_secs(3);
 
 pub(crate) struct CommandLoad {
     commands: Commands,
@@ -381,9 +383,10 @@ impl CommandLoad {
         };
 
         let mut in_vain = 0;
+        let least_end = Instant::now() + CLEARING_TIME;
         while let before @ 1.. = stale()
             && self.choice.last.is_some()
-            && in_vain < CLEARING_ATTEMPTS
+            && (in_vain < CLEARING_ATTEMPTS || Instant::now() < least_end)
             && !self.has_had_its_time(self.sink.activity().period(), self.sink.now())
         {
             self.repeat_until_served(test).await?;

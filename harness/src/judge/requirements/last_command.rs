@@ -2,7 +2,7 @@
 
 use history::{FaultPhase, Operation, Operations, Outcome, RunEvent};
 use workloads::commands::Prefix;
-use workloads::commands::end::{NoContact, has_passed_no_test, status};
+use workloads::commands::end::{NoContact, has_passed_no_test, status, was_late};
 
 use super::executions::{NO_CONTACT_ADVICE, NO_TEST_ADVICE};
 
@@ -37,9 +37,10 @@ pub(super) fn missing(
                 format!("After all faults were healed, `{f}` ended with {status}. {NO_TEST_ADVICE}")
             }
             Outcome::Fail => format!("After all faults were healed, `{f}` failed ({status})."),
-            _ => format!(
+            _ if was_late(last) => format!(
                 "After all faults were healed, `{f}` had no result ({status}). If it needs longer, raise --test-timeout, or `timeout` of the workload."
             ),
+            _ => format!("After all faults were healed, `{f}` did not pass ({status})."),
         });
     }
 
