@@ -19,6 +19,8 @@ struct State {
     last_change: Option<Nanos>,
     /// When a fault last began while none was active.
     last_disturbance: Nanos,
+    /// When the heal of the only active fault began, unless a fault has come or stayed since.
+    lifted: Option<Nanos>,
     /// The latest of the heals, if each is moved on by the length of its fault.
     backoff_end: Nanos,
     /// The start of the last fault of each kind, and its heal.
@@ -42,12 +44,21 @@ impl FaultActivity {
                     state.last_disturbance = *time;
                 }
                 state.active.insert(*fault, *time);
+                state.lifted = None;
                 state.last_of_kind.insert(kind.clone(), (*time, None));
             }
             RunEvent::Fault { time, fault, kind, phase: FaultPhase::Healed, .. } => {
                 let start = state.active.remove(fault).unwrap_or(*time);
                 state.backoff_end = state.backoff_end.max(*time + time.saturating_sub(start));
                 state.last_of_kind.insert(kind.clone(), (start, Some(*time)));
+            }
+            RunEvent::Fault { time, fault, phase, .. } if state.active.contains_key(fault) => {
+                match phase {
+                    FaultPhase::Healing if state.active.len() == 1 => state.lifted = Some(*time),
+                    FaultPhase::Skipped | FaultPhase::Failed => state.lifted = None,
+                    _ => {}
+                }
+                return;
             }
             // A node can die of a fault after the heal, and is then started again.
             RunEvent::Exited { .. } | RunEvent::Started { .. } if state.last_change.is_some() => {}
@@ -67,6 +78,11 @@ impl FaultActivity {
     /// When a fault last began while none was active.
     pub fn last_disturbance(&self) -> Nanos {
         self.0.lock().last_disturbance
+    }
+
+    /// Since when no fault is applied any more. Its nodes may still be starting.
+    pub fn lifted(&self) -> Option<Nanos> {
+        self.0.lock().lifted
     }
 
     /// From when the time to recover counts. A client that doubles its pauses tries again within the length of the fault.

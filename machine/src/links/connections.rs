@@ -33,6 +33,8 @@ pub struct LinkService {
     pub stale_request: Option<Instant>,
     /// The start of a wait that no answer has ended.
     pub unanswered: Option<Instant>,
+    /// The longest time between two answers, and its end.
+    pub longest_gap: Option<(Duration, Instant)>,
     /// The number of broken connections that the source still holds.
     pub stale: usize,
 }
@@ -47,6 +49,7 @@ impl LinkService {
             broken: self.broken.max(other.broken),
             stale_request: self.stale_request.max(other.stale_request),
             unanswered: self.unanswered.max(other.unanswered),
+            longest_gap: self.longest_gap.max(other.longest_gap),
             stale: self.stale + other.stale,
         }
     }
@@ -118,8 +121,10 @@ impl Connections {
     }
 
     fn answered(&mut self, id: u64, now: Instant) {
+        let gap = self.service.answer.replace(now).map(|last| (now.saturating_duration_since(last), now));
+        self.service.longest_gap = self.service.longest_gap.max(gap);
+
         // A client may have closed its direction, and still read.
-        self.service.answer = Some(now);
         if let Some(connection) = self.open.get_mut(&id) {
             connection.waits_since = None;
             connection.is_answered = true;

@@ -54,6 +54,8 @@ def work():
                 time.sleep(3600)
             if mode == "gives-up" and time.monotonic() > last_success + 4:
                 sys.exit("no database")
+            if mode == "backs-off" and time.monotonic() > last_success + 10:
+                time.sleep(18)
         time.sleep(0.05)
 
 

@@ -75,6 +75,26 @@ fn loss_that_a_test_reports_once_after_a_heal_is_a_doubt() {
 }
 
 #[test]
+fn runner_that_starts_in_a_fault_and_connects_after_it_has_no_excuse() {
+    if !has(SWITCH) {
+        return;
+    }
+
+    // The first execution after a refused one waits for the next start of the node. A last restart would show the loss anyway.
+    let script = r#"cd "$SHAKEDOWN_STATE"
+        [ -e refused ] && [ ! -e told ] && touch told && sleep 4 && "$OLDPWD/ask" count && echo "DATA LOST" && exit 1
+        "$OLDPWD/ask" add || { touch refused; exit 7; }"#;
+    let dir = with_script(script, "");
+    dir.write(
+        "once.toml",
+        "steps = [{ start = 'kill' }, { sleep = '2s' }, { heal = 'all' }, { sleep = '6s' }]",
+    );
+
+    let verdict = dir.judged(RunOutcome::Unknown, "run counter.toml --faults kill --time-limit 4s --seed 1");
+    assert_has(&verdict.reason, &["DATA LOST", "It passed when it was repeated"]);
+}
+
+#[test]
 fn stale_pool_excuses_a_failure_and_the_verdict_quotes_it() {
     let dir = with_front("pool", "");
     for net in networks() {
@@ -176,6 +196,18 @@ mod long {
         let verdict = dir.judged(RunOutcome::Valid, "run counter.toml --seed 1");
         assert_has(&verdict.reason, &["Excused in the long outage", "`gave up`"]);
         dir.bash(1, "$0 run counter.toml --faults 'kill 20s' --fail-fast --seed 1");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn command_may_give_up_while_its_worker_still_backs_off() {
+        let keys = "ready = 'log: ready'\n[workload.jobs]\nrun = ['./job']\nexpects_faults = true";
+        let dir = with_app("backs-off", keys);
+        dir.write("app.toml", &format!("faults = ['kill db']\n{}", dir.read("app.toml")));
+        dir.write("job", "#!/bin/sh\n./add\n./is-alive");
+
+        let verdict = dir.judged(RunOutcome::Valid, "run app.toml --seed 1");
+        assert_has(&verdict.reason, &["Excused in the long outage", "no work is done"]);
     }
 
     #[test]

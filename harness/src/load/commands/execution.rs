@@ -101,6 +101,10 @@ struct Started {
     period: FaultPeriod,
     has_had_its_time: bool,
     contacts: Contacts,
+    /// Until when it had not tried to reach any node.
+    untouched: Nanos,
+    /// When the probes passed, if it has begun in a fault.
+    served: Option<(Nanos, FaultPeriod)>,
 }
 
 impl CommandLoad {
@@ -195,17 +199,38 @@ impl CommandLoad {
         cut: impl Future<Output = Cut>,
     ) -> anyhow::Result<Result<ExitStatus, Cut>> {
         let inside = self.launch.inside.iter().find(|node| **node == started.node);
-        let mut seen = started.contacts.made;
-        let mut end = pin!(started.end(cut));
+        let Started { contacts: before, period, mut untouched, mut served, .. } = *started;
+        let mut seen = before.made;
+        let mut probes = Some(Box::pin(self.served_after(period)));
+        let mut end = Box::pin(started.end(cut));
 
-        loop {
-            let ended = tokio::time::timeout(OBSERVATION_PERIOD, &mut end).await;
-            let made = self.contacts(inside).made;
-            self.pacing.observe(slot, std::mem::replace(&mut seen, made) != made);
-            if let Ok(end) = ended {
-                return end;
+        let ended = loop {
+            let ended = tokio::select! {
+                ended = tokio::time::timeout(OBSERVATION_PERIOD, &mut end) => ended.ok(),
+                Some(since) = async { Some(probes.as_mut()?.await) } => {
+                    served = Some(since);
+                    None
+                }
+            };
+
+            let now = self.sink.now();
+            let contacts = self.contacts(inside);
+            self.pacing.observe(slot, std::mem::replace(&mut seen, contacts.made) != contacts.made);
+            if contacts == before {
+                untouched = now;
             }
-        }
+
+            // A probe beside the test would use the same pools.
+            probes.take_if(|_| contacts != before || served.is_some());
+            if let Some(ended) = ended {
+                break ended;
+            }
+        };
+
+        drop(end);
+        started.untouched = untouched;
+        started.served = served;
+        ended
     }
 
     async fn outcome(&self, command: &Command, end: Result<&End, Cut>, started: &Started) -> Outcome {
@@ -226,7 +251,10 @@ impl CommandLoad {
 
     fn start_of<'a>(&'a self, started: &Started) -> Start<'a> {
         let inside = self.launch.inside.iter().find(|node| **node == started.node);
-        Start { time: started.time, period: started.period, inside }
+        // A runner needs time to load. For the system it begins with its first contact, which may come after the heal.
+        let served = started.served.filter(|(since, _)| *since <= started.untouched);
+        let (time, period) = served.unwrap_or((started.time, started.period));
+        Start { time, period, inside, untouched: started.untouched }
     }
 
     /// The process of a worker, and the seed of its next execution.
@@ -279,6 +307,8 @@ impl CommandLoad {
             period,
             has_had_its_time,
             contacts,
+            untouched: time,
+            served: None,
         }))
     }
 

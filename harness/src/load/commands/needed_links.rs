@@ -2,10 +2,11 @@
 //!
 //! An execution *reaches* the nodes that got requests from it, or from a node that it reaches. Only their links can explain
 //! anything: a worker that has lost its queue does not excuse a wrong answer of that queue. The links from one source to the nodes of
-//! a role count as one, because a client may go on with another node.
+//! a role count as one, because a client may go on with another node. Only in the long outage can an execution also have waited for
+//! a worker, which nothing calls.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use history::Roles;
 use machine::links::{Endpoint, Link, LinkService};
@@ -68,6 +69,16 @@ impl Execution<'_> {
         }
         used
     }
+
+    /// The links of workers that have answered at some time.
+    fn of_workers(&self) -> impl Iterator<Item = Used> {
+        self.services.iter().filter_map(|(link, service)| {
+            let worker = self.roles.of(link.source.node()?).filter(|role| self.roles.is_worker(role))?;
+            let used = self.roles.of(link.destination.node()?)?;
+            let roles = (Some(worker.name.clone()), used.name.clone());
+            service.answer.map(|_| Used { roles, name: link.source.to_string(), service: *service })
+        })
+    }
 }
 
 /// For each command, the links that have answered in all of its executions that passed.
@@ -76,7 +87,8 @@ pub(super) struct NeededLinks(Mutex<BTreeMap<String, BTreeSet<RolePair>>>);
 
 impl NeededLinks {
     pub(super) fn learn(&self, passed: &Execution<'_>) {
-        let answered = passed.used().into_iter().filter(|link| passed.is_during(link.service.answer));
+        let links = passed.used().into_iter().chain(passed.of_workers());
+        let answered = links.filter(|link| passed.is_during(link.service.answer));
         let answered = BTreeSet::from_iter(answered.map(|link| link.roles));
 
         let mut all = self.0.lock();
@@ -116,6 +128,26 @@ impl NeededLinks {
         })
     }
 
+    /// A clause on a needed worker that has got no answer from before a heal until `recently`. It may not have caught up.
+    pub(super) fn absent_worker(
+        &self,
+        failed: &Execution<'_>,
+        heal: Instant,
+        recently: Instant,
+    ) -> Option<String> {
+        let needed = self.0.lock().get(failed.command).cloned().unwrap_or_default();
+
+        // A worker is back when any of its needed links answers.
+        let mut is_absent = BTreeMap::new();
+        for Used { name, service, .. } in failed.of_workers().filter(|link| needed.contains(&link.roles)) {
+            let spans = |(length, end): (Duration, Instant)| end > recently && end < heal + length;
+            *is_absent.entry(name).or_insert(true) &=
+                service.answer < Some(heal) || service.longest_gap.is_some_and(spans);
+        }
+        let (worker, _) = is_absent.into_iter().find(|(_, is_absent)| *is_absent)?;
+        Some(format!("{worker} was not back at work"))
+    }
+
     /// A clause on a connection of a node that a fault had broken, and that a final check has met.
     pub(super) fn stale(&self, failed: &Execution<'_>) -> Option<String> {
         let needed = BTreeSet::from_iter(self.0.lock().values().flatten().cloned());
@@ -134,8 +166,6 @@ impl NeededLinks {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use history::{NodeId, Role};
 
     use super::*;

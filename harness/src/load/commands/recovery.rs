@@ -40,6 +40,8 @@ pub(super) struct Start<'a> {
     pub(super) time: Nanos,
     pub(super) period: FaultPeriod,
     pub(super) inside: Option<&'a NodeId>,
+    /// Until when it had not tried to reach any node.
+    pub(super) untouched: Nanos,
 }
 
 impl Recovery {
@@ -71,23 +73,49 @@ impl CommandLoad {
         let activity = self.sink.activity();
         loop {
             let period = activity.period();
-            if !matches!(period, FaultPeriod::Healed { .. }) || *self.recovery.probed.lock() == Some(period) {
-                return;
+            match period {
+                // A single node serves a moment before its heal is verified. Several nodes are also tested while one starts.
+                FaultPeriod::Active { .. }
+                    if activity.lifted().is_some() && self.cluster.election_time().is_zero() => {}
+                FaultPeriod::Healed { .. } if *self.recovery.probed.lock() != Some(period) => {
+                    if self.serves(period, asks_client).await {
+                        *self.recovery.probed.lock() = Some(period);
+                        continue;
+                    }
+                }
+                _ => return,
             }
-
-            let objection = self.objection(asks_client).await;
-            let now = self.sink.now();
-            let is_over = self.has_had_its_time(period, now);
-            let waits_for_worker = now < activity.recovery_start() + WORKER_PATIENCE.into()
-                && self.cluster.has_unconnected_worker();
-
-            if is_over || objection.is_none() && !waits_for_worker {
-                self.recovery.has_useless_probe.fetch_or(objection.is_some(), Ordering::Relaxed);
-                *self.recovery.probed.lock() = Some(period);
-            } else {
-                sleep(PROBE_PAUSE).await;
-            }
+            sleep(PROBE_PAUSE).await;
         }
+    }
+
+    /// When the probes first pass after the fault in which an ordinary test has begun. It may not have reached a node by then.
+    pub(super) async fn served_after(&self, begun_in: FaultPeriod) -> (Nanos, FaultPeriod) {
+        if self.commands.expects_faults || !matches!(begun_in, FaultPeriod::Active { .. }) {
+            return std::future::pending().await;
+        }
+
+        // Requests of shakedown's own client would look like those of the test.
+        loop {
+            let period = self.sink.activity().period();
+            if matches!(period, FaultPeriod::Healed { .. }) && self.serves(period, false).await {
+                return (self.sink.now(), period);
+            }
+            sleep(PROBE_PAUSE).await;
+        }
+    }
+
+    /// Whether nothing is left to wait for in this period after a heal.
+    async fn serves(&self, period: FaultPeriod, asks_client: bool) -> bool {
+        let objection = self.objection(asks_client).await;
+        let now = self.sink.now();
+        if self.has_had_its_time(period, now) {
+            self.recovery.has_useless_probe.fetch_or(objection.is_some(), Ordering::Relaxed);
+            return true;
+        }
+
+        let is_patient = now < self.sink.activity().recovery_start() + WORKER_PATIENCE.into();
+        objection.is_none() && !(is_patient && self.cluster.has_unconnected_worker())
     }
 
     async fn objection(&self, asks_client: bool) -> Option<String> {
@@ -127,13 +155,18 @@ impl CommandLoad {
                 self.recovery.links.stale(&execution).map(|detail| with(Cause::Connection, detail))
             }
             (Step::Run, _) if self.commands.expects_faults => {
-                self.why_given_up(start, broken_link).await.map(|detail| with(Cause::LongOutage, detail))
+                self.why_given_up(start, &execution).await.map(|detail| with(Cause::LongOutage, detail))
+            }
+            (Step::Run, FaultPeriod::Active { .. }) if broken_link.is_none() => {
+                let has_missed_fault =
+                    self.sink.activity().lifted().is_some_and(|lifted| lifted <= start.untouched);
+                has_missed_fault.then(|| with(Cause::NotServing, "the probes had not passed yet".to_owned()))
             }
             (Step::Run, FaultPeriod::Healed { since }) if self.is_in_recovery(start) => {
                 if let Some(detail) = broken_link {
                     return Some(with(Cause::Connection, detail));
                 }
-                if start.time < since + self.cluster.election_time().into() {
+                if start.untouched < since + self.cluster.election_time().into() {
                     return Some(with(Cause::Election, "an election could still take place".to_owned()));
                 }
 
@@ -154,7 +187,7 @@ impl CommandLoad {
     }
 
     /// For a command that expects faults. Its failure has to be one that a shorter outage would not have caused.
-    async fn why_given_up(&self, start: Start<'_>, broken_link: Option<String>) -> Option<String> {
+    async fn why_given_up(&self, start: Start<'_>, execution: &Execution<'_>) -> Option<String> {
         let outage = self.cluster.own_outage.as_ref()?;
         let activity = self.sink.activity();
         let (began, healed) = activity.last_of(&outage.to_string())?;
@@ -168,12 +201,21 @@ impl CommandLoad {
 
         // A system that has answered again may have given a wrong answer.
         let recovery_end = healed + healed.saturating_sub(began) + self.recovery.limit.into();
-        if start.time >= recovery_end || activity.last_disturbance() > healed {
+        if start.time >= recovery_end {
             return None;
         }
-        let why = match broken_link {
-            Some(link) => link,
-            None => self.objection(true).await?,
+
+        let links = &self.recovery.links;
+        let recently = self.sink.instant(now.saturating_sub(self.cluster.target.election_timeout().into()));
+        let why = match (
+            links.absent_worker(execution, self.sink.instant(healed), recently),
+            links.broken(execution),
+        ) {
+            (Some(worker), _) => worker,
+            // The command has to outlast a later fault.
+            _ if activity.last_disturbance() > healed => return None,
+            (_, Some(link)) => link,
+            _ => self.objection(true).await?,
         };
         Some(format!("it gave up after `{outage}`, while {why}"))
     }
