@@ -97,10 +97,11 @@ impl fmt::Display for Rule {
         let odds =
             |one_in: u16, what: &str| (one_in > 0).then(|| format!("one message in {one_in} is {what}"));
         let share = |percent: usize, what: &str| (percent > 0).then(|| format!("{percent} % {what}"));
+        let jitter = (!self.jitter.is_zero()).then(|| format!(" and up to {:?}", self.jitter));
         let words = [
             (self.held || self.paused).then(|| "held".to_owned()),
             (!self.latest().is_zero())
-                .then(|| format!("late by {:?} and up to {:?}", self.delay, self.jitter)),
+                .then(|| format!("late by {:?}{}", self.delay, jitter.unwrap_or_default())),
             (!self.end_delay.is_zero()).then(|| format!("ends of connections late by {:?}", self.end_delay)),
             self.rate.map(|rate| format!("{rate} bytes a second")),
             self.half_open.then(|| "half-open".to_owned()),
