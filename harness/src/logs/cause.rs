@@ -134,7 +134,9 @@ pub(crate) fn exception(lines: &[String]) -> Option<(usize, String)> {
         // Java, JavaScript and Ruby write the message first. Java adds the causes of the exception below.
         let is_frame = |line: &String| {
             let text = line.trim_start();
-            text.len() < line.len() && (text.starts_with("at ") || text.starts_with("from "))
+            // Python shows the source line below each of its frames.
+            let is_of_ruby = text.starts_with("from ") && !text.contains(" import ");
+            text.len() < line.len() && (text.starts_with("at ") || is_of_ruby)
         };
         // In a thread dump, frames follow the state of a thread and its locks.
         let is_of_dump =

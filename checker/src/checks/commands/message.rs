@@ -209,7 +209,10 @@ fn panic<'a>(lines: &[&'a str]) -> Found<'a> {
 /// The error with which Node has ended, for example while a runner loaded its tests.
 fn uncaught<'a>(lines: &[&'a str]) -> Found<'a> {
     let stack = lines.iter().position(|line| line.starts_with("    at "))?;
-    lines[..stack].iter().rev().take(NEAR_LINES).find(|line| line.contains("Error")).map(|line| ("", *line))
+    // Above it, Node shows the line of the source that has thrown.
+    let near = lines[..stack].iter().rev().take(NEAR_LINES);
+    let mut near = near.take_while(|line| !line.trim_start().starts_with('^'));
+    near.find(|line| line.contains("Error") || line.starts_with("error: ")).map(|line| ("", *line))
 }
 
 #[cfg(test)]
