@@ -107,7 +107,12 @@ fn programs(words: &[String], dir: &Path) -> anyhow::Result<Option<ClientProgram
         supervisor: Some(ProgramCommand::THIS.into()),
     };
     let offer = greeting(&command, GREETING_LIMIT).map_err(anyhow::Error::msg)?;
-    Ok(Some(ClientPrograms::new(PROGRAM_TIMEOUT, offer, BTreeMap::from([(NodeId::numbered(1), command)]))))
+    Ok(Some(ClientPrograms::new(
+        PROGRAM_TIMEOUT,
+        PROGRAM_TIMEOUT,
+        offer,
+        BTreeMap::from([(NodeId::numbered(1), command)]),
+    )))
 }
 
 /// A load that is recorded in `dir`.

@@ -60,6 +60,7 @@ impl Waiting {
 pub(super) struct Exchange {
     pub(super) command: ProgramCommand,
     pub(super) timeout: Duration,
+    pub(super) start_timeout: Duration,
     pub(super) operations: mpsc::UnboundedReceiver<Operation>,
     pub(super) started: watch::Sender<Option<Result<(), String>>>,
     pub(super) problems: Arc<Problems>,
@@ -74,7 +75,7 @@ impl Exchange {
             self.started.send_replace(Some(started.as_ref().map(drop).map_err(ToString::to_string)));
             match started {
                 Ok(mut program) => {
-                    let mut in_flight = InFlight::new(2 * self.timeout);
+                    let mut in_flight = InFlight::new(2 * self.timeout, self.start_timeout);
                     let Err(error) = self.exchange(&mut program, &mut in_flight).await else {
                         return program.end().await;
                     };
@@ -166,7 +167,7 @@ impl Exchange {
 
     /// Ends the wait for operations whose time is over.
     fn give_up(&self, in_flight: &mut InFlight<Waiting>) -> Result<(), ProgramError> {
-        let error = ProgramError::NoAnswer(2 * self.timeout);
+        let error = ProgramError::NoAnswer(in_flight.present_limit());
         for waiting in in_flight.overdue(Instant::now()).ok_or_else(|| error.clone())? {
             waiting.finish(Err(Completion::Info(self.problems.remember(error.clone()))));
         }
@@ -202,6 +203,8 @@ fn deliver(line: Vec<u8>, in_flight: &mut InFlight<Waiting>) -> Result<(), Progr
 /// clock.
 struct InFlight<T> {
     limit: Duration,
+    /// The limit until the first answer. The greeting must not connect, so the first operation loads the driver.
+    first_limit: Duration,
     operations: BTreeMap<u64, Sent<T>>,
     /// The number of answers so far.
     answers: u64,
@@ -210,7 +213,7 @@ struct InFlight<T> {
 }
 
 struct Sent<T> {
-    at: Instant,
+    due: Instant,
     /// The number of answers before.
     answers: u64,
     /// Whether its time is over. It stays here, because its answer may still arrive.
@@ -219,14 +222,20 @@ struct Sent<T> {
 }
 
 impl<T> InFlight<T> {
-    /// Every operation has to be answered within `limit`.
-    fn new(limit: Duration) -> Self {
-        Self { limit, operations: BTreeMap::new(), answers: 0, most: 0 }
+    /// Every operation has to be answered within `limit`, and the first ones within the longer of both.
+    fn new(limit: Duration, first_limit: Duration) -> Self {
+        let first_limit = first_limit.max(limit);
+        Self { limit, first_limit, operations: BTreeMap::new(), answers: 0, most: 0 }
+    }
+
+    fn present_limit(&self) -> Duration {
+        if self.answers == 0 { self.first_limit } else { self.limit }
     }
 
     /// Adds an operation that is sent now.
     fn add(&mut self, id: u64, waiting: T, now: Instant) {
-        self.operations.insert(id, Sent { at: now, answers: self.answers, is_late: false, waiting });
+        let due = now + self.present_limit();
+        self.operations.insert(id, Sent { due, answers: self.answers, is_late: false, waiting });
         self.most = self.most.max(self.operations.len());
     }
 
@@ -240,7 +249,7 @@ impl<T> InFlight<T> {
     /// The operations whose time has just ended. `None` if the program hangs: it has answered nothing since one of them was sent.
     fn overdue(&mut self, now: Instant) -> Option<Vec<&mut T>> {
         let mut overdue = Vec::new();
-        for sent in self.operations.values_mut().filter(|sent| !sent.is_late && sent.at + self.limit <= now) {
+        for sent in self.operations.values_mut().filter(|sent| !sent.is_late && sent.due <= now) {
             if sent.answers == self.answers {
                 return None;
             }
@@ -253,7 +262,7 @@ impl<T> InFlight<T> {
     /// When the time of the next operation ends. None that is sent after `now` ends earlier.
     fn deadline(&self, now: Instant) -> Instant {
         let waiting = self.operations.values().filter(|sent| !sent.is_late);
-        waiting.map(|sent| sent.at).min().unwrap_or(now) + self.limit
+        waiting.map(|sent| sent.due).fold(now + self.limit, Instant::min)
     }
 
     /// Everything that has no answer.
@@ -270,7 +279,7 @@ mod tests {
 
     #[test]
     fn operation_is_late_alone_if_others_are_answered() {
-        let (start, mut in_flight) = (Instant::now(), InFlight::new(LIMIT));
+        let (start, mut in_flight) = (Instant::now(), InFlight::new(LIMIT, LIMIT));
         let after = |seconds| start + Duration::from_secs(seconds);
         in_flight.add(1, "hangs", start);
         in_flight.add(2, "quick", start);
@@ -287,8 +296,25 @@ mod tests {
     }
 
     #[test]
+    fn operations_have_the_time_of_a_start_until_the_first_answer() {
+        let start = Instant::now();
+        let after = |seconds| start + Duration::from_secs(seconds);
+        let mut in_flight = InFlight::new(LIMIT, Duration::from_secs(30));
+
+        in_flight.add(1, "loads the driver", start);
+        in_flight.add(2, "waits for it", start);
+        assert_eq!(in_flight.overdue(after(9)), Some(vec![]));
+
+        in_flight.answer(1);
+        in_flight.add(3, "hangs", after(10));
+        assert_eq!(in_flight.deadline(after(10)), after(12));
+        assert_eq!(in_flight.overdue(after(11)), Some(vec![]));
+        assert_eq!(in_flight.overdue(after(12)), None);
+    }
+
+    #[test]
     fn program_hangs_if_it_answers_nothing() {
-        let (start, mut in_flight) = (Instant::now(), InFlight::new(LIMIT));
+        let (start, mut in_flight) = (Instant::now(), InFlight::new(LIMIT, LIMIT));
         in_flight.add(1, "quick", start);
         in_flight.answer(1);
         let later = start + Duration::from_secs(1);

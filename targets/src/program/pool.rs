@@ -27,6 +27,7 @@ type Renewal = Box<dyn FnMut() -> Option<Commands> + Send>;
 
 struct Shared {
     timeout: Duration,
+    start_timeout: Duration,
     offer: Offer,
     commands: Mutex<Commands>,
     renewal: Mutex<Option<Renewal>>,
@@ -37,10 +38,16 @@ struct Shared {
 
 impl ClientPrograms {
     /// No program yet. `timeout` is the time in which a program has to answer; one that takes more than twice as long is killed.
-    /// `offer` is what it says in its greeting.
-    pub fn new(timeout: Duration, offer: Offer, commands: BTreeMap<NodeId, ProgramCommand>) -> Self {
+    /// Its first answer may take `start_timeout`. `offer` is what it says in its greeting.
+    pub fn new(
+        timeout: Duration,
+        start_timeout: Duration,
+        offer: Offer,
+        commands: BTreeMap<NodeId, ProgramCommand>,
+    ) -> Self {
         Self(Arc::new(Shared {
             timeout,
+            start_timeout,
             offer,
             commands: commands.into(),
             renewal: Mutex::default(),
@@ -127,9 +134,16 @@ impl ClientPrograms {
     fn start(&self, home: &NodeId) -> Arc<RunningProgram> {
         let (sender, operations) = mpsc::unbounded_channel();
         let (started, receiver) = watch::channel(None);
-        let (command, timeout, problems) =
-            (self.0.commands.lock()[home].clone(), self.0.timeout, self.0.problems.clone());
-        tokio::spawn(Exchange { command: command.clone(), timeout, operations, started, problems }.run());
+        let command = self.0.commands.lock()[home].clone();
+        let exchange = Exchange {
+            command: command.clone(),
+            timeout: self.0.timeout,
+            start_timeout: self.0.start_timeout,
+            operations,
+            started,
+            problems: self.0.problems.clone(),
+        };
+        tokio::spawn(exchange.run());
         let (numbers, last_id) = Default::default();
         Arc::new(RunningProgram { command, operations: sender, started: receiver, numbers, last_id })
     }

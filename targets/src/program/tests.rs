@@ -73,7 +73,7 @@ fn home() -> NodeId {
 /// One program for each client, or one for all clients of the node.
 fn new_programs(command: ProgramCommand, is_concurrent: bool) -> ClientPrograms {
     let offer = Offer { is_concurrent, ..Offer::default() };
-    ClientPrograms::new(TIMEOUT, offer, [(home(), command)].into())
+    ClientPrograms::new(TIMEOUT, TIMEOUT, offer, [(home(), command)].into())
 }
 
 /// Programs that have started, and the pid of the first.

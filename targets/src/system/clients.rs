@@ -116,7 +116,8 @@ impl System {
 
     pub(super) fn client_programs(&self, words: &Words, routes: &Routes) -> ClientPrograms {
         let commands = self.client_commands(words, routes);
-        let programs = ClientPrograms::new(self.request_timeout(), self.offer.clone(), commands);
+        let programs =
+            ClientPrograms::new(self.request_timeout(), self.start_timeout(), self.offer.clone(), commands);
         if routes.hosts.all().is_empty() {
             return programs;
         }
