@@ -11,6 +11,7 @@ mod keepers;
 pub(crate) mod limits;
 pub(crate) mod overhead;
 mod session;
+mod speed;
 pub(crate) mod stop;
 pub(crate) mod warm_up;
 
@@ -45,6 +46,7 @@ use workloads::{Client, Completion, Feature, Invocation, Template, Variation, Wo
 
 use self::home::Home;
 pub(crate) use self::session::Session;
+use self::speed::FirstLatencies;
 use self::stop::{Reason, Stop};
 use self::warm_up::WriteStreak;
 use crate::cluster::RunCluster;
@@ -94,6 +96,7 @@ pub(crate) struct Load {
     /// The start of the last write that succeeded; of any operation, if the workload only reads.
     pub(crate) progress: Served,
     pub(crate) kept: Mutex<KeptKeys>,
+    latencies: FirstLatencies,
     keepers_needed: Notify,
     keepers_began: Notify,
 }
@@ -176,6 +179,7 @@ impl Load {
             writes: WriteStreak::new(plan),
             progress: Served::default(),
             kept: Mutex::new(KeptKeys::new(kept, start)),
+            latencies: FirstLatencies::default(),
             keepers_needed: Notify::new(),
             keepers_began: Notify::new(),
         })
@@ -292,6 +296,9 @@ impl Load {
 
     /// Tells the nemesis and the kept keys how an operation has ended.
     fn observe(&self, node: &NodeId, began: Nanos, invocation: &Invocation, completion: &Completion) {
+        if completion.is_ok() {
+            self.latencies.add(self.recorder.clock.now() - began);
+        }
         if completion.is_ok() && !(invocation.is_read() && self.writes.has_begun()) {
             self.progress.at(began);
         }

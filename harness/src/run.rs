@@ -4,6 +4,7 @@
 
 mod convergence;
 pub(crate) mod execute;
+mod extension_ends;
 mod load_extension;
 mod load_progress;
 mod many_keys;

@@ -213,6 +213,11 @@ impl KeptKeys {
         self.writes.values == 0
     }
 
+    /// The number of keys that the final reads have to cover.
+    pub fn keys(&self) -> usize {
+        self.debts.keys()
+    }
+
     /// The number of reads that a node owes. One that was interrupted will be asked for all keys again.
     pub fn owed_reads(&self, node: usize) -> usize {
         self.debts.count(node) + if self.nodes[node].was_interrupted { self.debts.keys() } else { 0 }

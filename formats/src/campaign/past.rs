@@ -66,7 +66,7 @@ pub struct CampaignLink {
     /// Whether it has chosen varied data, which the user has not asked for.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_chosen_data: bool,
-    /// What was left of the budget of an exploration when the run began.
+    /// What was left of the budget of the campaign when the run began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_left_ms: Option<u64>,
 }

@@ -373,6 +373,9 @@ impl<'a> Work<'a> {
         let about = header.about.iter().map(|(key, value)| format!("--about={key}={value}"));
         let whole_kinds =
             header.known_in(&run.cell).filter(|known| known.title.is_none() && known.name.is_none());
+
+        // Outside explorations, a crash test has got the time that it needs.
+        let time_left = self.time_left().filter(|_| run.step.is_some() || run.sweep.is_none());
         let link = CampaignLink {
             name: header.campaign.clone(),
             // From `runs/0017-…/RUN/report.html`.
@@ -381,7 +384,7 @@ impl<'a> Work<'a> {
             known: whole_kinds.map(|known| known.kind.clone()).collect(),
             explores: run.step.is_some(),
             has_chosen_data: run.step.as_ref().is_some_and(|step| step.has_chosen_data()),
-            time_left_ms: self.time_left().filter(|_| run.step.is_some()).map(|left| left.as_millis() as u64),
+            time_left_ms: time_left.map(|left| left.as_millis() as u64),
         };
         let link = serde_json::to_string(&link).context("cannot name the campaign")?;
         command.args(timing::arguments_within(run, spare)).args(about).arg(format!("--campaign={link}"));

@@ -145,6 +145,7 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         keepers: 0,
         progress: Default::default(),
         kept: KeptKeys::new(KeptSetting { nodes: 1, ..KeptSetting::default() }, start).into(),
+        latencies: Default::default(),
         keepers_needed: Default::default(),
         keepers_began: Default::default(),
     };

@@ -187,7 +187,7 @@ impl Plan {
         self.labels.campaign.as_ref().is_some_and(|campaign| campaign.explores)
     }
 
-    /// What is left of the budget of an exploration, once this run has taken some time.
+    /// What is left of the budget of its campaign, once this run has taken some time.
     pub(crate) fn time_left(&self, taken: Duration) -> Duration {
         let at_start = self.labels.campaign.as_ref().and_then(|campaign| campaign.time_left_ms);
         at_start.map_or(Duration::MAX, Duration::from_millis).saturating_sub(taken)

@@ -24,11 +24,13 @@ use tokio::time::Instant;
 
 use self::faults::RunningNemesis;
 use self::recording::Recording;
+use super::extension_ends::{Deadline, Ends};
 use super::load_extension::Extension;
 use super::many_keys::{self, Filled};
 use super::phase::{CutOff, Phases};
 use super::scenario_client::ScenarioClient;
 use super::unresponsive::Responsive;
+use super::watcher::SoFar;
 use super::{load_progress, watcher};
 use crate::cluster::RunCluster;
 use crate::cluster::reach::Reach;
@@ -156,6 +158,7 @@ impl Run<'_> {
     }
 
     async fn test(&self, baseline: Baseline, stalls: &StallDetector) -> anyhow::Result<()> {
+        let start = self.recorder.clock.now().into();
         let filled = self.fill().await?;
         let reach = Reach::observe(&self.cluster, self.plan);
         let load = Load::with_first_process(filled.next_process, self.plan, &self.cluster, self.recorder);
@@ -168,7 +171,9 @@ impl Run<'_> {
         let scenario_client = ScenarioClient::new(self.plan, &load);
         *self.cluster.key_client.lock() = Some(Arc::<ScenarioClient>::downgrade(&scenario_client));
 
-        let ended = self.apply_load(&load, &reach).await?;
+        let deadline = self.deadline(start, &load, filled);
+        let ends = Ends::new(SoFar::for_extension(self.plan, self.paths), deadline);
+        let ended = self.apply_load(&load, &reach, ends).await?;
         let used = self.heal(ended, &reach).await;
         scenario_client.close().await;
         let mut used = used?;
@@ -262,8 +267,29 @@ impl Run<'_> {
         Ok(filled)
     }
 
+    /// `None` if the run has all the time that it needs. `start` is how long it took until the system served.
+    fn deadline<'a>(&'a self, start: Duration, load: &'a Load, filled: Filled) -> Option<Deadline<'a>> {
+        let reading = move || match &self.commands {
+            Some(commands) => commands.duration().unwrap_or_default(),
+            None => load.reading_time(filled.keys),
+        };
+
+        let at = Instant::now().checked_add(self.plan.time_left(self.recorder.clock.now().into()))?;
+        Some(Deadline {
+            at,
+            start,
+            settle: self.plan.settle().unwrap_or_default(),
+            reading: Box::new(reading),
+        })
+    }
+
     /// Runs clients and nemesis concurrently, until the time is over or something stops the run.
-    async fn apply_load(&self, load: &Arc<Load>, reach: &Arc<Reach>) -> anyhow::Result<EndedLoad> {
+    async fn apply_load(
+        &self,
+        load: &Arc<Load>,
+        reach: &Arc<Reach>,
+        ends: Ends<'_>,
+    ) -> anyhow::Result<EndedLoad> {
         let Self { plan, paths, progress, recorder, stop, .. } = self;
 
         let mut plan = reach.without_harmful_faults(plan);
@@ -303,7 +329,7 @@ impl Run<'_> {
         let nemesis = self.start_nemesis(plan, load, begin, cases.clone(), extension.unmet());
 
         tokio::select! {
-            () = extension.over() => stop.request(Reason::LoadComplete),
+            () = extension.over(ends) => stop.request(Reason::LoadComplete),
             () = stop.load_over() => {}
         }
         let lasted = begin.elapsed();

@@ -2,11 +2,12 @@
 //! `--extend`. The same holds for generated scenarios that have to be completed, and for the executions of a slow test.
 //!
 //! The requirements of the plan are assessed by the code that makes the verdict, from the files that the run writes. Each event
-//! of the history is read once.
+//! of the history is read once. [`Ends`] has the reasons to stop before that.
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use nemesis::runner::Cases;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::extension_ends::Ends;
 use crate::cluster::reach::Reach;
 use crate::judge::requirements::{counted, of_faults};
 use crate::load::commands::Pacing;
@@ -38,6 +40,9 @@ const FIRST_EVENTS: usize = 200_000;
 const UNNOTICED_FAULTS: u64 = 3;
 /// The most executions from one fault to the next: under it, too early, without faults, too short, and under the next.
 const EXECUTIONS_PER_FAULT: u32 = 5;
+
+/// A break has the clause of [`Ends::reason`].
+type Ended = ControlFlow<&'static str>;
 
 pub(super) struct Extension {
     /// `None` while it measures.
@@ -126,28 +131,46 @@ impl Extension {
     }
 
     /// Waits for the end of the load.
-    pub(super) async fn over(&mut self) {
+    pub(super) async fn over(&mut self, mut ends: Ends<'_>) {
         if self.limit < PERIOD {
             return sleep_until(self.end).await;
         }
         sleep_until(self.end.checked_sub(AHEAD).unwrap_or(self.end)).await;
 
-        self.until_covered().await;
+        let mut ended = self.until_covered(&mut ends).await;
         self.unmet.send_replace(None);
+        if ended.is_continue() {
+            ended = self.until_cases_settle(&mut ends).await;
+        }
 
-        if self.cases.are_pending() {
-            let completed = self.cases.completed();
-            self.extend(&match self.min_cases {
-                least if completed < least => {
-                    format!("only {completed} of {least} generated scenarios completed")
-                }
-                _ => "a generated scenario of the repeated run is not over".to_owned(),
-            });
-            _ = timeout_at(self.end + self.limit, self.cases.settled()).await;
+        if let Break(why) = ended {
+            self.progress.line("Ending", &format!("the load without all that it should show, because {why}"));
         }
     }
 
-    async fn until_covered(&mut self) {
+    async fn until_cases_settle(&mut self, ends: &mut Ends<'_>) -> Ended {
+        let latest = self.end + self.limit;
+        let mut is_announced = false;
+
+        while self.cases.are_pending() && Instant::now() < latest {
+            ends.reason().await.map_or(Continue(()), Break)?;
+            if !std::mem::replace(&mut is_announced, true) {
+                self.extend(&match (self.cases.completed(), self.min_cases) {
+                    (completed, least) if completed < least => {
+                        format!("only {completed} of {least} generated scenarios completed")
+                    }
+                    _ => "a generated scenario of the repeated run is not over".to_owned(),
+                });
+            }
+
+            if timeout_at(latest.min(Instant::now() + PERIOD), self.cases.settled()).await.is_ok() {
+                break;
+            }
+        }
+        Continue(())
+    }
+
+    async fn until_covered(&mut self, ends: &mut Ends<'_>) -> Ended {
         let latest = self.end + self.limit;
         while Instant::now() < latest
             && let Some(mut meter) = self.meter.take()
@@ -160,9 +183,10 @@ impl Extension {
             sleep_until(self.end).await;
 
             // A file that cannot be read ends the extension; the check after the run reports it.
-            let Ok((Ok(shortfall), meter)) = measured else { return };
-            let Some(shortfall) = self.with_executions(shortfall) else { return };
+            let Ok((Ok(shortfall), meter)) = measured else { break };
+            let Some(shortfall) = self.with_executions(shortfall) else { break };
             self.meter = Some(meter);
+            ends.reason().await.map_or(Continue(()), Break)?;
 
             if !self.is_extended {
                 self.extend(&shortfall.first);
@@ -175,6 +199,7 @@ impl Extension {
             }
             sleep_until((Instant::now() + pause).min(latest)).await;
         }
+        Continue(())
     }
 
     fn with_executions(&self, measured: Option<Shortfall>) -> Option<Shortfall> {
@@ -376,6 +401,8 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+    use crate::plan::arguments::tests::plan_of;
+    use crate::run::watcher::SoFar;
 
     /// The history of a load that is still running.
     struct Recording {
@@ -471,7 +498,8 @@ mod tests {
         let mut extension = extension(recording.meter(20), Cases::default());
         let mut missing = extension.unmet();
 
-        let over = tokio::spawn(async move { extension.over().await });
+        let so_far = SoFar::for_extension(&plan_of("").unwrap(), &RunPaths::new(recording.dir.path()));
+        let over = tokio::spawn(async move { extension.over(Ends::new(so_far, None)).await });
         for _measurement in 0..2 {
             missing.changed().await.unwrap();
             assert!(missing.borrow_and_update().is_some() && !over.is_finished());

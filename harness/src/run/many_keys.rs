@@ -44,7 +44,7 @@ pub(super) fn filling_time(plan: &Plan) -> Duration {
     LONGEST_TIME.min(plan.time_limit() / TIME_DIVISOR)
 }
 
-/// The same for a run that has `taken` some time, and must read the keys through each node before its exploration ends.
+/// The same for a run that has `taken` some time, and must read the keys through each node before its campaign ends.
 pub(super) fn fitting_time(plan: &Plan, taken: Duration) -> Duration {
     let spare = plan.time_left(taken + plan.load_time() + plan.extension() + CLOSING_TIME);
 

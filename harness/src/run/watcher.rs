@@ -1,4 +1,4 @@
-//! A thread that judges a run while it goes on, for `--fail-fast` and for the attempts of `rerun --shrink`.
+//! Judges a run while it goes on: for `--fail-fast`, for the attempts of `rerun --shrink`, and during an extension.
 //!
 //! It only reads the files, and judges them as those of a killed run. So recording does not depend on it, and it
 //! cannot take missing final reads for a loss. The verdict is made after the run as usual.
@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::{Budget, CheckOutcome, Claim, RunOutcome, Spec, Verdict, run_health};
+use checker::{Budget, CheckOutcome, Claim, Expect, RunOutcome, Spec, Verdict, run_health};
 use history::assertions::{self, Entry, State};
 use history::{RunPaths, read_run_events};
 use workloads::bytes::Data;
@@ -25,22 +25,28 @@ use crate::progress::Progress;
 const PERIOD: Duration = Duration::from_millis(250);
 /// The pause as a multiple of the time of the last check, so that the nodes keep most of the CPU.
 const PAUSE_FACTOR: u32 = 3;
-/// The time limit of one check of an attempt.
-const ATTEMPT_CHECK_LIMIT: Duration = Duration::from_secs(2);
+/// The time limit of a check that is repeated.
+const REPEATED_CHECK_LIMIT: Duration = Duration::from_secs(2);
 
 /// Keeps the thread going.
 pub(super) type Watching = Arc<()>;
 
-struct Watcher {
+/// Tells whether the files of a run show a violation.
+#[derive(Clone)]
+pub(super) struct SoFar {
     paths: RunPaths,
-    /// The only kind of anomaly that counts. It also ends the phases after the load.
+    /// The only kind of anomaly that counts.
     sought_kind: Option<String>,
     ignores_traces: bool,
+    budget: Budget,
+}
+
+struct Watcher {
+    so_far: SoFar,
     /// Whether the operations are commands. They are too few to wait for the history to grow.
     runs_commands: bool,
     /// The incremental check does not see the reads with wrong bytes.
     data: Option<Arc<Data>>,
-    budget: Budget,
     stop: Stop,
 }
 
@@ -57,14 +63,11 @@ pub(super) fn start(
         return Ok(watching);
     }
 
-    let time = if plan.sought_kind.is_some() { ATTEMPT_CHECK_LIMIT } else { Budget::default().time };
+    let time = if plan.sought_kind.is_some() { REPEATED_CHECK_LIMIT } else { Budget::default().time };
     let watcher = Watcher {
-        paths: paths.clone(),
-        sought_kind: plan.sought_kind.clone(),
-        ignores_traces: plan.options.ignore_traces && plan.sought_kind.is_none(),
+        so_far: SoFar::new(plan, paths, time),
         runs_commands: plan.claim() == checker::commands::NAME,
         data: cluster.data.get().map(|varied| varied.data.clone()),
-        budget: Budget { time, ..Budget::default() },
         stop: stop.clone(),
     };
 
@@ -75,7 +78,7 @@ pub(super) fn start(
     let watch = move || {
         // The other processors are needed for the run.
         history::threads::choose(NonZeroUsize::MIN);
-        if watcher.sought_kind.is_some() {
+        if watcher.so_far.sought_kind.is_some() {
             watcher.repeat(&is_wanted);
         } else if let Err(error) = watcher.follow(model) {
             let why = crate::print::with_causes(&error);
@@ -90,7 +93,39 @@ pub(super) fn start(
     Ok(watching)
 }
 
-impl Watcher {
+impl SoFar {
+    fn new(plan: &Plan, paths: &RunPaths, time: Duration) -> Self {
+        Self {
+            paths: paths.clone(),
+            sought_kind: plan.sought_kind.clone(),
+            ignores_traces: plan.options.ignore_traces && plan.sought_kind.is_none(),
+            budget: Budget { time, ..Budget::default() },
+        }
+    }
+
+    /// For a load that is extended. A run that expects one kind of violation needs its time until it has that.
+    pub(super) fn for_extension(plan: &Plan, paths: &RunPaths) -> Self {
+        let expected = match &*plan.expect {
+            Expect::Violation(kind) => kind.clone(),
+            Expect::Valid => None,
+        };
+        Self {
+            sought_kind: plan.sought_kind.clone().or(expected),
+            ..Self::new(plan, paths, REPEATED_CHECK_LIMIT)
+        }
+    }
+
+    /// Checks in a thread of its own, which leaves the other processors to the run.
+    pub(super) async fn has_violation(&self) -> bool {
+        let (sender, result) = tokio::sync::oneshot::channel();
+        let so_far = self.clone();
+        let check = move || {
+            history::threads::choose(NonZeroUsize::MIN);
+            sender.send(so_far.is_violated())
+        };
+        std::thread::Builder::new().name("watcher".into()).spawn(check).is_ok() && result.await == Ok(true)
+    }
+
     /// The verdict so far, which is a violation only if that is to end the run.
     fn judge(&self) -> anyhow::Result<RunVerdict> {
         let unrecorded = judge::Unrecorded { ignores_traces: self.ignores_traces, ..Default::default() };
@@ -103,7 +138,7 @@ impl Watcher {
 
     fn counts(&self, verdict: &Verdict) -> bool {
         let is_violated = verdict.checks.iter().any(|check| check.outcome == CheckOutcome::Violation);
-        let is_sought = |kind: &String| checker::Expect::Violation(Some(kind.clone())).is_met_by(verdict);
+        let is_sought = |kind: &String| Expect::Violation(Some(kind.clone())).is_met_by(verdict);
 
         is_violated && self.sought_kind.as_ref().is_none_or(is_sought)
     }
@@ -112,7 +147,9 @@ impl Watcher {
     fn is_violated(&self) -> bool {
         self.judge().is_ok_and(|checked| checked.verdict.outcome == RunOutcome::Violation)
     }
+}
 
+impl Watcher {
     /// Judges a short run again and again.
     fn repeat(&self, is_wanted: &Weak<()>) {
         let mut pause = PERIOD;
@@ -122,7 +159,7 @@ impl Watcher {
             if is_wanted.strong_count() == 0 {
                 return;
             }
-            if self.is_violated() {
+            if self.so_far.is_violated() {
                 return self.stop.request(Reason::Reproduced);
             }
             pause = PERIOD.max(began.elapsed() * PAUSE_FACTOR);
@@ -139,16 +176,20 @@ impl Watcher {
                 let has_wrong_bytes = self.data.as_ref().is_some_and(|data| data.has_wrong_bytes());
                 let is_suspect =
                     self.runs_commands || has_wrong_bytes || self.has_crash() || self.has_failed_assertion();
-                if is_suspect && self.is_violated() {
+                if is_suspect && self.so_far.is_violated() {
                     self.stop.request(Reason::Violated);
                 }
                 due = Instant::now() + PERIOD.max(began.elapsed()) * PAUSE_FACTOR;
             }
         };
 
-        let path = self.paths.history_plain();
-        let follow =
-            Follow { path: &path, model: &|_| Ok(model), budget: &self.budget, full_check: &|| self.judge() };
+        let path = self.so_far.paths.history_plain();
+        let follow = Follow {
+            path: &path,
+            model: &|_| Ok(model),
+            budget: &self.so_far.budget,
+            full_check: &|| self.so_far.judge(),
+        };
         let stop = self.stop.clone();
         if follow.run(move || stop.is_load_over(), &mut search_failures)?.is_violation() {
             self.stop.request(Reason::Violated);
@@ -159,12 +200,12 @@ impl Watcher {
     fn has_failed_assertion(&self) -> bool {
         let is_failure =
             |entry: &Entry| matches!(entry, Entry::Assertion(report) if report.state == State::Failed);
-        assertions::read(&self.paths).is_ok_and(|entries| entries.iter().any(is_failure))
+        assertions::read(&self.so_far.paths).is_ok_and(|entries| entries.iter().any(is_failure))
     }
 
     /// If the events cannot be read, the verdict says so.
     fn has_crash(&self) -> bool {
-        read_run_events(&self.paths.nemesis())
+        read_run_events(&self.so_far.paths.nemesis())
             .is_ok_and(|(events, _)| !run_health::crash(&events).anomalies.is_empty())
     }
 }
