@@ -76,7 +76,7 @@ fn standing(end: &End, commands: &Commands, has_passed_later: bool) -> Option<St
             Some(Cause::NotServing) => Excuse::NotServing,
             Some(Cause::Connection) => Excuse::Connection,
             Some(Cause::LongOutage) => Excuse::LongOutage,
-            Some(Cause::Election | Cause::Unexplained) | None => Excuse::Fault,
+            Some(Cause::Election | Cause::Fault | Cause::Unexplained) | None => Excuse::Fault,
         }),
         Outcome::Doubtful if end.cause() == Some(Cause::Connection) => {
             Standing::Doubt(Doubt::StaleConnection)

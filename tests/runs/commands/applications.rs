@@ -18,6 +18,10 @@ workdir = "{here}"
 const IS_ALIVE: &str = "#!/bin/sh\nrm -f alive\nfor _ in $(seq 50); do [ -e alive ] && exit; sleep 0.1; done\necho 'no work is done'; exit 1";
 const GET: &str =
     "import os, urllib.request\nurllib.request.urlopen('http://' + os.environ['SHAKEDOWN_ADDRESSES'])";
+/// Waits for the counter, and reports once that it has gone back.
+const PATIENT: &str = r#"until now=$(./ask add 2>/dev/null); do sleep 0.01; done
+    last=$(cat "$SHAKEDOWN_STATE/last" || echo 0); echo "$now" > "$SHAKEDOWN_STATE/last"
+    [ "$now" -gt "$last" ] || { echo "DATA LOST"; exit 1; }"#;
 const NO_TIMEOUT: &str = r#"#!/bin/bash
 exec 3<>"/dev/tcp/${SHAKEDOWN_ADDRESSES/://}" || exit 0
 for _ in $(seq 30); do echo echo >&3 && read -r <&3 || exit 0; sleep 0.01; done
@@ -92,6 +96,16 @@ fn runner_that_starts_in_a_fault_and_connects_after_it_has_no_excuse() {
 
     let verdict = dir.judged(RunOutcome::Unknown, "run counter.toml --faults kill --time-limit 4s --seed 1");
     assert_has(&verdict.reason, &["DATA LOST", "It passed when it was repeated"]);
+}
+
+#[test]
+fn failure_of_a_test_that_waits_for_its_server_is_quoted() {
+    let dir = with_script(PATIENT, "");
+    let line = "run counter.toml --setting forgets --faults kill --time-limit 4s --seed 1";
+
+    // The doubt is about the execution after the last restart.
+    let verdict = dir.judged(RunOutcome::Unknown, line);
+    assert_has(&verdict.reason, &["Excused after a heal", "DATA LOST", "needs --expects-faults"]);
 }
 
 #[test]
@@ -196,6 +210,17 @@ mod long {
         let verdict = dir.judged(RunOutcome::Valid, "run counter.toml --seed 1");
         assert_has(&verdict.reason, &["Excused in the long outage", "`gave up`"]);
         dir.bash(1, "$0 run counter.toml --faults 'kill 20s' --fail-fast --seed 1");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn wrong_data_at_the_end_of_the_long_outage_is_a_violation() {
+        // Only the long outage loses data.
+        let script = PATIENT.replace("\"$now\" -gt \"$last\"", "$(($(date +%s) - began)) -lt 15");
+        let dir = with_script(&format!("began=$(date +%s)\n{script}"), "expects_faults = true");
+
+        let verdict = dir.judged(RunOutcome::Violation, "run counter.toml --fail-fast --seed 1");
+        assert_has(&verdict.reason, &["DATA LOST"]);
     }
 
     #[test]

@@ -146,6 +146,8 @@ pub enum Cause {
     Connection,
     /// It waited through a part of the long outage, whose length the user had not chosen.
     LongOutage,
+    /// It met a fault, and went on until after the heal.
+    Fault,
     /// After a heal, and none of the above.
     Unexplained,
 }

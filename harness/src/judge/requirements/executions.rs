@@ -68,7 +68,7 @@ pub(super) fn first_hang(operations: &Operations) -> Option<String> {
 
     if let Some((status, connection)) = silent_connection(&late) {
         return Some(format!(
-            "`{f}` hangs on {connection}, so its client lacks a timeout for replies (started at {call}, {status}). A fault has \
+            "`{f}` hangs on {connection}, so its client lacks a timeout for replies (started at {call}, {status} without a fault). A fault has \
              left that connection without a reply, as a server does that has gone. If the client has a longer timeout, raise \
              --test-timeout, or `timeout` of the workload."
         ));

@@ -103,7 +103,7 @@ struct Started {
     contacts: Contacts,
     /// Until when it had not tried to reach any node.
     untouched: Nanos,
-    /// When the probes passed, if it has begun in a fault.
+    /// When the probes passed, if a fault was healed before its first contact.
     served: Option<(Nanos, FaultPeriod)>,
 }
 

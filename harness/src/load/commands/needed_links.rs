@@ -70,6 +70,10 @@ impl Execution<'_> {
         used
     }
 
+    pub(super) fn was_answered_since(&self, time: Instant) -> bool {
+        self.services.iter().any(|(link, service)| link.source == self.source && service.answer >= Some(time))
+    }
+
     /// The links of workers that have answered at some time.
     fn of_workers(&self) -> impl Iterator<Item = Used> {
         self.services.iter().filter_map(|(link, service)| {

@@ -89,16 +89,17 @@ impl CommandLoad {
         }
     }
 
-    /// When the probes first pass after the fault in which an ordinary test has begun. It may not have reached a node by then.
+    /// When the probes first pass after the next heal of an ordinary test. It may not have reached a node by then.
     pub(super) async fn served_after(&self, begun_in: FaultPeriod) -> (Nanos, FaultPeriod) {
-        if self.commands.expects_faults || !matches!(begun_in, FaultPeriod::Active { .. }) {
+        if self.commands.expects_faults {
             return std::future::pending().await;
         }
 
         // Requests of shakedown's own client would look like those of the test.
         loop {
             let period = self.sink.activity().period();
-            if matches!(period, FaultPeriod::Healed { .. }) && self.serves(period, false).await {
+            let is_healed = matches!(period, FaultPeriod::Healed { .. }) && period != begun_in;
+            if is_healed && self.serves(period, false).await {
                 return (self.sink.now(), period);
             }
             sleep(PROBE_PAUSE).await;
@@ -148,6 +149,7 @@ impl CommandLoad {
     pub(super) async fn circumstance(&self, command: &Command, start: Start<'_>) -> Option<Circumstance> {
         let execution = self.execution(command, start);
         let broken_link = self.recovery.links.broken(&execution);
+        let is_in_fault = matches!(start.period, FaultPeriod::Active { .. });
         let with = |cause, detail| Circumstance { cause, detail };
 
         match (command.step, start.period) {
@@ -156,11 +158,6 @@ impl CommandLoad {
             }
             (Step::Run, _) if self.commands.expects_faults => {
                 self.why_given_up(start, &execution).await.map(|detail| with(Cause::LongOutage, detail))
-            }
-            (Step::Run, FaultPeriod::Active { .. }) if broken_link.is_none() => {
-                let has_missed_fault =
-                    self.sink.activity().lifted().is_some_and(|lifted| lifted <= start.untouched);
-                has_missed_fault.then(|| with(Cause::NotServing, "the probes had not passed yet".to_owned()))
             }
             (Step::Run, FaultPeriod::Healed { since }) if self.is_in_recovery(start) => {
                 if let Some(detail) = broken_link {
@@ -177,6 +174,19 @@ impl CommandLoad {
                 };
                 *self.recovery.probed.lock() = None;
                 Some(with(Cause::NotServing, detail))
+            }
+            (Step::Run, _) if broken_link.is_none() => {
+                let lifted =
+                    self.sink.activity().lifted().filter(|lifted| *lifted > start.time || is_in_fault)?;
+                if lifted <= start.untouched {
+                    return Some(with(Cause::NotServing, "the probes had not passed yet".to_owned()));
+                }
+
+                // A runner goes on after a test that the fault has failed. A test that waits for its server looks the same.
+                let detail =
+                    "it had met the fault; a test that waits until faults are over needs --expects-faults";
+                let has_gone_on = execution.was_answered_since(self.sink.instant(lifted));
+                has_gone_on.then(|| with(Cause::Fault, detail.to_owned()))
             }
             _ => None,
         }
@@ -197,6 +207,9 @@ impl CommandLoad {
         if Duration::from(waited) < self.cluster.target.election_timeout() {
             return None;
         }
+
+        // The nodes may serve for a while before their heal is verified.
+        let healed = healed.or(activity.lifted());
         let Some(healed) = healed else { return Some(format!("it gave up after {waited} of `{outage}`")) };
 
         // A system that has answered again may have given a wrong answer.
