@@ -233,7 +233,7 @@ pub fn check_traces(
 /// `linearizable`, which was not checked.
 fn recorded_claim(info: &RunInfo, workload: &dyn Workload) -> anyhow::Result<Option<Claim>> {
     let Some(own) = workload.claim() else { return Ok(None) };
-    let recorded: Claim = info.claim.parse().context("run.json")?;
+    let recorded = crate::recorded_claim::level(&info.claim).context("run.json")?;
     Ok((recorded != own).then_some(recorded))
 }
 

@@ -34,6 +34,7 @@ mod logs;
 pub mod perform;
 pub mod plan;
 mod progress;
+mod recorded_claim;
 mod recorder;
 mod run;
 pub mod server;

@@ -148,7 +148,7 @@ impl Load {
         let workers = plan.concurrency - plan.keepers();
         let rate = (plan.rate - kept.rate).max(0.0);
 
-        let fitted = plan.workload.fitted(&plan.target.strict_features());
+        let fitted = plan.workload.fitted(plan.target.offers());
         let start = recorder.clock.now();
         Arc::new(Self {
             offers: plan.target.offers().to_vec(),

@@ -187,15 +187,22 @@ impl Plan {
         match (self.workload.claim(), self.isolation()) {
             (Some(Claim::Isolation(_)), Some(level)) => level.promises.name(),
             (Some(Claim::Linearizable), _) => {
-                self.target.properties().claim.unwrap_or(Claim::Linearizable).name()
+                self.target.properties().promises.level.unwrap_or(Claim::Linearizable).name()
             }
             (Some(Claim::Sessions), _) => {
-                applicable::weaker_claim(&*self.target).unwrap_or(Claim::Sessions).name()
+                self.target.properties().promises.weaker_level().unwrap_or(Claim::Sessions).name()
             }
             (Some(claim), _) => claim.name(),
             (None, _) if self.commands.is_some() => checker::commands::NAME,
             (None, _) => self.workload.name(),
         }
+    }
+
+    /// The level of the transactions that take turns with other operations, unless that is strict serializability by default.
+    pub(crate) fn isolation_of_parts(&self) -> Option<checker::Isolation> {
+        let used = self.workload.used(self.target.offers());
+        let has_both = self.workload.has_parts() && used.contains(&workloads::Feature::Transactions);
+        self.isolation().filter(|_| has_both).map(|level| level.promises)
     }
 
     pub(crate) fn net(&self) -> Net {

@@ -19,11 +19,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checker::{AvailabilityLimits, Claim, Isolation};
+use checker::{AvailabilityLimits, Isolation};
 use history::{Framing, NodeId, Roles};
 use serde::Serialize;
 use workloads::bytes::Limits;
-use workloads::{Feature, Workload};
+use workloads::{Feature, Promises, Workload};
 
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
 pub use self::configuration::{Configuration, OptionLists};
@@ -98,8 +98,7 @@ pub struct Properties<'a> {
     pub clock_offset: Option<Duration>,
     /// How long a client waits for a response.
     pub request_timeout: Duration,
-    /// The consistency of single operations, if it is weaker than that of the workloads.
-    pub claim: Option<Claim>,
+    pub promises: Promises,
     /// Whether a node detects corrupted data on its disk and continues to run. If not, its exit after such a fault is expected.
     pub survives_wrong_bytes: bool,
     /// The features that the system supports natively.
@@ -133,7 +132,7 @@ impl Properties<'static> {
         election_timeout: Duration::from_secs(1),
         clock_offset: None,
         request_timeout: Duration::from_secs(1),
-        claim: None,
+        promises: Promises { level: None, is_eventual: false, orders_messages: false },
         survives_wrong_bytes: false,
         offers: &[],
         isolation_levels: &[],
@@ -429,17 +428,9 @@ pub trait Target: Send + Sync {
 
     /// The features that a workload needs and the system does not support.
     fn lacks(&self, workload: &dyn Workload) -> Vec<Feature> {
-        if workload.native().is_some_and(|native| self.offers().contains(&native)) {
-            return Vec::new();
-        }
-        workload.needs().iter().copied().filter(|feature| !self.offers().contains(feature)).collect()
-    }
-
-    /// What it offers, without transactions if they are not strictly serializable.
-    fn strict_features(&self) -> Vec<Feature> {
-        let is_strict = self.properties().isolation_levels.is_empty();
-        let is_kept = |feature: &&Feature| is_strict || !Feature::OF_TRANSACTIONS.contains(feature);
-        self.offers().iter().filter(is_kept).copied().collect()
+        // Its features are those of all its workloads, and a program has those of one.
+        let is_several = self.properties().serves_one_workload && workload.has_parts();
+        workload.lacks(if is_several { &[] } else { self.offers() })
     }
 }
 

@@ -45,10 +45,15 @@ fn anomalies(dir: &Folder, claim: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn default_run_says_that_it_has_no_transactions() {
+fn default_run_checks_transactions_at_their_level() {
     let Some(dir) = folder() else { return };
-    let text = dir.run(0, "run postgres --nemesis none --time-limit 1s --rate 100 --concurrency 5");
-    assert_has(&text, &["`mixed` leaves out transactions"]);
+    let run = "run postgres --isolation read-committed --nemesis none --time-limit 2s --node-arg=--fsync=off --seed 1";
+    assert_has(&dir.judged(Valid, run).reason, &["linearizable, set-full, read-committed"]);
+
+    // The run and its history both know the level.
+    dir.run(0, "check store/latest");
+    dir.run(0, &format!("check {}", dir.latest().history().display()));
+    assert!(!anomalies(&dir, "serializable").is_empty());
 }
 
 mod long {

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use checker::RunOutcome::{Unknown, Violation};
 
 use self::Store::{Described, Liar, Maelstrom, Mutant};
-use crate::common::{Folder, said};
+use crate::common::{Folder, assert_has, said};
 use crate::maelstrom::{ALONE, ECHO};
 
 const CLIENT: &str = r#"
@@ -156,4 +156,53 @@ fn broken_promise_is_not_valid_with_the_defaults() {
         workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
     });
     assert!(missed.is_empty(), "{}", missed.join("\n"));
+}
+
+/// Its transactions lose every append, and its first operation takes longer than a request may.
+const FORGETFUL_CLIENT: &str = r#"
+import json, sys, time
+input()
+print(json.dumps({"shakedown": 1, "functions": ["read", "write", "txn", "append"], "concurrent": True}), flush=True)
+store = {}
+for line in sys.stdin:
+    op = json.loads(line)
+    time.sleep(3 if op["id"] == 1 else 0)
+    if op["f"] == "write":
+        store[op["key"]] = op["value"]
+    value = op["value"] if op["f"] == "txn" else store.get(op["key"])
+    print(json.dumps({"id": op["id"], "type": "ok", "value": value}), flush=True)
+"#;
+
+fn with_transactions() -> Folder {
+    let dir = described(
+        "none",
+        "nodes = 1\nisolation = 'serializable'\nclient = ['python3', 'client.py']\nfaults = ['pause']",
+    );
+    dir.write("client.py", FORGETFUL_CLIENT);
+    dir
+}
+
+#[test]
+fn default_run_finds_broken_transactions_and_is_not_extended() {
+    // The fault does not reach this client, so the run would wait for its effect.
+    let line = "run store.toml --faults kill@acked --time-limit 2s --extend 10m --seed 1";
+    let printed = with_transactions().run(1, line);
+
+    assert_has(&printed, &["workload mixed", "because the run has a violation"]);
+}
+
+#[test]
+fn known_failure_follows_a_changed_default_workload() {
+    let dir = with_transactions();
+    let kinds = {
+        let verdict = dir.judged(Violation, "run store.toml --faults none --time-limit 1s --seed 1");
+        internal::lists::distinct(verdict.anomalies.into_iter().map(|anomaly| anomaly.kind))
+    };
+
+    let known = |kind| {
+        format!("[[known]]\nissue = '1'\ncell = 'store/register'\nkind = '{kind}'\nuntil = 2030-01-01\n")
+    };
+    let cells = "time-limit = '1s'\n[[cells]]\ntarget = 'store.toml'\nnemesis = 'none'\n";
+    dir.write("campaign.toml", &(cells.to_owned() + &String::from_iter(kinds.iter().map(known))));
+    dir.run(0, "campaign --config campaign.toml --date 2027-01-01 --seed 1");
 }

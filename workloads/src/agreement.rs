@@ -13,24 +13,21 @@ use crate::set::SET;
 use crate::{Feature, Properties};
 
 pub(crate) fn agreement() -> Parts {
-    Parts {
-        properties: Properties {
-            name: "agreement",
-            description: "write registers, a set and transactions; at the end all replicas hold the same data at the same log index",
-            details: "Each kind of operation is checked as in its own workload. The run is valid only if \
+    let properties = Properties {
+        name: "agreement",
+        description: "write registers, a set and transactions; at the end all replicas hold the same data at the same log index",
+        details: "Each kind of operation is checked as in its own workload. The run is valid only if \
                       the data of all nodes could be compared, so it needs at least 2 nodes.",
-            needs: &[Feature::Registers, Feature::CompareAndSet, Feature::Set, Feature::Transactions],
-            default_rate: 500.0,
-            functions: &[("write", 50), ("cas", 50), ("add", 50), ("w", 50)],
-            evidence: &[CAS_MATCHED, VALUE_READ, TRANSACTION_READ],
-            readers: &["read", "r"],
-            writers: &["write", "cas", "add", "w"],
-            overlaps: 50,
-            replicas: true,
-            can_be_redrawn: true,
-            ..Properties::default()
-        },
-        choices: &[&[&Register, &SET, &RwRegister]],
-        claim: None,
-    }
+        needs: &[Feature::Registers, Feature::CompareAndSet, Feature::Set, Feature::Transactions],
+        default_rate: 500.0,
+        functions: &[("write", 50), ("cas", 50), ("add", 50), ("w", 50)],
+        evidence: &[CAS_MATCHED, VALUE_READ, TRANSACTION_READ],
+        readers: &["read", "r"],
+        writers: &["write", "cas", "add", "w"],
+        overlaps: 50,
+        replicas: true,
+        can_be_redrawn: true,
+        ..Properties::default()
+    };
+    Parts::new(properties, vec![&Register, &SET, &RwRegister])
 }

@@ -18,6 +18,7 @@ mod counter;
 pub mod durability;
 pub mod evidence;
 mod exactly_once;
+pub mod families;
 pub mod generator;
 pub mod kept;
 mod keys;
@@ -51,6 +52,7 @@ mod workload;
 mod write_skew;
 
 pub use client::{Client, Completion, Pending, Reads, Transcript};
+pub use families::Promises;
 pub use generator::Rng;
 pub use prefixed::Prefixed;
 pub use request::{Call, Feature, Guard, Request, Shape, Step, TextAccess};

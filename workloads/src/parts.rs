@@ -1,34 +1,59 @@
 //! Several workloads in one run. Clients perform their operations in turns, and each is checked as if it had run alone.
 
 use checker::verdict::Unchecked;
-use checker::{Budget, CheckError, CheckName, Claim, Finding};
+use checker::{Budget, CheckError, CheckName, Claim, Finding, Isolation, Spec};
 use history::{History, Operation};
+use internal::lists::{Order, distinct};
 
-use crate::exactly_once::{self, EXACTLY_ONCE};
-use crate::list_append::{self, LIST_APPEND};
-use crate::register::{self, Register};
-use crate::rw_register::{self, RwRegister};
-use crate::set::SET;
+use crate::families::{self, possible_parts};
 use crate::workload::only_reads;
 use crate::{Feature, Properties, Template, Workload};
 
-/// The workloads that can be parts, each with the prefix of its keys. The set has no keys.
-const POSSIBLE: [(&dyn Workload, &str); 5] = [
-    (&Register, register::KEYS.prefix),
-    (&SET, ""),
-    (&LIST_APPEND, list_append::KEYS.0.prefix),
-    (&RwRegister, rw_register::KEYS.0.prefix),
-    (&EXACTLY_ONCE, exactly_once::KEYS.prefix),
-];
-
 /// A workload that consists of others.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Parts {
-    pub(crate) properties: Properties,
-    /// The workloads that take turns: the first choice of which a target offers everything.
-    pub(crate) choices: &'static [&'static [&'static dyn Workload]],
+    properties: Properties,
+    /// The workloads that take turns.
+    parts: Vec<&'static dyn Workload>,
     /// What is checked instead of the claims of the parts.
-    pub(crate) claim: Option<Claim>,
+    claim: Option<Claim>,
+    /// What is checked instead of the claims of the transactions.
+    isolation: Option<Isolation>,
+}
+
+impl Parts {
+    pub(crate) fn new(properties: Properties, parts: Vec<&'static dyn Workload>) -> Self {
+        Self { properties, parts, claim: None, isolation: None }
+    }
+
+    /// One part for each [family](families) of its features, as far as a target offers the optional ones.
+    pub(crate) fn of_families(properties: Properties) -> Self {
+        let optional = properties.optional.iter().map(|(_, feature)| *feature);
+        let features = Vec::from_iter(properties.needs.iter().copied().chain(optional));
+        Self::new(properties, families::parts(&features))
+    }
+
+    fn parts_for(&self, offers: &[Feature]) -> Vec<&'static dyn Workload> {
+        if self.properties.optional.is_empty() {
+            self.parts.clone()
+        } else {
+            families::parts(&self.used(offers))
+        }
+    }
+
+    fn check_part(
+        &self,
+        part: &dyn Workload,
+        history: &History,
+        budget: &Budget,
+    ) -> Result<Vec<Finding>, CheckError> {
+        match (self.isolation, part.spec()) {
+            (Some(level), Some(spec)) if spec.is_transactional() => {
+                Claim::Isolation(level).judge(spec, history, budget)
+            }
+            _ => part.check(history, budget),
+        }
+    }
 }
 
 impl Workload for Parts {
@@ -38,28 +63,36 @@ impl Workload for Parts {
     }
 
     fn fitted(&self, offers: &[Feature]) -> Option<Box<dyn Workload>> {
-        let is_offered = |part: &&dyn Workload| part.needs().iter().all(|feature| offers.contains(feature));
-        let fitting = self.choices.iter().position(|parts| parts.iter().all(is_offered))?;
-        Some(Box::new(Self { choices: &self.choices[fitting..], ..*self }))
+        Some(Box::new(Self { parts: self.parts_for(offers), ..self.clone() }))
     }
 
     fn left_out_parts(&self, offers: &[Feature]) -> Vec<&'static str> {
-        let is_offered = |part: &&dyn Workload| part.needs().iter().all(|feature| offers.contains(feature));
-        let fitting = self.choices.iter().find(|parts| parts.iter().all(is_offered));
-        let is_run = |name: &&str| fitting.is_none_or(|parts| parts.iter().any(|part| part.name() == *name));
-        self.choices[0].iter().map(|part| part.name()).filter(|name| !is_run(name)).collect()
+        let run = self.parts_for(offers);
+        let is_run = |name: &&str| run.iter().any(|part| part.name() == *name);
+        self.parts.iter().map(|part| part.name()).filter(|name| !is_run(name)).collect()
+    }
+
+    fn has_parts(&self) -> bool {
+        true
+    }
+
+    /// A single part is a workload of its own. The set is the simplest second one.
+    fn lacks(&self, offers: &[Feature]) -> Vec<Feature> {
+        let is_single = self.parts_for(offers).len() < 2;
+        let wanted = self.needs().iter().copied().chain(is_single.then_some(Feature::Set));
+        distinct(wanted.filter(|feature| !offers.contains(feature)))
     }
 
     fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
-        let (parts, turns) = (self.choices[0], self.choices[0].len() as u64);
+        let turns = self.parts.len() as u64;
         let turn = i % turns;
         // Readers keep asking an old leader that still answers. One write or transaction would block them there.
         let (part, seed) = if only_reads(worker, workers) { (0, seed ^ turn << 32) } else { (turn, seed) };
-        parts[part as usize].template(seed, worker, workers, i / turns)
+        self.parts[part as usize].template(seed, worker, workers, i / turns)
     }
 
     fn final_templates(&self, used: u64) -> Vec<Template> {
-        let parts = self.choices[0];
+        let parts = &self.parts;
         parts.iter().flat_map(|part| part.final_templates(used.div_ceil(parts.len() as u64))).collect()
     }
 
@@ -70,13 +103,17 @@ impl Workload for Parts {
         }
         let mut found = Vec::new();
         for (part, own) in split(history) {
-            found.extend(part.check(&own, budget)?.into_iter().map(|finding| (part, finding)));
+            found.extend(self.check_part(part, &own, budget)?.into_iter().map(|finding| (part, finding)));
         }
         Ok(with_distinct_names(found))
     }
 
     fn for_claim(&self, claim: Claim) -> Option<Box<dyn Workload>> {
-        Some(Box::new(Self { claim: Some(claim), ..*self }))
+        Some(Box::new(Self { claim: Some(claim), ..self.clone() }))
+    }
+
+    fn at_isolation(&self, isolation: Isolation) -> Option<Box<dyn Workload>> {
+        Some(Box::new(Self { isolation: Some(isolation), ..self.clone() }))
     }
 }
 
@@ -123,8 +160,11 @@ fn check_for(claim: Claim, history: &History, budget: &Budget) -> Result<Vec<Fin
             result.note = Some(notes.collect::<Vec<_>>().join("; "));
         }
         None => {
-            let able: Vec<&dyn Workload> =
-                POSSIBLE.into_iter().map(|(part, _)| part).filter(|part| supports(*part).is_some()).collect();
+            let able: Vec<&dyn Workload> = possible_parts()
+                .into_iter()
+                .map(|(part, _)| part)
+                .filter(|part| supports(*part).is_some())
+                .collect();
             let doubt = format!(
                 "it is not defined for the operations of this run; record a run with one of the workloads {}",
                 names(&able)
@@ -137,20 +177,25 @@ fn check_for(claim: Claim, history: &History, budget: &Budget) -> Result<Vec<Fin
 
 /// The parts that have operations, with their histories.
 fn split(history: &History) -> Vec<(&'static dyn Workload, History)> {
-    let mut own = POSSIBLE.map(|_| History { header: history.header.clone(), ..History::default() });
+    let empty = || History { header: history.header.clone(), ..History::default() };
+    let possible = possible_parts();
+    let mut all = Vec::from_iter(possible.iter().map(|(part, _)| (*part, empty())));
     for operation in history.operations.iter() {
-        own[part_of(&operation)].operations.push(&operation);
+        all[part_of(&operation, &possible)].1.operations.push(&operation);
     }
-    let all = POSSIBLE.into_iter().zip(own).map(|((part, _), own)| (part, own));
-    all.filter(|(_, own)| !own.operations.is_empty()).collect()
+
+    // The checks of single operations come before those of transactions.
+    all.retain(|(_, own)| !own.operations.is_empty());
+    all.order_by_key(|(part, _)| part.spec().is_some_and(Spec::is_transactional));
+    all
 }
 
-/// The position in [`POSSIBLE`] of the workload that an operation belongs to.
-fn part_of(operation: &Operation) -> usize {
+/// The position of the workload that an operation belongs to.
+fn part_of(operation: &Operation, possible: &[(&dyn Workload, &str)]) -> usize {
     let key = operation.key.as_deref().or_else(|| operation.input[0][1].as_str()).unwrap_or_default();
     let prefix = key.trim_end_matches(|c: char| c.is_ascii_digit());
     // The register's check rejects what belongs to no part.
-    POSSIBLE.iter().position(|(_, own)| *own == prefix).unwrap_or_default()
+    possible.iter().position(|(_, own)| *own == prefix).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -195,6 +240,17 @@ mod tests {
         assert_eq!(names(&*mixed), expected);
         let sequential = names(&*mixed.for_claim(Claim::Sequential).unwrap());
         assert_eq!(sequential.iter().collect::<BTreeSet<_>>().len(), 3, "{sequential:?}");
+    }
+
+    #[test]
+    fn transactions_are_checked_at_their_level_and_registers_as_before() {
+        let mixed = find("mixed").unwrap().fitted(&[Feature::Registers, Feature::Transactions]).unwrap();
+        let history = memory::run(&*mixed, Defect::None, &[], 9, 150);
+
+        let weaker = mixed.at_isolation(Isolation::ReadCommitted).unwrap();
+        let findings = weaker.check(&history, &Budget::default()).unwrap();
+        let names = Vec::from_iter(findings.into_iter().map(|finding| finding.result.name));
+        assert_eq!(names, ["linearizable", "read-committed"]);
     }
 
     #[test]

@@ -1,7 +1,9 @@
 //! The interface of all workloads.
 
 use checker::availability::{check_limits, check_share};
-use checker::{AvailabilityLimits, Budget, CheckError, Claim, Finding, Observations, Requirements, Spec};
+use checker::{
+    AvailabilityLimits, Budget, CheckError, Claim, Finding, Isolation, Observations, Requirements, Spec,
+};
 use history::{History, RunEvent};
 
 use crate::evidence::Evidence;
@@ -158,6 +160,30 @@ pub trait Workload: Send + Sync {
         Vec::new()
     }
 
+    /// Whether it consists of other workloads.
+    fn has_parts(&self) -> bool {
+        false
+    }
+
+    /// The features that it needs and that are not among these.
+    fn lacks(&self, offers: &[Feature]) -> Vec<Feature> {
+        if self.native().is_some_and(|native| offers.contains(&native)) {
+            return Vec::new();
+        }
+        self.needs().iter().copied().filter(|feature| !offers.contains(feature)).collect()
+    }
+
+    /// Those of these features that it uses.
+    fn used(&self, offers: &[Feature]) -> Vec<Feature> {
+        let Properties { native, needs, optional, .. } = self.properties();
+        if let Some(native) = native.filter(|native| offers.contains(native)) {
+            return vec![native];
+        }
+
+        let wanted = needs.iter().chain(optional.iter().map(|(_, feature)| feature));
+        wanted.copied().filter(|feature| offers.contains(feature)).collect()
+    }
+
     /// The operations of one process before the load.
     fn opening_templates(&self) -> Vec<Template> {
         Vec::new()
@@ -214,6 +240,11 @@ pub trait Workload: Send + Sync {
 
     /// The same workload with checks for another claim, if it consists of several, for which that may be defined or not.
     fn for_claim(&self, _claim: Claim) -> Option<Box<dyn Workload>> {
+        None
+    }
+
+    /// The same workload for transactions at this level, if it has other operations beside them. Those keep their checks.
+    fn at_isolation(&self, _isolation: Isolation) -> Option<Box<dyn Workload>> {
         None
     }
 

@@ -275,7 +275,8 @@ impl Bug {
     }
 
     fn own<'a>(&self, runs: &'a [Row]) -> impl Iterator<Item = &'a Row> {
-        runs.iter().filter(|row| row.planned.cell.name == self.cell || self.is_repeated_by(&row.planned))
+        runs.iter()
+            .filter(|row| row.planned.cell.has_had_name(&self.cell) || self.is_repeated_by(&row.planned))
     }
 
     /// The runs that show that it does not always appear. A known failure beside it may stay for months.
@@ -298,8 +299,8 @@ impl Bug {
 
     /// What is different in these runs, if there are any.
     fn change(&self, plan: &PlanHeader, rows: &[&Row]) -> Option<Change> {
-        let row = rows.iter().min_by_key(|row| row.planned.cell.name != self.cell)?;
-        if row.planned.cell.name != self.cell {
+        let row = rows.iter().min_by_key(|row| !row.planned.cell.has_had_name(&self.cell))?;
+        if !row.planned.cell.has_had_name(&self.cell) {
             return Some(Change::Unknown(OTHER_OPTIONS));
         }
         Some(self.build.change(&row.build(plan.commit())?))

@@ -115,6 +115,9 @@ pub struct Cell {
     /// How its data and clients vary, and whether its runs are mostly scenarios.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variant: Vec<String>,
+    /// The workload that it had as long as the default was another. Known failures and bugs may still have that name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_workload: Option<String>,
 }
 
 impl Cell {
@@ -128,6 +131,7 @@ impl Cell {
             nodes,
             is_sweep: false,
             variant: Vec::new(),
+            former_workload: None,
         }
     }
 
@@ -177,7 +181,20 @@ impl Cell {
 
     /// Whether a name, or the beginning of one such as `etcd/register`, means this cell.
     pub fn is_meant_by(&self, name: &str) -> bool {
-        self.name.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        let is_meant =
+            |own: &str| own.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        is_meant(&self.name) || self.former().is_some_and(|former| is_meant(&former.name))
+    }
+
+    /// The same cell with its former workload.
+    pub fn former(&self) -> Option<Self> {
+        let workload = self.former_workload.clone()?;
+        Some(Self { workload, former_workload: None, ..self.clone() }.renamed())
+    }
+
+    /// Whether this is its name, or was.
+    pub fn has_had_name(&self, name: &str) -> bool {
+        self.name == name || self.former().is_some_and(|former| former.name == name)
     }
 }
 

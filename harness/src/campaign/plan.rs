@@ -136,7 +136,10 @@ impl CampaignPlan {
 }
 
 fn drafts(inputs: &Inputs) -> Vec<Draft<'_>> {
-    let named = |name: &str| inputs.cells.iter().find(|cell| cell.cell.name == name);
+    let named = |name: &str| {
+        let cells = inputs.cells.iter().filter(|cell| cell.cell.has_had_name(name));
+        cells.min_by_key(|cell| cell.cell.name != name)
+    };
     let again = inputs
         .earlier
         .iter()

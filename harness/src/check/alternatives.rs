@@ -104,7 +104,10 @@ fn judge_as(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Re
         Criterion::Workload(workload) if let (Some(spec), Some(_)) = (workload.model(), &reading.initial) => {
             Criterion::of_model(spec, claim)?
         }
-        criterion => criterion,
+        criterion => match (&input.history.header, reading.consistency) {
+            (Some(header), None) => criterion.as_recorded(&header.claim),
+            _ => criterion,
+        },
     };
     let counts = Counts::of(&input.history);
     let lacks_unit = input.lacks_unit;

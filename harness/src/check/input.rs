@@ -262,7 +262,7 @@ pub(super) fn header_claim(history: &History, path: &Path) -> anyhow::Result<Opt
     if header.claim == header.workload {
         return Ok(None);
     }
-    let claim: Claim = header.claim.parse().with_context(|| {
+    let claim = crate::recorded_claim::level(&header.claim).with_context(|| {
         format!("{}: the claim of its header is unknown; specify --consistency", path.display())
     })?;
     Ok(Some(claim).filter(|claim| *claim != Claim::Linearizable))

@@ -153,6 +153,7 @@ impl Judge {
             );
         }
 
+        let recorded = if claim.is_none() { record.info.claim.as_str() } else { "" };
         let claim =
             claim.map_or_else(|| recorded_claim(&record.info, &*workload), |claim| Ok(Some(claim)))?;
         Ok(Self {
@@ -161,7 +162,8 @@ impl Judge {
                 true => Roles::uniform(record.info.nodes.clone()),
                 false => record.origin.roles.clone(),
             },
-            criterion: Criterion::of_workload(recorded_workload(record, paths)?, claim)?,
+            criterion: Criterion::of_workload(recorded_workload(record, paths)?, claim)?
+                .as_recorded(recorded),
             workload,
             claim,
             needs_final_state: record

@@ -7,7 +7,7 @@ use checker::Claim;
 use nemesis::schedule::Quorum;
 use nemesis::{Kind, Nemesis};
 use targets::{CatchUp, Control, Node, Start, Target};
-use workloads::{Feature, Reads, Workload};
+use workloads::{Feature, Promises, Reads, Workload};
 
 use super::{Net, Plan, own_workload};
 use crate::availability::TOTAL;
@@ -285,29 +285,31 @@ fn catch_up(plan: &Plan) -> anyhow::Result<()> {
 
 fn claim(plan: &Plan) -> anyhow::Result<()> {
     let Plan { target, workload, .. } = plan;
-    if let Some(claim) = target.properties().claim.filter(|_| !is_judged(&**target, &**workload)) {
-        let origin = target.origin();
-        bail!("--workload {}: it cannot be checked for `{claim}`, the claim of {origin}", workload.name());
-    }
+    let claim = target.properties().promises.level.map_or(Promises::EVENTUAL, Claim::name);
+    ensure!(
+        is_judged(&**target, &**workload),
+        "--workload {}: it cannot be checked for `{claim}`, the claim of {}",
+        workload.name(),
+        target.origin()
+    );
     Ok(())
-}
-
-/// What the target claims of single operations, if that is less than linearizability.
-pub(super) fn weaker_claim(target: &dyn Target) -> Option<Claim> {
-    let is_weaker = |claim: &Claim| matches!(claim, Claim::Sequential | Claim::Sessions | Claim::Session(_));
-    target.properties().claim.filter(is_weaker)
 }
 
 /// Whether a workload can be checked for what the target claims.
 pub(super) fn is_judged(target: &dyn Target, workload: &dyn Workload) -> bool {
-    target.properties().claim.is_none_or(|claim| {
-        // A stale read of its key looks like the end of a lease.
-        let needs_current_reads =
-            workload.claim() == Some(Claim::Linearizable) || workload.needs().contains(&Feature::Leases);
-        !needs_current_reads
-            || claim == Claim::Linearizable
-            || workload.model().is_some_and(|model| claim.supports(model))
-    })
+    // A stale read of its key looks like the end of a lease.
+    let needs_current_reads =
+        workload.claim() == Some(Claim::Linearizable) || workload.needs().contains(&Feature::Leases);
+
+    match target.properties().promises {
+        Promises { is_eventual: true, .. } => {
+            !needs_current_reads || target.configuration().own_workload(workload.name()).is_some()
+        }
+        Promises { level: None | Some(Claim::Linearizable), .. } => true,
+        Promises { level: Some(level), .. } => {
+            !needs_current_reads || workload.model().is_some_and(|model| level.supports(model))
+        }
+    }
 }
 
 /// Faults and options of single messages, for a target whose nodes have connections. It may say where a message begins.

@@ -70,7 +70,7 @@ impl Plan {
     }
 
     pub(super) fn with_fitted<T>(&self, ask: impl FnOnce(&dyn Workload) -> T) -> T {
-        let fitted = self.workload.fitted(&self.target.strict_features());
+        let fitted = self.workload.fitted(self.target.offers());
         ask(fitted.as_deref().unwrap_or(&*self.workload))
     }
 

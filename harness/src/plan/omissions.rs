@@ -3,6 +3,7 @@
 use nemesis::Kind;
 use workloads::Feature;
 use workloads::commands::Source;
+use workloads::families::{self, Family};
 use workloads::kept::{self, StepKeys};
 
 use super::Plan;
@@ -11,13 +12,18 @@ use crate::files;
 impl Plan {
     /// One sentence for each cause.
     pub(super) fn omissions(&self) -> Vec<String> {
-        let all =
-            [self.unoffered_parts(), self.other_templates(), self.keys_beyond_limits(), self.outage_note()];
+        let all = [
+            self.unoffered_parts(),
+            self.unsent_functions(),
+            self.other_templates(),
+            self.keys_beyond_limits(),
+            self.outage_note(),
+        ];
         all.into_iter().flatten().collect()
     }
 
     fn unoffered_parts(&self) -> Option<String> {
-        let parts = self.workload.left_out_parts(&self.target.strict_features());
+        let parts = self.workload.left_out_parts(self.target.offers());
         let mut parts = Vec::from_iter(parts.into_iter().map(|name| format!("`{name}`")));
 
         // A system with logs of its own gets single messages in their place.
@@ -27,6 +33,28 @@ impl Plan {
 
         let name = self.workload.name();
         (!parts.is_empty()).then(|| format!("Left out of `{name}` for this system: {}.", parts.join(", ")))
+    }
+
+    /// Commands use no client, and a program that serves one workload has only the functions of that.
+    fn unsent_functions(&self) -> Option<String> {
+        let properties = self.target.properties();
+        if self.commands.is_some() || properties.serves_one_workload {
+            return None;
+        }
+
+        let offers = properties.offers;
+        let of_family = |family: &Family| match family.workload(offers, &properties.promises) {
+            Some(workload) => format!("{} (--workload {})", family.feature, workload.name()),
+            None => family.feature.to_string(),
+        };
+        let mut unsent = Vec::from_iter(families::unsent(&*self.workload, offers).into_iter().map(of_family));
+
+        let used = self.workload.used(offers);
+        let own = offers
+            .iter()
+            .filter(|feature| matches!(feature, Feature::Function(_)) && !used.contains(feature));
+        unsent.extend(own.map(|function| format!("`{function}`")));
+        (!unsent.is_empty()).then(|| format!("Offered and not sent: {}.", unsent.join(", ")))
     }
 
     fn other_templates(&self) -> Option<String> {
@@ -73,9 +101,9 @@ mod tests {
     fn parts_that_a_target_does_not_get_are_named() {
         let omissions = |target| format!("{target}: {:?}\n", plan_of(target).unwrap().omissions());
         expect![[r#"
-            raft: []
-            etcd: ["Left out of `mixed` for this system: `list-append`, `exactly-once`."]
-            postgres: ["Left out of `mixed` for this system: `list-append`, `exactly-once`."]
+            raft: ["Offered and not sent: watches (--workload watch)."]
+            etcd: ["Left out of `mixed` for this system: `list-append`, `exactly-once`.", "Offered and not sent: leases (--workload lease), watches (--workload watch)."]
+            postgres: ["Left out of `mixed` for this system: `exactly-once`."]
         "#]]
         .assert_eq(&["raft", "etcd", "postgres"].map(omissions).concat());
     }

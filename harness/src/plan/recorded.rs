@@ -16,6 +16,7 @@ use super::commands::CommandOptions;
 use super::options::is_links;
 use super::{Named, NodeCounts, Options, Plan, TypedOptions, containers, of_the_load, parse_nemeses};
 use crate::exit::usage;
+use crate::recorded_claim;
 use crate::store::{Evidence, Record, RecordedOptions};
 
 /// The version of the format of `run.json`.
@@ -32,7 +33,9 @@ impl Plan {
             schema: SCHEMA,
             target: target.to_string(),
             workload: self.workload.to_string(),
-            claim: self.claim().to_owned(),
+            claim: self
+                .isolation_of_parts()
+                .map_or_else(|| self.claim().to_owned(), recorded_claim::of_parts),
             nemesis: self.nemesis.iter().map(ToString::to_string).collect(),
             nodes: self.node_ids(),
             seed: self.seed,
@@ -65,7 +68,7 @@ impl Plan {
             ..Origin::default()
         };
 
-        let unused = self.workload.unused(&target.strict_features());
+        let unused = self.workload.unused(target.offers());
         Record {
             info,
             origin,

@@ -174,6 +174,7 @@ fn of_options(given: &Options, plan: &Plan) -> Demands {
 fn has_transactions(plan: &Plan) -> bool {
     matches!(plan.workload.claim(), Some(Claim::Isolation(_)))
         || plan.own_workload().is_some()
+        || plan.isolation_of_parts().is_some()
         || plan.workload.needs().iter().any(|feature| Feature::OF_TRANSACTIONS.contains(feature))
 }
 

@@ -201,13 +201,6 @@ impl Run<'_> {
 
     /// Everything between the start of the processes and the load.
     async fn prepare(&self) -> anyhow::Result<Baseline> {
-        let Plan { workload, target, .. } = self.plan;
-        if workload.unused(&target.strict_features()) != workload.unused(target.offers()) {
-            let advice = "test them with `--workload list-append` or `rw-register`";
-            let what = format!("`{}` leaves out transactions that have an isolation level", workload.name());
-            self.progress.line("note:", &format!("{what}; {advice}"));
-        }
-
         for detail in self.plan.nemesis.iter().filter_map(|nemesis| aims::hint(self.plan, nemesis)) {
             self.sink.caveat(Caveat::Remark { detail });
         }

@@ -18,6 +18,7 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::Spanned;
 use toml::de::DeTable;
+use workloads::Promises;
 use workloads::bytes::Limits;
 use workloads::own::Operation;
 
@@ -195,9 +196,11 @@ pub(super) struct Description {
     #[serde(default)]
     pub(super) allowed_log: Vec<String>,
     /// The consistency level that the system promises for single operations. With `sequential` or a session
-    /// guarantee, the default workload is `sessions`. Default: `linearizable`.
+    /// guarantee, the default workload is `sessions`. With `eventual` it is `durability`, and nothing more is
+    /// demanded. `message-order` promises that a consumer receives the messages of a publisher in order; a list
+    /// can have it and a level. Default: `linearizable`.
     #[serde(default, deserialize_with = "claim")]
-    pub(super) claim: Option<Claim>,
+    pub(super) claim: Promises,
     /// The consistency level that the system promises for transactions. Default: `strict-serializable`.
     #[serde(default, deserialize_with = "isolation")]
     pub(super) isolation: Option<Isolation>,
@@ -565,13 +568,24 @@ pub(super) fn optional_time<'de, D: Deserializer<'de>>(from: D) -> Result<Option
     time(from).map(Some)
 }
 
-fn claim<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Claim>, D::Error> {
-    String::deserialize(from)?.parse().map(Some).map_err(D::Error::custom)
+fn claim<'de, D: Deserializer<'de>>(from: D) -> Result<Promises, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected a string, or a list of strings")]
+    enum Claimed {
+        One(String),
+        Several(Vec<String>),
+    }
+
+    let names = match Claimed::deserialize(from)? {
+        Claimed::One(name) => vec![name],
+        Claimed::Several(names) => names,
+    };
+    Promises::of_names(&names).map_err(D::Error::custom)
 }
 
 fn isolation<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Isolation>, D::Error> {
-    match claim(from)? {
-        Some(Claim::Isolation(isolation)) => Ok(Some(isolation)),
+    match String::deserialize(from)?.parse().map_err(D::Error::custom)? {
+        Claim::Isolation(isolation) => Ok(Some(isolation)),
         _ => Err(D::Error::custom(format!("there are {}", Isolation::ALL.map(Isolation::name).join(", ")))),
     }
 }

@@ -42,7 +42,7 @@ impl Target for System {
                 .unwrap_or_default(),
             clock_offset: self.each_role().filter_map(|role| role.description.clock_offset).min(),
             request_timeout: self.description.request_timeout,
-            claim: self.description.claim,
+            promises: self.description.claim,
             is_colocated: self.description.role.is_colocated,
             is_never_run: self.description.never_run,
             offers: &self.features,

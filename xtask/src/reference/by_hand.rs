@@ -79,7 +79,10 @@ pub(super) fn of_function(reader: &mut Reader<'_>, function: &str, path: &str) -
         "time" | "optional_time" => Shape::String.called("duration"),
         // Validators see a TOML date as a string.
         "date" => Shape::String.called("date"),
-        "claim" => Shape::Names(Claim::ALL.map(|claim| claim.name().to_owned()).into()),
+        "claim" => {
+            let names = Claim::ALL.map(Claim::name).into_iter().chain(["eventual", "message-order"]);
+            Shape::Names(names.map(str::to_owned).collect()).or_list()
+        }
         "isolation" => Shape::Names(Isolation::ALL.map(|level| level.name().to_owned()).into()),
         "known" => reader.named("Fields", &format!("{path}[]"))?.list(),
         _ => bail!("the function `{function}` needs an entry in by_hand.rs"),

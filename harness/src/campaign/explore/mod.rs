@@ -166,11 +166,14 @@ impl Planner<'_> {
 
         // The faults are part of the name of a cell.
         let is_same = |space: &&Space<'_>| space.base.cell.name == step.base;
-        let has_other_faults = |space: &&Space<'_>| {
-            let Cell { target, workload, .. } = &space.base.cell;
-            run.step.is_some() && step.base.starts_with(&format!("{target}/{workload}/"))
+        let is_alike = |space: &&Space<'_>| {
+            let Cell { target, workload, former_workload, .. } = &space.base.cell;
+            let mut workloads = std::iter::once(workload).chain(former_workload);
+            space.base.cell.has_had_name(&step.base)
+                || run.step.is_some()
+                    && workloads.any(|workload| step.base.starts_with(&format!("{target}/{workload}/")))
         };
-        let space = self.spaces.iter().find(is_same).or_else(|| self.spaces.iter().find(has_other_faults))?;
+        let space = self.spaces.iter().find(is_same).or_else(|| self.spaces.iter().find(is_alike))?;
 
         let options = space.promised(Arguments::parse_options(&step.options).ok()?)?;
         let step = Step { base: space.base.cell.name.clone(), options: options.words(), ..step };

@@ -231,10 +231,16 @@ impl<'a> Space<'a> {
         if workload.name() == Availability.name() && self.plan.options.availability.is_none() {
             return Some("the options have no `--availability` that promises it".to_owned());
         }
-        let claim =
-            self.plan.target.properties().claim.filter(|claim| *claim != checker::Claim::Linearizable)?;
-        let mistake = workload.properties().mistakes_stale_read_for?;
-        Some(format!("`{claim}` allows stale reads, which it would report as {mistake}"))
+        let target = &self.plan.target;
+        if target.configuration().workload_names().contains(&workload.name()) {
+            return None;
+        }
+
+        // The manual tells a store with stale reads to name this workload.
+        let mut promises = target.properties().promises;
+        promises.is_eventual |=
+            promises.level.is_none() && self.plan.workload.name() == checker::durability::NAME;
+        promises.obstacle(workload, target.offers())
     }
 
     /// With each workload: the variations of data together, those of clients together, and then each alone.

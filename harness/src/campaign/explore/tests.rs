@@ -50,6 +50,17 @@ fn faults(plan: &CampaignPlan) -> BTreeSet<&str> {
 }
 
 #[test]
+fn store_with_stale_reads_is_held_only_to_durability() {
+    let workloads =
+        |keys| BTreeSet::from_iter(described(keys, "", 1).runs.into_iter().map(|run| run.cell.workload));
+    let named = "options = ['--workload', 'durability']";
+
+    assert_eq!(workloads(named), ["durability".to_owned()].into());
+    assert_eq!(workloads("claim = 'eventual'"), ["durability".to_owned()].into());
+    assert!(workloads(&format!("{named}\nclaim = 'linearizable'")).contains("register"));
+}
+
+#[test]
 fn next_night_goes_on_with_the_runs_and_cases_that_the_first_did_not_make() {
     let budget = Length::Budget(Duration::from_mins(4), 1);
     let first = night("nemesis = 'kill'", None, budget);

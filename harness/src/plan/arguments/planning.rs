@@ -163,7 +163,7 @@ fn draft(Merged { target, all: mut args, given: typed }: Merged) -> anyhow::Resu
         args.options.settle = Some(typed_time(milliseconds("settle", time)?).parse().map_err(usage)?);
     }
 
-    let most_rate = match target.properties().claim {
+    let most_rate = match target.properties().promises.level {
         _ if sweep.is_some() => sweep::MOST_DEFAULT_RATE,
         // The proof of a violation needs memory for each pair of an operation and a process.
         Some(checker::Claim::Sequential) if workload.name() == Sessions.name() => Register.default_rate(),

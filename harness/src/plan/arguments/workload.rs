@@ -2,14 +2,17 @@
 
 use anyhow::ensure;
 use targets::Target;
-use workloads::Workload;
 use workloads::commands::Commands;
 use workloads::register::Register;
 use workloads::sessions::Sessions;
+use workloads::{Feature, Workload};
 
 use super::Arguments;
 use crate::exit::usage;
-use crate::plan::{Named, applicable, commands, own_workload, sweep};
+use crate::plan::{Named, Plan, applicable, commands, own_workload, sweep};
+
+const MESSAGE_QUEUE: &str = "message-queue";
+const ORDERED_MESSAGE_QUEUE: &str = "ordered-message-queue";
 
 impl Arguments {
     /// The workload, and its commands if it has any.
@@ -46,16 +49,36 @@ fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> 
         return Err(usage(format!("--workload: say what your program does: {supported}")));
     }
     let all = own_workload::all_of(target);
+    let promises = target.properties().promises;
+    let is_own = |workload: &dyn Workload| target.configuration().workload_names().contains(&workload.name());
     let fits = |workload: &dyn Workload| {
         target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
     };
-    let supported = all.iter().find(|workload| fits(&***workload));
-    let mut name = supported.unwrap_or(&all[0]).name();
 
-    // Without real time, only unique values show which write a read has returned.
-    let repeats_values = name == Register.name() && target.configuration().own_workload(name).is_none();
-    if repeats_values && applicable::weaker_claim(target).is_some() {
-        name = Sessions.name();
-    }
+    let first = all.iter().map(|workload| &**workload).find(|workload| fits(*workload));
+    let name = match first.unwrap_or(&*all[0]) {
+        own if is_own(own) => own.name(),
+        _ if promises.is_eventual && target.offers().contains(&Feature::Registers) => {
+            checker::durability::NAME
+        }
+        // Without real time, only unique values show which write a read has returned.
+        first if first.name() == Register.name() && promises.weaker_level().is_some() => Sessions.name(),
+        first if first.name() == MESSAGE_QUEUE && promises.orders_messages => ORDERED_MESSAGE_QUEUE,
+        first => first.name(),
+    };
     Ok(Named::of_target(target, name).expect("invariant: it is one of all"))
+}
+
+impl Plan {
+    /// The default of earlier versions, if that was another workload. Campaigns of that time know its runs by this name.
+    pub(crate) fn former_default_workload(&self) -> Option<&'static str> {
+        match self.workload.name() {
+            _ if self.own_workload().is_some() || self.commands.is_some() => None,
+            ORDERED_MESSAGE_QUEUE => Some(MESSAGE_QUEUE),
+            _ if self.workload.has_parts() && !self.target.offers().contains(&Feature::Set) => {
+                Some(Register.name())
+            }
+            _ => None,
+        }
+    }
 }
