@@ -146,7 +146,8 @@ pub(crate) fn exception(lines: &[String]) -> Option<(usize, String)> {
             && !line.starts_with("Caused by: ")
             && lines.get(at + 1).is_some_and(is_frame);
         let is_crash = CRASHES.iter().any(|start| line.starts_with(start));
-        (has_frames || is_crash).then(|| (at + 1, line.trim().to_owned()))
+        let lacks_module = lines.get(at + 1).is_some_and(|next| next == "Require stack:");
+        (has_frames || is_crash || lacks_module).then(|| (at + 1, line.trim().to_owned()))
     })
 }
 

@@ -18,6 +18,7 @@ impl Plan {
             self.other_templates(),
             self.keys_beyond_limits(),
             self.outage_note(),
+            self.restarted_worker(),
         ];
         all.into_iter().flatten().collect()
     }
@@ -68,6 +69,19 @@ impl Plan {
             chosen != all && files::entries(all).iter().any(|other| other != chosen && other.is_dir());
         has_others
             .then(|| format!("Only the template `{}` was run; the seed chooses it.", files::name(chosen)))
+    }
+
+    fn restarted_worker(&self) -> Option<String> {
+        let roles = self.roles();
+        let worker = roles.all().iter().find(|role| roles.is_worker(role) && role.keeps_data)?;
+
+        let is_cured = self.commands.is_some() && self.last_restart(self.load_time()).is_some();
+        is_cured.then(|| {
+            format!(
+                "The role {} keeps data, so it was restarted at the end, which cures a stuck process; `data = false` prevents that.",
+                worker.name
+            )
+        })
     }
 
     fn keys_beyond_limits(&self) -> Option<String> {

@@ -236,7 +236,14 @@ fn of_final_check<'a>(all: &'a [Fault], evidence: &Evidence<'_>) -> Option<(Vec<
     let before = active(all, Nanos(0), end(check)).len();
 
     let during = evidence.contradicted.map(|named| active(all, named.call, end(named))).unwrap_or_default();
-    let faults = Vec::from_iter(during.into_iter().map(|(fault, _)| fault));
+    let mut faults = Vec::from_iter(during.into_iter().map(|(fault, _)| fault));
+
+    // A worker that has stopped leaves all later jobs undone, whatever they met.
+    for named in evidence.operations.iter().filter(|named| named.index != check.index) {
+        let met = active(all, named.call, end(named));
+        faults.retain(|fault| met.iter().any(|(other, _)| other.kind == fault.kind));
+    }
+
     let words = match &faults[..] {
         [] if before == 0 => return None,
         [] => format!("; the final check failed after {}", plural(before, "fault")),

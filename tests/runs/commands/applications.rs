@@ -185,8 +185,8 @@ mod long {
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
     fn stuck_worker_is_a_violation_although_the_run_has_kills() {
-        let verdict = with_worker("stuck").judged(RunOutcome::Violation, &format!("run app.toml {KILLS}"));
-        assert_has(&verdict.reason, &["no work is done", "printed no seed"]);
+        let printed = with_worker("stuck").run(1, &format!("run app.toml {KILLS}"));
+        assert_has(&printed, &["no work is done", "printed no seed", "app1 has lost a connection"]);
     }
 
     #[test]

@@ -116,7 +116,7 @@ impl CommandLoad {
         }
 
         let is_patient = now < self.sink.activity().recovery_start() + WORKER_PATIENCE.into();
-        objection.is_none() && !(is_patient && self.cluster.has_unconnected_worker())
+        objection.is_none() && !(is_patient && self.cluster.unconnected_worker().is_some())
     }
 
     async fn objection(&self, asks_client: bool) -> Option<String> {

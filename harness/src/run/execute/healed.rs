@@ -126,10 +126,7 @@ impl Run<'_> {
             self.phases.run("Waiting", "for restarted nodes to stay up", processes.restarts_over()).await?;
         }
 
-        if self.cluster.has_unconnected_worker() && !self.stop.is_early() {
-            let connected = until(self.time_to_recover(), || !self.cluster.has_unconnected_worker());
-            self.phases.run("Waiting", "for the workers to connect again", connected).await?;
-        }
+        self.wait_for_workers().await?;
 
         if load.workload.properties().is_eventual && self.plan.settle().is_none() {
             let history = self.paths.history_plain();
@@ -139,6 +136,27 @@ impl Run<'_> {
             self.phases.run("Waiting", "until every node has everything", converged).await??;
         }
         Ok(has_recovered)
+    }
+
+    /// A worker may connect only when it has work, so only a check can accuse it.
+    async fn wait_for_workers(&self) -> Result<(), CutOff> {
+        if self.cluster.unconnected_worker().is_none() || self.stop.is_early() {
+            return Ok(());
+        }
+
+        let limit = self.time_to_recover();
+        let connected = until(limit, || self.cluster.unconnected_worker().is_none());
+        self.phases.run("Waiting", "for the workers to connect again", connected).await?;
+
+        if let Some(worker) = self.cluster.unconnected_worker() {
+            let seconds = limit.as_secs();
+            let detail = format!(
+                "{worker} has lost a connection, and has got no answer in the {seconds} s after the last heal. It may have stopped \
+                 working."
+            );
+            self.sink.caveat(Caveat::Remark { detail });
+        }
+        Ok(())
     }
 
     /// Runs the commands after the load, in place of the final reads.
