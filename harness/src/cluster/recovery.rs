@@ -1,6 +1,6 @@
 //! Whether a cluster serves again after a heal, by facts that do not depend on the user's test.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use history::NodeId;
 use machine::links::LinkService;
@@ -68,6 +68,14 @@ impl RunCluster {
         };
         let workers = self.roles.all().iter().filter(|role| self.roles.is_worker(role));
         workers.flat_map(|role| &role.nodes).find(is_unconnected)
+    }
+
+    /// The last request of any worker, or answer to it.
+    pub(crate) fn last_traffic_of_workers(&self) -> Option<Instant> {
+        let is_worker = |node: &NodeId| self.roles.of(node).is_some_and(|role| self.roles.is_worker(role));
+        let own =
+            self.links.services().into_iter().filter(|(link, _)| link.source.node().is_some_and(is_worker));
+        own.filter_map(|(_, service)| service.request.max(service.answer)).max()
     }
 
     /// The time after a heal in which a node can cause another election. One takes up to two election timeouts.

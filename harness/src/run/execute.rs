@@ -6,6 +6,7 @@ mod data;
 mod faults;
 mod findings;
 mod healed;
+mod outage_gate;
 mod recording;
 
 use std::sync::Arc;

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use history::ScheduledFault;
 use machine::Answer;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -11,7 +12,7 @@ use super::Runner;
 /// Chooses the moments of steps, for a load that uses the system only at times.
 pub trait Gate: Debug + Send + Sync {
     /// Resolves when the next step should begin, and not before `earliest`. All earlier steps are healed.
-    fn next_moment(&self, earliest: Instant) -> Answer<'_, ()>;
+    fn next_moment<'a>(&'a self, earliest: Instant, step: &'a [ScheduledFault]) -> Answer<'a, ()>;
 }
 
 impl Runner {

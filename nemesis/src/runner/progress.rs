@@ -118,7 +118,7 @@ impl<'a> Pace<'a> {
             tokio::select! {
                 biased;
                 () = runner.load_over() => {}
-                () = gate.next_moment(earliest) => {}
+                () = gate.next_moment(earliest, step) => {}
             }
         }
 

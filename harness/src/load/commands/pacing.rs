@@ -196,7 +196,7 @@ impl Pacing {
 }
 
 impl Gate for Pacing {
-    fn next_moment(&self, earliest: Instant) -> Answer<'_, ()> {
+    fn next_moment<'a>(&'a self, earliest: Instant, _: &'a [history::ScheduledFault]) -> Answer<'a, ()> {
         Box::pin(async move {
             sleep_until(earliest).await;
 

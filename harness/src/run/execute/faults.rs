@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::Run;
+use super::outage_gate::OutageGate;
 use crate::load::Load;
 use crate::plan::Plan;
 
@@ -53,11 +54,13 @@ impl Run<'_> {
         let progress = LoadProgress { served: load.progress.clone(), end: begin + plan.load_time() };
         let timing = plan.fault_timing();
         let paced = self.commands.as_ref().filter(|_| plan.is_paced_by_commands());
+        let gate =
+            paced.map(|commands| OutageGate { usual: commands.pacing.clone(), cluster: cluster.clone() });
         let rules = Rules {
             quorum: timing.quorum,
             served,
             progress: (timing.is_free() && self.commands.is_none()).then_some(progress),
-            gate: paced.map(|commands| commands.pacing.clone() as Arc<dyn Gate>),
+            gate: gate.map(|gate| Arc::new(gate) as Arc<dyn Gate>),
             is_suspended: cluster.is_suspended(),
             has_quiet_times: timing.quiet.is_some(),
             cases: Some(cases),
