@@ -105,7 +105,7 @@ fn judge_as(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Re
             Criterion::of_model(spec, claim)?
         }
         criterion => match (&input.history.header, reading.consistency) {
-            (Some(header), None) => criterion.as_recorded(&header.claim),
+            (Some(header), None) => criterion.for_recorded(&header.claim),
             _ => criterion,
         },
     };

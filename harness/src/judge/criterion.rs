@@ -37,7 +37,7 @@ impl Criterion {
     }
 
     /// The same with transactions at the level that a run has recorded for them, if there is one.
-    pub(crate) fn as_recorded(self, claim: &str) -> Self {
+    pub(crate) fn for_recorded(self, claim: &str) -> Self {
         let Self::Workload(workload) = self else { return self };
         let weaker = crate::recorded_claim::isolation(claim).and_then(|level| workload.at_isolation(level));
         Self::Workload(weaker.unwrap_or(workload))

@@ -163,7 +163,7 @@ impl Judge {
                 false => record.origin.roles.clone(),
             },
             criterion: Criterion::of_workload(recorded_workload(record, paths)?, claim)?
-                .as_recorded(recorded),
+                .for_recorded(recorded),
             workload,
             claim,
             needs_final_state: record
