@@ -15,7 +15,7 @@ held = []
 warm_at = 0.0
 
 
-def ask(line):
+def ask(line: bytes) -> None:
     if not held:
         held.extend(socket.create_connection((counter, 8001), timeout=10) for _ in range(size))
     try:
@@ -28,7 +28,7 @@ def ask(line):
 
 
 class Front(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
+    def do_GET(self) -> None:
         global warm_at
         try:
             ask(b"echo\n")
@@ -41,7 +41,7 @@ class Front(http.server.BaseHTTPRequestHandler):
         self.end_headers()
 
 
-def work():
+def work() -> None:
     last_success = time.monotonic()
     while True:
         try:
