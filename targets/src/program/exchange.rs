@@ -279,7 +279,8 @@ mod tests {
 
     #[test]
     fn operation_is_late_alone_if_others_are_answered() {
-        let (start, mut in_flight) = (Instant::now(), InFlight::new(LIMIT, LIMIT));
+        let start = Instant::now();
+        let mut in_flight = InFlight::new(LIMIT, LIMIT);
         let after = |seconds| start + Duration::from_secs(seconds);
         in_flight.add(1, "hangs", start);
         in_flight.add(2, "quick", start);
@@ -314,7 +315,8 @@ mod tests {
 
     #[test]
     fn program_hangs_if_it_answers_nothing() {
-        let (start, mut in_flight) = (Instant::now(), InFlight::new(LIMIT, LIMIT));
+        let start = Instant::now();
+        let mut in_flight = InFlight::new(LIMIT, LIMIT);
         in_flight.add(1, "quick", start);
         in_flight.answer(1);
         let later = start + Duration::from_secs(1);
