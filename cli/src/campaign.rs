@@ -316,7 +316,10 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
     campaign.accept_missing = separated(&what.accept_missing);
     campaign.typed = run_options(what)?;
 
-    let cells = Cells::of(&campaign)?;
+    let mut cells = Cells::of(&campaign)?;
+    if !what.explore {
+        cells.add_unsent_families()?;
+    }
     match (&cells.refusal, machine) {
         (Some(refusal), Machine::This) => return Err(exit::with(exit::INFRASTRUCTURE, refusal)),
         (Some(refusal), Machine::Any) => {

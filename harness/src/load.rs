@@ -8,6 +8,7 @@ pub(crate) mod commands;
 pub(crate) mod final_reads;
 pub(crate) mod home;
 mod keepers;
+mod late_answers;
 pub(crate) mod limits;
 pub(crate) mod overhead;
 mod session;
@@ -41,10 +42,12 @@ use workloads::bytes::Expanded;
 use workloads::generator::{Pace, caught_up};
 use workloads::kept::KeptKeys;
 use workloads::log::Action;
+use workloads::meeting::Meetings;
 use workloads::shape::{Access, LoadShape};
 use workloads::{Client, Completion, Feature, Invocation, Template, Variation, Workload};
 
 use self::home::Home;
+use self::late_answers::LateAnswers;
 pub(crate) use self::session::Session;
 use self::speed::FirstLatencies;
 use self::stop::{Reason, Stop};
@@ -66,6 +69,8 @@ pub(crate) type Connect = Box<dyn Fn(&NodeId, bool) -> Box<dyn Client> + Send + 
 /// What all workers share.
 pub(crate) struct Load {
     pub(crate) connect: Connect,
+    late_answers: Option<LateAnswers>,
+    meetings: Option<Meetings>,
     pub(crate) workload: Arc<dyn Workload>,
     /// The features of the target.
     pub(crate) offers: Vec<Feature>,
@@ -114,8 +119,11 @@ struct TemplateNumbers {
 pub(crate) async fn workers(load: Arc<Load>, stop: Stop) -> anyhow::Result<u64> {
     let mut running =
         JoinSet::from_iter((0..load.workers).map(|worker| load.clone().work(worker, stop.clone())));
-    running.spawn(load.keep_keys(stop.clone()).map(|()| Ok(0)));
+    running.spawn(load.clone().keep_keys(stop.clone()).map(|()| Ok(0)));
     let used = join(running, "a worker panicked").await;
+    if let Some(late_answers) = &load.late_answers {
+        late_answers.hang_up().await;
+    }
 
     stop.request(Reason::LoadComplete);
     Ok(used?.into_iter().max().unwrap_or(0))
@@ -133,27 +141,35 @@ impl Load {
         cluster: &RunCluster,
         recorder: &Recorder,
     ) -> Arc<Self> {
-        let clients = cluster.clients.clone();
-        let endpoints = cluster.endpoints.clone();
-        let reads = plan.options.reads();
-        let isolation = plan.isolation();
-        let data = cluster.data.get().map(|varied| varied.data.clone());
-        let connect = move |home: &NodeId, follow_hints| {
-            let endpoints = endpoints.clone();
-            let options = ClientOptions { home: home.clone(), endpoints, reads, isolation, follow_hints };
-            Expanded::around(clients.client(&options), data.clone())
+        let connect = |timeouts| -> Connect {
+            let clients = cluster.clients.clone();
+            let endpoints = cluster.endpoints.clone();
+            let reads = plan.options.reads();
+            let isolation = plan.isolation();
+            let data = cluster.data.get().map(|varied| varied.data.clone());
+            Box::new(move |home, follow_hints| {
+                let home = home.clone();
+                let endpoints = endpoints.clone();
+                let options = ClientOptions { home, endpoints, reads, isolation, follow_hints, timeouts };
+                Expanded::around(clients.client(&options), data.clone())
+            })
         };
+        let late_answers =
+            || LateAnswers::new(connect(late_answers::TIMEOUTS), plan.target.request_timeout());
 
         let kept = plan.kept_setting();
         let workers = plan.concurrency - plan.keepers();
         let rate = (plan.rate - kept.rate).max(0.0);
 
-        let fitted = plan.workload.fitted(plan.target.offers());
+        let pace = Pace { seed: plan.seed, workers, rate };
+
         let start = recorder.clock.now();
         Arc::new(Self {
             offers: plan.target.offers().to_vec(),
-            connect: Box::new(connect),
-            workload: fitted.map_or_else(|| plan.workload.shared(), Arc::from),
+            connect: connect(1),
+            late_answers: plan.has_late_answers().then(late_answers),
+            meetings: (rate > 0.0 && plan.has_meetings()).then_some(Meetings(pace)),
+            workload: plan.fitted_workload(),
             recorder: recorder.clone(),
             operations: cluster.links.operations().clone(),
             client_nodes: plan.client_nodes(),
@@ -167,7 +183,7 @@ impl Load {
             rate,
             shape: LoadShape {
                 variations: plan.options.vary.iter().map(|named| **named).collect(),
-                pace: Pace { seed: plan.seed, workers, rate },
+                pace,
                 needs_overlaps: plan.sweep.is_none() && plan.workload.properties().overlaps > 0,
                 time: plan.load_time(),
                 election_timeout: plan.target.election_timeout(),
@@ -186,7 +202,7 @@ impl Load {
     }
 
     /// Runs one worker until the end of the load, or until `stop`; returns how many templates it used or skipped.
-    pub(crate) async fn work(self: Arc<Self>, worker: u32, stop: Stop) -> anyhow::Result<u64> {
+    async fn work(self: Arc<Self>, worker: u32, stop: Stop) -> anyhow::Result<u64> {
         // A client that follows hints by itself would write through a node that is to get only reads.
         let is_split = self.shape.has(Variation::SplitClients);
         let follow_hints = !is_split && self.workload.follows_hints(worker, self.workers);
@@ -195,7 +211,8 @@ impl Load {
         let nodes = if keeps_session { own_node } else { &self.client_nodes };
         let mut home = Home::new(nodes, self.seed, worker, follow_hints, self.election_timeout, self.start);
         let mut session =
-            Session::open(self.clone(), self.first_process + worker, home.node().clone(), follow_hints);
+            Session::open(self.clone(), self.first_process + worker, home.node().clone(), follow_hints)
+                .listening(!keeps_session);
         let mut alarm = Alarm::new().context("cannot create a timer")?;
         let mut numbers = TemplateNumbers::default();
 
@@ -212,10 +229,15 @@ impl Load {
             if self.recorder.clock.now() >= self.end {
                 break;
             }
-            let Some(i) = self.template_number(turn, &mut numbers) else { continue };
-            let template = repeated.take().unwrap_or_else(|| {
-                self.shape.template(&*self.workload, worker, i, self.access(worker, session.node()))
-            });
+            let meeting = self.meetings.and_then(|meetings| meetings.template(worker, turn, self.elapsed()));
+            let Some(template) = meeting.or_else(|| {
+                let i = self.template_number(turn, &mut numbers)?;
+                let drawn =
+                    || self.shape.template(&*self.workload, worker, i, self.access(worker, session.node()));
+                Some(repeated.take().unwrap_or_else(drawn))
+            }) else {
+                continue;
+            };
             let invocation = session.observed.resolve(&template).filter(|_| self.is_wanted(&template));
             let Some(invocation) = invocation.filter(|invocation| !session.is_needless(invocation)) else {
                 if self.rate == 0.0 {
@@ -359,7 +381,8 @@ impl Load {
         if self.rate == 0.0 {
             return self.recorder.clock.now().max(self.start);
         }
-        self.start + Nanos::from(self.shape.intended(worker, i))
+        let of_meeting = self.meetings.and_then(|meetings| meetings.intended(i));
+        self.start + Nanos::from(of_meeting.unwrap_or_else(|| self.shape.intended(worker, i)))
     }
 }
 

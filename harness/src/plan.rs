@@ -11,6 +11,7 @@ pub(crate) mod arguments;
 pub(crate) mod binary;
 pub(crate) mod build_digest;
 mod bytes;
+mod combination;
 mod commands;
 pub(crate) mod containers;
 mod executions;
@@ -200,7 +201,7 @@ impl Plan {
 
     /// The level of the transactions that take turns with other operations, unless that is strict serializability by default.
     pub(crate) fn isolation_of_parts(&self) -> Option<checker::Isolation> {
-        let used = self.workload.used(self.target.offers());
+        let used = self.workload.used(&self.usable_features());
         let has_both = self.workload.has_parts() && used.contains(&workloads::Feature::Transactions);
         self.isolation().filter(|_| has_both).map(|level| level.promises)
     }

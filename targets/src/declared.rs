@@ -35,6 +35,7 @@ use self::keys::redis::{FAIL, SETUP};
 use self::redis::{Command, RedisClient};
 use self::values::{KEY_NUMBER, VERSION, Values, is_constant, names, part};
 use crate::access::{Destination, Wire};
+use crate::program::Functions;
 use crate::sized;
 use crate::template::{Secrets, Template, missing};
 
@@ -99,6 +100,14 @@ impl Call {
         }
     }
 
+    fn check(&self, function: Function) -> Result<(), String> {
+        function.check(self)?;
+        match self {
+            Self::Http(call) => call.check(function),
+            Self::Redis(_) => Ok(()),
+        }
+    }
+
     fn all_names(&self) -> Vec<&str> {
         [self.names(), self.response_names()].concat()
     }
@@ -138,6 +147,19 @@ impl Table {
         let has = |name: &&str| self.entry(name).is_some_and(|entry| entry.call.parts().next().is_none());
         let has_all = |needed: &[&str]| needed.iter().all(has);
         FEATURES.iter().filter(|(_, needed)| has_all(needed)).map(|(feature, _)| *feature).collect()
+    }
+
+    /// Gives the functions of a [redefinable](REDEFINABLE) feature their built-in meaning.
+    ///
+    /// # Errors
+    /// The place of a request that does not fit that meaning, and the reason.
+    pub(crate) fn adopt(&mut self, feature: Feature) -> Result<(), (Range<usize>, String)> {
+        let names = Functions::of(feature);
+        for entry in self.entries.iter_mut().filter(|entry| names.contains(&entry.function.name)) {
+            entry.function = Function::built_in(entry.function.name).unwrap_or(entry.function);
+            entry.call.check(entry.function).map_err(|reason| (entry.place.clone(), reason))?;
+        }
+        Ok(())
     }
 
     /// Whether the system gets the names of keys, and not numbers for them.
@@ -236,7 +258,7 @@ fn name_in_table(request: &Request) -> &'static str {
             "create"
         }
         Request::ReadAll => "elements",
-        other => other.function(),
+        other => other.client_function(),
     }
 }
 
@@ -296,10 +318,7 @@ impl<'de> DeserializeSeed<'de> for CallOf {
             Protocol::Http => Call::Http(Box::deserialize(from)?),
             Protocol::Redis => Call::Redis(Command::deserialize(from)?),
         };
-        function.check(&call).map_err(D::Error::custom)?;
-        if let Call::Http(call) = &call {
-            call.check(function).map_err(D::Error::custom)?;
-        }
+        call.check(function).map_err(D::Error::custom)?;
         Ok(call)
     }
 }
@@ -328,6 +347,10 @@ enum Returns {
     Elements,
     /// Whether the condition held.
     Condition,
+    /// Whether a lock was acquired, or its fencing token.
+    Token,
+    /// A number or a text.
+    Identifier,
     /// Any of these or another result: a user has defined the function.
     Anything,
 }
@@ -346,8 +369,15 @@ enum Returns {
 /// * `grant-lease`: Creates `{key}` so that it expires after `{seconds}`. `read` must find the key. With
 ///   `renew-lease`, it enables the workload `lease`.
 /// * `renew-lease`: Restarts the time to live of `{key}`. It can use `{seconds}`.
+/// * `acquire`: Acquires the lock `{key}` without waiting. It can use `{value}`, a number that only this holder has.
+///   With `release`, it enables the workload `lock`.
+/// * `release`: Releases the lock `{key}`, if the holder `{value}` still has it.
+/// * `generate`: Returns a new identifier. It can use `{key}`, and enables the workload `unique-ids`.
+/// * `increment`: Adds `{value}`, which may be negative, to the counter `{key}`. With `sum`, it enables the workload
+///   `counter`.
+/// * `sum`: Reads the counter `{key}`. An absent one is 0.
 /// * `NAME`: A function that one of your own workloads calls.
-pub(crate) const FUNCTIONS: [Function; 11] = [
+pub(crate) const FUNCTIONS: [Function; 16] = [
     Function::new("read", &["key"], Returns::Integer),
     Function::new("write", &["key", "value"], Returns::Nothing),
     Function::new("cas", &["key", "expected", "new"], Returns::Condition),
@@ -359,10 +389,18 @@ pub(crate) const FUNCTIONS: [Function; 11] = [
     Function::new("dequeue", &["key"], Returns::Integer),
     Function::new("grant-lease", &["key", "seconds"], Returns::Nothing),
     Function::new("renew-lease", &["key", "seconds"], Returns::Condition),
+    Function::new("acquire", &["key", "value"], Returns::Token),
+    Function::new("release", &["key", "value"], Returns::Anything),
+    Function::new("generate", &["key"], Returns::Identifier),
+    Function::new("increment", &["key", "value"], Returns::Nothing),
+    Function::new("sum", &["key"], Returns::Integer),
 ];
 
+/// The features whose functions mean something else if a workload of the description calls one of them.
+pub(crate) const REDEFINABLE: [Feature; 3] = [Feature::Locks, Feature::Identifiers, Feature::Counters];
+
 /// The functions that a table needs for a feature.
-const FEATURES: [(Feature, &[&str]); 7] = [
+const FEATURES: [(Feature, &[&str]); 10] = [
     (Feature::Registers, &["read", "write"]),
     (Feature::CompareAndSet, &["cas"]),
     (Feature::Deletes, &["delete"]),
@@ -370,6 +408,9 @@ const FEATURES: [(Feature, &[&str]); 7] = [
     (Feature::Set, &["add", "elements"]),
     (Feature::Queues, &["enqueue", "dequeue"]),
     (Feature::Leases, &["grant-lease", "renew-lease"]),
+    (Feature::Locks, &["acquire", "release"]),
+    (Feature::Identifiers, &["generate"]),
+    (Feature::Counters, &["increment", "sum"]),
 ];
 
 impl Function {
@@ -377,10 +418,15 @@ impl Function {
         Self { name, placeholders, returns, reads: false, is_text: false }
     }
 
-    /// The function with this key in the table.
+    /// The function with this key in the table. One that can be redefined is a user's until [`Table::adopt`].
     fn named(name: &str) -> Self {
         let own = || Self::new(interned(name), &["key", "value"], Returns::Anything);
-        FUNCTIONS.into_iter().find(|known| known.name == name).unwrap_or_else(own)
+        let is_redefinable = REDEFINABLE.into_iter().any(|feature| Functions::of(feature).contains(&name));
+        Self::built_in(name).filter(|_| !is_redefinable).unwrap_or_else(own)
+    }
+
+    fn built_in(name: &str) -> Option<Self> {
+        FUNCTIONS.into_iter().find(|known| known.name == name)
     }
 
     /// Whether it has no effect.
@@ -409,6 +455,8 @@ impl Function {
             "seconds" => name == "renew-lease",
             // The client compares it with what it reads.
             "expected" => is_versioned,
+            "value" => name == "acquire",
+            "key" => name == "generate",
             _ => false,
         };
         match needed.iter().find(|needed| !used.contains(needed) && !is_optional(needed)) {

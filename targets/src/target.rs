@@ -99,6 +99,8 @@ pub struct Properties<'a> {
     /// How long a client waits for a response.
     pub request_timeout: Duration,
     pub promises: Promises,
+    /// The families of functions that it cannot serve beside others.
+    pub alone: &'a [Feature],
     /// Whether a node detects corrupted data on its disk and continues to run. If not, its exit after such a fault is expected.
     pub survives_wrong_bytes: bool,
     /// The features that the system supports natively.
@@ -132,7 +134,8 @@ impl Properties<'static> {
         election_timeout: Duration::from_secs(1),
         clock_offset: None,
         request_timeout: Duration::from_secs(1),
-        promises: Promises { level: None, is_eventual: false, orders_messages: false },
+        promises: Promises::USUAL,
+        alone: &[],
         survives_wrong_bytes: false,
         offers: &[],
         isolation_levels: &[],
@@ -144,6 +147,7 @@ impl Properties<'static> {
         needs_failover: false,
         clients: ClientProperties {
             declares_functions: false,
+            can_wait_longer: true,
             is_concurrent: false,
             shares_set: false,
             lacks_absent: false,

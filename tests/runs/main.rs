@@ -16,6 +16,7 @@ mod commands;
 mod events;
 mod examples;
 mod failures;
+mod families;
 mod hints;
 mod jobs;
 mod known;

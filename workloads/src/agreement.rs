@@ -29,5 +29,8 @@ pub(crate) fn agreement() -> Parts {
         can_be_redrawn: true,
         ..Properties::default()
     };
-    Parts::new(properties, vec![&Register, &SET, &RwRegister])
+    Parts::new(
+        properties,
+        &[(Feature::Registers, &Register), (Feature::Set, &SET), (Feature::Transactions, &RwRegister)],
+    )
 }

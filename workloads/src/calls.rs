@@ -1,4 +1,4 @@
-//! Workloads whose operations are single messages to a node, as Maelstrom defines them: echoes, identifiers, and eventually
+//! Workloads whose operations are single messages to a node, as Maelstrom defines them: echoes, and eventually
 //! consistent sets and counters.
 //!
 //! | workload | messages | what must hold |
@@ -7,16 +7,30 @@
 //! | `broadcast` | `broadcast`, `read` | in the end every node has all messages |
 //! | `g-set` | `add`, `read` | the same for the elements of a set |
 //! | `g-counter`, `pn-counter` | `add`, `read` | in the end every node has the sum; only `pn-counter` subtracts |
-//! | `unordered-ids` | `generate` | no identifier twice |
 
-use checker::{broadcast as reaches_all, echo as repeats, pn_counter as has_sum, unique_ids};
+use checker::{broadcast as reaches_all, echo as repeats, pn_counter as has_sum};
 use serde_json::json;
 
 use crate::generator::unique;
-use crate::{Call, Feature, Properties, Request, Rng, Shape, Template, Workload};
+use crate::unique_ids;
+use crate::{Call, Feature, Properties, Request, Rng, Shape, Simple, Template, Workload};
 
 /// The operations of which half are reads. Later reads become rarer, because each returns everything.
 const ALIKE: u64 = 4000;
+
+/// The key of the only counter, where a system has several.
+const COUNTER_KEY: &str = "c0";
+
+/// The request for a call, to a system that has counters or identifiers itself and does not speak Maelstrom's protocol.
+pub(crate) fn native(call: &Call) -> Option<Request> {
+    let key = COUNTER_KEY.to_owned();
+    match (call.function, call.field, call.shape) {
+        ("generate", ..) => Some(unique_ids::native()),
+        ("add", Some("delta"), _) => Some(Request::Increment { key, number: call.argument.as_i64()? }),
+        ("read", _, Shape::Integer) => Some(Request::Sum { key }),
+        _ => None,
+    }
+}
 
 /// A workload of messages.
 #[derive(Clone, Copy)]
@@ -111,20 +125,27 @@ pub(crate) fn g_set() -> Calls {
     }
 }
 
-pub(crate) fn pn_counter() -> Calls {
+fn pn_counter() -> Calls {
     Calls {
         properties: Properties {
             checks: &[has_sum],
             name: "pn-counter",
+            native: Some(Feature::Counters),
             description: "add positive and negative numbers through single nodes; in the end every node has the sum",
             details: "The final reads must include all acknowledged additions, and may include those of \
-                      unknown outcome.",
+                      unknown outcome. It suits the counters of a system with the `claim` of `eventual`.",
             ..g_set().properties
         },
         change: |rng, _| Call::writing("add", "delta", json!(rng.below(10) as i64 - 5)),
         read: Some(("value", Shape::Integer)),
     }
 }
+
+pub(crate) const PN_COUNTER: Simple = Simple {
+    properties: || pn_counter().properties,
+    template: |seed, worker, workers, i| pn_counter().template(seed, worker, workers, i),
+    final_templates: |used| pn_counter().final_templates(used),
+};
 
 pub(crate) fn g_counter() -> Calls {
     Calls {
@@ -136,23 +157,5 @@ pub(crate) fn g_counter() -> Calls {
         },
         change: |rng, _| Call::writing("add", "delta", json!(rng.below(5))),
         ..pn_counter()
-    }
-}
-
-pub(crate) fn unordered_ids() -> Calls {
-    Calls {
-        properties: Properties {
-            default_rate: 300.0,
-            checks: &[unique_ids],
-            functions: &[("generate", 10)],
-            readers: &["generate"],
-            details: "Maelstrom calls this workload `unique-ids`.",
-            ..properties(
-                "unordered-ids",
-                "generate identifiers, which may have any order; none is given twice",
-            )
-        },
-        change: |_, _| Call::reading("generate", "id", Shape::Any),
-        read: None,
     }
 }

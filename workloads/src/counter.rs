@@ -9,9 +9,10 @@ use serde_json::{Value, json};
 use crate::evidence::SUM_READ;
 use crate::generator::mix;
 use crate::keys::{Distribution, Keys};
-use crate::{Decision, Properties, Rng, Simple, Step, Template, Update};
+use crate::{Decision, Feature, Properties, Rng, Simple, Step, Template, Update};
 
-const KEYS: Keys = Keys { prefix: "c", busy: 6, templates_each: 12, distribution: Distribution::Uniform };
+pub(crate) const KEYS: Keys =
+    Keys { prefix: "c", busy: 6, templates_each: 12, distribution: Distribution::Uniform };
 /// The mix of operations in percent.
 const MIX: [(u64, &str); 2] = [(40, "read"), (60, "add")];
 /// The numbers that are added, without 0.
@@ -21,8 +22,10 @@ pub(crate) const COUNTER: Simple = Simple {
     properties: || Properties {
         name: "counter",
         description: "add to counters with guarded transactions and read them; linearizability per counter",
-        details: "A store that loses an update, or applies one twice, returns wrong sums from then on.",
+        details: "A store that loses an update, or applies one twice, returns wrong sums from then on. If the \
+                  system has counters itself, clients use those.",
         needs: &Update::FEATURES,
+        native: Some(Feature::Counters),
         default_rate: 300.0,
         claim: Some(Claim::Linearizable),
         spec: Some(Spec::Counter),

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::{Caveat, Operation, Operations, Outcome};
+use history::{Caveat, History, Operation, Operations, Outcome};
 use internal::text::{count, quoted};
 use serde_json::Value;
 
@@ -179,13 +179,9 @@ struct Tally {
 type Tallies = BTreeMap<String, Tally>;
 
 /// What the history of a run of this workload has not tested.
-pub fn missing(workload: &dyn Workload, operations: &Operations) -> Vec<Caveat> {
-    let tallies = tallies(operations);
-    let ok = |function: &str| {
-        let own =
-            tallies.iter().filter(|(name, _)| *name == function || function == "cas" && *name == "create");
-        own.map(|(_, tally)| tally.ok).sum::<usize>()
-    };
+pub fn missing(workload: &dyn Workload, history: &History) -> Vec<Caveat> {
+    let tallies = tallies(&history.operations);
+    let ok = |function: &str| successes(&tallies, function);
 
     // The coverage explains such a run.
     let required = workload.requirements(0.0).functions;
@@ -197,10 +193,28 @@ pub fn missing(workload: &dyn Workload, operations: &Operations) -> Vec<Caveat> 
         return of_own_workload(&tallies);
     }
 
+    // Parts have functions of the same name, and the success of one says nothing about another.
+    match workload.split(history) {
+        Some(parts) => parts.iter().flat_map(of_part).collect(),
+        None => missing_results(workload, &history.operations, &tallies),
+    }
+}
+
+fn of_part(part: &(&dyn Workload, History)) -> Vec<Caveat> {
+    let operations = &part.1.operations;
+    missing_results(part.0, operations, &tallies(operations))
+}
+
+fn successes(tallies: &Tallies, function: &str) -> usize {
+    let own = tallies.iter().filter(|(name, _)| *name == function || function == "cas" && *name == "create");
+    own.map(|(_, tally)| tally.ok).sum()
+}
+
+fn missing_results(workload: &dyn Workload, operations: &Operations, tallies: &Tallies) -> Vec<Caveat> {
     let mut caveats: Vec<Caveat> = tallies.iter().filter_map(always_failed).collect();
     for Evidence { function, is_in, missing, required_from } in workload.properties().evidence {
         let mut completed = operations.iter().filter(|one| one.f == *function && one.outcome == Outcome::Ok);
-        let ok = ok(function);
+        let ok = successes(tallies, function);
         if ok > 0 && !is_in(&mut completed) {
             let detail = format!("No `{function}` {missing}.");
             caveats.push(caveat(required_from.is_some_and(|least| ok >= least), detail));
@@ -289,7 +303,7 @@ mod tests {
         let workload = crate::find(name).unwrap();
         let history = memory::run(&*workload, Defect::None, &OFFERS, 9, 150);
         let changed = history.operations.iter().map(|one| if one.f == function { change(one) } else { one });
-        missing(&*workload, &changed.collect())
+        missing(&*workload, &History { header: None, operations: changed.collect() })
     }
 
     #[test]

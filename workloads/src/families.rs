@@ -4,84 +4,87 @@
 //! parts of `mixed`, the workloads of an exploration and what a verdict calls untested all follow from [`FAMILIES`].
 
 use checker::Claim;
+use history::Operation;
+use internal::lists::distinct;
 
+use self::Circumstance::{AbsentKeysFail, ClockFaults, CrashTest, StaleReads, Variation};
+use crate::Guarantee::{self, ExclusiveLocks, FencingTokens, GrowingIds, MessageOrder};
+use crate::calls::PN_COUNTER;
+use crate::counter::{self, COUNTER};
 use crate::durability::DURABILITY;
 use crate::exactly_once::{self, EXACTLY_ONCE};
-use crate::lease::LEASE;
+use crate::lease::{self, LEASE};
 use crate::list_append::{self, LIST_APPEND};
 use crate::log::LOG;
-use crate::message_queue::{MESSAGE_QUEUE, ORDERED_MESSAGE_QUEUE};
-use crate::queue::QUEUE;
+use crate::message_queue::{self, MESSAGE_QUEUE, ORDERED_MESSAGE_QUEUE};
+use crate::native_lock::{self, EXCLUSIVE_LOCK, FENCED_LOCK, FENCING_TOKENS, UNPROMISED_LOCK};
+use crate::queue::{self, QUEUE};
 use crate::register::{self, Register};
 use crate::rw_register::{self, RwRegister};
 use crate::sessions::Sessions;
 use crate::set::SET;
-use crate::watch::WATCH;
-use crate::{Feature, Workload};
+use crate::unique_ids::{self, UNIQUE_IDS, UNORDERED_IDS};
+use crate::watch::{self, WATCH};
+use crate::{Feature, Promises, Workload};
 
-/// What a system promises beside the isolation of its transactions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Promises {
-    /// The consistency of single operations. `None` is linearizability, unless it is eventual.
-    pub level: Option<Claim>,
-    /// Whether reads may be stale for a while, so that it promises only to keep acknowledged writes.
-    pub is_eventual: bool,
-    /// Whether a consumer receives the messages of a publisher in order.
-    pub orders_messages: bool,
-}
-
-impl Promises {
-    /// The names of those that are not consistency levels.
-    pub const EVENTUAL: &str = "eventual";
-    pub const MESSAGE_ORDER: &str = "message-order";
-
-    /// From the names in a description.
-    ///
-    /// # Errors
-    /// When one is unknown, or two name the consistency of single operations.
-    pub fn of_names(names: &[String]) -> Result<Self, String> {
-        let mut promises = Self::default();
-        for name in names {
-            match name.as_str() {
-                Self::MESSAGE_ORDER => promises.orders_messages = true,
-                _ if promises.level.is_some() || promises.is_eventual => {
-                    return Err(format!(
-                        "`{name}` follows another consistency level; name only the strongest"
-                    ));
-                }
-                Self::EVENTUAL => promises.is_eventual = true,
-                _ => {
-                    let unknown = |error| format!("{error}, {}, {}", Self::EVENTUAL, Self::MESSAGE_ORDER);
-                    promises.level = Some(name.parse().map_err(unknown)?);
-                }
-            }
-        }
-        Ok(promises)
-    }
-
-    /// The level, if it lets a read return an old state.
-    pub fn weaker_level(&self) -> Option<Claim> {
-        self.level.filter(|level| matches!(level, Claim::Sequential | Claim::Sessions | Claim::Session(_)))
-    }
-
-    /// Why a built-in workload could report what a system with these features has never promised.
-    pub fn obstacle(&self, workload: &dyn Workload, offers: &[Feature]) -> Option<String> {
-        let name = workload.name();
-        if self.is_eventual && name != DURABILITY.name() {
-            return Some("the system promises only to keep acknowledged writes".to_owned());
-        }
-
-        // Queues that the workload builds from transactions have the order of those.
-        let has_own_queues = offers.contains(&Feature::MessageQueues);
-        if name == ORDERED_MESSAGE_QUEUE.name() && has_own_queues && !self.orders_messages {
-            return Some(format!("the description has no `claim` of `{}`", Self::MESSAGE_ORDER));
-        }
-
-        let level = self.level.filter(|level| *level != Claim::Linearizable)?;
-        let mistake = workload.properties().mistakes_stale_read_for?;
-        Some(format!("`{level}` allows stale reads, which it would report as {mistake}"))
-    }
-}
+/// The order is that of the turns in `mixed`, which seeds depend on.
+pub const FAMILIES: &[Family] = &[
+    family(
+        Feature::Registers,
+        &[part(&Register, &[register::KEYS.prefix]), alone(&Sessions), alone(&DURABILITY).if_eventual()],
+    ),
+    family(
+        Feature::Transactions,
+        &[
+            part(&LIST_APPEND, &[list_append::KEYS.0.prefix]),
+            part(&RwRegister, &[rw_register::KEYS.0.prefix]),
+        ],
+    ),
+    family(Feature::Set, &[part(&SET, &[""])]),
+    family(Feature::NumberedWrites, &[part(&EXACTLY_ONCE, &[exactly_once::KEYS.prefix])]),
+    family(Feature::Queues, &[part(&QUEUE, &[queue::KEYS.prefix])]).unless(&[CrashTest, Variation]),
+    family(
+        Feature::MessageQueues,
+        &[
+            part(&ORDERED_MESSAGE_QUEUE, &[message_queue::KEYS.prefix]).marked("o", &[MessageOrder]),
+            part(&MESSAGE_QUEUE, &[message_queue::KEYS.prefix]).marked("m", &[]),
+        ],
+    )
+    .unless(&[CrashTest, Variation, StaleReads]),
+    family(Feature::Leases, &[part(&LEASE, &[lease::PREFIX])]).unless(&[
+        CrashTest,
+        Variation,
+        StaleReads,
+        ClockFaults,
+        AbsentKeysFail,
+    ]),
+    family(Feature::Watches, &[part(&WATCH, &[watch::KEYS.prefix, watch::FUTURE_KEY]).with_readers()])
+        .unless(&[CrashTest, Variation, StaleReads]),
+    family(Feature::Logs, &[part(&LOG, &[]).with_functions(&["send", "poll", "assign", "crash"])])
+        .unless(&[CrashTest, Variation]),
+    family(Feature::Counters, &[part(&COUNTER, &[counter::KEYS.prefix]), alone(&PN_COUNTER).if_eventual()])
+        .unless(&[Variation]),
+    family(
+        Feature::Identifiers,
+        &[
+            part(&UNIQUE_IDS, &[unique_ids::KEY]).marked("g", &[GrowingIds]),
+            part(&UNORDERED_IDS, &[unique_ids::KEY]),
+        ],
+    )
+    .named("unique-ids", &[])
+    .unless(&[Variation]),
+    family(
+        Feature::Locks,
+        &[
+            part(&FENCED_LOCK, &[native_lock::KEYS.prefix]).marked("xf", &[ExclusiveLocks, FencingTokens]),
+            part(&EXCLUSIVE_LOCK, &[native_lock::KEYS.prefix]).marked("x", &[ExclusiveLocks]),
+            part(&FENCING_TOKENS, &[native_lock::KEYS.prefix]).marked("f", &[FencingTokens]),
+            part(&UNPROMISED_LOCK, &[native_lock::KEYS.prefix]),
+        ],
+    )
+    .named("lock", &[ExclusiveLocks])
+    .unless(&[CrashTest, Variation]),
+];
 
 /// Functions that belong together.
 pub struct Family {
@@ -89,129 +92,282 @@ pub struct Family {
     pub feature: Feature,
     /// The workloads that test it, the one that demands most first.
     members: &'static [Member],
+    /// The name by which users ask for it, and what they demand by that.
+    alias: Option<(&'static str, &'static [Guarantee])>,
+    /// When it does not take turns with others.
+    ruled_out_by: &'static [Circumstance],
 }
 
-struct Member {
-    workload: &'static dyn Workload,
-    /// The prefix of its keys, if it can take turns with others. The rest have phases or clients of their own.
-    keys: Option<&'static str>,
+/// What keeps some families out of `mixed`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Circumstance {
+    /// Its states are restored long after their crash, and read several times.
+    CrashTest,
+    /// `--vary` is for the keys and values of registers and transactions.
+    Variation,
+    /// A stale read would look like a loss.
+    StaleReads,
+    /// A system may measure times to live by its wall clock.
+    ClockFaults,
+    /// The client takes the response for an absent key for an error.
+    AbsentKeysFail,
 }
 
-const fn part(workload: &'static dyn Workload, keys: &'static str) -> Member {
-    Member { workload, keys: Some(keys) }
+/// A workload of a family.
+#[derive(Clone, Copy)]
+pub(crate) struct Member {
+    pub(crate) workload: &'static dyn Workload,
+    /// What a system has to promise for it.
+    demands: &'static [Guarantee],
+    /// Whether it is enough that the system is eventually consistent.
+    allows_eventual: bool,
+    /// Whether it can take turns with others. The rest have phases or clients of their own.
+    is_part: bool,
+    /// What `mixed` puts before its keys, so that a history shows which checks they get.
+    pub(crate) mark: &'static str,
+    /// Its keys without their numbers, and its functions that have no key.
+    keys: &'static [&'static str],
+    functions: &'static [&'static str],
+    /// Whether the workers that only read take its turns too, because those never block.
+    pub(crate) has_readers: bool,
 }
 
-const fn alone(workload: &'static dyn Workload) -> Member {
-    Member { workload, keys: None }
+const fn family(feature: Feature, members: &'static [Member]) -> Family {
+    Family { feature, members, alias: None, ruled_out_by: &[] }
 }
 
-/// The order is that of the turns in `mixed`, which seeds depend on.
-pub const FAMILIES: &[Family] = &[
-    Family {
-        feature: Feature::Registers,
-        members: &[part(&Register, register::KEYS.prefix), alone(&Sessions), alone(&DURABILITY)],
-    },
-    Family {
-        feature: Feature::Transactions,
-        members: &[
-            part(&LIST_APPEND, list_append::KEYS.0.prefix),
-            part(&RwRegister, rw_register::KEYS.0.prefix),
-        ],
-    },
-    Family { feature: Feature::Set, members: &[part(&SET, "")] },
-    Family { feature: Feature::NumberedWrites, members: &[part(&EXACTLY_ONCE, exactly_once::KEYS.prefix)] },
-    Family { feature: Feature::Queues, members: &[alone(&QUEUE)] },
-    Family {
-        feature: Feature::MessageQueues,
-        members: &[alone(&ORDERED_MESSAGE_QUEUE), alone(&MESSAGE_QUEUE)],
-    },
-    Family { feature: Feature::Leases, members: &[alone(&LEASE)] },
-    Family { feature: Feature::Watches, members: &[alone(&WATCH)] },
-    Family { feature: Feature::Logs, members: &[alone(&LOG)] },
-];
+const fn part(workload: &'static dyn Workload, keys: &'static [&'static str]) -> Member {
+    Member { is_part: true, keys, ..alone(workload) }
+}
+
+pub(crate) const fn alone(workload: &'static dyn Workload) -> Member {
+    Member {
+        workload,
+        demands: &[],
+        allows_eventual: false,
+        is_part: false,
+        mark: "",
+        keys: &[],
+        functions: &[],
+        has_readers: false,
+    }
+}
+
+impl Member {
+    const fn marked(self, mark: &'static str, demands: &'static [Guarantee]) -> Self {
+        // What is claimed by name holds beside any consistency level.
+        Self { mark, demands, allows_eventual: !demands.is_empty(), ..self }
+    }
+
+    const fn if_eventual(self) -> Self {
+        Self { allows_eventual: true, ..self }
+    }
+
+    const fn with_functions(self, functions: &'static [&'static str]) -> Self {
+        Self { functions, ..self }
+    }
+
+    const fn with_readers(self) -> Self {
+        Self { has_readers: true, ..self }
+    }
+
+    fn unclaimed(&self, promises: &Promises) -> impl Iterator<Item = Guarantee> {
+        self.demands.iter().copied().filter(|guarantee| !promises.has(*guarantee))
+    }
+
+    fn is_claimed(&self, promises: &Promises) -> bool {
+        self.unclaimed(promises).next().is_none()
+    }
+}
 
 impl Family {
+    const fn unless(self, ruled_out_by: &'static [Circumstance]) -> Self {
+        Self { ruled_out_by, ..self }
+    }
+
+    const fn named(self, name: &'static str, demands: &'static [Guarantee]) -> Self {
+        Self { alias: Some((name, demands)), ..self }
+    }
+
+    /// The family that a workload tests, if that is its only purpose.
+    pub fn of_workload(name: &str) -> Option<&'static Self> {
+        FAMILIES.iter().find(|family| family.members.iter().any(|member| member.workload.name() == name))
+    }
+
     fn offered(&self, offers: &[Feature]) -> impl Iterator<Item = &'static Member> {
         let is_offered = offers.contains(&self.feature);
         self.members.iter().filter(move |member| is_offered && member.workload.lacks(offers).is_empty())
     }
 
-    /// The workload that demands all that is promised of it, and no more.
+    /// The workload that demands all that is promised of it, and no more. There is none if nothing is promised.
     pub fn workload(&self, offers: &[Feature], promises: &Promises) -> Option<&'static dyn Workload> {
         let mut workloads = self.offered(offers).map(|member| member.workload);
-        workloads.find(|workload| promises.obstacle(*workload, offers).is_none())
+        let workload = workloads.find(|workload| obstacle(*workload, offers, promises).is_none())?;
+
+        let properties = workload.properties();
+        (properties.claim.is_some() || !properties.checks.is_empty()).then_some(workload)
+    }
+
+    /// Whether it takes turns with others in all circumstances.
+    pub fn is_usual(&self) -> bool {
+        self.ruled_out_by.is_empty()
+    }
+
+    pub fn is_ruled_out(&self, circumstances: &[Circumstance]) -> bool {
+        self.ruled_out_by.iter().any(|circumstance| circumstances.contains(circumstance))
     }
 }
 
-/// The workloads that take turns for a client with these features.
-pub(crate) fn parts(offers: &[Feature]) -> Vec<&'static dyn Workload> {
-    let part = |family: &Family| family.offered(offers).find(|member| member.keys.is_some());
-    FAMILIES.iter().filter_map(part).map(|member| member.workload).collect()
+/// The rows of a workload. Queues and identifiers that it builds from transactions have none, because these promise enough.
+fn members_of(workload: &dyn Workload, offers: &[Feature]) -> impl Iterator<Item = &'static Member> {
+    let name = workload.name();
+    FAMILIES.iter().flat_map(|family| family.offered(offers)).filter(move |one| one.workload.name() == name)
 }
 
-/// All workloads that can take turns, each with the prefix of its keys. The registers come first.
-pub(crate) fn possible_parts() -> Vec<(&'static dyn Workload, &'static str)> {
-    let members = FAMILIES.iter().flat_map(|family| family.members);
-    members.filter_map(|member| Some((member.workload, member.keys?))).collect()
+/// What a workload demands that the description does not claim.
+pub fn unclaimed(workload: &dyn Workload, offers: &[Feature], promises: &Promises) -> Vec<Guarantee> {
+    members_of(workload, offers).flat_map(|member| member.unclaimed(promises)).collect()
 }
 
-/// The families that a client offers and a workload does not use.
-pub fn unsent(workload: &dyn Workload, offers: &[Feature]) -> Vec<&'static Family> {
-    let used = workload.used(offers);
+/// Why a built-in workload could report what a system with these features has never promised.
+pub fn obstacle(workload: &dyn Workload, offers: &[Feature], promises: &Promises) -> Option<String> {
+    if promises.is_eventual && !members_of(workload, offers).any(|member| member.allows_eventual) {
+        return Some("the system promises only to keep acknowledged writes".to_owned());
+    }
+    if let Some(guarantee) = unclaimed(workload, offers, promises).first() {
+        return Some(format!("the description has no `claim` of `{guarantee}`"));
+    }
+
+    let level = promises.level.filter(|level| *level != Claim::Linearizable)?;
+    let mistake = workload.properties().mistakes_stale_read_for?;
+    Some(format!("`{level}` allows stale reads, which it would report as {mistake}"))
+}
+
+/// The workload that a user means by a name, for a client with these features.
+pub fn meant<'a>(typed: &'a str, offers: &[Feature], promises: &Promises) -> &'a str {
+    let of_family = |family: &Family| {
+        let demands = family.alias.filter(|alias| alias.0 == typed)?.1;
+        family.offered(offers).find(|member| member.is_claimed(&promises.with(demands)))
+    };
+    FAMILIES.iter().find_map(of_family).map_or(typed, |member| member.workload.name())
+}
+
+/// A workload that takes turns with others, and the feature by which it does so.
+#[derive(Clone, Copy)]
+pub(crate) struct Part {
+    pub(crate) feature: Feature,
+    pub(crate) member: Member,
+}
+
+/// The parts for a client with these features.
+pub(crate) fn parts(offers: &[Feature], promises: &Promises) -> Vec<Part> {
+    let part = |family: &Family| {
+        let member = *family.offered(offers).find(|member| member.is_part && member.is_claimed(promises))?;
+        Some(Part { feature: family.feature, member })
+    };
+    FAMILIES.iter().filter_map(part).collect()
+}
+
+/// All workloads that can take turns. The registers come first.
+pub(crate) fn possible_parts() -> Vec<Member> {
+    FAMILIES.iter().flat_map(|family| family.members).filter(|member| member.is_part).copied().collect()
+}
+
+/// The position of the part that an operation belongs to.
+pub(crate) fn part_of(operation: &Operation, possible: &[Member]) -> Option<usize> {
+    let of_function = || possible.iter().position(|member| member.functions.contains(&&*operation.f));
+    if let Some(position) = operation.key.is_none().then(of_function).flatten() {
+        return Some(position);
+    }
+
+    let key = operation.key.as_deref().or_else(|| operation.input[0][1].as_str()).unwrap_or_default();
+    let name = key.trim_end_matches(|c: char| c.is_ascii_digit());
+    let has_key =
+        |member: &Member| name.strip_prefix(member.mark).is_some_and(|own| member.keys.contains(&own));
+    possible.iter().position(has_key)
+}
+
+/// The families that a client offers and that are not among the `used` features.
+pub fn unsent(used: &[Feature], offers: &[Feature]) -> Vec<&'static Family> {
     let is_unsent =
         |family: &&Family| family.offered(offers).next().is_some() && !used.contains(&family.feature);
     FAMILIES.iter().filter(is_unsent).collect()
 }
 
+/// What could be demanded of these features, and is neither claimed nor demanded by this workload.
+pub fn undemanded(workload: &dyn Workload, offers: &[Feature], promises: &Promises) -> Vec<Guarantee> {
+    let promises = promises.with(&unclaimed(workload, offers, promises));
+    let used = workload.used(offers);
+
+    let families = FAMILIES.iter().filter(|family| used.contains(&family.feature));
+    let members = families.flat_map(|family| family.offered(offers));
+    distinct(members.flat_map(|member| member.unclaimed(&promises)))
+}
+
 #[cfg(test)]
 mod tests {
-    use Feature::{Lists, MessageQueues, Queues, Registers, Set, Transactions};
+    use Feature::{Counters, Identifiers, Lists, Locks, MessageQueues, Queues, Registers, Set, Transactions};
 
     use super::*;
+    use crate::promises::tests::promises;
     use crate::{all, find};
 
-    fn promises(names: &str) -> Result<Promises, String> {
-        Promises::of_names(&Vec::from_iter(names.split_whitespace().map(str::to_owned)))
+    fn names(offers: &[Feature], claim: &str) -> Vec<&'static str> {
+        parts(offers, &promises(claim).unwrap()).iter().map(|part| part.member.workload.name()).collect()
     }
 
     #[test]
     fn each_family_has_one_part() {
-        let names = |offers: &[Feature]| Vec::from_iter(parts(offers).iter().map(|part| part.name()));
-
-        assert_eq!(names(&[Set, Lists, Transactions, Registers]), ["register", "list-append", "set"]);
-        assert_eq!(names(&[Registers, Transactions]), ["register", "rw-register"]);
+        assert_eq!(names(&[Set, Lists, Transactions, Registers], ""), ["register", "list-append", "set"]);
+        assert_eq!(names(&[Registers, Transactions], ""), ["register", "rw-register"]);
     }
 
     #[test]
-    fn order_of_messages_is_demanded_only_if_it_is_claimed() {
-        let queues = FAMILIES.iter().find(|family| family.feature == MessageQueues).unwrap();
-        let name = |claim| queues.workload(&[MessageQueues], &promises(claim).unwrap()).unwrap().name();
+    fn parts_demand_what_is_claimed() {
+        let names = |claim| names(&[MessageQueues, Identifiers, Locks], claim).join(" ");
 
-        assert_eq!([name(""), name("message-order")], ["message-queue", "ordered-message-queue"]);
+        assert_eq!(names(""), "message-queue unordered-ids lock");
+        assert_eq!(
+            names("message-order fencing-tokens"),
+            "ordered-message-queue unordered-ids fencing-tokens"
+        );
+        assert_eq!(names("growing-ids exclusive-locks"), "message-queue unique-ids exclusive-lock");
     }
 
     #[test]
-    fn eventual_consistency_promises_only_durability() {
+    fn name_of_a_lock_demands_exclusion_but_no_tokens() {
+        let meant = |typed, offers, claim| meant(typed, offers, &promises(claim).unwrap());
+
+        assert_eq!(meant("lock", &[Locks], ""), "exclusive-lock");
+        assert_eq!(meant("lock", &[Locks], "fencing-tokens"), "fenced-lock");
+        assert_eq!(meant("lock", &[Registers], "fencing-tokens"), "lock");
+        assert_eq!(meant("unique-ids", &[Identifiers], ""), "unordered-ids");
+        assert_eq!(meant("unique-ids", &[Identifiers], "growing-ids"), "unique-ids");
+    }
+
+    #[test]
+    fn locks_without_a_promise_have_no_workload() {
+        let locks = Family::of_workload("lock").unwrap();
+        assert!(locks.workload(&[Locks], &Promises::USUAL).is_none());
+    }
+
+    #[test]
+    fn eventual_consistency_promises_only_that_writes_are_kept() {
         let eventual = promises("eventual").unwrap();
-        let promised = all().into_iter().filter(|one| eventual.obstacle(&**one, &[Registers]).is_none());
+        let offers = [Registers, Counters, Queues, Locks];
+        let promised = all().into_iter().filter(|one| obstacle(&**one, &offers, &eventual).is_none());
 
-        assert_eq!(Vec::from_iter(promised.map(|workload| workload.name())), ["durability"]);
-    }
-
-    #[test]
-    fn claim_has_one_level() {
-        assert!(promises("sequential message-order").is_ok());
-        assert!(promises("eventual linearizable").unwrap_err().contains("only the strongest"));
-        assert!(promises("strong").unwrap_err().ends_with("eventual, message-order"));
+        assert_eq!(Vec::from_iter(promised.map(|workload| workload.name())), ["durability", "pn-counter"]);
     }
 
     #[test]
     fn offered_families_that_a_workload_does_not_use_are_unsent() {
         let offers = [Registers, Transactions, Lists, Queues];
-        let unsent =
-            |name| Vec::from_iter(unsent(&*find(name).unwrap(), &offers).iter().map(|one| one.feature));
+        let unsent = |name| {
+            Vec::from_iter(unsent(&find(name).unwrap().used(&offers), &offers).iter().map(|one| one.feature))
+        };
 
-        assert_eq!(unsent("mixed"), [Queues]);
+        assert_eq!(unsent("mixed"), []);
         assert_eq!(unsent("register"), [Transactions, Queues]);
         assert_eq!(unsent("queue"), [Registers, Transactions]);
     }

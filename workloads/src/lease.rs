@@ -9,6 +9,7 @@ use crate::evidence::{LEASE_EXPIRED, LEASE_READ};
 use crate::keys::Distribution;
 use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
+pub(crate) const PREFIX: &str = "lease";
 /// The times to live of one generation of leases. Faults outlast the short ones, and the long one must be there at the end.
 const SECONDS: [i64; 3] = [1, 2, 86_400];
 const PER_GENERATION: u64 = SECONDS.len() as u64;
@@ -67,7 +68,7 @@ fn final_templates(used: u64) -> Vec<Template> {
 }
 
 fn name(lease: u64) -> String {
-    format!("lease{lease}")
+    format!("{PREFIX}{lease}")
 }
 
 fn seconds(lease: u64) -> i64 {

@@ -27,15 +27,18 @@ mod list_append;
 mod lock;
 pub mod log;
 mod long_fork;
+pub mod meeting;
 mod membership;
 #[cfg(test)]
 mod memory;
 pub mod message_queue;
 mod mixed;
+mod native_lock;
 pub mod outcome;
 pub mod own;
 mod parts;
 mod prefixed;
+mod promises;
 mod queue;
 pub mod register;
 pub mod request;
@@ -52,9 +55,9 @@ mod workload;
 mod write_skew;
 
 pub use client::{Client, Completion, Pending, Reads, Transcript};
-pub use families::Promises;
 pub use generator::Rng;
 pub use prefixed::Prefixed;
+pub use promises::{Guarantee, Promises};
 pub use request::{Call, Feature, Guard, Request, Shape, Step, TextAccess};
 pub use template::{Invocation, Template};
 pub use update::{Decision, Update};
@@ -76,6 +79,9 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(message_queue::MESSAGE_QUEUE),
         Box::new(message_queue::ORDERED_MESSAGE_QUEUE),
         Box::new(lock::LOCK),
+        Box::new(native_lock::EXCLUSIVE_LOCK),
+        Box::new(native_lock::FENCED_LOCK),
+        Box::new(native_lock::FENCING_TOKENS),
         Box::new(lease::LEASE),
         Box::new(unique_ids::UNIQUE_IDS),
         Box::new(long_fork::LONG_FORK),
@@ -89,11 +95,11 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::new(agreement::agreement()),
         Box::new(availability::Availability),
         Box::new(calls::echo()),
-        Box::new(calls::unordered_ids()),
+        Box::new(unique_ids::UNORDERED_IDS),
         Box::new(calls::broadcast()),
         Box::new(calls::g_set()),
         Box::new(calls::g_counter()),
-        Box::new(calls::pn_counter()),
+        Box::new(calls::PN_COUNTER),
     ]
 }
 

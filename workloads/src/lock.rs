@@ -21,7 +21,8 @@ pub(crate) const LOCK: Simple = Simple {
     properties: || Properties {
         name: "lock",
         description: "acquire locks with fencing tokens and release them, with guarded transactions; linearizability per lock",
-        details: "Each acquisition must return a larger token than the one before. The locks never expire.",
+        details: "Each acquisition must return a larger token than the one before. The locks never expire. \
+                  If the system has locks itself, this name means `exclusive-lock`.",
         needs: &Update::FEATURES,
         default_rate: 250.0,
         sequence: Some(2),

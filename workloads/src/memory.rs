@@ -83,6 +83,13 @@ impl Data {
         json!(self.revision)
     }
 
+    /// Returns the new sum.
+    fn add(&mut self, key: String, number: i64) -> Value {
+        let sum = self.keys.entry(key).or_default();
+        *sum = json!(sum.as_i64().unwrap_or(0) + number);
+        sum.clone()
+    }
+
     fn swap(&mut self, guard: Guard, new: i64) -> Value {
         json!(self.holds(&guard).then(|| self.write(guard.key, new)).is_some())
     }
@@ -156,6 +163,11 @@ impl Data {
                 let queue = queue.filter(|queue| !queue.is_empty());
                 queue.map(|queue| queue.remove(0)).unwrap_or_default()
             }
+            // Workers are sequential, so a lock is always free.
+            Request::Acquire { key, .. } | Request::Generate { key } => self.add(key, 1),
+            Request::Release { .. } => Value::Null,
+            Request::Increment { key, number } => done(self.add(key, number)),
+            Request::Sum { key } => self.keys.get(&key).cloned().unwrap_or_default(),
             Request::Poll { positions } => self.poll(&positions),
             Request::Call(call) => self.call(&call),
             Request::Add { element } => done(self.set.insert(element)),
@@ -282,8 +294,10 @@ pub(crate) fn run(
     let mut processes: Vec<u32> = (0..=workers).collect();
     for (worker, template, is_final) in opening.chain(load).chain(end) {
         let (process, observed) = (&mut processes[worker as usize], &mut observed[worker as usize]);
+        let mut release = None;
         loop {
-            let invocation = observed.resolve(&template).unwrap().for_target(offers);
+            let invocation = release.take().unwrap_or_else(|| observed.resolve(&template).unwrap());
+            let invocation = invocation.for_target(offers);
             let completion = now(invocation.perform(&mut store));
             observed.learn(&invocation, &completion);
             for event in [invocation.invoked(), invocation.completed(&completion)] {
@@ -294,7 +308,8 @@ pub(crate) fn run(
                 pairing.push(event).expect("a legal history");
                 index += 1;
             }
-            if !is_final || !observed.may_have_more() {
+            release = invocation.release(&completion).map(|held| held.1);
+            if release.is_none() && !(is_final && observed.may_have_more()) {
                 break;
             }
         }

@@ -24,7 +24,8 @@ use crate::{
     Client, Completion, Feature, Guard, Properties, Request, Rng, Simple, Step, Template, Update, Workload,
 };
 
-const KEYS: Keys = Keys { prefix: "q", busy: 6, templates_each: 40, distribution: Distribution::Uniform };
+pub(crate) const KEYS: Keys =
+    Keys { prefix: "q", busy: 6, templates_each: 40, distribution: Distribution::Uniform };
 /// The mix of operations in percent.
 const MIX: [(u64, &str); 3] = [(52, "publish"), (43, "receive"), (5, "requeue")];
 

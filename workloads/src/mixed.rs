@@ -1,4 +1,4 @@
-//! Registers, a set, transactions and repeated writes in one run, because each of them shows other errors.
+//! Every family of functions that a client offers, in one run, because each of them shows other errors.
 //!
 //! Clients perform the operations of other workloads in turns, as far as the target offers what they need, and each kind is
 //! checked as in its own workload.
@@ -10,12 +10,16 @@ use crate::{Feature, Properties};
 pub(crate) fn mixed() -> Parts {
     Parts::of_families(Properties {
         name: "mixed",
-        description: "registers, a set, transactions and repeated writes in one run; each checked as in its own workload",
-        details: "This is the default if the target offers registers, and a set or transactions. Clients run the \
-                  operations of `register`, `list-append` or `rw-register`, `set` and `exactly-once` in turn, \
-                  as far as the target offers them. Transactions are checked at the isolation level of the run.",
+        description: "all that the client offers in one run, from registers and transactions to queues and locks; each checked as promised",
+        details: "This is the default if the target offers two or more families of functions. Clients take \
+                  turns at registers, transactions, the set, numbered writes, queues, message queues, leases, \
+                  watches, logs, counters, identifiers and locks, as far as the target has them itself. Each \
+                  family has its own keys and the checks of its own workload. Transactions are checked at the \
+                  isolation level of the run. The verdict names the families that a run has left out.",
         needs: &[Feature::Registers],
         optional: &[
+            ("read", Feature::Registers),
+            ("write", Feature::Registers),
             ("cas", Feature::CompareAndSet),
             ("cas", Feature::Creates),
             ("delete", Feature::Deletes),

@@ -1,20 +1,20 @@
 //! Several workloads in one run. Clients perform their operations in turns, and each is checked as if it had run alone.
 
 use checker::verdict::Unchecked;
-use checker::{Budget, CheckError, CheckName, Claim, Finding, Isolation, Spec};
-use history::{History, Operation};
+use checker::{Budget, CheckError, CheckName, Claim, Finding, Isolation, Requirements, Spec};
+use history::History;
 use internal::lists::{Order, distinct};
 
-use crate::families::{self, possible_parts};
-use crate::workload::only_reads;
-use crate::{Feature, Properties, Template, Workload};
+use crate::families::{self, Part, part_of, possible_parts};
+use crate::workload::{FULL_SECONDS, only_reads};
+use crate::{Feature, Invocation, Promises, Properties, Template, Workload};
 
 /// A workload that consists of others.
 #[derive(Clone)]
 pub(crate) struct Parts {
     properties: Properties,
     /// The workloads that take turns.
-    parts: Vec<&'static dyn Workload>,
+    parts: Vec<Part>,
     /// What is checked instead of the claims of the parts.
     claim: Option<Claim>,
     /// What is checked instead of the claims of the transactions.
@@ -22,23 +22,27 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    pub(crate) fn new(properties: Properties, parts: Vec<&'static dyn Workload>) -> Self {
-        Self { properties, parts, claim: None, isolation: None }
+    /// These parts, whatever else a target offers.
+    pub(crate) fn new(properties: Properties, parts: &[(Feature, &'static dyn Workload)]) -> Self {
+        let parts = parts.iter().map(|part| Part { feature: part.0, member: families::alone(part.1) });
+        Self { properties, parts: parts.collect(), claim: None, isolation: None }
     }
 
-    /// One part for each [family](families) of its features, as far as a target offers the optional ones.
+    /// One part for each [family](families) that a target offers. Until one is known, these are the families of the optional features.
     pub(crate) fn of_families(properties: Properties) -> Self {
-        let optional = properties.optional.iter().map(|(_, feature)| *feature);
-        let features = Vec::from_iter(properties.needs.iter().copied().chain(optional));
-        Self::new(properties, families::parts(&features))
+        Self { parts: usual_parts(&properties), ..Self::new(properties, &[]) }
     }
 
-    fn parts_for(&self, offers: &[Feature]) -> Vec<&'static dyn Workload> {
-        if self.properties.optional.is_empty() {
-            self.parts.clone()
-        } else {
-            families::parts(&self.used(offers))
-        }
+    fn is_fixed(&self) -> bool {
+        self.properties.optional.is_empty()
+    }
+
+    fn parts_for(&self, offers: &[Feature], promises: &Promises) -> Vec<Part> {
+        if self.is_fixed() { self.parts.clone() } else { families::parts(offers, promises) }
+    }
+
+    fn has_registers(&self) -> bool {
+        self.parts.first().is_some_and(|part| part.feature == Feature::Registers)
     }
 
     fn check_part(
@@ -56,44 +60,98 @@ impl Parts {
     }
 }
 
+fn usual_parts(properties: &Properties) -> Vec<Part> {
+    let features = Vec::from_iter(properties.optional.iter().map(|optional| optional.1));
+    families::parts(&features, &Promises::USUAL)
+}
+
+impl Part {
+    /// A template of its workload, with the keys that it has among other parts.
+    fn marked(&self, template: Template) -> Template {
+        let mark = self.member.mark;
+        let invocation = match template {
+            Template::Known(invocation) if !mark.is_empty() => invocation,
+            unchanged => return unchanged,
+        };
+
+        let Invocation::Request(mut request) = invocation.for_target(&[self.feature]) else {
+            unreachable!("invariant: the operations of a marked part are single requests")
+        };
+        request.change_keys(|key| key.insert_str(0, mark));
+        request.into()
+    }
+}
+
 impl Workload for Parts {
     fn properties(&self) -> Properties {
         let claim = self.claim.or(Some(Claim::Linearizable));
-        Properties { claim, has_local_writers: true, ..self.properties }
+        let usual = Properties { claim, has_local_writers: true, ..self.properties };
+        if self.has_registers() {
+            return usual;
+        }
+
+        // The coverage counts only the overlaps of the usual functions.
+        let parts = self.parts.iter().map(|part| part.member.workload.properties());
+        let counted = parts.filter(|part| part.readers.iter().all(|reader| usual.readers.contains(reader)));
+        let overlaps = counted.map(|part| part.overlaps).max().unwrap_or(0);
+        Properties { overlaps, checks_any_register: false, needs_own_mix: true, ..usual }
     }
 
-    fn fitted(&self, offers: &[Feature]) -> Option<Box<dyn Workload>> {
-        Some(Box::new(Self { parts: self.parts_for(offers), ..self.clone() }))
+    fn fitted(&self, offers: &[Feature], promises: &Promises) -> Option<Box<dyn Workload>> {
+        Some(Box::new(Self { parts: self.parts_for(offers, promises), ..self.clone() }))
     }
 
     fn left_out_parts(&self, offers: &[Feature]) -> Vec<&'static str> {
-        let run = self.parts_for(offers);
-        let is_run = |name: &&str| run.iter().any(|part| part.name() == *name);
-        self.parts.iter().map(|part| part.name()).filter(|name| !is_run(name)).collect()
+        let names = |parts: Vec<Part>| Vec::from_iter(parts.iter().map(|part| part.member.workload.name()));
+        let run = names(self.parts_for(offers, &Promises::USUAL));
+
+        let mut usual = names(usual_parts(&self.properties));
+        usual.retain(|name| !run.contains(name));
+        usual
     }
 
     fn has_parts(&self) -> bool {
         true
     }
 
-    /// A single part is a workload of its own. The set is the simplest second one.
+    fn split(&self, history: &History) -> Option<Vec<(&'static dyn Workload, History)>> {
+        Some(split(history))
+    }
+
+    /// A single part is a workload of its own. Registers and the set are the simplest two.
     fn lacks(&self, offers: &[Feature]) -> Vec<Feature> {
-        let is_single = self.parts_for(offers).len() < 2;
-        let wanted = self.needs().iter().copied().chain(is_single.then_some(Feature::Set));
-        distinct(wanted.filter(|feature| !offers.contains(feature)))
+        let wanted = match self.parts_for(offers, &Promises::USUAL).len() {
+            _ if self.is_fixed() => self.needs(),
+            0 | 1 => &[Feature::Registers, Feature::Set],
+            _ => &[],
+        };
+        wanted.iter().copied().filter(|feature| !offers.contains(feature)).collect()
+    }
+
+    fn used(&self, offers: &[Feature]) -> Vec<Feature> {
+        let parts = self.parts_for(offers, &Promises::USUAL);
+        distinct(parts.iter().flat_map(|part| part.member.workload.used(offers)))
     }
 
     fn template(&self, seed: u64, worker: u32, workers: u32, i: u64) -> Template {
         let turns = self.parts.len() as u64;
         let turn = i % turns;
+        let part = &self.parts[turn as usize];
+
         // Readers keep asking an old leader that still answers. One write or transaction would block them there.
-        let (part, seed) = if only_reads(worker, workers) { (0, seed ^ turn << 32) } else { (turn, seed) };
-        self.parts[part as usize].template(seed, worker, workers, i / turns)
+        if only_reads(worker, workers) && self.has_registers() && !part.member.has_readers {
+            return self.parts[0].member.workload.template(seed ^ turn << 32, worker, workers, i / turns);
+        }
+        part.marked(part.member.workload.template(seed, worker, workers, i / turns))
     }
 
     fn final_templates(&self, used: u64) -> Vec<Template> {
-        let parts = &self.parts;
-        parts.iter().flat_map(|part| part.final_templates(used.div_ceil(parts.len() as u64))).collect()
+        let used = used.div_ceil(self.parts.len() as u64);
+        let of_part = |part: &Part| {
+            let templates = part.member.workload.final_templates(used);
+            Vec::from_iter(templates.into_iter().map(|template| part.marked(template)))
+        };
+        self.parts.iter().flat_map(of_part).collect()
     }
 
     /// Checks the operations of each part that has some, as in its own workload or for another claim.
@@ -106,6 +164,13 @@ impl Workload for Parts {
             found.extend(self.check_part(part, &own, budget)?.into_iter().map(|finding| (part, finding)));
         }
         Ok(with_distinct_names(found))
+    }
+
+    /// With more parts than usual, each has less of the load.
+    fn requirements(&self, load_seconds: f64) -> Requirements {
+        let usual = if self.is_fixed() { self.parts.len() } else { usual_parts(&self.properties).len() };
+        let share = usual as f64 / self.parts.len().max(usual) as f64;
+        self.properties().requirements(load_seconds.min(FULL_SECONDS) * share)
     }
 
     fn for_claim(&self, claim: Claim) -> Option<Box<dyn Workload>> {
@@ -162,7 +227,7 @@ fn check_for(claim: Claim, history: &History, budget: &Budget) -> Result<Vec<Fin
         None => {
             let able: Vec<&dyn Workload> = possible_parts()
                 .into_iter()
-                .map(|(part, _)| part)
+                .map(|member| member.workload)
                 .filter(|part| supports(*part).is_some())
                 .collect();
             let doubt = format!(
@@ -179,9 +244,10 @@ fn check_for(claim: Claim, history: &History, budget: &Budget) -> Result<Vec<Fin
 fn split(history: &History) -> Vec<(&'static dyn Workload, History)> {
     let empty = || History { header: history.header.clone(), ..History::default() };
     let possible = possible_parts();
-    let mut all = Vec::from_iter(possible.iter().map(|(part, _)| (*part, empty())));
+    let mut all = Vec::from_iter(possible.iter().map(|member| (member.workload, empty())));
     for operation in history.operations.iter() {
-        all[part_of(&operation, &possible)].1.operations.push(&operation);
+        // The register's check rejects what belongs to no part.
+        all[part_of(&operation, &possible).unwrap_or_default()].1.operations.push(&operation);
     }
 
     // The checks of single operations come before those of transactions.
@@ -190,25 +256,18 @@ fn split(history: &History) -> Vec<(&'static dyn Workload, History)> {
     all
 }
 
-/// The position of the workload that an operation belongs to.
-fn part_of(operation: &Operation, possible: &[(&dyn Workload, &str)]) -> usize {
-    let key = operation.key.as_deref().or_else(|| operation.input[0][1].as_str()).unwrap_or_default();
-    let prefix = key.trim_end_matches(|c: char| c.is_ascii_digit());
-    // The register's check rejects what belongs to no part.
-    possible.iter().position(|(_, own)| *own == prefix).unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
     use expect_test::expect;
-    use history::{Nanos, Outcome};
+    use history::{Nanos, Operation, Outcome};
     use serde_json::{Value, json};
 
     use super::*;
     use crate::memory::{self, Defect};
-    use crate::{Invocation, Request, find};
+    use crate::promises::tests::promises;
+    use crate::{Request, find};
 
     #[test]
     fn checks_of_different_parts_have_different_names() {
@@ -244,13 +303,65 @@ mod tests {
 
     #[test]
     fn transactions_are_checked_at_their_level_and_registers_as_before() {
-        let mixed = find("mixed").unwrap().fitted(&[Feature::Registers, Feature::Transactions]).unwrap();
+        let offers = [Feature::Registers, Feature::Transactions];
+        let mixed = find("mixed").unwrap().fitted(&offers, &Promises::USUAL).unwrap();
         let history = memory::run(&*mixed, Defect::None, &[], 9, 150);
 
         let weaker = mixed.at_isolation(Isolation::ReadCommitted).unwrap();
         let findings = weaker.check(&history, &Budget::default()).unwrap();
         let names = Vec::from_iter(findings.into_iter().map(|finding| finding.result.name));
         assert_eq!(names, ["linearizable", "read-committed"]);
+    }
+
+    fn findings(offers: &[Feature], claim: &str, defect: Defect) -> String {
+        let mixed = find("mixed").unwrap();
+        let fitted = mixed.fitted(offers, &promises(claim).unwrap()).unwrap();
+        let history = memory::run(&*fitted, defect, offers, 9, 600);
+
+        // A stored history is checked without its description.
+        let findings = mixed.check(&history, &Budget::default()).unwrap();
+        findings.iter().map(|found| format!("{}: {:?}\n", found.result.name, found.result.outcome)).collect()
+    }
+
+    #[test]
+    fn every_offered_family_is_checked_for_what_is_promised() {
+        let offers = Vec::from_iter(families::FAMILIES.iter().map(|family| family.feature));
+        let claim = "message-order growing-ids exclusive-locks fencing-tokens";
+
+        expect![[r#"
+            linearizable of register: Valid
+            set-full: Valid
+            linearizable of queue: Valid
+            message-queue: Valid
+            lease: Valid
+            watch: Valid
+            log: Valid
+            linearizable of counter: Valid
+            unique-ids: Valid
+            strict-serializable: Valid
+        "#]].assert_eq(&findings(&offers, "", Defect::None));
+        expect![[r#"
+            linearizable of register: Violation
+            set-full: Violation
+            linearizable of queue: Violation
+            message-queue: Violation
+            delivery-order: Valid
+            lease: Violation
+            watch: Violation
+            log: Violation
+            linearizable of counter: Violation
+            growing-ids: Violation
+            lock: Violation
+            strict-serializable: Violation
+        "#]].assert_eq(&findings(&offers, claim, Defect::Forgets));
+    }
+
+    #[test]
+    fn parts_need_no_registers() {
+        let offers = [Feature::Queues, Feature::Identifiers];
+
+        assert_eq!(find("mixed").unwrap().lacks(&offers), []);
+        assert_eq!(findings(&offers, "", Defect::None), "linearizable: Valid\nunique-ids: Valid\n");
     }
 
     #[test]

@@ -12,7 +12,8 @@ use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
 use crate::{Decision, Feature, Properties, Rng, Simple, Step, Template, Update};
 
-const KEYS: Keys = Keys { prefix: "q", busy: 6, templates_each: 12, distribution: Distribution::Uniform };
+pub(crate) const KEYS: Keys =
+    Keys { prefix: "q", busy: 6, templates_each: 12, distribution: Distribution::Uniform };
 /// The mix of operations in percent.
 const MIX: [(u64, &str); 2] = [(45, "enqueue"), (55, "dequeue")];
 /// The final dequeues of each node from each queue.

@@ -1,5 +1,7 @@
 //! The requests that a target can answer, and the features that they need.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use crate::log::Positions;
@@ -38,6 +40,12 @@ pub enum Feature {
     MessageQueues,
     /// Partitioned logs: sending a message, and reading the messages from an offset on.
     Logs,
+    /// Locks that a client acquires and releases.
+    Locks,
+    /// A generator of identifiers.
+    Identifiers,
+    /// Counters: adding a number, and reading the sum.
+    Counters,
     /// The messages of Maelstrom's protocol.
     Messages,
     /// A function that a user has defined, by its name.
@@ -66,6 +74,9 @@ impl Feature {
             Self::Queues => "queues",
             Self::MessageQueues => "message queues",
             Self::Logs => "partitioned logs",
+            Self::Locks => "locks",
+            Self::Identifiers => "identifiers",
+            Self::Counters => "counters",
             Self::Messages => "messages of Maelstrom's protocol",
             Self::Function(name) => name,
         }
@@ -124,6 +135,16 @@ pub enum Request {
     Send { partition: String, value: i64 },
     /// Reads all messages from these offsets on.
     Poll { positions: Positions },
+    /// Acquires a lock, and returns its fencing token, or else whether it succeeded. The worker releases it after the time to `hold`.
+    Acquire { key: String, holder: i64, hold: Duration },
+    /// Releases a lock that this client has acquired.
+    Release { key: String, holder: i64 },
+    /// Returns a new identifier.
+    Generate { key: String },
+    /// Adds a number to a counter. Recorded as `add`.
+    Increment { key: String, number: i64 },
+    /// Reads a counter. Recorded as `read`.
+    Sum { key: String },
     /// A message of Maelstrom's protocol.
     Call(Call),
     /// Calls a function that a user has defined. It has a `key` if there are several objects, and `null` if it takes no `value`.
@@ -266,6 +287,11 @@ impl Request {
             | Self::Dequeue { key }
             | Self::Publish { key, .. }
             | Self::Deliver(Delivery { key, .. })
+            | Self::Acquire { key, .. }
+            | Self::Release { key, .. }
+            | Self::Generate { key }
+            | Self::Increment { key, .. }
+            | Self::Sum { key }
             | Self::Send { partition: key, .. } => change(key),
             Self::Poll { positions } => {
                 for (mut partition, offset) in std::mem::take(positions) {
@@ -288,6 +314,15 @@ impl Request {
     /// The function, as recorded.
     pub fn function(&self) -> &'static str {
         self.described().0
+    }
+
+    /// The function of a client. The set and the registers have taken the names that a history has for counters.
+    pub fn client_function(&self) -> &'static str {
+        match self {
+            Self::Increment { .. } => "increment",
+            Self::Sum { .. } => "sum",
+            other => other.function(),
+        }
     }
 
     /// The key, as recorded; a transaction names its keys in its argument.
@@ -325,6 +360,11 @@ impl Request {
             Self::Deliver(delivery) => (delivery.function(), Some(&delivery.key), Feature::MessageQueues),
             Self::Send { .. } => ("send", None, Feature::Logs),
             Self::Poll { .. } => ("poll", None, Feature::Logs),
+            Self::Acquire { key, .. } => ("acquire", Some(key), Feature::Locks),
+            Self::Release { key, .. } => ("release", Some(key), Feature::Locks),
+            Self::Generate { key } => ("generate", Some(key), Feature::Identifiers),
+            Self::Increment { key, .. } => ("add", Some(key), Feature::Counters),
+            Self::Sum { key } => ("read", Some(key), Feature::Counters),
             Self::Call(call) => (call.function, None, Feature::Messages),
             Self::Own { function, key, .. } => (function, key.as_deref(), Feature::Function(function)),
             Self::Transaction { .. } => ("txn", None, Feature::Transactions),
@@ -343,11 +383,16 @@ impl Request {
             | Self::Remove { .. }
             | Self::Dequeue { .. }
             | Self::Deliver(_)
+            | Self::Generate { .. }
+            | Self::Sum { .. }
             | Self::Poll { .. } => Value::Null,
             Self::Watch { after, .. } | Self::TakeChanges { after, .. } => json!(after),
             Self::Write { value, .. }
             | Self::Put { value, .. }
             | Self::Enqueue { value, .. }
+            | Self::Acquire { holder: value, .. }
+            | Self::Release { holder: value, .. }
+            | Self::Increment { number: value, .. }
             | Self::Publish { value, .. } => json!(value),
             Self::Grant { seconds, .. } | Self::Renew { seconds, .. } => json!(seconds),
             Self::Send { partition, value } => json!([partition, value]),
@@ -376,6 +421,7 @@ impl Request {
             | Self::TakeChanges { .. }
             | Self::Leader
             | Self::Members
+            | Self::Sum { .. }
             | Self::Poll { .. } => true,
             Self::Transaction { steps, .. } => steps.iter().all(|step| matches!(step, Step::Read { .. })),
             Self::Text { access, .. } => *access == TextAccess::Read,

@@ -14,7 +14,7 @@ use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys, TransactionKeys};
 use crate::list_append::read_together;
 use crate::workload::only_reads;
-use crate::{Feature, Properties, Request, Rng, Simple, Step, Template, Workload};
+use crate::{Feature, Promises, Properties, Request, Rng, Simple, Step, Template, Workload};
 
 pub(crate) const KEYS: TransactionKeys =
     TransactionKeys(Keys { prefix: "r", busy: 6, templates_each: 20, distribution: Distribution::Zipf });
@@ -64,7 +64,7 @@ impl Workload for RwRegister {
         }
     }
 
-    fn fitted(&self, offers: &[Feature]) -> Option<Box<dyn Workload>> {
+    fn fitted(&self, offers: &[Feature], _promises: &Promises) -> Option<Box<dyn Workload>> {
         offers.contains(&Feature::Messages).then(|| Box::new(REPEATED) as Box<dyn Workload>)
     }
 
@@ -124,8 +124,8 @@ mod tests {
     fn only_programs_of_maelstrom_write_a_key_twice_and_values_are_unique() {
         let written_twice = |workload: &dyn Workload| memory::written(workload).1;
         assert_eq!(written_twice(&RwRegister), 0);
-        assert!(RwRegister.fitted(&[Feature::Transactions]).is_none());
-        assert!(written_twice(&*RwRegister.fitted(&[Feature::Messages]).unwrap()) > 300);
+        assert!(RwRegister.fitted(&[Feature::Transactions], &Promises::USUAL).is_none());
+        assert!(written_twice(&*RwRegister.fitted(&[Feature::Messages], &Promises::USUAL).unwrap()) > 300);
     }
 
     #[test]

@@ -8,6 +8,7 @@
 //!
 //! Everything is a pure function of the seed. Without a variation, the templates are those of the workload, except in a *common
 //! turn*, which all workers begin together and on one key. A fast server at a low rate would see no concurrency otherwise.
+//! [Meetings](crate::meeting) take some turns of such a load.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ pub const MOST_FILLED: u64 = 70_000;
 /// The numbers of added registers: above those of any load and its kept keys.
 const FIRST_FILLED: u64 = 100_000_000;
 const FIRST_FRESH: u64 = 200_000_000;
-const HOT: u64 = 900_000_000;
+pub(crate) const HOT: u64 = 900_000_000;
 
 /// The shares of the operations that go to the hot key, and of the rest that go to the many keys, in percent.
 const HOT_SHARE: u64 = 70;
@@ -153,7 +154,7 @@ impl LoadShape {
         let value = unique(worker, workers, i);
 
         if is_hot {
-            return hot_template(&mut rng, reads, value);
+            return hot_template(HOT, &mut rng, reads, value);
         }
         if is_one_of_many && !properties.reads_back {
             return many_template(&mut rng, reads, value);
@@ -263,8 +264,8 @@ pub fn is_one_of_many(key: &str) -> bool {
 }
 
 /// The key is never deleted and its values are unique, so its check needs no search, however long its history is.
-fn hot_template(rng: &mut Rng, reads: bool, value: i64) -> Template {
-    let key = KEYS.name(HOT);
+pub(crate) fn hot_template(key: u64, rng: &mut Rng, reads: bool, value: i64) -> Template {
+    let key = KEYS.name(key);
     match mix(rng, &[(25, "read"), (45, "write"), (30, "cas")]) {
         "write" if !reads => Request::Write { key, value }.into(),
         "cas" if !reads => Template::CasFromLastObserved { key, new: value },

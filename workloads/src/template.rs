@@ -5,15 +5,17 @@
 //! only; the template says so, and the invocation records the value.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use history::{Event, EventKind};
 use serde_json::Value;
 
+use crate::client::ask;
 use crate::log::{Action, Consumer};
 use crate::message_queue::Delivery;
 use crate::outcome::Exchange;
 use crate::own::{LastResults, OwnTemplate};
-use crate::{Client, Completion, Feature, Request, Step, Update};
+use crate::{Client, Completion, Feature, Request, Step, Update, calls};
 
 /// What a compare-and-set expects of an absent key, if the target cannot expect its absence. Written values are positive.
 const NEVER_WRITTEN: i64 = 0;
@@ -51,6 +53,11 @@ pub enum Invocation {
 }
 
 impl Template {
+    /// Whether it changes nothing, on a target with these features.
+    pub fn is_read(&self, offers: &[Feature]) -> bool {
+        Observed::default().resolve(self).is_some_and(|invocation| invocation.for_target(offers).is_read())
+    }
+
     /// Its keys; none if it reads everything.
     pub fn keys(&self) -> Vec<&str> {
         match self {
@@ -114,6 +121,7 @@ impl Invocation {
     #[must_use]
     pub fn for_target(self, offers: &[Feature]) -> Self {
         let has = |feature| offers.contains(&feature);
+        let is_offered = |request: &Request| request.features().into_iter().all(has);
         let native = match &self {
             Self::Request(Request::Delete { key }) if !has(Feature::Deletes) => {
                 Some(Request::Write { key: key.clone(), value: 1 })
@@ -129,7 +137,8 @@ impl Invocation {
             Self::Request(Request::Cas { key, new, .. }) if !has(Feature::CompareAndSet) => {
                 Some(Request::Write { key: key.clone(), value: *new })
             }
-            Self::Update(update) => update.native().filter(|request| request.features().into_iter().all(has)),
+            Self::Update(update) => update.native().filter(is_offered),
+            Self::Request(Request::Call(call)) => calls::native(call).filter(is_offered),
             Self::Delivery(delivery) if has(Feature::MessageQueues) => {
                 Some(Request::Deliver(delivery.clone()))
             }
@@ -158,9 +167,21 @@ impl Invocation {
         Event { kind, f, key, value, error, ..Event::default() }
     }
 
+    /// If it has acquired a lock of the system: how long its client holds that, and the release. The client does nothing in between,
+    /// because a failure would replace the connection that the lock may belong to.
+    pub fn release(&self, completion: &Completion) -> Option<(Duration, Self)> {
+        let Self::Request(Request::Acquire { key, holder, hold }) = self else { return None };
+        let is_held = matches!(completion, Completion::Ok(result) if *result != false);
+        is_held.then(|| (*hold, Request::Release { key: key.clone(), holder: *holder }.into()))
+    }
+
     /// Performs it through the connection of a process.
     pub async fn perform(&self, client: &mut dyn Client) -> Completion {
         let result = match self {
+            // A counter that nobody has added to may be absent.
+            Self::Request(sum @ Request::Sum { .. }) => {
+                ask(client, sum.clone()).await.map(|sum| if sum.is_null() { 0.into() } else { sum })
+            }
             Self::Request(request) => return client.invoke(request).await,
             Self::Update(update) => update.perform(client).await,
             Self::Delivery(delivery) => delivery.perform(client).await,

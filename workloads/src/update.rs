@@ -8,7 +8,7 @@ use history::Declined;
 use serde_json::Value;
 
 use crate::client::ask;
-use crate::{Client, Completion, Feature, Guard, Request, Step};
+use crate::{Client, Completion, Feature, Guard, Request, Step, unique_ids};
 
 /// How often an update starts over before it fails.
 const ATTEMPTS: u32 = 8;
@@ -63,8 +63,14 @@ impl Update {
 
     /// The same operation as a single request, if there is one.
     pub(crate) fn native(&self) -> Option<Request> {
+        if self.function == "generate" {
+            return Some(unique_ids::native());
+        }
+
         let key = self.key.clone()?;
         match self.function {
+            "add" => Some(Request::Increment { key, number: self.argument.as_i64()? }),
+            "read" => Some(Request::Sum { key }),
             "enqueue" => Some(Request::Enqueue { key, value: self.argument.as_i64()? }),
             "dequeue" => Some(Request::Dequeue { key }),
             "publish" => Some(Request::Publish { key, value: self.argument.as_i64()? }),

@@ -17,11 +17,12 @@ use crate::keys::{Distribution, Keys};
 use crate::workload::only_reads;
 use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
-const KEYS: Keys = Keys { prefix: "w", busy: 4, templates_each: 60, distribution: Distribution::Uniform };
+pub(crate) const KEYS: Keys =
+    Keys { prefix: "w", busy: 4, templates_each: 60, distribution: Distribution::Uniform };
 /// The key of the watches that stay open. It is used during the whole run.
 const LASTING_KEY: &str = "w";
 /// The key of the watches that begin in the future, after a revision that no run reaches.
-const FUTURE_KEY: &str = "wf";
+pub(crate) const FUTURE_KEY: &str = "wf";
 const FUTURE: i64 = 1_000_000_000_000;
 /// One in so many templates of a watching worker is for that watch.
 const FUTURE_EVERY: u64 = 16;

@@ -8,7 +8,7 @@ use history::{History, RunEvent};
 
 use crate::evidence::Evidence;
 use crate::generator::reserve;
-use crate::{Feature, Template};
+use crate::{Feature, Promises, Template};
 
 #[derive(Debug, Clone, Copy)]
 pub struct Run<'a> {
@@ -150,8 +150,8 @@ pub trait Workload: Send + Sync {
         spec.filter(|_| claim == Some(Claim::Linearizable) && checks.is_empty())
     }
 
-    /// What a target with these features gets of a workload that can use several.
-    fn fitted(&self, _offers: &[Feature]) -> Option<Box<dyn Workload>> {
+    /// What a target with these features and promises gets of a workload that can use several.
+    fn fitted(&self, _offers: &[Feature], _promises: &Promises) -> Option<Box<dyn Workload>> {
         None
     }
 
@@ -163,6 +163,11 @@ pub trait Workload: Send + Sync {
     /// Whether it consists of other workloads.
     fn has_parts(&self) -> bool {
         false
+    }
+
+    /// The parts that have operations, each with its history, if it consists of other workloads.
+    fn split(&self, _history: &History) -> Option<Vec<(&'static dyn Workload, History)>> {
+        None
     }
 
     /// The features that it needs and that are not among these.
@@ -255,15 +260,21 @@ pub trait Workload: Send + Sync {
 
     /// The coverage that a run with so many seconds of load must reach.
     fn requirements(&self, load_seconds: f64) -> Requirements {
-        let Properties { functions, readers, writers, overlaps, replicas, .. } = self.properties();
+        self.properties().requirements(load_seconds)
+    }
+}
+
+impl Properties {
+    /// See [`Workload::requirements`].
+    pub(crate) fn requirements(&self, load_seconds: f64) -> Requirements {
         let scaled = |full| scaled(full, load_seconds);
         Requirements {
-            functions: functions.iter().map(|(function, full)| (*function, scaled(*full))).collect(),
-            readers: readers.to_vec(),
-            writers: writers.to_vec(),
-            overlaps: scaled(overlaps),
+            functions: self.functions.iter().map(|(function, full)| (*function, scaled(*full))).collect(),
+            readers: self.readers.to_vec(),
+            writers: self.writers.to_vec(),
+            overlaps: scaled(self.overlaps),
             final_reads: true,
-            replicas,
+            replicas: self.replicas,
         }
     }
 }
@@ -301,9 +312,10 @@ impl Workload for Simple {
     }
 }
 
+pub(crate) const FULL_SECONDS: f64 = 20.0;
+
 /// `full` for loads of 20 seconds and more, proportionally less for shorter ones, at least 1 unless nothing is required.
 pub(crate) fn scaled(full: u64, load_seconds: f64) -> u64 {
-    const FULL_SECONDS: f64 = 20.0;
     let share = (load_seconds / FULL_SECONDS).clamp(0.0, 1.0);
     ((full as f64 * share) as u64).max(full.min(1))
 }
@@ -350,7 +362,7 @@ mod tests {
     fn workload_uses_exactly_the_features_that_it_declares() {
         for workload in all() {
             let asked = |offers: &[Feature]| -> BTreeSet<Feature> {
-                let fitted = workload.fitted(offers);
+                let fitted = workload.fitted(offers, &Promises::USUAL);
                 let workload = fitted.as_deref().unwrap_or(&*workload);
                 let templates = templates(workload, 1).into_iter().chain(workload.final_templates(USED));
                 let features = |template| match invocation(&template).for_target(offers) {
@@ -396,7 +408,7 @@ mod tests {
     fn faulty_store_is_detected() {
         let all = all();
         let names = || all.iter().map(|workload| workload.name());
-        let blind_to_losses = ["bank", "membership", "echo", "unordered-ids"];
+        let blind_to_losses = ["bank", "membership", "echo", "unordered-ids", "exclusive-lock"];
         let see_the_past = [
             ["register", "set", "list-append", "rw-register", "counter"],
             ["queue", "sessions", "membership", "agreement", "availability"],
@@ -423,6 +435,10 @@ mod tests {
             ("queue", Feature::Queues),
             ("message-queue", Feature::MessageQueues),
             ("log", Feature::Logs),
+            ("counter", Feature::Counters),
+            ("pn-counter", Feature::Counters),
+            ("unique-ids", Feature::Identifiers),
+            ("unordered-ids", Feature::Identifiers),
         ] {
             let outcome = |defect| outcome_on(&[offers], &*find(name).unwrap(), defect);
             assert_eq!(outcome(Defect::None), [CheckOutcome::Valid], "{name}");
@@ -450,11 +466,11 @@ mod tests {
         }
     }
 
-    /// `write-skew` never reads the rows, so it has no keys to read at the end.
+    /// `write-skew` never reads the rows, so it has no keys to read at the end. A lock has nothing to read.
     #[test]
     fn final_phase_covers_every_key_that_was_used() {
         for workload in all().into_iter().filter(|workload| workload.name() != "write-skew") {
-            if workload.properties().reads_back {
+            if workload.properties().reads_back || workload.needs() == [Feature::Locks] {
                 continue;
             }
             let keys = |templates: &[Template]| -> BTreeSet<String> {
@@ -500,7 +516,7 @@ mod tests {
     /// A request without an answer is recorded as `fail` if it is read-only, and as `info` otherwise.
     #[test]
     fn only_requests_without_an_effect_are_read_only() {
-        const READS: [&str; 7] = ["read", "watch", "poll", "leader", "members", "echo", "generate"];
+        const READS: [&str; 6] = ["read", "watch", "poll", "leader", "members", "echo"];
         for workload in all() {
             let offers = [Feature::CompareAndSet, Feature::Creates, Feature::Deletes];
             let offers = Vec::from_iter(offers.into_iter().chain(workload.native()));

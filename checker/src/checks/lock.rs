@@ -15,9 +15,9 @@
 //!   writes of a former holder.
 //!
 //! [`set_full`](crate::set_full()) checks [`protected_set`] for lost elements. A lock that never expires can be
-//! checked more strictly as a [mutex](crate::Spec::Mutex).
+//! checked more strictly as a [mutex](crate::Spec::Mutex). [`promised_lock`] demands what a system has promised instead.
 
-use history::{History, NameId, Nanos, Outcome, Process, ValueId};
+use history::{Declined, History, NameId, Nanos, Outcome, Process, ValueId};
 use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
@@ -32,15 +32,47 @@ use crate::{Budget, CheckError, Finding};
 /// # Errors
 /// When an operation is not one of a lock or of the set that it protects.
 pub fn lock(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
+    check(None, history, budget)
+}
+
+/// What a system promises of its locks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LockPromises {
+    /// A process holds a lock until it begins to release it. Whether the release succeeds does not matter, unless the client has
+    /// [declined](Declined) to send it.
+    pub is_exclusive: bool,
+    /// Every acquire returns a larger token than those before.
+    pub has_fencing_tokens: bool,
+}
+
+/// Checks locks for these promises, and for no others.
+///
+/// # Errors
+/// Those of [`lock`].
+pub fn promised_lock(
+    promises: LockPromises,
+    history: &History,
+    budget: &Budget,
+) -> Result<Finding, CheckError> {
+    check(Some(promises), history, budget)
+}
+
+fn check(promises: Option<LockPromises>, history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     let mut locks: Keyed<NameId, Lock> = Keyed::new();
     for at in 0..history.operations.len() {
         let row = Row::read(&history.operations, at)?;
-        locks.entry(row.key()).take(&row)?;
+        locks.entry(row.key()).take(&row, promises)?;
     }
     Ok(inspect("lock", history, budget, |inspection| {
         let is_held = locks.values.iter().any(|lock| !lock.holds.is_empty());
+        let has_tokens = locks.values.iter().any(|lock| !lock.acquires.is_empty());
         locks.into_entries().try_for_each(|(key, lock)| lock.judge(key, inspection))?;
-        doubt_if(!is_held, "no process acquired a lock and released it")
+
+        if promises.is_some_and(|promises| promises.has_fencing_tokens) && !has_tokens {
+            return Ok(Some("no acquire returned a fencing token".to_owned()));
+        }
+        let needs_holds = promises.is_none_or(|promises| promises.is_exclusive);
+        doubt_if(needs_holds && !is_held, "no process acquired a lock and released it")
     }))
 }
 
@@ -79,17 +111,21 @@ struct Lock {
 }
 
 impl Lock {
-    fn take(&mut self, row: &Row) -> Result<(), CheckError> {
+    fn take(&mut self, row: &Row, promises: Option<LockPromises>) -> Result<(), CheckError> {
         let (operations, process) = (row.operations, row.operations.process(row.at));
         // Refused operations had no effect.
         let is_done = row.is_ok && row.output != ValueId::FALSE;
         match row.function() {
             "acquire" if is_done => {
                 self.holders.insert(process, row.at);
-                self.acquires.extend(token(row, row.output)?);
+                if promises.is_none_or(|promises| promises.has_fencing_tokens) {
+                    self.acquires.extend(token(row, row.output)?);
+                }
             }
             "release" => {
-                if let Some(acquire) = self.holders.remove(&process).filter(|_| is_done) {
+                let was_held =
+                    promises.map_or(is_done, |promises| promises.is_exclusive && !is_declined(row));
+                if let Some(acquire) = self.holders.remove(&process).filter(|_| was_held) {
                     let from = operations.ret(acquire).expect("invariant: the acquire is ok");
                     self.holds.push(Hold { from, to: operations.call(row.at), acquire, release: row.at });
                 }
@@ -119,6 +155,10 @@ impl Lock {
         inspection.check_growth("old-token", key, "tokens of accepted adds", &mut self.adds);
         Ok(())
     }
+}
+
+fn is_declined(row: &Row) -> bool {
+    !row.is_ok && row.operations.get(row.at).error.is_some_and(|error| Declined::parse(&error).is_some())
 }
 
 /// An operation with its token, if it has one.

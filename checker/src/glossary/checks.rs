@@ -116,8 +116,8 @@ pub const WORKLOAD_CHECKS: &[CheckEntry] = &[
     },
     CheckEntry {
         name: "lock",
-        rule: "One client at a time holds a lock that may expire, and fencing tokens grow. Only the library \
-               `checker` offers this check.",
+        rule: "One client at a time holds a lock of the system, and its fencing tokens grow, as far as the \
+               workload demands these.",
     },
     CheckEntry {
         name: "log",

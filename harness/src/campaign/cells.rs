@@ -146,6 +146,31 @@ impl Cells {
         Ok(cells)
     }
 
+    /// Gives each family of functions that a default workload leaves out a combination of its own, unless there is one. An exploration
+    /// tries all workloads anyway.
+    pub fn add_unsent_families(&mut self) -> anyhow::Result<()> {
+        for base in self.all.clone() {
+            let plan = planned(&base.arguments)?;
+            let is_named = base.arguments.over(&described(&*plan.target)?).workload.is_some();
+            if is_named || plan.own_workload().is_some() || *plan.expect != Expect::Valid {
+                continue;
+            }
+
+            for workload in plan.further_workloads() {
+                let arguments = Arguments { workload: Some(workload.to_owned()), ..base.arguments.clone() };
+                match PlannedCell::of(Some(&base.cell.target), arguments).map(|planned| planned.0) {
+                    Ok(own) if self.all.iter().any(|other| other.cell.name == own.cell.name) => {}
+                    Ok(own) => self.all.push(PlannedCell { seeds: base.seeds, weight: base.weight, ..own }),
+                    Err(error) => {
+                        let reason = print::with_causes(&error);
+                        self.left_out.push(format!("{} {workload}: {reason}", base.cell.target));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn add(&mut self, campaign: &Campaign, block: &Block) -> anyhow::Result<()> {
         let (seeds, weight) = (block.seeds.or(campaign.seeds).unwrap_or(1), block.weight.unwrap_or(1));
         ensure!(seeds > 0 && weight > 0, usage("`seeds` and `weight` must be at least 1"));

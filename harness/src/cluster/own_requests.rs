@@ -56,7 +56,14 @@ impl RunCluster {
     pub(crate) fn own_options(&self, node: &NodeId) -> ClientOptions {
         let home = node.clone();
         let endpoints = self.endpoints.clone();
-        ClientOptions { home, endpoints, reads: Reads::Linearizable, isolation: None, follow_hints: true }
+        ClientOptions {
+            home,
+            endpoints,
+            reads: Reads::Linearizable,
+            isolation: None,
+            follow_hints: true,
+            timeouts: 1,
+        }
     }
 
     /// Why a request did not succeed, with what was sent and received if the client can show it.
@@ -104,6 +111,11 @@ fn requests_of_own_key(target: &dyn Target, attempt: u64) -> Vec<Request> {
         (Feature::MessageQueues, both(Object::MessageQueue)),
         (Feature::Logs, both(Object::Log)),
         (Feature::Set, vec![Request::ReadAll]),
+        (
+            Feature::Counters,
+            vec![Request::Sum { key: key.to_owned() }, Request::Increment { key: key.to_owned(), number: 1 }],
+        ),
+        (Feature::Identifiers, vec![Request::Generate { key: key.to_owned() }]),
     ];
     let own = target.configuration().own_workloads();
     // The client of a workload without keys ignores that of the harness.

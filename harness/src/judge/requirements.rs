@@ -205,7 +205,7 @@ impl Facts<'_> {
 
     fn missing_results(&self, remarks: &mut Vec<String>) -> Vec<String> {
         let mut causes = Vec::new();
-        for caveat in evidence::missing(self.workload, &self.run.history.operations) {
+        for caveat in evidence::missing(self.workload, self.run.history) {
             match caveat {
                 Caveat::Remark { detail } => remarks.push(detail),
                 Caveat::Untested { detail } => causes.push(detail),

@@ -35,7 +35,7 @@ impl Keeper {
         let process = load.first_process + load.workers + number;
 
         Self {
-            session: Session::open(load.clone(), process, home.node().clone(), true),
+            session: Session::open(load.clone(), process, home.node().clone(), true).listening(true),
             home,
             kind: if number < load.pinned_keepers() { KeeperKind::Pinned } else { KeeperKind::Moving },
         }

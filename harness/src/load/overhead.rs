@@ -124,6 +124,8 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
     let start = clock.now();
     let load = Load {
         connect: Box::new(|_, _| Box::new(Ready)),
+        late_answers: None,
+        meetings: None,
         workload: Arc::new(Register),
         offers: vec![Feature::Registers, Feature::CompareAndSet],
         recorder,

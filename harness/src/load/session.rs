@@ -10,6 +10,7 @@ use workloads::template::Observed;
 use workloads::{Client, Completion, Invocation, Template};
 
 use super::home::Home;
+use super::late_answers::{self, LateAnswers};
 use super::stop::{Reason, Stop};
 use super::{Load, is_local};
 use crate::recorder::stall::Patience;
@@ -33,7 +34,12 @@ pub(crate) struct Session {
     stride: u32,
     home: NodeId,
     follow_hints: bool,
-    client: Box<dyn Client>,
+    /// `None` until the next operation needs it.
+    client: Option<Box<dyn Client>>,
+    /// Whether some of its clients wait for [late answers](late_answers), and whether the present one does.
+    listens: bool,
+    waits_longer: bool,
+    connections: u64,
     pub(super) observed: Observed,
     /// That in the response to the last operation that did not succeed.
     leader_hint: Option<String>,
@@ -41,7 +47,6 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn open(load: Arc<Load>, process: u32, home: NodeId, follow_hints: bool) -> Self {
-        let client = (load.connect)(&home, follow_hints);
         let stride = load.process_stride;
         Self {
             load,
@@ -49,7 +54,10 @@ impl Session {
             stride,
             home,
             follow_hints,
-            client,
+            client: None,
+            listens: false,
+            waits_longer: false,
+            connections: 0,
             observed: Observed::default(),
             leader_hint: None,
         }
@@ -60,12 +68,18 @@ impl Session {
         Self { stride: 2 * self.stride, ..self }
     }
 
-    /// See [`Client::has_nothing_for`].
-    pub(super) fn is_needless(&mut self, invocation: &Invocation) -> bool {
-        matches!(invocation, Invocation::Request(request) if self.client.has_nothing_for(request))
+    /// Lets some of its processes wait for late answers, if the load has that.
+    pub(super) fn listening(self, listens: bool) -> Self {
+        Self { listens, ..self }
     }
 
-    /// Performs one operation. After an unknown outcome the process is replaced.
+    /// See [`Client::has_nothing_for`].
+    pub(super) fn is_needless(&mut self, invocation: &Invocation) -> bool {
+        let Invocation::Request(request) = invocation else { return false };
+        self.client.as_mut().is_some_and(|client| client.has_nothing_for(request))
+    }
+
+    /// Performs one operation, and releases the lock that it has acquired. Returns the completion of the operation itself.
     pub(super) async fn perform(
         &mut self,
         invocation: Invocation,
@@ -73,36 +87,80 @@ impl Session {
         is_final: bool,
     ) -> Completion {
         let invocation = invocation.for_target(&self.load.offers);
-        let clock = self.load.recorder.clock;
-        let recorded = |time, intended, event| Event {
+        let completion = self.perform_one(&invocation, intended, is_final).await;
+
+        if let Some((hold, release)) = invocation.release(&completion) {
+            let clock = self.load.recorder.clock;
+            tokio::time::sleep(hold.min(self.load.end.saturating_sub(clock.now()).into())).await;
+            self.perform_one(&release, clock.now(), is_final).await;
+        }
+        completion
+    }
+
+    /// After an unknown outcome the process is replaced.
+    async fn perform_one(&mut self, invocation: &Invocation, intended: Nanos, is_final: bool) -> Completion {
+        let load = self.load.clone();
+        let process = Process(self.process);
+        let node = self.home.clone();
+        let recorded = move |time, intended, event| Event {
             time,
-            process: Process(self.process),
-            node: Some(self.home.clone()),
+            process,
+            node: Some(node.clone()),
             intended,
             is_final,
             ..event
         };
-        let began = clock.now();
-        let invoked = recorded(began, Some(intended), invocation.invoked());
-        self.load.recorder.client(invoked).await;
-        let writes = !invocation.is_read();
-        let open = self.load.operations.begin(Process(self.process), &self.home, writes);
-        let completion = invocation.perform(&mut *self.client).await;
-        open.end(completion.is_ok());
-        let completed = recorded(clock.now(), None, invocation.completed(&completion));
-        self.load.recorder.client(completed).await;
-        self.observed.learn(&invocation, &completion);
-        self.load.observe(&self.home, began, &invocation, &completion);
-        match completion {
-            Completion::Ok(_) => return completion,
-            Completion::Fail(_) => {}
-            Completion::Info(_) => self.process += self.stride,
-        }
-        self.leader_hint = self.client.leader_hint();
 
-        // The old connection may be in any state.
-        self.client = (self.load.connect)(&self.home, self.follow_hints);
+        let clock = load.recorder.clock;
+        let began = clock.now();
+        load.recorder.client(recorded(began, Some(intended), invocation.invoked())).await;
+        let open = load.operations.begin(process, &self.home, !invocation.is_read());
+
+        let mut client = self.client.take().unwrap_or_else(|| self.connect());
+        let answer = match load.late_answers.as_ref().filter(|_| self.waits_longer) {
+            Some(late_answers) => late_answers.perform(invocation, client).await,
+            None => Ok((invocation.perform(&mut *client).await, client)),
+        };
+
+        let is_listening = answer.is_err();
+        let completion = match answer {
+            Ok((completion, client)) => {
+                open.end(completion.is_ok());
+                load.recorder.client(recorded(clock.now(), None, invocation.completed(&completion))).await;
+                self.leader_hint = client.leader_hint().filter(|_| !completion.is_ok());
+
+                // After an error the connection may be in any state.
+                self.client = completion.is_ok().then_some(client);
+                completion
+            }
+            Err(listener) => {
+                let recorder = load.recorder.clone();
+                let late = invocation.clone();
+                tokio::spawn(listener.listen(async move |completion| {
+                    recorder.client(recorded(clock.now(), None, late.completed(&completion))).await;
+                }));
+
+                self.leader_hint = None;
+                late_answers::timed_out(invocation)
+            }
+        };
+
+        self.observed.learn(invocation, &completion);
+        load.observe(&self.home, began, invocation, &completion);
+        if is_listening || matches!(completion, Completion::Info(_)) {
+            self.process += self.stride;
+        }
         completion
+    }
+
+    fn connect(&mut self) -> Box<dyn Client> {
+        self.connections += 1;
+        let is_chosen =
+            self.listens && LateAnswers::is_chosen(self.load.seed, self.process, self.connections);
+        let late_answers = self.load.late_answers.as_ref().filter(|_| is_chosen);
+
+        self.waits_longer = late_answers.is_some();
+        late_answers.map_or(&self.load.connect, |late| &late.connect)(&self.home, self.follow_hints)
     }
 
     /// Performs an operation as a worker does. Returns whether it writes, and its result; `None` if it is skipped.
@@ -226,6 +284,6 @@ impl Session {
     pub(crate) fn go_to(&mut self, node: NodeId) {
         self.process += self.stride;
         self.home = node;
-        self.client = (self.load.connect)(&self.home, self.follow_hints);
+        self.client = None;
     }
 }

@@ -70,8 +70,7 @@ impl Plan {
     }
 
     pub(super) fn with_fitted<T>(&self, ask: impl FnOnce(&dyn Workload) -> T) -> T {
-        let fitted = self.workload.fitted(self.target.offers());
-        ask(fitted.as_deref().unwrap_or(&*self.workload))
+        ask(&*self.fitted_workload())
     }
 
     /// The most that probes may try: what the description states, without what is not varied.

@@ -1,8 +1,9 @@
-//! Whether a load has kept keys, and how many of its clients and operations are for them.
+//! What a load adds to its workload: kept keys with their clients and operations, meetings, and late answers.
 
 use checker::Claim;
+use workloads::availability::Availability;
 use workloads::kept::{self, KeptSetting};
-use workloads::{Feature, Variation};
+use workloads::{Feature, Variation, Workload, shape};
 
 use super::Plan;
 
@@ -51,6 +52,25 @@ impl Plan {
         } else {
             None
         }
+    }
+
+    /// Meetings need what kept keys need. The checks of weaker claims would have to search the long history of their key.
+    pub(crate) fn has_meetings(&self) -> bool {
+        let fits = |size| self.exceeded_limit(size).is_none();
+
+        self.workload.properties().checks_any_register
+            && self.other_kept_keys_obstacle().is_none()
+            && self.options.vary.is_empty()
+            && self.claim() == Claim::Linearizable.name()
+            && shape::added_size(Variation::HotKey).is_some_and(fits)
+    }
+
+    /// A late answer must not count as available, and the recording of a crash test has to end.
+    pub(crate) fn has_late_answers(&self) -> bool {
+        self.target.properties().clients.can_wait_longer
+            && self.sweep.is_none()
+            && self.options.availability.is_none()
+            && self.workload.name() != Availability.name()
     }
 
     /// The clients that a default `--concurrency` has for kept keys.

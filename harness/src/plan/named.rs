@@ -17,9 +17,9 @@ use targets::program::ProgramCommand;
 use targets::shipped::Shipped;
 use targets::system::{System, is_path};
 use targets::{ImageChoice, Target};
-use workloads::Workload;
 use workloads::commands::Commands;
 use workloads::register::Register;
+use workloads::{Feature, Promises, Workload};
 
 use super::access::AccessArguments;
 use super::own_workload;
@@ -136,6 +136,14 @@ impl Named<dyn Workload> {
             return Err(spelling::unknown("workload", name, &names, Some("workloads")));
         };
         Ok(Self { name: all[at].name().to_owned(), value: all.swap_remove(at).into() })
+    }
+
+    /// The same with the parts for a target that has these features.
+    pub(super) fn with_parts(self, offers: &[Feature], promises: &Promises) -> Self {
+        Self {
+            value: self.fitted(offers, promises).map_or_else(|| self.shared(), Arc::from),
+            name: self.name,
+        }
     }
 
     pub fn of_commands(commands: &Commands) -> Self {

@@ -15,6 +15,7 @@ impl Plan {
         let all = [
             self.unoffered_parts(),
             self.unsent_functions(),
+            self.undemanded_guarantees(),
             self.other_templates(),
             self.keys_beyond_limits(),
             self.outage_note(),
@@ -36,7 +37,6 @@ impl Plan {
         (!parts.is_empty()).then(|| format!("Left out of `{name}` for this system: {}.", parts.join(", ")))
     }
 
-    /// Commands use no client, and a program that serves one workload has only the functions of that.
     fn unsent_functions(&self) -> Option<String> {
         let properties = self.target.properties();
         if self.commands.is_some() || properties.serves_one_workload {
@@ -48,7 +48,7 @@ impl Plan {
             Some(workload) => format!("{} (--workload {})", family.feature, workload.name()),
             None => family.feature.to_string(),
         };
-        let mut unsent = Vec::from_iter(families::unsent(&*self.workload, offers).into_iter().map(of_family));
+        let mut unsent = Vec::from_iter(self.unsent_families().into_iter().map(of_family));
 
         let used = self.workload.used(offers);
         let own = offers
@@ -56,6 +56,16 @@ impl Plan {
             .filter(|feature| matches!(feature, Feature::Function(_)) && !used.contains(feature));
         unsent.extend(own.map(|function| format!("`{function}`")));
         (!unsent.is_empty()).then(|| format!("Offered and not sent: {}.", unsent.join(", ")))
+    }
+
+    fn undemanded_guarantees(&self) -> Option<String> {
+        let promises = self.target.properties().promises;
+        let guarantees = families::undemanded(&*self.workload, &self.usable_features(), &promises);
+
+        let names = Vec::from_iter(guarantees.iter().map(|guarantee| format!("`{guarantee}`")));
+        (!names.is_empty()).then(|| {
+            format!("Not checked, because the description has no such `claim`: {}.", names.join(", "))
+        })
     }
 
     fn other_templates(&self) -> Option<String> {
@@ -115,8 +125,8 @@ mod tests {
     fn parts_that_a_target_does_not_get_are_named() {
         let omissions = |target| format!("{target}: {:?}\n", plan_of(target).unwrap().omissions());
         expect![[r#"
-            raft: ["Offered and not sent: watches (--workload watch)."]
-            etcd: ["Left out of `mixed` for this system: `list-append`, `exactly-once`.", "Offered and not sent: leases (--workload lease), watches (--workload watch)."]
+            raft: []
+            etcd: ["Left out of `mixed` for this system: `list-append`, `exactly-once`."]
             postgres: ["Left out of `mixed` for this system: `exactly-once`."]
         "#]]
         .assert_eq(&["raft", "etcd", "postgres"].map(omissions).concat());

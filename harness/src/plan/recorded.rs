@@ -68,7 +68,7 @@ impl Plan {
             ..Origin::default()
         };
 
-        let unused = self.workload.unused(target.offers());
+        let unused = self.workload.unused(&self.usable_features());
         Record {
             info,
             origin,

@@ -78,7 +78,7 @@ impl Plan {
     fn of_workload(&self) -> Vec<Requirement> {
         let has_faults = !self.nemesis.is_empty();
         let needs = self.workload.requirements(self.time_limit().as_secs_f64());
-        let unused = self.workload.unused(self.target.offers());
+        let unused = self.workload.unused(&self.usable_features());
         let mut all = Requirement::of_workload(&needs, &unused, has_faults);
 
         let has_sessions = matches!(self.claim().parse(), Ok(Claim::Sessions | Claim::Session(_)));

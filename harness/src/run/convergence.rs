@@ -102,6 +102,7 @@ async fn read(load: Arc<Load>, node: NodeId) -> Option<Operation> {
         process: Process(load.process_stride - 1),
         node: Some(node),
         f: invocation.function().to_owned(),
+        key: invocation.key().map(str::to_owned),
         input: invocation.argument(),
         output,
         call,
@@ -124,6 +125,13 @@ fn is_valid(workload: &dyn Workload, mut history: History, reads: Vec<Operation>
     for (index, read) in (next..).zip(reads) {
         history.operations.push(&Operation { index, ..read });
     }
+
+    // More time helps only the parts whose queues are emptied.
+    if let Some(parts) = workload.split(&history) {
+        let mut emptied = parts.into_iter().filter(|part| part.0.properties().is_emptied);
+        return emptied.all(|(part, own)| is_valid(part, own, Vec::new()));
+    }
+
     let checked = workload.check(&history, &Budget::default());
     checked.map_or(true, |findings| findings.iter().all(|found| found.result.outcome == CheckOutcome::Valid))
 }
@@ -139,7 +147,7 @@ pub(super) async fn empty_queues(
     limit: Duration,
     stop: Stop,
     templates: Arc<Vec<Template>>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<Session>> {
     let deadline = Instant::now() + limit;
     loop {
         let mut running = JoinSet::new();
@@ -154,7 +162,7 @@ pub(super) async fn empty_queues(
         sleep(QUEUE_PAUSE).await;
         let is_over = stop.has(Reason::Broken) || Instant::now() > deadline;
         if is_over || has_everything(load.workload.clone(), history, Vec::new()).await {
-            return Ok(());
+            return Ok(sessions);
         }
     }
 }

@@ -4,7 +4,7 @@
 //! workload judges the results, because a mistake in it would look like one of the system.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use checker::{Budget, CheckOutcome, Finding};
 use history::{Clock, History, Operation, Outcome};
@@ -43,7 +43,7 @@ pub(super) async fn call_all(
     for feature in offered {
         for (request, expected) in calls(*feature, offered) {
             let function =
-                if matches!(request, Request::Create { .. }) { "create" } else { request.function() };
+                if matches!(request, Request::Create { .. }) { "create" } else { request.client_function() };
             let Some(exchange) = call_until_expected(&request, &expected, clients).await? else {
                 // The other requests of the feature depend on this one.
                 output.line(function, "not tested: the node stopped accepting writes during the request");
@@ -107,12 +107,15 @@ enum Expected {
     /// A list with this element, or a message with this value.
     #[display("a list with {_0}")]
     With(i64),
+    #[display("true, or a fencing token")]
+    Acquired,
 }
 
 impl Expected {
     fn fits(&self, answer: &Value) -> bool {
         match self {
             Self::Anything => true,
+            Self::Acquired => *answer != false,
             Self::This(value) => value == answer,
             Self::With(element) => answer
                 .as_array()
@@ -165,6 +168,20 @@ fn calls(feature: Feature, offered: &[Feature]) -> Vec<(Request, Expected)> {
             (Request::Deliver(Delivery { key: key("q2"), acknowledges: false }), This(json!(1))),
             (Object::MessageQueue.read("q2"), This(json!(1))),
         ],
+        // Whether two clients exclude each other is a promise of the system, and no property of the client.
+        Feature::Locks => [1, 2]
+            .into_iter()
+            .flat_map(|holder| {
+                let acquire = Request::Acquire { key: key("lock1"), holder, hold: Duration::ZERO };
+                [(acquire, Expected::Acquired), (Request::Release { key: key("lock1"), holder }, Anything)]
+            })
+            .collect(),
+        Feature::Identifiers => vec![(Request::Generate { key: key("id") }, Anything)],
+        Feature::Counters => {
+            let increment = |name, number| (Request::Increment { key: key(name), number }, Anything);
+            let sum = (Request::Sum { key: key("c1") }, This(json!(3)));
+            vec![increment("c1", 5), increment("c2", 1), increment("c1", -2), sum]
+        }
         _ => Vec::new(),
     }
 }

@@ -161,7 +161,8 @@ impl HttpCall {
     pub(super) fn check(&self, function: Function) -> Result<(), String> {
         let Function { name, returns, .. } = function;
         let may_be_absent = matches!(returns, Returns::Integer | Returns::Anything) || name == "delete";
-        let may_mismatch = matches!(returns, Returns::Condition | Returns::Anything) || self.needs_version();
+        let may_mismatch = matches!(returns, Returns::Condition | Returns::Token | Returns::Anything)
+            || self.needs_version();
         let compares = matches!(name, "cas" | "create");
         let misplaced = [
             ("previous", self.previous.is_some() && (!compares || self.needs_version())),

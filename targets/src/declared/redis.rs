@@ -224,7 +224,10 @@ fn observed(function: Function, reply: &Reply) -> Option<Value> {
         (Returns::Elements, Reply::Array(elements)) => {
             elements.iter().map(|element| element.integer().map(Value::from)).collect()
         }
-        (Returns::Condition, Reply::Integer(0) | Reply::Nil) => Some(false.into()),
+        (Returns::Condition | Returns::Token, Reply::Integer(0) | Reply::Nil) => Some(false.into()),
+        (Returns::Token, Reply::Simple(_)) => Some(true.into()),
+        (Returns::Token, reply) => reply.integer().map(Value::from),
+        (Returns::Identifier, Reply::Integer(_) | Reply::Bulk(_)) => reply.json(),
         (Returns::Condition, Reply::Integer(1) | Reply::Simple(_)) => Some(true.into()),
         (Returns::Nothing, Reply::Simple(_) | Reply::Integer(_) | Reply::Bulk(_)) => Some(Value::Null),
         (Returns::Anything, reply) => reply.json(),

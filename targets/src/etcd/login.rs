@@ -94,7 +94,7 @@ impl EtcdClients {
 impl Clients for EtcdClients {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
         let ClientOptions { home, endpoints, reads, .. } = options;
-        let server = self.connector.to(home, endpoints[home]).http(Etcd.request_timeout());
+        let server = self.connector.to(home, endpoints[home]).http(options.timeouts * Etcd.request_timeout());
         let client = Watcher::new(self.of(home, server, *reads == Reads::Local));
 
         Prefixed::around(Box::new(client), &self.prefix)

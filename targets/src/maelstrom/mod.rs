@@ -186,7 +186,11 @@ impl Server for Maelstrom {
 
 impl Clients for Maelstrom {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        Box::new(MaelstromClient::new(options, self.request_timeout(), self.offsets.clone()))
+        Box::new(MaelstromClient::new(
+            options,
+            options.timeouts * self.request_timeout(),
+            self.offsets.clone(),
+        ))
     }
 
     fn take_findings(&self) -> Vec<ClientFinding> {

@@ -124,7 +124,7 @@ impl Clients for PostgresClients {
             destination: self.connector.to(&options.home, options.endpoints[&options.home]),
             schema: self.schema.clone(),
             begin,
-            timeout: Postgres.request_timeout(),
+            timeout: options.timeouts * Postgres.request_timeout(),
             session: None,
         })
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use history::NodeId;
+use history::{Declined, NodeId};
 use internal::text::quoted;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
@@ -212,12 +212,14 @@ struct ProgramClient {
     sent: Vec<u8>,
     /// The answer to it.
     received: Vec<u8>,
+    /// The starts of its program since it has asked for a lock.
+    starts: Option<watch::Receiver<Option<Result<(), String>>>>,
 }
 
 impl ProgramClient {
     fn new(programs: &ClientPrograms, home: &NodeId) -> Self {
         let (programs, home) = (programs.clone(), home.clone());
-        Self { programs, home, program: None, sent: Vec::new(), received: Vec::new() }
+        Self { programs, home, program: None, sent: Vec::new(), received: Vec::new(), starts: None }
     }
 
     /// Sends a call and waits for its answer.
@@ -243,10 +245,22 @@ impl ProgramClient {
     }
 
     async fn perform(&mut self, request: &Request) -> Completion {
+        // A lock may end with the connections of its program, which is no fault of the system.
+        if self.starts.take().is_some_and(|starts| starts.has_changed().unwrap_or(true))
+            && matches!(request, Request::Release { .. })
+        {
+            return Completion::Fail(Declined("the client program that held the lock has ended").to_string());
+        }
+
         let texts = self.programs.0.offer.functions.has(TEXT);
         let call = Call::new(request, texts);
         let function = call.function;
-        match self.call(call).await {
+        let answer = self.call(call).await;
+        if let (Request::Acquire { .. }, Some(running)) = (request, &self.program) {
+            self.starts.insert(running.0.started.clone()).mark_unchanged();
+        }
+
+        match answer {
             Ok(answer) => answer.completion(request, texts).unwrap_or_else(|reason| {
                 let error = ProgramError::Invalid { function, line: quoted(&self.received), reason };
                 unknown(request, self.programs.0.problems.remember(error))

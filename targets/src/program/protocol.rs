@@ -11,7 +11,7 @@ use workloads::{Completion, Feature, Guard, Request, Step, TextAccess};
 use crate::sized;
 
 /// The functions that a client program must offer for a feature. It cannot offer other features.
-const FEATURES: [(Feature, &[&str]); 12] = [
+const FEATURES: [(Feature, &[&str]); 15] = [
     (Feature::Registers, &["read", "write"]),
     (Feature::CompareAndSet, &["cas"]),
     (Feature::Deletes, &["delete"]),
@@ -24,6 +24,9 @@ const FEATURES: [(Feature, &[&str]); 12] = [
     (Feature::Queues, &["enqueue", "dequeue"]),
     (Feature::MessageQueues, &["publish", "receive", "requeue"]),
     (Feature::Logs, &["send", "poll"]),
+    (Feature::Locks, &["acquire", "release"]),
+    (Feature::Identifiers, &["generate"]),
+    (Feature::Counters, &["increment", "sum"]),
 ];
 /// Asks whether the node of the client leads. No workload needs it.
 const LEADER: &str = "leader";
@@ -124,7 +127,7 @@ impl<'a> Call<'a> {
             Request::Transaction { guards, .. } => guards.iter().map(guard).collect(),
             _ => Vec::new(),
         };
-        Self { id: 0, client: None, function: request.function(), key, value, guards }
+        Self { id: 0, client: None, function: request.client_function(), key, value, guards }
     }
 }
 
@@ -227,7 +230,16 @@ pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, I
         | Request::Add { .. }
         | Request::Grant { .. }
         | Request::Enqueue { .. }
+        | Request::Increment { .. }
         | Request::Publish { .. } => Ok(Value::Null),
+        Request::Sum { .. } => expect(value, is_register, "an integer, or null if the counter is absent"),
+        Request::Generate { .. } => {
+            expect(value, |id| id.is_i64() || id.is_u64() || id.is_string(), "an integer or a string")
+        }
+        Request::Acquire { .. } => {
+            let is_result = |result: &Value| result.is_boolean() || is_register(result);
+            expect(value, is_result, "true or a fencing token, or false if the lock is held")
+        }
         Request::Text { access, .. } => match access {
             TextAccess::Read => {
                 let is_text = |value: &Value| value.is_string() || value.is_null();
@@ -236,7 +248,7 @@ pub(crate) fn result(request: &Request, value: Option<Value>) -> Result<Value, I
             TextAccess::Write(_) => Ok(Value::Null),
             TextAccess::Cas { .. } => expect(value, Value::is_boolean, "true or false"),
         },
-        Request::Own { .. } => Ok(value.unwrap_or_default()),
+        Request::Own { .. } | Request::Release { .. } => Ok(value.unwrap_or_default()),
         Request::Read { .. } => expect(value, is_register, "an integer, or null if the key is absent"),
         Request::Dequeue { .. } | Request::Deliver(_) => {
             expect(value, is_register, "an integer, or null if the queue is empty")

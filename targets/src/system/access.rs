@@ -23,7 +23,7 @@ use crate::{Routes, Target};
 /// The environment variable in which a client program gets its access. Arguments are visible to all users.
 const ACCESS_VARIABLE: &str = "SHAKEDOWN_ACCESS";
 
-const KEYS_OF_CLIENTS: [&str; 20] = [
+const KEYS_OF_CLIENTS: [&str; 21] = [
     "name",
     "description",
     "client",
@@ -37,6 +37,7 @@ const KEYS_OF_CLIENTS: [&str; 20] = [
     "settings",
     "workload",
     "claim",
+    "alone",
     "isolation",
     "promise",
     "promise_source",

@@ -41,9 +41,8 @@ impl Clients for TableClients {
     }
 
     fn client(&self, options: &ClientOptions) -> Box<dyn workloads::Client> {
-        let client = self
-            .table
-            .client(self.connector.to(&options.home, options.endpoints[&options.home]), self.timeout);
+        let node = self.connector.to(&options.home, options.endpoints[&options.home]);
+        let client = self.table.client(node, options.timeouts * self.timeout);
         Prefixed::around(client, &self.key_prefix)
     }
 

@@ -18,9 +18,10 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::Spanned;
 use toml::de::DeTable;
-use workloads::Promises;
 use workloads::bytes::Limits;
+use workloads::families::Family;
 use workloads::own::Operation;
+use workloads::{Feature, Promises};
 
 use super::access::ClientAccess;
 use super::action::Action;
@@ -197,10 +198,16 @@ pub(super) struct Description {
     pub(super) allowed_log: Vec<String>,
     /// The consistency level that the system promises for single operations. With `sequential` or a session
     /// guarantee, the default workload is `sessions`. With `eventual` it is `durability`, and nothing more is
-    /// demanded. `message-order` promises that a consumer receives the messages of a publisher in order; a list
-    /// can have it and a level. Default: `linearizable`.
+    /// demanded. A list can have a level and any of these promises: `message-order` (a consumer receives the messages
+    /// of a publisher in order), `exclusive-locks` (a client keeps a lock until it releases it, also under faults),
+    /// `fencing-tokens` (each holder of a lock gets a larger token) and `growing-ids` (each identifier is larger
+    /// than the earlier ones). Default: `linearizable`.
     #[serde(default, deserialize_with = "claim")]
     pub(super) claim: Promises,
+    /// Workloads whose functions the system cannot serve beside others, such as `["queue"]`. `mixed` leaves them
+    /// out, and a campaign gives each a run of its own.
+    #[serde(default, deserialize_with = "alone")]
+    pub(super) alone: Vec<Feature>,
     /// The consistency level that the system promises for transactions. Default: `strict-serializable`.
     #[serde(default, deserialize_with = "isolation")]
     pub(super) isolation: Option<Isolation>,
@@ -566,6 +573,15 @@ pub(super) fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Er
 
 pub(super) fn optional_time<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
     time(from).map(Some)
+}
+
+fn alone<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Feature>, D::Error> {
+    let feature = |name: &String| {
+        let unknown =
+            || D::Error::custom(format!("`{name}` is not a part of `mixed`; see `shakedown list workloads`"));
+        Family::of_workload(name).map(|family| family.feature).ok_or_else(unknown)
+    };
+    Vec::<String>::deserialize(from)?.iter().map(feature).collect()
 }
 
 fn claim<'de, D: Deserializer<'de>>(from: D) -> Result<Promises, D::Error> {

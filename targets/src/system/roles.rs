@@ -52,6 +52,7 @@ const SYSTEM_KEYS: &[&str] = &[
     "options",
     "settings",
     "claim",
+    "alone",
     "isolation",
     "promise",
     "promise_source",

@@ -15,6 +15,8 @@ use super::access::ClientAccess;
 use super::file::{Client, Description, OwnWorkload, Ready};
 use super::template::names;
 use crate::access::{AddressList, Wire};
+use crate::declared::REDEFINABLE;
+use crate::program::Functions;
 use crate::template::RUN;
 use crate::{Configuration, StopSignal};
 
@@ -157,7 +159,8 @@ impl System {
             }
         };
         let shares_set = is_program || shared.iter().any(|name| ["add", "elements"].contains(name));
-        let functions = shared.into_iter().map(|name| Feature::Function(interned(name)));
-        functions.chain(shares_set.then_some(Feature::Set)).collect()
+        let is_shared = |feature: &Feature| Functions::of(*feature).iter().any(|name| shared.contains(name));
+        let features = REDEFINABLE.into_iter().filter(is_shared).chain(shares_set.then_some(Feature::Set));
+        shared.iter().map(|name| Feature::Function(interned(name))).chain(features).collect()
     }
 }

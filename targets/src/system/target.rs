@@ -8,6 +8,7 @@ use std::sync::Arc;
 use history::{NodeId, Roles};
 use toml::Spanned;
 use workloads::bytes::Limits;
+use workloads::families;
 
 use super::file::{Client, Ready};
 use super::running::Nodes;
@@ -43,6 +44,7 @@ impl Target for System {
             clock_offset: self.each_role().filter_map(|role| role.description.clock_offset).min(),
             request_timeout: self.description.request_timeout,
             promises: self.description.claim,
+            alone: &self.description.alone,
             is_colocated: self.description.role.is_colocated,
             is_never_run: self.description.never_run,
             offers: &self.features,
@@ -50,6 +52,7 @@ impl Target for System {
             needs_failover: self.description.needs_failover,
             clients: ClientProperties {
                 declares_functions: true,
+                can_wait_longer: is_table,
                 is_concurrent: self.offer.is_concurrent,
                 shares_set: self.shares_set,
                 lacks_absent: matches!(&self.description.client, Client::Table(table) if table.lacks_absent()),
@@ -216,6 +219,13 @@ impl Target for System {
 
     fn origin(&self) -> String {
         self.path.display().to_string()
+    }
+
+    fn workload_name<'a>(&self, typed: &'a str) -> &'a str {
+        if self.workload_names().contains(&typed) {
+            return typed;
+        }
+        families::meant(typed, &self.features, &self.description.claim)
     }
 
     fn hint(&self, situation: Situation<'_>) -> Option<String> {

@@ -11,8 +11,8 @@ use super::check::check_characters;
 use super::file::{Client, Description, OwnWorkload, TextError};
 use super::template::Template;
 use crate::Configuration;
-use crate::declared::{FUNCTIONS, Table};
-use crate::program::ProgramError;
+use crate::declared::{FUNCTIONS, REDEFINABLE, Table};
+use crate::program::{Functions, ProgramError};
 use crate::template::variable;
 
 impl System {
@@ -55,7 +55,20 @@ impl System {
                 functions.retain(|name| table.entry(name).is_some());
             }
         }
+        self.keep_own_meanings(&functions)?;
         self.features.extend(distinct(functions).into_iter().map(Feature::Function));
+        Ok(())
+    }
+
+    /// A function that a workload of the description calls means what that workload makes of it.
+    fn keep_own_meanings(&mut self, own: &[&str]) -> Result<(), TextError> {
+        for feature in REDEFINABLE {
+            if Functions::of(feature).iter().any(|name| own.contains(name)) {
+                self.features.retain(|offered| *offered != feature);
+            } else if let Client::Table(table) = &mut self.description.client {
+                table.adopt(feature).map_err(|wrong| TextError::at(wrong.0, wrong.1))?;
+            }
+        }
         Ok(())
     }
 }

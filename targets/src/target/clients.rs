@@ -76,6 +76,8 @@ pub struct Routes {
 pub struct ClientProperties {
     /// Whether they declare their functions one by one. Users can then add more, and `try` tests them.
     pub declares_functions: bool,
+    /// Whether they follow [`ClientOptions::timeouts`]. A client program has one time limit for all.
+    pub can_wait_longer: bool,
     /// Whether one program serves all of them.
     pub is_concurrent: bool,
     /// Whether they have a set, but that of all runs.
@@ -119,6 +121,8 @@ pub struct ClientOptions {
     pub isolation: Option<IsolationLevel>,
     /// Whether a request that a follower rejects is sent to the leader that the follower names.
     pub follow_hints: bool,
+    /// How long it waits for a response, in request timeouts.
+    pub timeouts: u32,
 }
 
 /// Something that clients have seen, and that a history cannot express.

@@ -217,7 +217,7 @@ fn workloads_that_can_be_varied() {
     let offers = [Feature::Registers, Feature::Set, Feature::Transactions, Feature::Queues, Feature::Logs];
     let mut names = BTreeMap::<_, Vec<_>>::new();
     for workload in crate::all() {
-        let fitted = workload.fitted(&offers);
+        let fitted = workload.fitted(&offers, &crate::Promises::USUAL);
         let fitted: &dyn Workload = fitted.as_deref().unwrap_or(&*workload);
         let can = (can_vary_values(fitted, &offers), can_vary_key_names(fitted, &offers));
         names.entry(can).or_default().push(workload.name());
@@ -226,8 +226,8 @@ fn workloads_that_can_be_varied() {
         format!("values {values}, key names {keys}: {}\n", names.join(" "))
     };
     expect![[r#"
-        values false, key names false: set queue message-queue ordered-message-queue unique-ids write-skew log membership echo unordered-ids broadcast g-set g-counter pn-counter
-        values false, key names true: list-append rw-register bank counter lock lease long-fork watch exactly-once
-        values true, key names true: mixed register sessions durability agreement availability
+        values false, key names false: mixed set queue message-queue ordered-message-queue unique-ids write-skew log membership echo unordered-ids broadcast g-set g-counter pn-counter
+        values false, key names true: list-append rw-register bank counter lock exclusive-lock fenced-lock fencing-tokens lease long-fork watch exactly-once
+        values true, key names true: register sessions durability agreement availability
     "#]].assert_eq(&names.iter().map(line).collect::<String>());
 }

@@ -80,9 +80,11 @@ pub(super) fn of_function(reader: &mut Reader<'_>, function: &str, path: &str) -
         // Validators see a TOML date as a string.
         "date" => Shape::String.called("date"),
         "claim" => {
-            let names = Claim::ALL.map(Claim::name).into_iter().chain(["eventual", "message-order"]);
+            let others = ["eventual", "message-order", "exclusive-locks", "fencing-tokens", "growing-ids"];
+            let names = Claim::ALL.map(Claim::name).into_iter().chain(others);
             Shape::Names(names.map(str::to_owned).collect()).or_list()
         }
+        "alone" => Shape::String.list(),
         "isolation" => Shape::Names(Isolation::ALL.map(|level| level.name().to_owned()).into()),
         "known" => reader.named("Fields", &format!("{path}[]"))?.list(),
         _ => bail!("the function `{function}` needs an entry in by_hand.rs"),

@@ -12,6 +12,7 @@ use nemesis::{Kind, Nemesis};
 use strum::VariantArray;
 use targets::DefaultFaults;
 use workloads::availability::Availability;
+use workloads::families;
 use workloads::{Variation, Workload};
 
 use crate::campaign::cells::PlannedCell;
@@ -208,7 +209,10 @@ impl<'a> Space<'a> {
 
         let target = self.plan.target.clone();
         let mut others = Vec::new();
-        for workload in own_workload::all_of(&*target).iter().filter(|workload| workload.name() != own) {
+
+        // A name that means another workload would demand more than that of itself.
+        let is_other = |name: &str| name != own && target.workload_name(name) == name;
+        for workload in own_workload::all_of(&*target).iter().filter(|workload| is_other(workload.name())) {
             let options = Arguments { workload: Some(workload.name().to_owned()), ..Arguments::default() };
             if self.planned(&options).is_ok() {
                 let obstacle = self.unpromised(&**workload);
@@ -240,7 +244,7 @@ impl<'a> Space<'a> {
         let mut promises = target.properties().promises;
         promises.is_eventual |=
             promises.level.is_none() && self.plan.workload.name() == checker::durability::NAME;
-        promises.obstacle(workload, target.offers())
+        families::obstacle(workload, target.offers(), &promises)
     }
 
     /// With each workload: the variations of data together, those of clients together, and then each alone.

@@ -3,16 +3,14 @@
 use anyhow::ensure;
 use targets::Target;
 use workloads::commands::Commands;
+use workloads::families::{self, FAMILIES, Family};
 use workloads::register::Register;
 use workloads::sessions::Sessions;
 use workloads::{Feature, Workload};
 
 use super::Arguments;
 use crate::exit::usage;
-use crate::plan::{Named, Plan, applicable, commands, own_workload, sweep};
-
-const MESSAGE_QUEUE: &str = "message-queue";
-const ORDERED_MESSAGE_QUEUE: &str = "ordered-message-queue";
+use crate::plan::{Named, Plan, applicable, combination, commands, own_workload, sweep};
 
 impl Arguments {
     /// The workload, and its commands if it has any.
@@ -21,14 +19,19 @@ impl Arguments {
         target: &dyn Target,
         seed: u64,
     ) -> anyhow::Result<(Named<dyn Workload>, Option<Commands>)> {
+        let circumstances = combination::circumstances(target, &self.options, self.sweep.crashes);
+        let combinable = combination::combinable(target, &circumstances);
+
         let shell = self.options.commands.shell(None)?;
         let workload = match (&shell, self.workload.as_deref()) {
             (Some(shell), typed) => commands::shell_workload(shell, typed)?,
             (None, Some(name)) => {
                 Named::of_target(target, name).map_err(|why| usage(format!("--workload: {why}")))?
             }
-            (None, None) if self.sweep.crashes => sweep::noticing_losses(target, default_workload(target)?),
-            (None, None) => default_workload(target)?,
+            (None, None) if self.sweep.crashes => {
+                sweep::noticing_losses(target, default_workload(target, &combinable)?)
+            }
+            (None, None) => default_workload(target, &combinable)?,
         };
 
         let commands = self.options.commands.planned(shell, (target, workload.name()), seed)?;
@@ -37,48 +40,74 @@ impl Arguments {
         ensure!(commands.is_none() || !self.sweep.crashes, usage(format!("`{workload}` is commands: {why}")));
 
         applicable::features(target, &*workload)?;
-        Ok((workload, commands))
+        ensure!(
+            !workload.has_parts() || workload.lacks(&combinable).is_empty(),
+            usage(format!("--workload {workload}: with these options too few of its parts can run together"))
+        );
+        Ok((workload.with_parts(&combinable, &target.properties().promises), commands))
     }
 }
 
-/// The first workload that the target supports and that can be checked for its claim. A program of the user answers the requests
-/// of one workload only.
-fn default_workload(target: &dyn Target) -> anyhow::Result<Named<dyn Workload>> {
+/// The first workload that the target supports and that can be checked for its claim, or another one of the same family that demands
+/// what is promised. A program of the user answers the requests of one workload only.
+fn default_workload(target: &dyn Target, combinable: &[Feature]) -> anyhow::Result<Named<dyn Workload>> {
     if target.properties().serves_one_workload {
         let supported = applicable::supported(target);
         return Err(usage(format!("--workload: say what your program does: {supported}")));
     }
-    let all = own_workload::all_of(target);
+
+    let offers = target.offers();
     let promises = target.properties().promises;
-    let is_own = |workload: &dyn Workload| target.configuration().workload_names().contains(&workload.name());
-    let fits = |workload: &dyn Workload| {
-        target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
+    let all = own_workload::all_of(target);
+    let fits = |workload: &&dyn Workload| {
+        is_possible(target, *workload) && (!workload.has_parts() || workload.lacks(combinable).is_empty())
+    };
+    let first = all.iter().map(|workload| &**workload).find(fits).unwrap_or(&*all[0]);
+
+    let of_family = |family: &Family| family.workload(offers, &promises);
+    let name = if target.configuration().workload_names().contains(&first.name()) {
+        first.name()
+    } else if let Some(eventual) = FAMILIES.iter().find_map(of_family).filter(|_| promises.is_eventual) {
+        eventual.name()
+    } else if first.name() == Register.name() && promises.weaker_level().is_some() {
+        // Without real time, only unique values show which write a read has returned.
+        Sessions.name()
+    } else {
+        Family::of_workload(first.name()).and_then(of_family).unwrap_or(first).name()
     };
 
-    let first = all.iter().map(|workload| &**workload).find(|workload| fits(*workload));
-    let name = match first.unwrap_or(&*all[0]) {
-        own if is_own(own) => own.name(),
-        _ if promises.is_eventual && target.offers().contains(&Feature::Registers) => {
-            checker::durability::NAME
-        }
-        // Without real time, only unique values show which write a read has returned.
-        first if first.name() == Register.name() && promises.weaker_level().is_some() => Sessions.name(),
-        first if first.name() == MESSAGE_QUEUE && promises.orders_messages => ORDERED_MESSAGE_QUEUE,
-        first => first.name(),
-    };
-    Ok(Named::of_target(target, name).expect("invariant: it is one of all"))
+    let workload = Named::of_target(target, name).expect("invariant: it is one of all");
+    if let Some(guarantee) = families::unclaimed(&*workload, offers, &promises).first() {
+        let advice =
+            format!("add `claim = \"{guarantee}\"` if the system promises that, or use --workload {name}");
+        return Err(usage(format!(
+            "{}: nothing is promised of what the client offers; {advice}",
+            target.origin()
+        )));
+    }
+    Ok(workload)
+}
+
+fn is_possible(target: &dyn Target, workload: &dyn Workload) -> bool {
+    target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
 }
 
 impl Plan {
     /// The default of earlier versions, if that was another workload. Campaigns of that time know its runs by this name.
     pub(crate) fn former_default_workload(&self) -> Option<&'static str> {
-        match self.workload.name() {
-            _ if self.own_workload().is_some() || self.commands.is_some() => None,
-            ORDERED_MESSAGE_QUEUE => Some(MESSAGE_QUEUE),
-            _ if self.workload.has_parts() && !self.target.offers().contains(&Feature::Set) => {
-                Some(Register.name())
-            }
-            _ => None,
+        if self.own_workload().is_some() || self.commands.is_some() {
+            return None;
         }
+
+        // It was the first possible one, and `mixed` needed registers and a set.
+        let had_mixed =
+            [Feature::Registers, Feature::Set].iter().all(|one| self.target.offers().contains(one));
+        let is_first = |workload: &&dyn Workload| {
+            is_possible(&*self.target, *workload) && (had_mixed || !workload.has_parts())
+        };
+        let former = workloads::all().iter().map(|workload| &**workload).find(is_first)?.name();
+
+        let has_changed = self.workload.name() != former && self.workload.name() != Sessions.name();
+        (has_changed && !self.workload.properties().reads_back).then_some(former)
     }
 }

@@ -191,7 +191,13 @@ impl Run<'_> {
         let stop = self.stop.clone();
 
         self.recorder.phase(RunPhase::FinalReads).await;
-        let templates = Arc::new(self.final_templates(load, used).await?);
+        let mut templates = self.final_templates(load, used).await?;
+
+        // Followers may serve reads and refuse changes. So the changes of parts come first, and their own checks judge them.
+        let is_change =
+            |template: &mut Template| load.workload.has_parts() && !template.is_read(&load.offers);
+        let changes = Arc::new(Vec::from_iter(templates.extract_if(.., is_change)));
+        let templates = Arc::new(templates);
 
         // A process that has ended would let every attempt fail.
         let processes = &cluster.processes;
@@ -213,11 +219,16 @@ impl Run<'_> {
 
             let open = |(i, node): (u32, NodeId)| Session::open(load.clone(), load.clients() + i, node, true);
             let sessions = nodes.into_iter().map(open).collect();
-            let sessions = self.settle(load, used, &reads, sessions).await?;
+            let mut sessions = self.settle(load, used, &reads, sessions).await?;
 
             if properties.is_emptied || has_late_messages {
                 let limit = if properties.is_emptied { limit } else { convergence::WITHOUT_READS };
-                return empty_queues(load, sessions, &history, limit, reads.stop, reads.templates).await;
+                return empty_queues(load, sessions, &history, limit, reads.stop, reads.templates)
+                    .await
+                    .map(drop);
+            }
+            if !changes.is_empty() {
+                sessions = empty_queues(load, sessions, &history, limit, reads.stop.clone(), changes).await?;
             }
             let working = reads.clone().perform(sessions).await?;
             self.read_added_keys(load, reads, &working).await

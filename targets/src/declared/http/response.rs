@@ -173,8 +173,10 @@ impl Response<'_> {
         match self.function.returns {
             Returns::Nothing => None,
             Returns::Condition => self.call.previous.clone(),
-            Returns::Anything => self.call.value.clone(),
-            Returns::Integer | Returns::Elements => Some(self.call.value.clone().unwrap_or_default()),
+            Returns::Anything | Returns::Token => self.call.value.clone(),
+            Returns::Integer | Returns::Elements | Returns::Identifier => {
+                Some(self.call.value.clone().unwrap_or_default())
+            }
         }
     }
 
@@ -195,7 +197,8 @@ impl Response<'_> {
         let found = match self.function.returns {
             Returns::Condition => self.has_matched(&place).map(Value::from),
             Returns::Elements => place.elements(&answer.body, values),
-            Returns::Integer => place.find(&answer.body, values).as_ref().and_then(integer),
+            Returns::Integer | Returns::Token => place.find(&answer.body, values).as_ref().and_then(integer),
+            Returns::Identifier => place.find(&answer.body, values).and_then(identifier),
             Returns::Anything | Returns::Nothing => place.result(&answer.body, values),
         };
         found.ok_or_else(|| unreadable(&answer.body))
@@ -263,6 +266,11 @@ impl HttpCall {
         let others = [(Meaning::Fail, &self.fail), (Meaning::Info, &self.info)];
         negative.into_iter().chain(others).chain(self.ok.iter().map(|ok| (Meaning::Ok, ok)))
     }
+}
+
+/// An empty body or field is no identifier, and would look like one that was returned twice.
+fn identifier(found: Value) -> Option<Value> {
+    integer(&found).map(Value::from).or_else(|| (!found.is_null() && found != "").then_some(found))
 }
 
 /// Whether an answer that was cut off would have been noticed. Without a length, the end of the connection ends the body.
