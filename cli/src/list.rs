@@ -134,7 +134,10 @@ pub(super) fn settings(target: Option<&dyn Target>) -> anyhow::Result<Rows> {
 fn supported(target: &dyn Target) -> Rows {
     let row = |workload: &dyn Workload| {
         let missing = target.lacks(workload);
-        let text = if missing.is_empty() {
+        let meant = target.workload_name(workload.name());
+        let text = if meant != workload.name() {
+            format!("for this system the same as {meant}")
+        } else if missing.is_empty() {
             workload.description().to_owned()
         } else if target.properties().clients.declares_functions {
             needed_functions(workload, &missing)
@@ -155,7 +158,10 @@ fn needed_functions(workload: &dyn Workload, missing: &[Feature]) -> String {
     };
     let compares_replicas = workload.requirements(0.0).replicas;
     if compares_replicas || missing.iter().any(|feature| Functions::of(*feature).is_empty()) {
-        return "only for targets that are part of shakedown".to_owned();
+        return match workload.native() {
+            Some(native) => format!("the client would have to offer {}", quoted(&[native])),
+            None => "only for targets that are part of shakedown".to_owned(),
+        };
     }
     let native = workload.native().map(|native| format!("{}, or ", quoted(&[native])));
     format!("the client would have to offer {}{}", native.unwrap_or_default(), quoted(missing))

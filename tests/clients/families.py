@@ -1,4 +1,4 @@
-"""A client whose store is its own memory, with a lock, identifiers, counters and queues: `families.py FUNCTIONS BUG`."""
+"""A client whose store is its own memory, with a lock, identifiers, counters and queues: `families.py FUNCTIONS BUG NODE`."""
 
 import itertools
 import json
@@ -37,7 +37,7 @@ def perform(function: str, key: str, value: Any) -> Any:
             registers[key] = value
         case "acquire":
             return acquire(key, value)
-        case "release":
+        case "release" if BUG != "never-free":
             return holders.pop(key, None) == value
         case "generate":
             return generate()
@@ -54,9 +54,20 @@ def perform(function: str, key: str, value: Any) -> Any:
     return None
 
 
+def fails(operation: dict[str, Any]) -> bool:
+    if BUG == "follower" and sys.argv[3] != "n1":
+        return True
+    # Only the final operations have this holder.
+    is_final = operation["f"] == "acquire" and operation["value"] == 2**32 - 1
+    return BUG == f"no-{operation['f']}" or (BUG == "no-final-lock" and is_final)
+
+
 input()
 print(json.dumps({"shakedown": 1, "functions": FUNCTIONS, "concurrent": True}), flush=True)
 for line in sys.stdin:
     operation = json.loads(line)
+    if fails(operation):
+        print(json.dumps({"id": operation["id"], "type": "fail", "error": "refused"}), flush=True)
+        continue
     result = perform(operation["f"], operation.get("key", ""), operation.get("value"))
     print(json.dumps({"id": operation["id"], "type": "ok", "value": result}), flush=True)

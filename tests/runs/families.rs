@@ -1,6 +1,6 @@
 //! A default run sends all that a client offers, and demands what its description promises.
 
-use checker::RunOutcome::{Valid, Violation};
+use checker::RunOutcome::{Unknown, Valid, Violation};
 use history::Nanos;
 
 use crate::common::{Folder, assert_has};
@@ -10,14 +10,15 @@ const ALL: &str = "read,write,acquire,release,generate,increment,sum,enqueue,deq
 const RUN: &str = "run store.toml --time-limit 2s --rate 400 --seed 1";
 
 fn store(functions: &str, bug: &str, keys: &str) -> Folder {
-    let client = format!("client = ['python3', 'families.py', '{functions}', '{bug}']");
-    let dir = described("none", &format!("nodes = 1\nfaults = []\n{client}\n{keys}"));
+    let client = format!("client = ['python3', 'families.py', '{functions}', '{bug}', '{{name}}']");
+    let nodes = if bug == "follower" { 2 } else { 1 };
+    let dir = described("none", &format!("nodes = {nodes}\nfaults = []\n{client}\n{keys}"));
     dir.write("families.py", include_str!("../clients/families.py"));
     dir
 }
 
 fn failed_checks(dir: &Folder, options: &str) -> Vec<String> {
-    let checks = dir.judged(Violation, &format!("{RUN} {options}")).checks.into_iter();
+    let checks = dir.judged(Violation, format!("{RUN} {options}").trim_end()).checks.into_iter();
     checks.filter(|check| check.outcome == checker::CheckOutcome::Violation).map(|check| check.name).collect()
 }
 
@@ -29,7 +30,10 @@ fn correct_client_passes_all_families_and_all_promises() {
     let reason = dir.judged(Valid, RUN).reason;
     assert_has(&reason, &["linearizable of queue", "linearizable of counter", "growing-ids", "lock"]);
     dir.run(0, &format!("check {}", dir.latest().history().display()));
-    assert_has(&dir.run(0, "try store.toml"), &["acquire", "generate", "increment"]);
+
+    // Its only bug is that it has no server.
+    let tried = dir.run(1, "try store.toml");
+    assert_has(&tried, &["acquire →", "generate →", "sum →", "Address BUG", "Found a bug"]);
 }
 
 #[test]
@@ -51,6 +55,27 @@ fn exclusion_is_demanded_only_if_it_is_claimed_or_named() {
 
     assert_eq!(failed_checks(&store(ALL, "two-holders", "claim = 'exclusive-locks'"), ""), ["lock"]);
     assert_has(&store("acquire,release", "none", "").run(2, RUN), &["nothing is promised"]);
+}
+
+#[test]
+fn part_that_was_not_tested_is_not_valid() {
+    for (bug, cause) in
+        [("no-increment", "No `add` of `counter` succeeded"), ("never-free", "no lock was acquired twice")]
+    {
+        assert_has(&store(ALL, bug, "claim = 'fencing-tokens'").judged(Unknown, RUN).reason, &[cause]);
+    }
+}
+
+#[test]
+fn claim_without_its_functions_is_named() {
+    let dir = store("acquire,generate", "none", "claim = 'exclusive-locks'");
+    assert_has(&dir.run(0, RUN), &["Claimed and not tested", "`exclusive-locks`"]);
+}
+
+#[test]
+fn weak_claim_leaves_the_identifiers_to_test() {
+    let dir = store("acquire,release,generate", "same-id", "claim = 'sequential'");
+    assert_eq!(failed_checks(&dir, ""), ["unique-ids"]);
 }
 
 #[test]
@@ -94,6 +119,7 @@ mod long {
     use super::*;
 
     #[test]
+    #[ignore = "part of `cargo xtask ci`"]
     fn tokens_and_growth_are_demanded_only_if_they_are_claimed() {
         for (bug, claim, check) in
             [("same-token", "fencing-tokens", "lock"), ("falling-id", "growing-ids", "growing-ids")]
@@ -104,6 +130,22 @@ mod long {
     }
 
     #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn part_that_does_not_work_at_the_end_is_not_valid() {
+        assert_has(&store(ALL, "no-final-lock", "").judged(Unknown, RUN).reason, &["No final `acquire`"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn followers_may_refuse_locks_and_identifiers() {
+        let dir = store("acquire,release,generate", "follower", "claim = 'fencing-tokens'");
+        for workload in ["mixed", "lock", "unique-ids"] {
+            dir.judged(Valid, &format!("{RUN} --workload {workload}"));
+        }
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
     fn default_run_finds_a_lost_message() {
         assert_eq!(failed_checks(&store(ALL, "lost-publish", ""), ""), ["message-queue"]);
     }

@@ -180,29 +180,53 @@ type Tallies = BTreeMap<String, Tally>;
 
 /// What the history of a run of this workload has not tested.
 pub fn missing(workload: &dyn Workload, history: &History) -> Vec<Caveat> {
-    let tallies = tallies(&history.operations);
-    let ok = |function: &str| successes(&tallies, function);
+    // Parts have functions of the same name, and the success of one says nothing about another.
+    if let Some(parts) = workload.split(history) {
+        return parts.iter().flat_map(|part| of_part(part.0, &part.1.operations)).collect();
+    }
 
     // The coverage explains such a run.
-    let required = workload.requirements(0.0).functions;
-    let never_succeeds = |(function, _): &(&str, u64)| tallies.contains_key(*function) && ok(function) == 0;
-    if tallies.is_empty() || required.iter().any(never_succeeds) {
+    let tallies = tallies(&history.operations);
+    if tallies.is_empty() || never_succeeded(workload, &tallies).is_some() {
         return Vec::new();
     }
     if workload.needs().iter().any(|feature| matches!(feature, Feature::Function(_))) {
         return of_own_workload(&tallies);
     }
+    missing_results(workload, &history.operations, &tallies)
+}
 
-    // Parts have functions of the same name, and the success of one says nothing about another.
-    match workload.split(history) {
-        Some(parts) => parts.iter().flat_map(of_part).collect(),
-        None => missing_results(workload, &history.operations, &tallies),
+/// The coverage counts only the usual functions, and only the last final read of each node.
+fn of_part(part: &dyn Workload, operations: &Operations) -> Vec<Caveat> {
+    let tallies = tallies(operations);
+    let name = part.name();
+    let untested = |what: String, error: &Option<String>| {
+        let error = quoted(error.as_deref().unwrap_or_default().as_bytes());
+        vec![Caveat::Untested {
+            detail: format!("No {what} of `{name}` succeeded; the first error was {error}."),
+        }]
+    };
+
+    if let Some(function) = never_succeeded(part, &tallies) {
+        return untested(format!("`{function}`"), &tallies[function].first_error);
+    }
+    match failed_end(operations) {
+        Some(first) => untested(format!("final `{}`", first.f), &first.error),
+        None => missing_results(part, operations, &tallies),
     }
 }
 
-fn of_part(part: &(&dyn Workload, History)) -> Vec<Caveat> {
-    let operations = &part.1.operations;
-    missing_results(part.0, operations, &tallies(operations))
+/// The first final operation, if none has succeeded through any node.
+pub fn failed_end(operations: &Operations) -> Option<Operation> {
+    let positions = || (0..operations.len()).filter(|at| operations.is_final(*at));
+    let has_failed = positions().all(|at| operations.outcome(at) != Outcome::Ok);
+    positions().next().filter(|_| has_failed).map(|at| operations.get(at))
+}
+
+/// A function that the workload requires, and that was sent in vain.
+fn never_succeeded(workload: &dyn Workload, tallies: &Tallies) -> Option<&'static str> {
+    let mut required = workload.requirements(0.0).functions.into_iter().map(|required| required.0);
+    required.find(|function| tallies.contains_key(*function) && successes(tallies, function) == 0)
 }
 
 fn successes(tallies: &Tallies, function: &str) -> usize {

@@ -304,6 +304,13 @@ pub fn undemanded(workload: &dyn Workload, offers: &[Feature], promises: &Promis
     distinct(members.flat_map(|member| member.unclaimed(&promises)))
 }
 
+/// What is claimed of functions that the client does not offer.
+pub fn untestable(offers: &[Feature], promises: &Promises) -> Vec<Guarantee> {
+    let families = FAMILIES.iter().filter(|family| !offers.contains(&family.feature));
+    let demands = families.flat_map(|family| family.members).flat_map(|member| member.demands);
+    distinct(demands.copied().filter(|guarantee| promises.has(*guarantee)))
+}
+
 #[cfg(test)]
 mod tests {
     use Feature::{Counters, Identifiers, Lists, Locks, MessageQueues, Queues, Registers, Set, Transactions};

@@ -339,7 +339,8 @@ mod tests {
             linearizable of counter: Valid
             unique-ids: Valid
             strict-serializable: Valid
-        "#]].assert_eq(&findings(&offers, "", Defect::None));
+        "#]]
+        .assert_eq(&findings(&offers, "", Defect::None));
         expect![[r#"
             linearizable of register: Violation
             set-full: Violation
@@ -353,7 +354,8 @@ mod tests {
             growing-ids: Violation
             lock: Violation
             strict-serializable: Violation
-        "#]].assert_eq(&findings(&offers, claim, Defect::Forgets));
+        "#]]
+        .assert_eq(&findings(&offers, claim, Defect::Forgets));
     }
 
     #[test]

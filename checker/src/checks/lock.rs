@@ -65,14 +65,18 @@ fn check(promises: Option<LockPromises>, history: &History, budget: &Budget) -> 
     }
     Ok(inspect("lock", history, budget, |inspection| {
         let is_held = locks.values.iter().any(|lock| !lock.holds.is_empty());
-        let has_tokens = locks.values.iter().any(|lock| !lock.acquires.is_empty());
+        let most_grants = locks.values.iter().map(|lock| lock.grants).max().unwrap_or(0);
+        let most_tokens = locks.values.iter().map(|lock| lock.acquires.len()).max().unwrap_or(0);
         locks.into_entries().try_for_each(|(key, lock)| lock.judge(key, inspection))?;
 
-        if promises.is_some_and(|promises| promises.has_fencing_tokens) && !has_tokens {
-            return Ok(Some("no acquire returned a fencing token".to_owned()));
+        match promises {
+            Some(_) if most_grants < 2 => doubt_if(true, "no lock was acquired twice"),
+            Some(promises) if promises.has_fencing_tokens && most_tokens < 2 => {
+                doubt_if(true, "no lock returned two fencing tokens")
+            }
+            Some(promises) if !promises.is_exclusive => Ok(None),
+            _ => doubt_if(!is_held, "no process acquired a lock and released it"),
         }
-        let needs_holds = promises.is_none_or(|promises| promises.is_exclusive);
-        doubt_if(needs_holds && !is_held, "no process acquired a lock and released it")
     }))
 }
 
@@ -106,6 +110,8 @@ struct Lock {
     /// Processes that acquired the lock and have not released it, with the positions of the acquires.
     holders: FxHashMap<Process, usize>,
     holds: Vec<Hold>,
+    /// The acquires that succeeded, and those of them that have a token.
+    grants: usize,
     acquires: Vec<Numbered>,
     adds: Vec<Numbered>,
 }
@@ -118,6 +124,7 @@ impl Lock {
         match row.function() {
             "acquire" if is_done => {
                 self.holders.insert(process, row.at);
+                self.grants += 1;
                 if promises.is_none_or(|promises| promises.has_fencing_tokens) {
                     self.acquires.extend(token(row, row.output)?);
                 }

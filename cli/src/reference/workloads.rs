@@ -44,7 +44,8 @@ fn add_workload(page: &mut Page, workload: &dyn Workload) {
 
     let targets = targets::all();
     let supporting = targets.iter().filter(|target| supports(target.as_ref(), workload));
-    facts.push(format!("Built-in targets: {}", codes(supporting.map(|target| target.name()))));
+    let supporting = codes(supporting.map(|target| target.name()));
+    facts.extend((!supporting.is_empty()).then(|| format!("Built-in targets: {supporting}")));
     facts.push(format!("Default rate: {} operations per second", properties.default_rate));
 
     facts.extend(properties.mistakes_stale_read_for.map(|mistake| {

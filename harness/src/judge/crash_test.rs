@@ -35,7 +35,7 @@ fn verdict(paths: &RunPaths, record: Record) -> anyhow::Result<(Verdict, Vec<Inc
     ensure!(sweep.schema == Sweep::SCHEMA, "{} was written by a later version of shakedown", path.display());
 
     let of_options = super::typed_options::of_crash_test(&record, &sweep);
-    let Record { info, origin, .. } = record;
+    let Record { info, origin, omissions, .. } = record;
 
     let anomalies: Vec<Anomaly> = sweep.violations().map(anomaly).collect();
     let is_listed = origin.requirements.is_some();
@@ -74,7 +74,7 @@ fn verdict(paths: &RunPaths, record: Record) -> anyhow::Result<(Verdict, Vec<Inc
     let mut incidents = Incidents::default();
     incidents.extend(sweep.findings.iter().map(CrashFinding::incident).chain(sweep.incidents));
     let mut decision = Decision::of_states(undecided, sweep.error, &results, incidents.clone(), summary);
-    decision.remarks.extend(of_options);
+    decision.remarks.extend(omissions.into_iter().chain(of_options));
     let mut verdict = decision.render();
 
     let is_open = matches!(verdict.outcome, RunOutcome::Unknown | RunOutcome::Infrastructure);

@@ -32,12 +32,17 @@ pub(crate) async fn follower_refusals(load: &Arc<Load>, cluster: &RunCluster) ->
     let first = first.and_then(|template| Observed::default().resolve(&template));
     let first = first.map(|invocation| invocation.for_target(&load.offers));
 
+    let own_key = |object| {
+        let mut key = format!("{OWN_KEY}-{object}");
+        key.drain(..key.len().saturating_sub(cluster.target.key_room().max(1)));
+        key
+    };
     let read = Invocation::Request(match (&first, cluster.own_read()) {
-        // Draining a queue changes it, so even followers that serve reads may refuse that.
-        (Some(Invocation::Request(Request::Dequeue { .. })), _) => {
-            let mut key = format!("{OWN_KEY}-queue");
-            key.drain(..key.len().saturating_sub(cluster.target.key_room().max(1)));
-            Request::Dequeue { key }
+        // These are changes, so even followers that serve reads may refuse them.
+        (Some(Invocation::Request(Request::Dequeue { .. })), _) => Request::Dequeue { key: own_key("queue") },
+        (Some(Invocation::Request(Request::Generate { .. })), _) => Request::Generate { key: own_key("id") },
+        (Some(Invocation::Request(Request::Acquire { holder, .. })), _) => {
+            Request::Acquire { key: own_key("lock"), holder: *holder, hold: Duration::ZERO }
         }
         (_, Some(request)) => request.clone(),
         (_, None) => return Vec::new(),
@@ -91,7 +96,14 @@ impl Round {
         let ask = |node: &NodeId| {
             let mut client = (load.connect)(node, true);
             let read = read.clone();
-            async move { (read.perform(&mut *client).await, start.elapsed()) }
+            async move {
+                let completion = read.perform(&mut *client).await;
+                let duration = start.elapsed();
+                if let Some((_, release)) = read.release(&completion) {
+                    release.perform(&mut *client).await;
+                }
+                (completion, duration)
+            }
         };
         let requests: JoinSet<_> = cluster.serving.iter().map(ask).collect();
 

@@ -166,6 +166,7 @@ impl Session {
     /// Performs an operation as a worker does. Returns whether it writes, and its result; `None` if it is skipped.
     pub(crate) async fn perform_once(&mut self, template: &Template) -> Option<(bool, Completion)> {
         let invocation = self.observed.resolve(template).filter(|_| self.load.is_wanted(template))?;
+        let invocation = invocation.for_target(&self.load.offers);
         if self.is_needless(&invocation) {
             return None;
         }

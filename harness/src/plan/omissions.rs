@@ -1,10 +1,10 @@
 //! The parts of its workload that a run leaves out without being asked to. A valid verdict names them.
 
 use nemesis::Kind;
-use workloads::Feature;
 use workloads::commands::Source;
 use workloads::families::{self, Family};
 use workloads::kept::{self, StepKeys};
+use workloads::{Feature, Guarantee};
 
 use super::Plan;
 use crate::files;
@@ -16,6 +16,7 @@ impl Plan {
             self.unoffered_parts(),
             self.unsent_functions(),
             self.undemanded_guarantees(),
+            self.untestable_guarantees(),
             self.other_templates(),
             self.keys_beyond_limits(),
             self.outage_note(),
@@ -61,11 +62,12 @@ impl Plan {
     fn undemanded_guarantees(&self) -> Option<String> {
         let promises = self.target.properties().promises;
         let guarantees = families::undemanded(&*self.workload, &self.usable_features(), &promises);
+        listed("Not checked, because the description has no such `claim`", &guarantees)
+    }
 
-        let names = Vec::from_iter(guarantees.iter().map(|guarantee| format!("`{guarantee}`")));
-        (!names.is_empty()).then(|| {
-            format!("Not checked, because the description has no such `claim`: {}.", names.join(", "))
-        })
+    fn untestable_guarantees(&self) -> Option<String> {
+        let guarantees = families::untestable(self.target.offers(), &self.target.properties().promises);
+        listed("Claimed and not tested, because the client lacks a function", &guarantees)
     }
 
     fn other_templates(&self) -> Option<String> {
@@ -113,6 +115,11 @@ impl Plan {
         let left_out = Vec::from_iter(left_out);
         (!left_out.is_empty()).then(|| format!("Left out: {}.", left_out.join("; ")))
     }
+}
+
+fn listed(why: &str, guarantees: &[Guarantee]) -> Option<String> {
+    let names = Vec::from_iter(guarantees.iter().map(|guarantee| format!("`{guarantee}`")));
+    (!names.is_empty()).then(|| format!("{why}: {}.", names.join(", ")))
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::template::Observed;
-use workloads::{Completion, Template, Workload};
+use workloads::{Completion, Template, Workload, evidence};
 
 use crate::load::stop::{Reason, Stop};
 use crate::load::{Load, Session, join};
@@ -126,8 +126,12 @@ fn is_valid(workload: &dyn Workload, mut history: History, reads: Vec<Operation>
         history.operations.push(&Operation { index, ..read });
     }
 
-    // More time helps only the parts whose queues are emptied.
+    // More time helps only the parts whose changes have failed, or whose queues are emptied.
     if let Some(parts) = workload.split(&history) {
+        if parts.iter().any(|part| evidence::failed_end(&part.1.operations).is_some()) {
+            return false;
+        }
+
         let mut emptied = parts.into_iter().filter(|part| part.0.properties().is_emptied);
         return emptied.all(|(part, own)| is_valid(part, own, Vec::new()));
     }

@@ -189,7 +189,8 @@ fn calls(feature: Feature, offered: &[Feature]) -> Vec<(Request, Expected)> {
 /// The functions that the client would have to offer for further workloads, with these workloads.
 pub(super) fn missing(target: &dyn Target) -> Vec<(String, Vec<&'static str>)> {
     let mut all: Vec<(String, Vec<&'static str>)> = Vec::new();
-    for workload in own_workload::all_of(target) {
+    let is_itself = |name| target.workload_name(name) == name;
+    for workload in own_workload::all_of(target).into_iter().filter(|workload| is_itself(workload.name())) {
         let lacks = workload.native().map_or_else(|| target.lacks(&*workload), |native| vec![native]);
         let possible = lacks.iter().all(|feature| !Functions::of(*feature).is_empty());
         if target.lacks(&*workload).is_empty() || !possible || workload.requirements(0.0).replicas {

@@ -59,12 +59,20 @@ fn default_workload(target: &dyn Target, combinable: &[Feature]) -> anyhow::Resu
     let offers = target.offers();
     let promises = target.properties().promises;
     let all = own_workload::all_of(target);
+    let of_family = |family: &Family| family.workload(offers, &promises);
     let fits = |workload: &&dyn Workload| {
         is_possible(target, *workload) && (!workload.has_parts() || workload.lacks(combinable).is_empty())
     };
-    let first = all.iter().map(|workload| &**workload).find(fits).unwrap_or(&*all[0]);
+    let is_promised = |workload: &&dyn Workload| {
+        let unclaimed = |one| families::unclaimed(one, offers, &promises);
+        Family::of_workload(workload.name()).and_then(of_family).is_some() || unclaimed(*workload).is_empty()
+    };
 
-    let of_family = |family: &Family| family.workload(offers, &promises);
+    // Without a fitting one, the error is about one that the client can at least answer.
+    let answered = || all.iter().map(|workload| &**workload).filter(|one| target.lacks(*one).is_empty());
+    let first = answered().filter(fits).find(is_promised).or_else(|| answered().find(fits));
+    let first = first.or_else(|| answered().next()).unwrap_or(&*all[0]);
+
     let name = if target.configuration().workload_names().contains(&first.name()) {
         first.name()
     } else if let Some(eventual) = FAMILIES.iter().find_map(of_family).filter(|_| promises.is_eventual) {

@@ -193,10 +193,13 @@ impl Run<'_> {
         self.recorder.phase(RunPhase::FinalReads).await;
         let mut templates = self.final_templates(load, used).await?;
 
-        // Followers may serve reads and refuse changes. So the changes of parts come first, and their own checks judge them.
+        // Followers may serve reads and refuse changes. So the changes of parts come first, and need only one node.
         let is_change =
             |template: &mut Template| load.workload.has_parts() && !template.is_read(&load.offers);
         let changes = Arc::new(Vec::from_iter(templates.extract_if(.., is_change)));
+        if templates.is_empty() {
+            templates.extend(changes.first().cloned());
+        }
         let templates = Arc::new(templates);
 
         // A process that has ended would let every attempt fail.
