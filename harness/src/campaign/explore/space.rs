@@ -12,8 +12,8 @@ use nemesis::{Kind, Nemesis};
 use strum::VariantArray;
 use targets::DefaultFaults;
 use workloads::availability::Availability;
-use workloads::families;
-use workloads::{Variation, Workload};
+use workloads::families::{self, FAMILIES};
+use workloads::{Feature, Variation, Workload};
 
 use crate::campaign::cells::PlannedCell;
 use crate::campaign::plan::number;
@@ -32,6 +32,8 @@ const OF_RECOVERIES: [Kind; 6] =
 /// The first sweeps are short, so that a night of two minutes has both sizes. Later ones get to more kinds of states.
 const FIRST_SWEEP_BUDGET: &str = "20s";
 const SWEEP_BUDGET: &str = "40s";
+/// The options of a run that looks for errors of isolation.
+const CONTENTION: [&str; 4] = ["--faults=none", "--rate=0", "--concurrency=20", "--time-limit=1m"];
 /// The smallest cluster that survives a fault. Each of its nodes decides more often than one of five.
 const FEW_NODES: usize = 3;
 /// With so many kinds of faults or fewer, two and a crash would be most of a default run.
@@ -226,8 +228,30 @@ impl<'a> Space<'a> {
         } else {
             "there is only one"
         };
-        self.add_list(Approach::Workloads, others.clone(), if_none);
+        self.add_list(
+            Approach::Workloads,
+            self.contention().into_iter().chain(others.clone()).collect(),
+            if_none,
+        );
         std::iter::once(Arguments::default()).chain(others).collect()
+    }
+
+    /// Transactions alone, as fast as the system takes them. An error of isolation needs no fault, but very many conflicts.
+    fn contention(&self) -> Option<Arguments> {
+        let target = &self.plan.target;
+        let family = FAMILIES.iter().find(|family| family.feature == Feature::Transactions)?;
+        let workload = family.workload(target.offers(), &target.properties().promises)?;
+        if self.plan.isolation().is_none() || !self.plan.starts_nodes() || self.unpromised(workload).is_some()
+        {
+            return None;
+        }
+
+        let mut options = Arguments::parse_options(&CONTENTION).expect("invariant: they are options");
+        options.workload = Some(workload.name().to_owned());
+        if self.base.arguments.time_limit.is_some() {
+            options.time_limit = None;
+        }
+        Some(options)
     }
 
     /// Why a workload that the system supports could report what it has never promised.

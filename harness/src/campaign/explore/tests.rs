@@ -209,3 +209,13 @@ fn first_round_crashes_the_described_cluster_and_one_node_and_interrupts_recover
         .any(|aspect| aspect.name == Approach::Crashes.to_string() && aspect.obstacle.is_none());
     assert_eq!(sizes, if has_disks { vec![3, 1] } else { Vec::new() });
 }
+
+#[test]
+fn system_with_isolation_levels_gets_transactions_at_full_speed() {
+    let is_contention = |run: &PlannedRun| run.cell.workload == "list-append" && run.cell.nemesis.is_empty();
+    let has_contention = |target| {
+        let plan = night(&format!("target = '{target}'\noptions.net = 'links'"), None, Length::Rounds(1));
+        plan.runs.iter().any(is_contention)
+    };
+    assert_eq!(["postgres", "raft"].map(has_contention), [true, false]);
+}
