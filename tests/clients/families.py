@@ -28,7 +28,7 @@ def generate() -> int:
     return {"same-id": number // 50, "falling-id": -number}.get(BUG, number)
 
 
-def perform(function: str, key: str, value: Any) -> Any:
+def perform(function: str, key: str, value: int) -> int | None:
     queue = queues[key]
     match function:
         case "read":
@@ -45,7 +45,7 @@ def perform(function: str, key: str, value: Any) -> Any:
             sums[key] += 2 * value if BUG == "double-increment" else value
         case "sum":
             return sums.get(key)
-        case "enqueue" | "publish" if BUG != f"lost-{function}" or value % 5:
+        case "enqueue" | "publish" if f"lost-{function}" != BUG or value % 5:
             queue.append(value)
         case "dequeue" | "receive":
             return queue.popleft() if queue else None
@@ -59,7 +59,7 @@ def fails(operation: dict[str, Any]) -> bool:
         return True
     # Only the final operations have this holder.
     is_final = operation["f"] == "acquire" and operation["value"] == 2**32 - 1
-    return BUG == f"no-{operation['f']}" or (BUG == "no-final-lock" and is_final)
+    return f"no-{operation['f']}" == BUG or (BUG == "no-final-lock" and is_final)
 
 
 input()
@@ -69,5 +69,5 @@ for line in sys.stdin:
     if fails(operation):
         print(json.dumps({"id": operation["id"], "type": "fail", "error": "refused"}), flush=True)
         continue
-    result = perform(operation["f"], operation.get("key", ""), operation.get("value"))
+    result = perform(operation["f"], operation.get("key", ""), operation.get("value", 0))
     print(json.dumps({"id": operation["id"], "type": "ok", "value": result}), flush=True)

@@ -9,7 +9,7 @@ use crate::promises::described;
 const ALL: &str = "read,write,acquire,release,generate,increment,sum,enqueue,dequeue,publish,receive,requeue";
 const RUN: &str = "run store.toml --time-limit 2s --rate 400 --seed 1";
 
-fn store(functions: &str, bug: &str, keys: &str) -> Folder {
+pub(crate) fn store(functions: &str, bug: &str, keys: &str) -> Folder {
     let client = format!("client = ['python3', 'families.py', '{functions}', '{bug}', '{{name}}']");
     let nodes = if bug == "follower" { 2 } else { 1 };
     let dir = described("none", &format!("nodes = {nodes}\nfaults = []\n{client}\n{keys}"));

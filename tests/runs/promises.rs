@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use checker::RunOutcome::{Unknown, Violation};
 
-use self::Store::{Described, Liar, Maelstrom, Mutant};
+use self::Store::{Described, Liar, Locks, Maelstrom, Mutant};
 use crate::common::{Folder, assert_has, said};
 use crate::maelstrom::{ALONE, ECHO};
 
@@ -39,6 +39,8 @@ enum Store {
     Mutant(&'static str),
     /// `promises.py` with this bug, and these keys in its description.
     Described(&'static str, &'static str),
+    /// The locks of `families.py`, with this bug.
+    Locks(&'static str),
 }
 
 /// The options, the store, and the check that has to fail. Without a check, the run has to be `unknown`.
@@ -54,6 +56,9 @@ const CASES: &[(&str, Store, &str)] = &[
     ("--workload message-queue", Liar("lost-write"), "*"),
     ("--workload ordered-message-queue", Described("newest-first", QUEUES), "delivery-order"),
     ("--workload lock", Liar("lost-update"), "*"),
+    ("--workload exclusive-lock", Locks("two-holders"), "lock"),
+    ("--workload fenced-lock", Locks("same-token"), "lock"),
+    ("--workload fencing-tokens", Locks("same-token"), "lock"),
     ("--workload lease", Described("short-leases", ONE_NODE), "lease"),
     ("--workload unique-ids", Liar("lost-update"), "*"),
     ("--workload long-fork", Liar("reordering"), "*"),
@@ -108,6 +113,7 @@ fn miss(&(options, store, check): &(&str, Store, &str)) -> Option<String> {
         }
         Mutant(id) => (Folder::in_memory(), format!("raft --mutant {id} --ignore-traces")),
         Described(bug, keys) => (described(bug, keys), "store.toml".to_owned()),
+        Locks(bug) => (crate::families::store("acquire,release", bug, ""), "store.toml".to_owned()),
         Maelstrom => {
             let wrong_echo = ECHO.replace("dict(body,", "dict(body, echo='other',");
             let dir = Folder::in_memory();

@@ -8,7 +8,10 @@ use crate::{documented, table};
 #[test]
 fn examples_of_the_documentation_are_valid() {
     let features: Vec<_> = documented("[client.").iter().map(Table::features).collect();
-    assert!(features.len() >= 5 && features.iter().all(|features| features.contains(&Feature::Registers)));
+    let others = Vec::from_iter(features.iter().filter(|features| !features.contains(&Feature::Registers)));
+    assert!(features.len() >= 6);
+    assert_eq!(others, [&[Feature::Locks, Feature::Identifiers, Feature::Counters]]);
+
     let registers = [Feature::Registers, Feature::CompareAndSet, Feature::Deletes, Feature::Creates];
     let all = [&registers[..], &[Feature::Set, Feature::Queues]].concat();
     assert_eq!(features.iter().filter(|features| **features == all).count(), 2);

@@ -270,7 +270,7 @@ impl HttpCall {
 
 /// An empty body or field is no identifier, and would look like one that was returned twice.
 fn identifier(found: Value) -> Option<Value> {
-    integer(&found).map(Value::from).or_else(|| (!found.is_null() && found != "").then_some(found))
+    integer(&found).or_else(|| (!found.is_null() && found != "").then_some(found))
 }
 
 /// Whether an answer that was cut off would have been noticed. Without a length, the end of the connection ends the body.
