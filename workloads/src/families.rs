@@ -282,8 +282,11 @@ pub(crate) fn part_of(operation: &Operation, possible: &[Member]) -> Option<usiz
 
     let key = operation.key.as_deref().or_else(|| operation.input[0][1].as_str()).unwrap_or_default();
     let name = key.trim_end_matches(|c: char| c.is_ascii_digit());
-    let has_key =
-        |member: &Member| name.strip_prefix(member.mark).is_some_and(|own| member.keys.contains(&own));
+    let has_key = |member: &Member| {
+        // This runs for each operation, and comparing with an empty text is a slow call of `memcmp`.
+        let own = if member.mark.is_empty() { Some(name) } else { name.strip_prefix(member.mark) };
+        own.is_some_and(|own| member.keys.contains(&own))
+    };
     possible.iter().position(has_key)
 }
 
