@@ -1,4 +1,4 @@
-"""A store that answers some reads after the timeout, with a value that nobody has written: `late.py IP`."""
+"""A store that answers some reads after the timeout, with a value that was never written: `late.py IP`."""
 
 import itertools
 import sys

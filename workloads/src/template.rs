@@ -178,7 +178,7 @@ impl Invocation {
     /// Performs it through the connection of a process.
     pub async fn perform(&self, client: &mut dyn Client) -> Completion {
         let result = match self {
-            // A counter that nobody has added to may be absent.
+            // A counter may be absent before its first addition.
             Self::Request(sum @ Request::Sum { .. }) => {
                 ask(client, sum.clone()).await.map(|sum| if sum.is_null() { 0.into() } else { sum })
             }
