@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::{Feature, Workload};
 
 /// With fewer operations, a correct system can lack a result by chance.
-const MANY: usize = 50;
+pub(crate) const MANY: usize = 50;
 
 /// A result that some operation of a function should have.
 #[derive(Clone, Copy)]

@@ -2,9 +2,10 @@
 
 use checker::verdict::Unchecked;
 use checker::{Budget, CheckError, CheckName, Claim, Finding, Isolation, Requirements, Spec};
-use history::History;
+use history::{History, Operations};
 use internal::lists::{Order, distinct};
 
+use crate::evidence::MANY;
 use crate::families::{self, Part, part_of, possible_parts};
 use crate::workload::{FULL_SECONDS, only_reads};
 use crate::{Feature, Invocation, Promises, Properties, Template, Workload};
@@ -112,6 +113,28 @@ impl Workload for Parts {
 
     fn has_parts(&self) -> bool {
         true
+    }
+
+    fn short_part(&self, operations: &Operations) -> Option<&'static str> {
+        let counted = if self.is_fixed() { self.parts.clone() } else { usual_parts(&self.properties) };
+        let others =
+            self.parts.iter().filter(|part| counted.iter().all(|usual| usual.feature != part.feature));
+        let others =
+            others.filter(|part| part.member.workload.spec().is_none_or(|spec| !spec.is_transactional()));
+        let mut missing = Vec::from_iter(others.map(|part| (part.member.workload, MANY)));
+
+        let possible = possible_parts();
+        for operation in operations.iter() {
+            if missing.is_empty() {
+                break;
+            }
+            let name = part_of(&operation, &possible).map(|at| possible[at].workload.name());
+            missing.retain_mut(|(part, left)| {
+                *left -= usize::from(Some(part.name()) == name);
+                *left > 0
+            });
+        }
+        missing.first().map(|(part, _)| part.name())
     }
 
     fn split(&self, history: &History) -> Option<Vec<(&'static dyn Workload, History)>> {
@@ -268,6 +291,20 @@ mod tests {
     use crate::memory::{self, Defect};
     use crate::promises::tests::promises;
     use crate::{Request, find};
+
+    #[test]
+    fn part_that_the_coverage_does_not_count_needs_many_operations() {
+        let offers = [Feature::Registers, Feature::Set, Feature::Leases];
+        let mixed = find("mixed").unwrap().fitted(&offers, &Promises::USUAL).unwrap();
+        let short_part = |function: &str, key: &str, count| {
+            let operation = Operation { f: function.into(), key: Some(key.into()), ..Operation::default() };
+            mixed.short_part(&std::iter::repeat_n(operation, count).collect())
+        };
+
+        assert_eq!(short_part("write", "k1", 10 * MANY), Some("lease"));
+        assert_eq!(short_part("renew-lease", "lease1", MANY - 1), Some("lease"));
+        assert_eq!(short_part("renew-lease", "lease1", MANY), None);
+    }
 
     #[test]
     fn checks_of_different_parts_have_different_names() {

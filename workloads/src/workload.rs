@@ -4,7 +4,7 @@ use checker::availability::{check_limits, check_share};
 use checker::{
     AvailabilityLimits, Budget, CheckError, Claim, Finding, Isolation, Observations, Requirements, Spec,
 };
-use history::{History, RunEvent};
+use history::{History, Operations, RunEvent};
 
 use crate::evidence::Evidence;
 use crate::generator::reserve;
@@ -163,6 +163,11 @@ pub trait Workload: Send + Sync {
     /// Whether it consists of other workloads.
     fn has_parts(&self) -> bool {
         false
+    }
+
+    /// A part that the coverage does not count, and that has so few operations that a correct system can lack a result by chance.
+    fn short_part(&self, _operations: &Operations) -> Option<&'static str> {
+        None
     }
 
     /// The parts that have operations, each with its history, if it consists of other workloads.

@@ -98,6 +98,8 @@ impl Extension {
                 reach: Some(reach),
                 chosen_faults: plan.chosen_faults.clone(),
                 repeated_faults: plan.repeated_faults(),
+                // With `--keys`, a part may never get an operation.
+                workload: plan.options.keys.is_empty().then(|| plan.workload.shared()),
                 ..meter
             }),
             progress: progress.clone(),
@@ -244,6 +246,7 @@ struct CoverageMeter {
     /// Whether those have had their time.
     ignores_chosen: bool,
     repeated_faults: Vec<String>,
+    workload: Option<Arc<dyn workloads::Workload>>,
 }
 
 impl CoverageMeter {
@@ -265,6 +268,7 @@ impl CoverageMeter {
             chosen_faults: Vec::new(),
             ignores_chosen: false,
             repeated_faults: Vec::new(),
+            workload: None,
         }
     }
 
@@ -294,7 +298,11 @@ impl CoverageMeter {
             }
         }
 
-        let first = low.first().map(|one| one.words.clone()).or(unshown);
+        let short_part =
+            self.workload.as_ref().and_then(|workload| workload.short_part(self.pairing.operations()));
+        let short_part = short_part.map(|name| format!("`{name}` has had too few operations"));
+
+        let first = low.first().map(|one| one.words.clone()).or(unshown).or(short_part);
         Ok(first.map(|first| Shortfall { first, for_faults }))
     }
 
