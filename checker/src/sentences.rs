@@ -225,6 +225,12 @@ fn runs_with_a_violation() -> Vec<Run> {
     let not_recovered = || event(20_000, "not-recovered", json!({"limit": 10_000_000_000_u64}));
     let log =
         json!({"node": "n2", "file": "nodes/n2/stderr.log", "line": 8, "text": "FATAL: index is corrupt"});
+    let unhealthy = Caveat::Unhealthy {
+        time: Nanos::from_millis(48_000),
+        node: NodeId::numbered(2),
+        limit: Nanos::from_millis(15_000),
+        error: "GET /healthz: 503".to_owned(),
+    };
     let unresponsive = Caveat::Unresponsive {
         time: Nanos::from_millis(20_000),
         node: NodeId::numbered(3),
@@ -248,6 +254,7 @@ fn runs_with_a_violation() -> Vec<Run> {
             replica(45_000, "n2", 5, ""),
         ]),
         Run::new().changed(|run| run.caveats.push(unresponsive)),
+        Run::new().changed(|run| run.caveats.push(unhealthy)),
         Run::new().changed(|run| run.caveats.push(unlisted)),
     ]
 }

@@ -14,7 +14,9 @@ mod symptom;
 
 pub use bug::{Bug, Gone};
 pub use build::{Build, Change};
-pub use exploration::{Approach, Aspect, Dimension, Exploration, FailedSamples, RunCoverage, Step, Tried};
+pub use exploration::{
+    Approach, Aspect, Dimension, Exploration, FailedSamples, RunCoverage, Step, Tried, steps_of,
+};
 pub use goals::Goal;
 pub use night::summarize;
 pub use past::{CampaignLink, Past, REMEMBERED_DAYS, Started};

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use internal::faults::DeclaredFaults;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::campaign::CampaignLink;
 use crate::hits::Hits;
 use crate::requirement::Requirement;
-use crate::scenarios::PlannedSituation;
+use crate::scenarios::{PlannedSituation, RecoverySteps};
 
 /// Which build a run tested, and what it belongs to. Older runs lack these entries.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -28,6 +29,22 @@ pub struct Origin {
     /// The situations of generated scenarios; empty if the run was not meant to have any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub family: Vec<PlannedSituation>,
+
+    /// The rare file steps that its nodes took while a fault waited for one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub recovery_steps: RecoverySteps,
+
+    /// Whether its nodes had simulated disks only to show these steps.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_disks_for_steps: bool,
+
+    /// What its faults declare about themselves.
+    #[serde(skip_serializing_if = "DeclaredFaults::is_empty")]
+    pub fault_properties: DeclaredFaults,
+
+    /// Those that no rule forbids, and that no node had logged before the first fault.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exceptions: Vec<LoggedException>,
 
     /// `commit`, `branch`, `job` and what `--about` adds.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -62,6 +79,18 @@ pub struct Origin {
 
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "promise_if_valid")]
     pub promise: Option<Promise>,
+}
+
+/// The first line in any log that names a class of exceptions.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LoggedException {
+    pub node: String,
+    /// Relative to the run directory.
+    pub file: String,
+    pub line: u64,
+    pub text: String,
+    /// The lines of all nodes that name the class.
+    pub times: u64,
 }
 
 /// The promise of the system that the run tested, as its description states it.

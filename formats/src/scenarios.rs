@@ -1,6 +1,11 @@
 //! What a run stores about the situations of its generated scenarios.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
+
+/// Rare file steps by call and name, such as `rename ./snap/#.tmp`, each with what was done at it, such as `kill`.
+pub type RecoverySteps = BTreeMap<String, BTreeSet<String>>;
 
 /// What is known of a situation before the run: an entry of `family` in `run.json`.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -28,7 +28,7 @@ pub(crate) mod reach;
 mod ready;
 mod ready_logs;
 mod recovery;
-mod replicas;
+pub(crate) mod replicas;
 pub(crate) mod restarts;
 mod retries;
 mod services;

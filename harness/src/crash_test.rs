@@ -196,11 +196,9 @@ impl Shared<'_> {
 
         let tally = self.tally.lock();
 
-        // In an exploration other runs wait for the time, and make up for too few states.
-        let is_enough = match self.plan.is_explored() {
-            true => tally.has_enough_states() || elapsed >= budget + budget / 2,
-            false => tally.has_enough_states() && elapsed >= budget + confirming,
-        };
+        // In an exploration other runs wait for the time.
+        let is_enough =
+            tally.has_enough_states() && (self.plan.is_explored() || elapsed >= budget + confirming);
         let has_result = is_enough && !tally.is_investigating();
         has_result || tally.is_violated() || elapsed >= budget.saturating_mul(MOST_BUDGETS)
     }

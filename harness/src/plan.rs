@@ -68,7 +68,7 @@ pub use self::missing::check as check_missing;
 pub use self::named::{Named, is_target_file, target_of_file};
 pub use self::node_env::NodeVariable;
 pub use self::nodes::NodeCounts;
-pub use self::options::Options;
+pub use self::options::{Assignment, Options};
 pub use self::own_workload::all_of as own_workloads;
 pub use self::sweep::for_help as crash_test_help;
 pub use self::typed::TypedOptions;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use history::{FaultPhase, FaultScope, NodeId, RunEntry, RunEvent};
 use indicatif::{ProgressBar, ProgressStyle};
+use internal::faults::DeclaredFaults;
 use parking_lot::Mutex;
 
 use crate::print;
@@ -77,11 +78,13 @@ impl Progress {
     }
 
     /// Updates the active faults.
-    pub(crate) fn observe(&self, RunEntry { event, scope, .. }: &RunEntry) {
+    pub(crate) fn observe(&self, RunEntry { event, scope, .. }: &RunEntry, declared: &DeclaredFaults) {
         let RunEvent::Fault { fault, kind, phase, nodes, .. } = event else { return };
         let mut faults = self.faults.lock();
         match phase {
-            FaultPhase::Injected => _ = faults.insert(*fault, fault_label(kind, nodes, scope.as_ref())),
+            FaultPhase::Injected => {
+                _ = faults.insert(*fault, fault_label(kind, declared, nodes, scope.as_ref()))
+            }
             FaultPhase::Skipped | FaultPhase::Healed | FaultPhase::Failed => _ = faults.remove(fault),
             _ => {}
         }
@@ -103,11 +106,17 @@ impl Progress {
 }
 
 /// `kill n2`, `partition n1 n3 | n2 n4 n5`.
-fn fault_label(kind: &str, nodes: &[NodeId], scope: Option<&FaultScope>) -> String {
+fn fault_label(
+    kind: &str,
+    declared: &DeclaredFaults,
+    nodes: &[NodeId],
+    scope: Option<&FaultScope>,
+) -> String {
     if let Some(situation) = kind.strip_prefix(internal::situations::PREFIX) {
         return format!("scenario {situation}");
     }
 
     let nodes = || nodes.iter().map(|node| node.0.as_str()).collect::<Vec<_>>().join(" ");
-    format!("{} {}", reports::without_aim(kind), reports::link_shape(kind, scope).unwrap_or_else(nodes))
+    let shape = declared.of(kind).shape;
+    format!("{} {}", reports::without_aim(kind), reports::link_shape(shape, scope).unwrap_or_else(nodes))
 }

@@ -14,5 +14,6 @@ mod read_back;
 mod scenario_client;
 mod settle;
 mod stacks;
+mod unhealthy;
 mod unresponsive;
 mod watcher;

@@ -95,6 +95,17 @@ pub enum Caveat {
         /// The error of the last attempt.
         error: String,
     },
+    /// A running member that was healthy before the faults was not after them, and made no progress.
+    Unhealthy {
+        /// The end of the attempts.
+        time: Nanos,
+        /// The name of the node.
+        node: NodeId,
+        /// How long it was asked.
+        limit: Nanos,
+        /// The result of the last attempt.
+        error: String,
+    },
     /// Before the load, a built-in client wrote a value and read something else. That is a violation.
     WrongBytes {
         /// Complete sentences.

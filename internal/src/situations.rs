@@ -4,6 +4,9 @@
 /// of a user's file.
 pub const PREFIX: &str = "scenario:generated//";
 
+/// The situation whose cases each wait for one file step, and go on without it.
+pub const RECOVERY_STEP: &str = "recovery-step";
+
 /// Whether a fault of this kind is a case of a situation.
 pub fn is_case(kind: &str) -> bool {
     kind.starts_with(PREFIX)

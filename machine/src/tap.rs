@@ -14,7 +14,7 @@ use history::NodeId;
 use internal::crash::Call;
 use parking_lot::Mutex;
 
-pub use self::file_steps::FileSteps;
+pub use self::file_steps::{FileStep, FileSteps};
 use crate::links::{FaultId, Link};
 
 /// Something that the system, or shakedown, is doing.
@@ -22,8 +22,9 @@ use crate::links::{FaultId, Link};
 pub enum Observation<'a> {
     /// A link has received bytes.
     Bytes(Burst<'a>),
-    /// A node waits for an fsync of a file with this name, or has created, renamed, removed or truncated one.
-    File(&'a NodeId, Call, &'a Path),
+    /// A node waits for an fsync of a file with this name, or has created, renamed, removed or truncated one. That is a `step`
+    /// unless it belongs to steady operation.
+    File { node: &'a NodeId, call: Call, name: &'a Path, step: Option<&'a FileStep> },
     /// A request of an operator is sent to a node: about members, leadership, or anything else.
     Asked(&'a NodeId),
 }

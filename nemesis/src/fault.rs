@@ -106,6 +106,8 @@ pub(crate) struct Request<'a> {
     pub(crate) selector: &'a str,
     /// What the selector chooses among: the aim of the fault, or the place that the schedule lets it visit.
     pub(crate) aim: Option<&'a Aim>,
+    /// Whether that is the aim of the fault.
+    pub(crate) is_aimed: bool,
     /// The seed of every choice that the selector leaves open.
     pub(crate) seed: u64,
     /// The event that is held while the fault is applied.

@@ -43,6 +43,7 @@ pub use aim::{Aim, names_in};
 pub use async_trait::async_trait;
 pub use cluster::{Cluster, KeyStep, LeaderSource, NodeStatus, Operation, Refill};
 pub use fault::FaultError;
+pub use faults::description::ForCommands;
 pub use faults::{Kind, scenario};
 pub use hits::{HitCounts, Hits};
 pub use internal::cluster::{CustomFault, RequestError};

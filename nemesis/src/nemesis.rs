@@ -9,6 +9,7 @@ use regex_lite::Regex;
 
 use crate::fault::list;
 use crate::faults::description::Argument;
+use crate::members::operation::is_program;
 use crate::{Aim, Kind, Size, Trigger, size};
 
 /// A kind of fault with its argument or its trigger: `kill`, `command:./drain.sh`, `kill@acked:3`.
@@ -87,6 +88,15 @@ impl Nemesis {
 
     /// A kind with the text after its name.
     fn with(kind: Kind, rest: &str) -> Result<Self, String> {
+        // Only an operation has both. A path may have an `@` too, but no event after it.
+        let is_event = |(name, event): &(&str, &str)| !name.contains('/') || event.parse::<Trigger>().is_ok();
+        if let Some((name, event)) =
+            rest.rsplit_once('@').filter(is_event).filter(|_| kind == Kind::Operation)
+        {
+            let trigger = event.parse().map_err(|error| format!("{kind}@…: {error}"))?;
+            return Ok(Self { trigger: Some(trigger), ..Self::with(kind, name)? });
+        }
+
         if let Some(event) = rest.strip_prefix('@') {
             if !kind.may_wait_for_event() {
                 let possible = list(Kind::ALL.into_iter().filter(|kind| kind.may_wait_for_event()));
@@ -116,8 +126,13 @@ impl Nemesis {
         self.argument.as_deref()
     }
 
-    pub fn trigger(&self) -> Option<Trigger> {
-        self.trigger
+    pub fn trigger(&self) -> Option<&Trigger> {
+        self.trigger.as_ref()
+    }
+
+    /// The program of the user that it runs as an operation.
+    pub fn program(&self) -> Option<&str> {
+        self.argument().filter(|name| self.kind == Kind::Operation && is_program(name))
     }
 
     /// Whether this is a kill at a line of output.
@@ -127,16 +142,16 @@ impl Nemesis {
 
     /// Whether it waits for something that may take a while: a line of output, or a rare event.
     pub(crate) fn waits_long(&self) -> bool {
-        self.waits_for_a_line() || self.trigger.is_some_and(|trigger| trigger.event.is_rare())
+        self.waits_for_a_line() || self.trigger().is_some_and(|trigger| trigger.event.is_rare())
     }
 
     /// Waits for the same event, but only holds it.
     pub(crate) fn control(self) -> Self {
-        Self { kind: Kind::Hold, size: None, ..self }
+        Self { kind: Kind::Hold, argument: None, size: None, ..self }
     }
 
     pub fn needs_disks(&self) -> bool {
-        self.kind.needs_disks() || self.trigger.is_some_and(|trigger| trigger.event.needs_disks())
+        self.kind.needs_disks() || self.trigger().is_some_and(|trigger| trigger.event.needs_disks())
     }
 
     /// Whether a disk fault applies to the file with this path in the data directory.
@@ -159,7 +174,7 @@ impl Nemesis {
 
     /// Whether it waits for an event in the traffic between nodes.
     pub fn watches_peers(&self) -> bool {
-        self.trigger.is_some_and(|trigger| trigger.event.needs_links())
+        self.trigger().is_some_and(|trigger| trigger.event.needs_links())
     }
 }
 
@@ -188,8 +203,9 @@ impl fmt::Display for Nemesis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words = self.aim().map(Aim::to_string).into_iter().chain(self.size.map(size::shown));
         let aim = String::from_iter(words.map(|word| format!(" {word}")));
-        match (&self.argument, self.trigger) {
-            (Some(argument), _) => write!(f, "{}{aim}:{argument}", self.kind),
+        match (&self.argument, &self.trigger) {
+            (Some(argument), Some(trigger)) => write!(f, "{}{aim}:{argument}@{trigger}", self.kind),
+            (Some(argument), None) => write!(f, "{}{aim}:{argument}", self.kind),
             (None, Some(trigger)) => write!(f, "{}@{trigger}{aim}", self.kind),
             (None, None) => write!(f, "{}{aim}", self.kind),
         }
@@ -234,6 +250,10 @@ mod tests {
             let nemesis: Nemesis = text.parse().unwrap();
             assert_eq!((nemesis.kind(), nemesis.to_string()), (kind, text));
         }
+        for text in ["operation:compact@bulk", "operation db:./a@b.sh@names:snap:2", "kill@sync:wal db"] {
+            let nemesis: Nemesis = text.parse().unwrap();
+            assert!(nemesis.trigger().is_some() && nemesis.to_string() == text, "{text}");
+        }
         assert_eq!("kill@acked:1".parse::<Nemesis>().unwrap().to_string(), "kill@acked");
     }
 
@@ -249,7 +269,7 @@ mod tests {
             `pause` takes no argument, but got "n1"; a node, a role or a link follows after a space
             kill:a(b: what comes after the colon must be a regular expression, in which `.` stands for a comma
             kill@…: "died" is not an event; expected one of acked, sync, names, unusual, hub, answer, bulk, back, asked, each with a number such as `acked:3` for the third
-            `clock` cannot wait for an event; expected one of kill, pause, partition, black-hole, power, hold
+            `clock` cannot wait for an event; expected one of kill, pause, partition, black-hole, power, operation, hold
             `hold` needs an event, as in `hold@acked`"#]].assert_eq(&wrong.map(message).join("\n"));
     }
 }

@@ -5,6 +5,7 @@
 use checker::FaultTally;
 use formats::text::fault_name;
 use history::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent};
+use internal::faults::{DeclaredFaults, FaultProperties, Shape};
 use internal::lists::distinct;
 use internal::situations::is_case;
 use serde::Serialize;
@@ -38,6 +39,7 @@ pub(crate) struct Fault {
     pub(crate) id: u32,
     /// The kind, as named on the command line.
     pub(crate) kind: String,
+    pub(crate) properties: FaultProperties,
     /// The affected nodes, in the order in which they occur in the events.
     pub(crate) nodes: Vec<NodeId>,
     /// `None` if no leader was known, and for faults that do not single out nodes.
@@ -81,7 +83,7 @@ impl Fault {
     pub(crate) fn details_with_groups(&self, phase: FaultPhase) -> String {
         let details = self.details(phase);
         let scope = self.scope.as_ref();
-        match scope.and_then(FaultScope::selector).zip(link_shape(&self.kind, scope)) {
+        match scope.and_then(FaultScope::selector).zip(link_shape(self.properties.shape, scope)) {
             Some((links, shape)) => details.replace(&links, &shape),
             None => details,
         }
@@ -175,7 +177,7 @@ impl Fault {
     pub(crate) fn label(&self) -> String {
         let name = fault_name(&self.kind);
         let injected = self.scope.as_ref().filter(|_| self.reached(FaultPhase::Injected));
-        match link_shape(&self.kind, injected) {
+        match link_shape(self.properties.shape, injected) {
             Some(shape) => format!("{} {shape}", without_aim(name)),
             None if self.nodes.is_empty() || name != self.kind => name.to_owned(),
             None => format!("{} {}", without_aim(name), self.node_list()),
@@ -184,7 +186,7 @@ impl Fault {
 
     /// The groups or links of a network fault, or else the nodes.
     pub(crate) fn extent(&self) -> String {
-        link_shape(&self.kind, self.scope.as_ref()).unwrap_or_else(|| self.node_list())
+        link_shape(self.properties.shape, self.scope.as_ref()).unwrap_or_else(|| self.node_list())
     }
 
     /// A phrase for a sentence: `power failure of n2`, `partition n1 | n2 n3`, `scenario deposed-leader`.
@@ -196,17 +198,13 @@ impl Fault {
         // The event that a fault has waited for does not change what it is.
         let kind = without_aim(&self.kind);
         let kind = kind.split('@').next().unwrap_or_default();
-        let name = match kind {
-            IDLE => return "pause of all clients".to_owned(),
-            "clock" => "clock fault",
-            "power" => "power failure",
-            "lost-reply" => "loss of replies",
-            "late-reply" => "delay of replies",
-            name => name,
-        };
+        if kind == IDLE {
+            return "pause of all clients".to_owned();
+        }
+        let name = self.properties.phrase.as_deref().filter(|_| !kind.contains(':')).unwrap_or(kind);
 
         let injected = self.scope.as_ref().filter(|_| self.reached(FaultPhase::Injected));
-        match link_shape(kind, injected) {
+        match link_shape(self.properties.shape, injected) {
             Some(shape) => format!("{name} {shape}"),
             None => format!("{name}{}", prefixed(" of ", &self.node_list())),
         }
@@ -271,7 +269,7 @@ pub(crate) fn tallies(run: &Run) -> Vec<FaultTally> {
 pub fn injected_faults(entries: &[RunEntry]) -> Vec<(Nanos, Nanos, String)> {
     let end = entries.iter().map(|entry| entry.event.time()).max().unwrap_or_default();
     let injected = |fault: &Fault| fault.window.map(|(from, to)| (from, to, fault.label()));
-    collect(entries, end).iter().filter_map(injected).collect()
+    collect(entries, &DeclaredFaults::default(), end).iter().filter_map(injected).collect()
 }
 
 /// `kill` for `kill db`, and `kill:REGEX` for `kill db:REGEX`.
@@ -287,14 +285,15 @@ pub fn without_aim(kind: &str) -> String {
 }
 
 /// Groups events by fault, in the order of the schedule. `end` is that of the time axis.
-pub(crate) fn collect(entries: &[RunEntry], end: Nanos) -> Vec<Fault> {
+pub(crate) fn collect(entries: &[RunEntry], declared: &DeclaredFaults, end: Nanos) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     for RunEntry { event, scope, .. } in entries {
         let RunEvent::Fault { time, fault: id, kind, phase, nodes, leaves_quorum, detail } = event else {
             continue;
         };
         let position = faults.binary_search_by_key(id, |fault| fault.id).unwrap_or_else(|position| {
-            faults.insert(position, Fault { id: *id, kind: kind.clone(), ..Fault::default() });
+            let properties = declared.of(kind);
+            faults.insert(position, Fault { id: *id, kind: kind.clone(), properties, ..Fault::default() });
             position
         });
         let fault = &mut faults[position];
@@ -352,7 +351,7 @@ pub(crate) fn example(time: Nanos, phase: FaultPhase, detail: &str) -> RunEvent 
 /// The faults of events that have no scopes.
 #[cfg(test)]
 pub(crate) fn without_scopes(events: &[RunEvent], end: Nanos) -> Vec<Fault> {
-    collect(&events.iter().cloned().map(RunEntry::from).collect::<Vec<_>>(), end)
+    collect(&events.iter().cloned().map(RunEntry::from).collect::<Vec<_>>(), &DeclaredFaults::default(), end)
 }
 
 /// The name of the clients as an end of a link.
@@ -362,13 +361,12 @@ const CLIENTS: &str = "clients";
 type Cut<'a> = [(&'a str, &'a str)];
 
 /// The groups of a partition, or the links whose replies are lost; `None` for other faults.
-pub fn link_shape(kind: &str, scope: Option<&FaultScope>) -> Option<String> {
+pub fn link_shape(drawn_as: Option<Shape>, scope: Option<&FaultScope>) -> Option<String> {
     let cut = links(scope?)?;
-    match without_aim(kind).as_str() {
-        "partition" | "black-hole" => Some(shape(&cut)),
-        "lost-reply" | "late-reply" => Some(by_senders(&cut, |from, to| format!("{from} -> {to}"))),
-        _ => None,
-    }
+    Some(match drawn_as? {
+        Shape::Groups => shape(&cut),
+        Shape::Requests => by_senders(&cut, |from, to| format!("{from} -> {to}")),
+    })
 }
 
 fn links(scope: &FaultScope) -> Option<Vec<(&str, &str)>> {
@@ -486,7 +484,7 @@ mod tests {
     #[test]
     fn lost_reply_is_described_by_its_links() {
         let scope = FaultScope::of_selector("links clients→api1 clients→api2");
-        assert_eq!(link_shape("lost-reply", scope.as_ref()).unwrap(), "clients -> api1 api2");
+        assert_eq!(link_shape(Some(Shape::Requests), scope.as_ref()).unwrap(), "clients -> api1 api2");
     }
 
     #[test]
@@ -508,7 +506,8 @@ mod tests {
     fn partition_is_described_by_groups_or_by_blocked_senders() {
         let shown = |kind: &str, selector: &str| {
             let fault = fault(&[(FaultPhase::Injected, &format!("cuts {selector} now"))]);
-            let fault = Fault { kind: kind.to_owned(), scope: FaultScope::of_selector(selector), ..fault };
+            let properties = DeclaredFaults::default().of(kind);
+            let fault = Fault { properties, scope: FaultScope::of_selector(selector), ..fault };
             fault.details_with_groups(FaultPhase::Injected)
         };
 

@@ -15,6 +15,7 @@ use history::{
     Caveat, EventReader, Format, History, Message, MissingFault, Nanos, Operation, ReadError, RunEntry,
     RunEvent, RunInfo, RunPaths, RunPhase, Truncation, read_history, read_run_entries,
 };
+use internal::faults::DeclaredFaults;
 use internal::lists::{distinct, merge_ranges};
 use serde::Deserialize;
 use serde_json::Value;
@@ -120,7 +121,7 @@ impl Run {
             sightings: checker::Sightings::new(),
             incidents: crate::incidents::Listed::of(Default::default()),
             load: load_window(&history, &events, end),
-            faults: faults::collect(&entries, end),
+            faults: faults::collect(&entries, &DeclaredFaults::default(), end),
             history,
             entries,
             events,
@@ -165,7 +166,7 @@ impl Run {
         let logs = logs::read_all(dir, &sources, &mut problems);
         let end = axis_end(&history, &events);
         let load = load_window(&history, &events, end);
-        let mut faults = faults::collect(&entries, end);
+        let mut faults = faults::collect(&entries, &origin.fault_properties, end);
 
         // What a fault hit is said of the role whose leaders these are.
         let first_leader = crate::events::leaders(&events).find_map(|(_, leader, _)| leader);

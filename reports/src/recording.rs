@@ -2,6 +2,7 @@
 
 use checker::{Anomaly, Verdict};
 use history::{History, Nanos, Operation, RunEntry, RunEvent};
+use internal::faults::DeclaredFaults;
 
 use crate::evidence::{Evidence, end, facts, name};
 use crate::faults::{self, Fault, active};
@@ -27,7 +28,7 @@ pub(crate) struct Plots {
 
 impl Recording {
     pub(crate) fn faults(&self) -> Vec<Fault> {
-        faults::collect(&self.faults, self.end())
+        faults::collect(&self.faults, &DeclaredFaults::default(), self.end())
     }
 
     fn end(&self) -> Nanos {

@@ -1,12 +1,13 @@
 //! Which situations the generated scenarios of a run have reached, and why not the others.
 
+use std::collections::BTreeSet;
+
 use formats::scenarios::{Cause, PlannedSituation, Reason};
 use history::FaultPhase;
 use internal::lists::distinct;
-use internal::situations::PREFIX;
+use internal::situations::{PREFIX, RECOVERY_STEP};
 use serde::{Deserialize, Serialize};
 
-use crate::faults::Fault;
 use crate::load::Run;
 
 /// An entry of `situations` in `metrics.json`.
@@ -22,17 +23,23 @@ pub(crate) struct SituationResult {
 }
 
 pub(crate) fn results(run: &Run) -> Vec<SituationResult> {
-    run.origin.family.iter().map(|planned| result(planned.clone(), &run.faults)).collect()
+    run.origin.family.iter().map(|planned| result(planned.clone(), run)).collect()
 }
 
 fn result(
     PlannedSituation { name, summary, cases, obstacle }: PlannedSituation,
-    faults: &[Fault],
+    run: &Run,
 ) -> SituationResult {
-    let begun = Vec::from_iter(faults.iter().filter(|fault| fault.kind.strip_prefix(PREFIX) == Some(&name)));
+    let begun =
+        Vec::from_iter(run.faults.iter().filter(|fault| fault.kind.strip_prefix(PREFIX) == Some(&name)));
     let completed = begun.iter().filter(|fault| fault.reached(FaultPhase::Effect)).count();
 
+    let lacks_step = name == RECOVERY_STEP && run.origin.recovery_steps.values().all(BTreeSet::is_empty);
     let not_reached = match begun.first() {
+        _ if completed > 0 && lacks_step => Some(Reason {
+            cause: Cause::NotCompleted,
+            detail: "none of the awaited file steps came".to_owned(),
+        }),
         _ if completed > 0 => None,
         // Only a case that begins can show that the system has no leader.
         Some(case) if obstacle.is_none() => {

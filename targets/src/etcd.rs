@@ -275,6 +275,17 @@ impl StatusProbe for Admin {
         self.status(client).await.is_some_and(|answer| [200, 403].contains(&answer.status))
     }
 
+    /// A member is healthy if it knows a leader, has no alarm, and can read: <https://etcd.io/docs/v3.5/op-guide/monitoring/#health-check>.
+    async fn health(&self, client: SocketAddr) -> Option<Result<(), String>> {
+        let url = format!("http://{client}/health");
+        let asked = async {
+            let request = self.http.request(client, reqwest::Method::GET, &url)?;
+            let answer = http::exchange(request).await.map_err(|error| error.to_string())?;
+            if answer.status == 200 { Ok(()) } else { Err(answer.rejected().to_string()) }
+        };
+        Some(asked.await.map_err(|error: String| format!("{url}: {error}")))
+    }
+
     async fn replica(&self, client: SocketAddr) -> Option<Replica> {
         self.replica_at(client, 0).await
     }

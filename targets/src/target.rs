@@ -26,7 +26,7 @@ use workloads::bytes::Limits;
 use workloads::{Feature, Promises, Workload};
 
 pub use self::clients::{ClientFinding, ClientOptions, ClientProperties, Clients, ProbeFailure, Routes};
-pub use self::configuration::{Configuration, OptionLists};
+pub use self::configuration::{Configuration, Explored, OptionLists};
 pub use self::container::{Container, ContainerShell, ImageChoice, Inside, image_cache};
 pub use self::control::{
     CatchUp, Control, Joins, LeaderLine, Leadership, Membership, NodeProcess, Operator, Peer, Replica,
@@ -276,6 +276,11 @@ pub trait Target: Send + Sync {
             None => Ok(None),
             Some(name) => Err(format!("--setting {name}: the target `{}` has no settings", self.name())),
         }
+    }
+
+    /// The target with replacements for some of its [`Configuration::values`].
+    fn with_values(&self, _values: BTreeMap<String, String>) -> Result<Arc<dyn Target>, String> {
+        Err(format!("--value: the target `{}` has no values", self.name()))
     }
 
     /// The target with its images loaded; `None` if it has none. This is the last choice that is made of a target.

@@ -18,6 +18,7 @@ mod examples;
 mod failures;
 mod families;
 mod hints;
+mod inspection;
 mod jobs;
 mod known;
 mod liar;

@@ -22,7 +22,7 @@ fn store(server: &[(&str, &str)], description: &[(&str, &str)]) -> Folder {
 }
 
 /// Nodes report the length of their logs. The last one stops copying the log if it `is_stuck`.
-fn store_with_index(is_stuck: bool) -> Folder {
+pub(crate) fn store_with_index(is_stuck: bool) -> Folder {
     let server = [
         (r#"b"primary" if self.node.is_primary else b"copy""#, "self.node.state()"),
         (

@@ -37,6 +37,36 @@ fn node_that_missed_a_change_is_asked_about_it() {
 }
 
 #[test]
+fn program_of_the_user_runs_as_an_operation_while_the_named_file_is_held() {
+    if !has("disks (FUSE)") {
+        return;
+    }
+
+    let dir = Folder::in_memory();
+    dir.write("maintain.sh", "#!/bin/sh\necho maintained $SHAKEDOWN_NODES\n");
+    dir.run(0, &format!("{RUN} --faults operation:./maintain.sh@sync:wal --time-limit 2s --extend 60s"));
+
+    assert_has(&steps(&dir), &["exit status 0", "maintained n"]);
+    assert_has(&dir.read("store/latest/nemesis.jsonl"), &[".wal` of n"]);
+}
+
+#[test]
+fn kills_at_file_steps_need_no_power_and_are_listed_with_their_steps() {
+    if !has("disks (FUSE)") {
+        return;
+    }
+
+    let dir = Folder::in_memory();
+    let only = "--only-situation interrupted-recovery --min-cases 8 --time-limit 2s --extend 3m";
+    dir.run(0, &format!("{RUN} --faults kill,partition {only}"));
+
+    let run: Value = serde_json::from_str(&dir.read("store/latest/run.json")).unwrap();
+    let mut done =
+        run["recovery_steps"].as_object().unwrap().values().flat_map(|done| done.as_array().unwrap());
+    assert!(done.any(|interruption| interruption == "kill"), "{}", steps(&dir));
+}
+
+#[test]
 fn steps_of_a_catch_up_are_held_on_both_networks() {
     let mut networks = vec!["links"];
     networks.extend(has("network namespaces (switch)").then_some("switch"));

@@ -269,6 +269,9 @@ const NODES: Group = Group {
         Entry::new("unresponsive", "a member ran, but did not respond after all faults were healed.").with_details("The limit is `start_timeout`, and at least 30 s. A refusal counts as a response. The node must \
              be a voting member that shakedown started, and that answered before the load. Time counts only \
              while another node answers and the test machine does not stall."),
+        Entry::new("unhealthy", "a member ran, but failed its health check after all faults were healed.").with_details("The check is `healthy` in `[status]`. The limit is the time to recover, which begins again \
+             while the node catches up. The node must be a voting member that shakedown started, and that was healthy \
+             before the load. Stalls of the test machine do not count."),
         Entry::new("replicas diverged", "nodes hold different data, although they applied the same part of the log."),
         Entry::new("replica stuck", "a node stays behind the leader without any progress."),
     ],

@@ -134,7 +134,10 @@ impl<'a> Caveats<'a> {
 
     /// The same for the failures that are recorded as caveats.
     pub(super) fn unexplained_caveats(self) -> Vec<Caveat> {
-        let is_explained = |caveat: &Caveat| matches!(caveat, Caveat::Unresponsive { time, .. } if self.explains(*time, None));
+        let is_explained = |caveat: &Caveat| match caveat {
+            Caveat::Unresponsive { time, .. } | Caveat::Unhealthy { time, .. } => self.explains(*time, None),
+            _ => false,
+        };
         self.0.iter().filter(|caveat| !is_explained(caveat)).cloned().collect()
     }
 

@@ -83,7 +83,10 @@ pub(super) const PAGES: &[Page] = &[
 
 /// An option has the same heading in every command. Those that are not here come first, under "Options".
 pub(super) const HEADINGS: &[(&str, &[&str])] = &[
-    ("Server", &["binary", "image", "upgrade-to", "setting", "net", "node-arg", "node-env", "mutant"]),
+    (
+        "Server",
+        &["binary", "image", "upgrade-to", "setting", "value", "net", "node-arg", "node-env", "mutant"],
+    ),
     (
         "Load",
         &[

@@ -1,8 +1,14 @@
 //! What a campaign that explores could try, and what it has tried.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::Row;
+use crate::scenarios::RecoverySteps;
+
+/// Of one target. Random names of files would add steps for ever.
+const MOST_STEPS: usize = 200;
 
 /// The part of a plan's header that only an exploring campaign has.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +20,40 @@ pub struct Exploration {
     /// Whether the plan has more runs than its budget allows. Those without a result are then not missing.
     pub is_open_ended: bool,
     pub aspects: Vec<Aspect>,
+    /// What the nights before have reached, by target.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub earlier_steps: BTreeMap<String, RecoverySteps>,
+}
+
+impl Exploration {
+    /// The steps of all nights, with those of these runs.
+    pub fn all_steps(&self, runs: &[Row]) -> BTreeMap<String, RecoverySteps> {
+        add_steps(self.earlier_steps.clone(), runs)
+    }
+}
+
+/// The steps that some runs have seen, by target.
+pub fn steps_of(runs: &[Row]) -> BTreeMap<String, RecoverySteps> {
+    add_steps(BTreeMap::new(), runs)
+}
+
+fn add_steps(mut all: BTreeMap<String, RecoverySteps>, runs: &[Row]) -> BTreeMap<String, RecoverySteps> {
+    for row in runs {
+        for (name, done) in row.coverage().iter().flat_map(|run| &run.recovery_steps) {
+            let steps = all.entry(row.planned.cell.target.clone()).or_default();
+            if steps.len() < MOST_STEPS || steps.contains_key(name) {
+                steps.entry(name.clone()).or_default().extend(done.iter().cloned());
+            }
+        }
+    }
+    all
+}
+
+impl Row {
+    /// Only a run of an exploration has one.
+    pub fn coverage(&self) -> Option<&RunCoverage> {
+        self.result.as_ref()?.coverage.as_ref()
+    }
 }
 
 /// How a run differs from a default run.
@@ -34,6 +74,8 @@ pub enum Approach {
     Crashes,
     #[strum(to_string = "interrupted recoveries")]
     Recovery,
+    #[strum(to_string = "steps of recoveries")]
+    Steps,
 }
 
 /// The place of a run in an exploration.
@@ -68,6 +110,8 @@ pub enum Dimension {
     Variation,
     #[strum(to_string = "situations")]
     Situation,
+    #[strum(to_string = "values")]
+    Value,
 }
 
 /// One thing that a night can try on a target.
@@ -76,9 +120,12 @@ pub struct Aspect {
     pub target: String,
     pub dimension: Dimension,
     pub name: String,
-    /// Whether the user has named it, so that a night without it is at best `unknown`.
+    /// Whether the user has typed it, so that a night without it is at best `unknown`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_required: bool,
+    /// Whether the user's description names it. It may wait for another night, but needs an effect once it is injected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_described: bool,
     /// Why no night tries it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
@@ -93,8 +140,16 @@ pub struct RunCoverage {
     pub is_low: bool,
     /// The faults that had an effect.
     pub faults: Vec<String>,
+    /// Those that were injected without one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub idle_faults: Vec<String>,
     /// The situations that a case has reached.
     pub situations: Vec<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub recovery_steps: RecoverySteps,
+    /// Whether the nodes had simulated disks only to show these steps.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_disks_for_steps: bool,
     /// Whether the end of the budget is the reason for its low coverage.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_off: bool,
@@ -148,7 +203,16 @@ impl Aspect {
                 row.planned.step.as_ref().is_some_and(|step| step.approach.to_string() == self.name)
             }
             Dimension::Workload => cell.workload == self.name,
-            Dimension::Fault => !cell.is_sweep && cell.nemesis.contains(&self.name),
+            // A fault of the plan may have been left out for lack of time.
+            Dimension::Fault => {
+                row.coverage().is_some_and(|run| {
+                    run.faults.contains(&self.name) || run.idle_faults.contains(&self.name)
+                }) || self.is_required && !cell.is_sweep && cell.nemesis.contains(&self.name)
+            }
+            Dimension::Value => {
+                let forms = [format!("--value={}", self.name), format!("--{}", self.name)];
+                row.planned.step.iter().flat_map(|step| &step.options).any(|option| forms.contains(option))
+            }
             Dimension::Variation => cell.variant.contains(&self.name),
             Dimension::Situation => false,
         }
@@ -156,7 +220,7 @@ impl Aspect {
 
     /// Faults and situations count in every run, because its history was checked however short it is.
     fn is_tested_by(&self, row: &Row) -> bool {
-        let covered = row.result.as_ref().and_then(|result| result.coverage.as_ref());
+        let covered = row.coverage();
         match self.dimension {
             Dimension::Fault => covered.is_some_and(|run| run.faults.contains(&self.name)),
             Dimension::Situation => covered.is_some_and(|run| run.situations.contains(&self.name)),

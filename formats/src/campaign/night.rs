@@ -155,9 +155,11 @@ fn too_few_results(rows: &[&Row]) -> Option<String> {
     (low > decided).then(|| format!("{low} of {} had low coverage", plural(rows.len(), "run")))
 }
 
-/// The rule of a single run: every fault that the user has named needs an effect, and one of the others.
+/// Every typed fault needs an effect, every fault of the description that was injected, and one of the others.
 fn without_effect(faults: &[&Tried]) -> Option<String> {
-    let is_missed = |one: &&&Tried| one.aspect.is_required && one.tested == 0;
+    let is_missed = |one: &&&Tried| {
+        one.tested == 0 && (one.aspect.is_required || one.aspect.is_described && one.attempted > 0)
+    };
     let missed = Vec::from_iter(faults.iter().filter(is_missed).map(|one| format!("`{}`", one.aspect.name)));
     if !missed.is_empty() {
         return Some(format!("{} had no effect in any run", missed.join(", ")));

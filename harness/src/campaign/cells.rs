@@ -52,6 +52,7 @@ impl PlannedCell {
             Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes.len());
         let cell = if plan.sweep.is_some() { cell.swept() } else { cell };
         let cell = cell.varied(plan.options.vary.iter().map(ToString::to_string));
+        let cell = cell.varied(plan.options.chosen_values.iter().map(ToString::to_string));
         let is_default = arguments.over(&described(&*plan.target)?).workload.is_none();
         let former_workload = plan.former_default_workload().filter(|_| is_default).map(str::to_owned);
         let cell = Cell { former_workload, ..cell };

@@ -47,6 +47,7 @@ fn coverage(paths: &RunPaths, result: &RunResult) -> Option<RunCoverage> {
     let may_have_failure = incidents.is_none() || result.has_failure();
 
     let effective = verdict.faults.iter().filter(|tally| tally.effective > 0);
+    let idle = verdict.faults.iter().filter(|tally| tally.injected > 0 && tally.effective == 0);
     let situations = metrics["situations"].as_array().into_iter().flatten();
     let reached = situations.filter(|situation| situation["completed"].as_u64() > Some(0));
     Some(RunCoverage {
@@ -56,6 +57,9 @@ fn coverage(paths: &RunPaths, result: &RunResult) -> Option<RunCoverage> {
             && !verdict.coverage.missing.is_empty()
             && !may_have_failure,
         faults: effective.map(|tally| tally.kind.clone()).collect(),
+        idle_faults: idle.map(|tally| tally.kind.clone()).collect(),
+        recovery_steps: record.origin.recovery_steps.clone(),
+        has_disks_for_steps: record.origin.has_disks_for_steps,
         situations: reached.filter_map(|situation| Some(situation["name"].as_str()?.to_owned())).collect(),
     })
 }

@@ -30,7 +30,8 @@ pub(super) fn reserved(run: &PlannedRun) -> Duration {
     match (&run.step, run.sweep) {
         // After its budget, it may still have to confirm a silent start.
         (None, Some(sweep)) => usual(run) + Duration::from_millis(sweep.start_timeout_ms),
-        // In an exploration it ends early if it must.
+        // A cluster needs its whole budget for a verdict. One node may end early.
+        (Some(_), Some(_)) if run.cell.nodes > 1 => usual(run),
         (Some(_), Some(sweep)) => usual(run) - Duration::from_millis(sweep.budget_ms / 3),
         (Some(_), None) if has_many_keys(run) => usual(run) + MANY_KEYS,
         (_, None) => usual(run),

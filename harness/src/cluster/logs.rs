@@ -7,6 +7,7 @@
 mod aborts;
 pub(crate) mod arrivals;
 mod crash_lines;
+mod exceptions;
 mod sanitizer;
 mod scan;
 mod search;

@@ -342,8 +342,10 @@ impl Judge {
             load.election_timeout.filter(|_| load.promised.is_none() && load.record.commands.is_none())?;
         let readers = self.workload.own_readers();
 
-        let detail =
-            faults_without_service(&self.info, &run.history.operations, run.events, &readers, timeout)?;
+        let mut faults = self.info.nemesis.clone();
+        faults.retain(|fault| !load.record.origin.fault_properties.of(fault).stops_service);
+
+        let detail = faults_without_service(&faults, &run.history.operations, run.events, &readers, timeout)?;
         Some(Caveat::Remark { detail })
     }
 }

@@ -17,6 +17,7 @@ use crate::exit::usage;
 pub(super) fn offers(plan: &Plan) -> BTreeMap<String, Offers> {
     let of_role = |role: &Role| Offers {
         has_leader: plan.target.control_of(&role.name).reports().leader,
+        is_colocated: plan.target.part(&role.name).is_some_and(|part| part.properties().is_colocated),
         unsupported: plan.nemesis.iter().filter(|nemesis| !supports(plan, role, nemesis)).cloned().collect(),
     };
 
@@ -30,6 +31,7 @@ fn supports(plan: &Plan, role: &Role, nemesis: &Nemesis) -> bool {
     let name = nemesis.argument().unwrap_or_default();
     match nemesis.kind() {
         Kind::Custom => control.custom_faults().contains(&name),
+        Kind::Operation if nemesis.program().is_some() => role.serves_clients || nemesis.aim().is_some(),
         Kind::Operation => control.operations().contains(&name),
         Kind::Transfer => control.offers_transfer(),
         Kind::Membership => {

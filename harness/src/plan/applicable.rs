@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use std::os::unix::fs::MetadataExt;
+
 use anyhow::{bail, ensure};
 use checker::Claim;
 use nemesis::schedule::Quorum;
@@ -345,6 +347,13 @@ pub(super) fn operations(plan: &Plan) -> Vec<&str> {
 
 /// Operations that no role offers.
 fn operation(plan: &Plan, nemesis: &Nemesis) -> anyhow::Result<()> {
+    if let Some(program) = nemesis.program() {
+        let is_program =
+            std::fs::metadata(program).is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0);
+        ensure!(is_program, usage(format!("--faults {nemesis}: {program} is not an executable file")));
+        return Ok(());
+    }
+
     let name = plan.target.name();
     let controls = controls(plan);
     let offered = operations(plan);

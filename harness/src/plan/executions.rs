@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nemesis::{Kind, Nemesis};
+use nemesis::{ForCommands, Kind, Nemesis};
 
 use super::Plan;
 
@@ -38,8 +38,11 @@ impl Plan {
         let has_time = self.is_paced_by_commands() && self.extension() > self.time_limit();
         let expects_faults = self.commands.as_ref().is_some_and(|commands| commands.expects_faults);
 
-        // A late reply leaves nothing behind that a later execution of an ordinary test could find.
-        let is_useful = |kind: Kind| kind == Kind::LostReply || kind == Kind::LateReply && expects_faults;
+        let is_useful = |kind: Kind| match kind.for_commands() {
+            ForCommands::Repeated => true,
+            ForCommands::RepeatedIfExpected => expects_faults,
+            ForCommands::Nothing | ForCommands::Default => false,
+        };
         let useful = self.nemesis.iter().filter(|fault| has_time && is_useful(fault.kind()));
         useful.map(Nemesis::to_string).filter(|name| self.chosen_faults.contains(name)).collect()
     }

@@ -9,7 +9,7 @@ use anyhow::anyhow;
 use history::{Role, ScheduledFault};
 use nemesis::scenario::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::schedule::{Quorum, Setting, Timing};
-use nemesis::{Event, Kind, Nemesis, UnknownNemesis};
+use nemesis::{Event, ForCommands, Kind, Nemesis, UnknownNemesis};
 use serde::Serializer;
 use strum::VariantArray;
 use targets::{DefaultFaults, FaultPolicy, NODE_LIMIT, Target};
@@ -27,8 +27,6 @@ const AT_PROMISE: &str = "power@acked";
 const BETWEEN_WRITES: &str = "kill@sync";
 /// An old leader that still hears from its followers. No random overlap of faults keeps it in office for so long.
 const LATE_ACKNOWLEDGEMENTS: &str = "scenario:late-acknowledgements";
-/// What tests the client code of a command. With one server, all other faults mostly test the server.
-const OF_CLIENTS: [Kind; 3] = [Kind::Partition, Kind::LostReply, Kind::LateReply];
 /// The shortest load that has room for that scenario beside all other faults, in election timeouts.
 const LONG_LOAD_UNITS: u32 = 300;
 /// The same for the compositions with `idle`, `black-hole` and `clock` beside the other default faults.
@@ -166,7 +164,8 @@ fn with_faults_of_clients(mut faults: Vec<Nemesis>, plan: &Plan) -> Vec<Nemesis>
         return faults;
     }
 
-    for fault in OF_CLIENTS.map(Nemesis::from) {
+    let of_clients = Kind::ALL.into_iter().filter(|kind| kind.for_commands() != ForCommands::Nothing);
+    for fault in of_clients.map(Nemesis::from) {
         // With roles, a fault without an aim visits the links of clients too.
         let is_covered = !roles.is_uniform() && faults.contains(&fault);
         let is_forbidden = fault.kind() == Kind::Partition && plan.fault_timing().quorum == Quorum::Never;
@@ -188,12 +187,7 @@ pub(super) fn wants_all(typed: &[String]) -> bool {
 /// Every fault that is possible with the other options and that the target promises to survive, also if
 /// this machine cannot apply it.
 pub(super) fn every_fault(plan: &Plan) -> anyhow::Result<Vec<Nemesis>> {
-    // `all` keeps the schedules that its seeds have always had.
-    let is_included = |kind: &Kind| match kind {
-        Kind::LostReply => !plan.roles().is_uniform(),
-        Kind::LateReply => false,
-        _ => kind.is_survived(),
-    };
+    let is_included = |kind: &Kind| kind.is_among_all(!plan.roles().is_uniform());
     let mut candidates = match plan.target.faults().survived {
         Some(faults) => parse_for(&*plan.target, &faults).map_err(usage)?,
         None => Kind::ALL.into_iter().filter(is_included).map(Nemesis::from).collect(),
@@ -373,6 +367,7 @@ impl Plan {
             offers: aims::offers(self),
             has_leader: self.target.control().reports().leader,
             cuts_clients: !self.target.faults().spares_clients,
+            shows_steps: self.asks_for_steps() && Mechanism::Disks.works()?,
             timing: self.fault_timing(),
             rotates: self.options.as_defaults,
             scripts: Scripts::load(&self.nemesis).map_err(no_scenario)?,

@@ -22,6 +22,7 @@ use workloads::register::Register;
 use workloads::{Feature, Promises, Workload};
 
 use super::access::AccessArguments;
+use super::options::Assignment;
 use super::own_workload;
 use crate::{print, spelling};
 
@@ -70,6 +71,13 @@ impl Named<dyn Target> {
     /// The target with another setting or server.
     pub fn with_choice(&self, setting: Option<&str>, server: Option<&Path>) -> Result<Self, String> {
         Ok(self.replaced(self.choose(setting, server)?))
+    }
+
+    /// The target with the values of `--value`.
+    pub fn valued(&self, values: &[Named<Assignment>]) -> Result<Self, String> {
+        let values =
+            BTreeMap::from_iter(values.iter().map(|one| (one.value.name.clone(), one.value.value.clone())));
+        Ok(self.replaced((!values.is_empty()).then(|| self.with_values(values)).transpose()?))
     }
 
     /// The target at the addresses and with the TLS settings of the command line.

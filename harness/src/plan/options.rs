@@ -29,6 +29,10 @@ pub struct Options {
     /// settings SYSTEM`)
     #[arg(long, value_name = "NAME")]
     pub setting: Option<String>,
+    /// Replaces one of the `values` of a description, such as `fsync=always`. Can be repeated
+    #[arg(long = "value", value_name = "NAME=VALUE")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub chosen_values: Vec<Named<Assignment>>,
     /// A container image with the server: an archive, an OCI layout, or a name that Docker, Podman or skopeo knows. For
     /// several roles, write `ROLE=IMAGE,ROLE=IMAGE` [default: the `image` of the description]
     #[arg(long, value_name = "IMAGE")]
@@ -148,6 +152,21 @@ pub struct Options {
     #[arg(long, hide = true)]
     #[serde(skip)]
     pub ignore_traces: bool,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Assignment {
+    pub(super) name: String,
+    pub(super) value: String,
+}
+
+impl FromStr for Assignment {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+        Ok(Self { name: name.to_owned(), value: value.to_owned() })
+    }
 }
 
 /// A duration without a limit of its own.

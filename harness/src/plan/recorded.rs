@@ -7,6 +7,8 @@ use std::str::FromStr;
 use anyhow::{Context, anyhow};
 use formats::origin::{Origin, Promise};
 use history::{Caveat, RunInfo, RunPaths, UpgradeInfo};
+use internal::faults::DeclaredFaults;
+use nemesis::Nemesis;
 use targets::Target;
 use workloads::{Feature, evidence};
 
@@ -56,6 +58,7 @@ impl Plan {
         let images = containers::image_ids(&**target);
         labels.extend(images.iter().map(|(name, id)| (format!("Image {name}"), id.clone())));
 
+        let declared = |fault: &Nemesis| (fault.kind().to_string(), fault.kind().properties());
         let origin = Origin {
             requirements: Some(self.requirements()),
             about: about::with(&labels),
@@ -65,6 +68,8 @@ impl Plan {
             own_readers: self.workload.own_readers().into_iter().map(str::to_owned).collect(),
             promise: self.promise(),
             family: super::situations::family(self),
+            has_disks_for_steps: self.has_disks_for_steps(),
+            fault_properties: DeclaredFaults(self.nemesis.iter().map(declared).collect()),
             ..Origin::default()
         };
 
@@ -100,6 +105,7 @@ impl Plan {
         self.never_run_warning()
             .into_iter()
             .chain(self.no_case_warning())
+            .chain(self.no_steps_warning())
             .chain(self.rotation_warning())
             .collect()
     }
@@ -125,6 +131,7 @@ impl Plan {
         let binary = recorded_binary(record, &*target)
             .filter(|_| options.access.at.is_empty() && options.image.is_none());
         let target = target.with_choice(options.setting.as_deref(), binary.as_deref()).map_err(usage)?;
+        let target = target.valued(&options.chosen_values).map_err(usage)?;
         let target = target.reached_by(&options.access).map_err(usage)?;
         let target = target.tested_by(&options.commands).map_err(usage)?;
         let target = target.swept(record.crashes.is_some()).map_err(usage)?;
@@ -233,6 +240,7 @@ impl Options {
         // Without `..`, so that a new option cannot be forgotten.
         let Self {
             setting,
+            chosen_values,
             image,
             access,
             commands,
@@ -280,6 +288,7 @@ impl Options {
         };
         let others = RecordedOptions {
             setting,
+            chosen_values: chosen_values.iter().map(ToString::to_string).collect(),
             image,
             access: access.into(),
             test: commands.test,
@@ -309,6 +318,11 @@ impl Options {
     fn of_record(Record { info, options, crashes, .. }: &Record) -> Result<Self, String> {
         Ok(Self {
             setting: options.setting.clone(),
+            chosen_values: options
+                .chosen_values
+                .iter()
+                .map(|typed| parse(typed))
+                .collect::<Result<_, _>>()?,
             image: options.image.clone(),
             access: options.access.clone().into(),
             commands: CommandOptions {
@@ -369,7 +383,7 @@ mod tests {
     use super::*;
     use crate::plan::arguments::tests::plan_of;
 
-    const ALL_OPTIONS: &str = "run --setting=late --clients=n1 --read-consistency=local --net=switch \
+    const ALL_OPTIONS: &str = "run --setting=late --value=a=1 --clients=n1 --read-consistency=local --net=switch \
         --at=a:1 --tls-cert=/c --tls-key=/k --tls-server-name=a --tls-insecure \
         --isolation=serializable --accept-missing=clock --nemesis-interval=fixed:5s --quiet=1500ms/10s \
         --quorum=never --disk=strict --availability=3s/2s --keys=k1 --latency=5ms --latency-dist=uniform \

@@ -159,6 +159,7 @@ impl Plan {
                 },
             // Which system is tested, and how it is reached.
             setting: _,
+            chosen_values: _,
             image: _,
             access: _,
             net: _,

@@ -5,10 +5,11 @@ use std::time::Duration;
 use anyhow::ensure;
 use formats::scenarios::{Cause, PlannedSituation, Reason};
 use internal::lists::distinct;
-use nemesis::situations::{self, Obstacle};
+use nemesis::situations::{self, INTERRUPTED_RECOVERY, Obstacle, RECOVERY_STEP};
 use nemesis::{Kind, Nemesis, schedule};
 
 use super::faults::every_fault;
+use super::machine::Mechanism;
 use super::{Net, Plan};
 use crate::exit::usage;
 use crate::spelling;
@@ -17,8 +18,6 @@ use crate::spelling;
 const SHORTEST_LOAD: Duration = Duration::from_secs(20);
 /// The default shares in percent, each for loads of at least so many election timeouts.
 const SHARES: &[(u32, u32)] = &[(50, 100), (35, 25)];
-/// The same with roles, where the random faults have to visit every role and link.
-const SHARES_WITH_ROLES: &[(u32, u32)] = &[(35, 300)];
 /// The same for one or two nodes, which have few cases.
 const SHARES_OF_FEW_NODES: &[(u32, u32)] = &[(20, 25)];
 /// The cases that a run completes if the user has not limited its time.
@@ -107,6 +106,25 @@ impl Plan {
         self.time_limit_ms.max(if waits_for_cases { for_cases.as_secs() * 1000 } else { 0 })
     }
 
+    /// Whether generated scenarios are to wait for file steps even if no fault needs a simulated disk.
+    pub(super) fn asks_for_steps(&self) -> bool {
+        let is_about_steps = |name: &str| [INTERRUPTED_RECOVERY.name, RECOVERY_STEP.name].contains(&name);
+        self.starts_nodes() && self.options.only_situation.as_deref().is_some_and(is_about_steps)
+    }
+
+    pub(super) fn has_disks_for_steps(&self) -> bool {
+        self.asks_for_steps() && self.needs_disks() && !self.nemesis.iter().any(Nemesis::needs_disks)
+    }
+
+    pub(super) fn no_steps_warning(&self) -> Option<String> {
+        let disks = Mechanism::Disks;
+        let are_hidden =
+            self.asks_for_steps() && !self.needs_disks() && disks.works().is_ok_and(|works| !works);
+        are_hidden.then(|| {
+            format!("No recovery is interrupted at a file step, because {}; {}.", disks.cause(), disks.fix())
+        })
+    }
+
     /// Why the run has no case, if its options ask for some.
     pub(super) fn no_case_warning(&self) -> Option<String> {
         let option = match (self.options.situations, self.options.min_cases) {
@@ -155,10 +173,10 @@ fn default_share(plan: &Plan) -> Option<u32> {
         && plan.options.availability.is_none()
         && plan.time_limit() >= SHORTEST_LOAD;
 
-    let shares = match plan.nodes.len() {
+    let nodes = plan.setting().map_or(plan.nodes.len(), |setting| situations::role(&setting).nodes.len());
+    let shares = match nodes {
         // An explicit interval means that the system needs this time between two faults.
         _ if plan.options.nemesis_interval.is_some() => &[],
-        _ if !plan.roles().is_uniform() => SHARES_WITH_ROLES,
         ..3 => SHARES_OF_FEW_NODES,
         _ => SHARES,
     };
@@ -218,6 +236,12 @@ fn reason(obstacle: Obstacle, plan: &Plan, setting: &schedule::Setting, survived
         Obstacle::Quorum => {
             let detail = "it breaks the quorum (`--quorum never`)".to_owned();
             return Reason { cause: Cause::NotPromised, detail };
+        }
+        Obstacle::Steps if !role.keeps_data => format!("{subject} keeps no data"),
+        Obstacle::Steps if plan.asks_for_steps() => Mechanism::Disks.cause().to_owned(),
+        Obstacle::Steps => {
+            let detail = format!("it needs `--only-situation {}`", RECOVERY_STEP.name);
+            return Reason { cause: Cause::NotRequested, detail };
         }
         Obstacle::TooFewNodes(least) => format!("it needs {least} nodes, and {subject} has {nodes}"),
         Obstacle::TooManyNodes(most) => {

@@ -124,6 +124,7 @@ fn of_options(given: &Options, plan: &Plan) -> Demands {
         access:
             AccessArguments { at: _, tls_ca: _, tls_cert: _, tls_key: _, tls_server_name: _, tls_insecure: _ },
         setting: _,
+        chosen_values: _,
         image: _,
         net: _,
         quiet: _,

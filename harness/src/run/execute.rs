@@ -6,6 +6,7 @@ mod data;
 mod faults;
 mod findings;
 mod healed;
+mod inspection;
 mod outage_gate;
 mod recording;
 
@@ -16,6 +17,7 @@ use anyhow::{Context, bail};
 use formats::requirement::{Step, StepEnd};
 use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
+use internal::situations::is_case;
 use machine::EventSink;
 use nemesis::runner::Cases;
 use parking_lot::Mutex;
@@ -24,6 +26,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use self::faults::RunningNemesis;
+use self::inspection::Inspection;
 use self::recording::Recording;
 use super::extension_ends::{Deadline, Ends};
 use super::load_extension::Extension;
@@ -113,6 +116,7 @@ struct Baseline {
     /// The errors with which followers refuse reads.
     refusals: Vec<String>,
     responsive: Option<Responsive>,
+    inspection: Inspection,
 }
 
 /// A load whose time is over. Its faults are still active, and its last requests may wait for them to end.
@@ -175,7 +179,7 @@ impl Run<'_> {
         let deadline = self.deadline(start, &load, filled);
         let ends = Ends::new(SoFar::for_extension(self.plan, self.paths), deadline);
         let ended = self.apply_load(&load, &reach, ends).await?;
-        let used = self.heal(ended, &reach).await;
+        let used = self.heal(ended, &reach, &baseline.inspection, stalls).await;
         scenario_client.close().await;
         let mut used = used?;
         if self.stop.has(Reason::Broken) {
@@ -192,7 +196,10 @@ impl Run<'_> {
             }
             (Err(error), _) => Err(error),
         };
-        self.compare_replicas(stalls).await?;
+        if has_recovered == Some(true) {
+            self.examine_health(&baseline.inspection, stalls).await?;
+        }
+        self.compare_replicas(&baseline.inspection, stalls).await?;
 
         if let Some(has_recovered) = has_recovered {
             self.examine_silent_nodes(&load, baseline.responsive, has_recovered, stalls).await?;
@@ -236,7 +243,8 @@ impl Run<'_> {
 
         let responsive = Responsive::observe(&load, cluster).await;
         load.open(&cluster.serving, &refusals).await?;
-        Ok(Baseline { refusals, responsive })
+
+        Ok(Baseline { refusals, responsive, inspection: self.first_inspection().await })
     }
 
     /// Writes the keys of `--vary many-keys`.
@@ -296,6 +304,9 @@ impl Run<'_> {
         recorder.phase(RunPhase::Load).await;
         // The nemesis starts later, and its first fault may need to know the links with traffic.
         self.cluster.links.begin_load();
+        if plan.schedule.iter().any(|fault| is_case(&fault.kind) && nemesis::scenario::needs_disks(fault)) {
+            self.cluster.processes.show_files_to(self.cluster.links.tap());
+        }
         let begin = Instant::now();
         let shown = tokio::spawn(load_progress::show(self.progress.clone(), self.recorder.clone(), expected));
 
@@ -340,7 +351,13 @@ impl Run<'_> {
 
     /// Ends all faults, waits for the last requests, and makes the last restart. Returns how many templates the
     /// busiest worker used.
-    async fn heal(&self, ended: EndedLoad, reach: &Reach) -> anyhow::Result<u64> {
+    async fn heal(
+        &self,
+        ended: EndedLoad,
+        reach: &Reach,
+        inspection: &Inspection,
+        stalls: &StallDetector,
+    ) -> anyhow::Result<u64> {
         let stop = &self.stop;
         let planned_part = ended.lasted.min(ended.planned);
         self.recorder.phase(RunPhase::Heal).await;
@@ -366,6 +383,9 @@ impl Run<'_> {
                 && !reach.has_foreign_server()
                 && !stop.has_any(&[Reason::Interrupted, Reason::Broken])
             {
+                if self.plan.last_restart(lasted).is_some() && !stop.is_early() {
+                    Box::pin(self.inspect_before_restart(inspection, stalls)).await;
+                }
                 self.restart_all(&mut injected, lasted).await;
             }
             used
@@ -395,6 +415,7 @@ impl Run<'_> {
         let is_cut_off = result.as_ref().is_err_and(anyhow::Error::is::<CutOff>);
         let result = if is_cut_off { Ok(()) } else { result };
         self.cluster.report_disk_limits(self.sink);
+        self.report_disks_for_steps();
 
         self.record_early_end(is_cut_off).await;
 

@@ -189,6 +189,9 @@ pub struct RecordedOptions {
     pub(crate) accept_missing: Vec<String>,
 
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) chosen_values: Vec<String>,
+
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) node_env: Vec<String>,
 
     #[serde(skip_serializing_if = "Option::is_none")]

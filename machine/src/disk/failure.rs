@@ -164,10 +164,12 @@ impl Failures {
     }
 
     pub(super) fn show(&self, call: Call, name: &dyn Fn() -> Option<PathBuf>) {
-        if let Some((tap, node)) = self.shown.get().filter(|(tap, _)| tap.is_open()) {
-            let name = name().unwrap_or_default();
-            tap.show(|| Observation::File(node, call, &name));
-        }
+        let Some((tap, node)) = self.shown.get() else { return };
+        let name = name().unwrap_or_default();
+
+        // Also the operations that no trigger waits for show what steady operation is.
+        let step = tap.file_steps.lock().add(node, call, &name);
+        tap.show(|| Observation::File { node, call, name: &name, step: step.as_ref() });
     }
 
     /// The name or the length of a file has changed. Waits while a trigger holds the disk.

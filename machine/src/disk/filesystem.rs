@@ -118,7 +118,7 @@ impl DiskFilesystem {
         }]);
         // Another name creates no file, so triggers do not see it.
         if is_new {
-            self.failures.renames(Call::Create, &|| Some(name.into()));
+            self.failures.renames(Call::Create, &|| self.path_in(parent.0, name));
         }
         Ok(made)
     }

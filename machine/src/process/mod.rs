@@ -191,6 +191,13 @@ impl Processes {
         self.state.borrow().nodes.get(node).and_then(|state| state.disk.clone())
     }
 
+    /// Lets the tap see the file operations of all simulated disks from now on.
+    pub fn show_files_to(&self, tap: &Arc<crate::tap::Tap>) {
+        for node in self.nodes() {
+            self.disk(&node).inspect(|disk| disk.failures.show_to(tap, &node));
+        }
+    }
+
     /// Fails the power of a disk whose node has no process. A seed decides which unsaved data survives;
     /// without one, none does.
     ///

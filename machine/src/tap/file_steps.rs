@@ -3,7 +3,7 @@
 //! The kind of an operation is its call and its file name without numbers. A *step* is an unusual kind together with the
 //! one before it if that was of another file, because the same fsync of a directory ends many different procedures.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
 use history::NodeId;
@@ -17,21 +17,38 @@ const STEADY_ONE_IN: u64 = 16;
 /// Random names would add kinds for ever.
 const MOST_KINDS: usize = 4096;
 
+/// The most steps that are listed for reports.
+const MOST_LISTED: usize = 200;
+
 type Kind = (Call, String);
-type Step = (Option<Kind>, Kind);
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct FileStep {
+    before: Option<Kind>,
+    kind: Kind,
+}
+
+impl FileStep {
+    /// `rename ./snap/#.tmp`.
+    pub fn name(&self) -> String {
+        format!("{} ./{}", self.kind.0, self.kind.1)
+    }
+}
 
 #[derive(Debug, Default)]
 pub struct FileSteps {
     seen: HashMap<Kind, u64>,
     seen_in_all: u64,
-    last: HashMap<NodeId, Step>,
+    last: HashMap<NodeId, Kind>,
     /// For each step that was hit, how many of its next occurrences are passed over, and how often it was hit.
-    hits: HashMap<Step, (u32, u32)>,
+    hits: HashMap<FileStep, (u32, u32)>,
+    /// The names of the steps that came while a trigger waited for one, each with what was done at it.
+    listed: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl FileSteps {
-    /// Counts an operation, and returns whether it is unusual.
-    pub fn add(&mut self, node: &NodeId, call: Call, name: &Path) -> bool {
+    /// Counts an operation, and returns its step if it is unusual.
+    pub(crate) fn add(&mut self, node: &NodeId, call: Call, name: &Path) -> Option<FileStep> {
         if self.seen.len() >= MOST_KINDS {
             self.seen.retain(|_, times| *times >= STEADY_TIMES);
         }
@@ -41,35 +58,48 @@ impl FileSteps {
         *times += 1;
         self.seen_in_all += 1;
         if *times >= STEADY_TIMES.max(self.seen_in_all / STEADY_ONE_IN) {
-            return false;
+            return None;
         }
 
         let file_name = |(_, name): &Kind| name.rsplit('/').next().map(str::to_owned);
-        let before = self.last.remove(node).map(|(_, before)| before);
-        let before = before.filter(|before| file_name(before) != file_name(&kind));
-        self.last.insert(node.clone(), (before, kind));
-        true
+        let before = self.last.insert(node.clone(), kind.clone());
+        Some(FileStep { before: before.filter(|before| file_name(before) != file_name(&kind)), kind })
     }
 
-    /// Whether a fault may take the last step of a node. The more often that was hit, the longer it has to wait.
-    pub fn has_turn(&mut self, node: &NodeId) -> bool {
-        let Some((waits, _)) = self.last.get(node).and_then(|step| self.hits.get_mut(step)) else {
-            return true;
-        };
+    /// Whether a fault may take a step. The more often that was hit, the longer it has to wait.
+    pub fn has_turn(&mut self, step: &FileStep) -> bool {
+        let Some((waits, _)) = self.hits.get_mut(step) else { return true };
         let has_turn = *waits == 0;
         *waits = waits.saturating_sub(1);
         has_turn
     }
 
     /// A fault takes the last step of a node.
-    pub fn hit(&mut self, node: &NodeId) {
+    pub fn hit(&mut self, node: &NodeId, step: &FileStep) {
         /// A few more than one case interrupts a procedure.
         const WAITS_PER_HIT: u32 = 8;
 
-        let Some(step) = self.last.remove(node) else { return };
-        let (waits, hits) = self.hits.entry(step).or_default();
+        self.last.remove(node);
+        let (waits, hits) = self.hits.entry(step.clone()).or_default();
         *hits += 1;
         *waits = *hits * WAITS_PER_HIT;
+    }
+
+    pub fn list(&mut self, step: &FileStep) {
+        if self.listed.len() < MOST_LISTED {
+            self.listed.entry(step.name()).or_default();
+        }
+    }
+
+    /// Notes what was done at the listed step with this name.
+    pub fn interrupted(&mut self, name: &str, interruption: String) {
+        if let Some(done) = self.listed.get_mut(name) {
+            done.insert(interruption);
+        }
+    }
+
+    pub fn listed(&self) -> &BTreeMap<String, BTreeSet<String>> {
+        &self.listed
     }
 }
 
@@ -93,11 +123,10 @@ mod tests {
             (Call::Fsync, ""),
         ];
         let mut interrupt = || {
-            let position = procedure
-                .iter()
-                .position(|(call, name)| steps.add(&node, *call, name.as_ref()) && steps.has_turn(&node));
-            steps.hit(&node);
-            position
+            procedure.iter().position(|(call, name)| {
+                let step = steps.add(&node, *call, name.as_ref()).filter(|step| steps.has_turn(step));
+                step.inspect(|step| steps.hit(&node, step)).is_some()
+            })
         };
         assert_eq!([(); 5].map(|()| interrupt()), [Some(1), Some(2), Some(3), Some(4), None]);
     }

@@ -30,6 +30,7 @@ use crate::faults::description::{Description, Need, resolve};
 use crate::selection::Victims;
 
 pub(crate) const CLOCK: Description = Description {
+    phrase: Some("clock fault"),
     needs: &[Need::Clock(Area::Wall)],
     selectors: &["leader", "leader", "one", "minority", "majority", "all"],
     details: "A clock jumps by milliseconds to days, or runs up to twice as fast or half as fast, \
@@ -47,6 +48,7 @@ pub(crate) const CLOCK: Description = Description {
 
 pub(crate) const CLOCK_MONOTONIC: Description = Description {
     name: "clock-monotonic",
+    phrase: None,
     summary: "makes the monotonic clocks of nodes jump forwards or run fast; most systems rely on these clocks, so a \
               violation may be caused by the fault alone",
     needs: &[Need::Clock(Area::Monotonic), Need::PROMISE],

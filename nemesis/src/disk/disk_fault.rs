@@ -31,6 +31,7 @@ use crate::selection::Victims;
 use crate::{Cluster, Kind};
 
 pub(crate) const DISK_ERROR: Description = Description {
+    counts_effect: true,
     argument: Argument::Pattern,
     needs: &[Need::Disks],
     selectors: &["leader", "leader", "one", "minority"],
@@ -44,6 +45,7 @@ pub(crate) const DISK_ERROR: Description = Description {
 };
 
 pub(crate) const DISK_FULL: Description = Description {
+    counts_effect: true,
     needs: &[Need::Disks],
     selectors: &["leader", "leader", "one", "minority"],
     details: "A node may exit during the fault. Verified by a probe on the same disk that finds no space.",
@@ -51,6 +53,7 @@ pub(crate) const DISK_FULL: Description = Description {
 };
 
 pub(crate) const SLOW_DISK: Description = Description {
+    counts_effect: true,
     needs: &[Need::Disks],
     selectors: &["leader", "leader", "one", "minority", "majority", "all"],
     details: "An fsync takes up to 3 election timeouts. A node that exits counts as crashed. Verified by a \

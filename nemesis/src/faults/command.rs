@@ -50,7 +50,7 @@ pub(crate) const COMMAND: Description = Description {
 const LIMIT: Duration = Duration::from_secs(60);
 const EFFECT_PREFIX: &str = "effect:";
 
-struct Command {
+pub(crate) struct Command {
     nodes: Vec<NodeId>,
     file: String,
     /// Distinguishes the output of this fault from that of others.
@@ -63,12 +63,10 @@ struct Command {
 #[async_trait]
 impl Fault for Command {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
-        let file = request.argument.ok_or_else(|| Skip("it names no file".into()))?.to_owned();
+        let file = request.argument.ok_or_else(|| Skip("it names no file".into()))?;
         let nodes = Victims::active(request, cluster).await?.nodes;
-        let name = format!("command-{}", request.id.0);
-        let leader = cluster.leader_of(&request.role(cluster)).await;
         let scope = Scope::of_nodes(request, cluster, &nodes, &[]);
-        Ok((scope, Box::new(Self { nodes, file, name, seed: request.seed, leader, watches: Vec::new() })))
+        Ok((scope, Box::new(Self::new(file, nodes, request, cluster).await)))
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
@@ -100,8 +98,19 @@ impl Fault for Command {
 }
 
 impl Command {
+    pub(crate) async fn new(
+        file: &str,
+        nodes: Vec<NodeId>,
+        request: &Request<'_>,
+        cluster: &dyn Cluster,
+    ) -> Self {
+        let name = format!("{}-{}", request.kind, request.id.0);
+        let leader = cluster.leader_of(&request.role(cluster)).await;
+        Self { nodes, file: file.to_owned(), name, seed: request.seed, leader, watches: Vec::new() }
+    }
+
     /// Runs the command and returns its output, shortened.
-    async fn execute(&self, cluster: &dyn Cluster, step: &str) -> Result<String, FaultError> {
+    pub(crate) async fn execute(&self, cluster: &dyn Cluster, step: &str) -> Result<String, FaultError> {
         let processes = cluster.processes();
         let failed = |reason: String| FaultError::NotVerified(format!("{} {step}: {reason}", self.file));
         let executable =

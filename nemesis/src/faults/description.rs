@@ -1,5 +1,6 @@
 //! The description of a fault.
 
+use internal::faults::Shape;
 use machine::Answer;
 use machine::clock::Area;
 
@@ -29,6 +30,17 @@ pub(crate) struct Description {
     pub(crate) damages_data: bool,
     /// Whether it is active within milliseconds, so that an event can be held meanwhile.
     pub(crate) is_fast: bool,
+    pub(crate) length: Length,
+    /// Whether it needs requests that are answered in their own connection.
+    pub(crate) affects_replies: bool,
+    /// Whether it counts what it has affected. If that is nothing, a change of the leader has another cause.
+    pub(crate) counts_effect: bool,
+    pub(crate) among_all: AmongAll,
+    pub(crate) for_commands: ForCommands,
+    /// These three are its [`FaultProperties`](internal::faults::FaultProperties).
+    pub(crate) phrase: Option<&'static str>,
+    pub(crate) shape: Option<Shape>,
+    pub(crate) stops_service: bool,
     /// Chooses the affected nodes or links; usually [`resolve`].
     pub(crate) resolve: Resolve,
 }
@@ -58,9 +70,47 @@ impl Description {
             removes: Removes::Nothing,
             damages_data: false,
             is_fast: false,
+            length: Length::Usual,
+            affects_replies: false,
+            counts_effect: false,
+            among_all: AmongAll::Always,
+            for_commands: ForCommands::Nothing,
+            phrase: None,
+            shape: None,
+            stops_service: false,
             resolve,
         }
     }
+}
+
+/// How long a fault lasts, unless it has a size.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Length {
+    /// Less than an election.
+    Brief,
+    Usual,
+    /// More than an election, or than the timeout of a client.
+    Long,
+}
+
+/// When `--faults all` has a fault that every correct system survives. Seeds keep the schedules that they have always had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AmongAll {
+    Always,
+    WithRoles,
+    Never,
+}
+
+/// What a fault on the links of clients does for a user's commands. With one server, other faults mostly test the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ForCommands {
+    Nothing,
+    /// It is among their default faults.
+    Default,
+    /// The load is also extended to repeat it.
+    Repeated,
+    /// That is worth it only if the commands expect faults. It leaves nothing behind that a later execution could find.
+    RepeatedIfExpected,
 }
 
 /// The argument after the name of a fault and a colon.

@@ -77,7 +77,7 @@ pub(super) fn line_in(output: &Path, is_proof: impl Fn(&str) -> bool) -> Option<
 }
 
 /// The evidence of a command with the end of its output, which may say why it had no effect.
-pub(super) fn with_output(evidence: String, printed: &str) -> String {
+pub(crate) fn with_output(evidence: String, printed: &str) -> String {
     if printed.is_empty() { evidence } else { format!("{evidence}; it printed: {printed}") }
 }
 

@@ -3,14 +3,15 @@
 //! To add a fault, write a file like `process/pause.rs` beside its mechanism, with its [`Description`] (name, help,
 //! needs, selectors, effect on the quorum) and its implementation of [`crate::fault::Fault`]. Then declare the module and
 //! add a line to the registry below. The command line, the schedules, the runner and `doctor` read everything else from
-//! the description.
+//! the description. Verdicts and reports read its [`Kind::properties`], which each run stores.
 
-mod command;
+pub(crate) mod command;
 mod custom;
 pub(crate) mod description;
-mod effects;
+pub(crate) mod effects;
 pub mod scenario;
 
+use internal::faults::FaultProperties;
 use machine::clock::Area;
 use machine::doctor::Purpose;
 
@@ -20,7 +21,7 @@ use crate::members::{membership, operation, wipe};
 use crate::network::{half_open, link_fault, message, partition, replies};
 use crate::process::{kill, limit, pause, rolling_restart, starve};
 use crate::trigger;
-use description::{Argument, Description, Need, Removes};
+use description::{AmongAll, Argument, Description, ForCommands, Need, Removes};
 
 /// Defines [`Kind`] by lines `Variant => description`.
 macro_rules! registry {
@@ -216,7 +217,27 @@ impl Kind {
 
     /// Whether it needs requests that are answered in their own connection.
     pub fn affects_replies(self) -> bool {
-        matches!(self, Self::LostReply | Self::LateReply)
+        self.description().affects_replies
+    }
+
+    /// Whether `--faults all` has it, in a system with or without roles.
+    pub fn is_among_all(self, has_roles: bool) -> bool {
+        match self.description().among_all {
+            AmongAll::Always => self.is_survived(),
+            AmongAll::WithRoles => has_roles,
+            AmongAll::Never => false,
+        }
+    }
+
+    /// What it is good for if the clients are a user's commands.
+    pub fn for_commands(self) -> ForCommands {
+        self.description().for_commands
+    }
+
+    /// What a run stores about it, for the verdict and the report.
+    pub fn properties(self) -> FaultProperties {
+        let Description { phrase, shape, stops_service, .. } = *self.description();
+        FaultProperties { phrase: phrase.map(str::to_owned), shape, stops_service }
     }
 
     /// Whether it also works on the links of clients, which carry neither packets nor framed messages.
@@ -240,5 +261,21 @@ impl Kind {
 
     pub(crate) fn has(self, need: Need) -> bool {
         self.description().needs.contains(&need)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use internal::faults::DeclaredFaults;
+
+    use super::*;
+
+    #[test]
+    fn faults_of_released_runs_have_the_properties_that_their_kinds_declare() {
+        let released =
+            "kill pause partition idle lost-reply late-reply black-hole power clock clock-monotonic scenario";
+        for name in released.split(' ') {
+            assert_eq!(DeclaredFaults::default().of(name), Kind::find(name).unwrap().properties(), "{name}");
+        }
     }
 }

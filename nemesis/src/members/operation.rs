@@ -10,11 +10,14 @@
 use async_trait::async_trait;
 use history::NodeId;
 use machine::SeededRng;
+use machine::tap::Observation;
 use machine::wait::{Deadline, retry};
 
 use crate::cluster::operate;
 use crate::fault::{Fault, FaultError, Request, Resolved, Scope, Skip};
+use crate::faults::command::Command;
 use crate::faults::description::{Argument, Description, Need, resolve};
+use crate::faults::effects::with_output;
 use crate::quorum::{leader_beside, members_beside};
 use crate::selection::chosen;
 use crate::{Cluster, Kind, Operation};
@@ -36,9 +39,11 @@ pub(crate) const OPERATION: Description = Description {
     argument: Argument::Required("NAME"),
     needs: &[Need::OFFERED],
     selectors: &["one", "leader"],
+    is_fast: true,
     details: "`etcd` offers `compact`, `defragment` and `snapshot`. `postgres` offers `checkpoint`, \
-              `reindex` and `vacuum`. A description defines its maintenance in `[operations]`. Verified by \
-              the system's response.",
+              `reindex` and `vacuum`. A description defines its maintenance in `[operations]`. A name with a `/` is a program \
+              of yours, which gets the variables of `command` and the argument `run`. An event follows the name: \
+              `operation:defragment@bulk`. Verified by the system's response, or by exit status 0.",
     ..Description::new(
         "operation",
         "runs an operation that the target offers its operators, such as compact or vacuum",
@@ -49,9 +54,18 @@ pub(crate) const OPERATION: Description = Description {
 /// How long the system may refuse, in election timeouts. No other fault starts meanwhile.
 const PATIENCE_UNITS: u32 = 15;
 
+/// Whether the name of an operation is the path of a program.
+pub(crate) fn is_program(name: &str) -> bool {
+    name.contains('/')
+}
+
 struct Operate {
     node: NodeId,
     operation: Operation,
+    /// Set if the operation is a program of the user.
+    command: Option<Command>,
+    /// Whether an event is held until it is done.
+    is_at_event: bool,
     /// Chooses another next leader when the first one leads already.
     rng: SeededRng,
     /// A description of what it did.
@@ -69,10 +83,28 @@ impl Fault for Operate {
             _ => Operation::Named(request.argument.unwrap_or_default().to_owned()),
         };
         let scope = Scope::of_nodes(request, cluster, &nodes, &[]).with(&operation);
-        Ok((scope, Box::new(Self { node, operation, rng, done: None })))
+
+        let command = match request.argument.filter(|name| is_program(name)) {
+            Some(file) => Some(Command::new(file, nodes, request, cluster).await),
+            None => None,
+        };
+        let is_at_event = request.event.is_some();
+        Ok((scope, Box::new(Self { node, operation, command, is_at_event, rng, done: None })))
+    }
+
+    /// A later attempt would miss the event.
+    async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
+        if self.is_at_event {
+            self.done = Some(self.ask(cluster).await.map_err(FaultError::NotApplicable)?);
+        }
+        Ok(())
     }
 
     async fn evidence(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
+        if let Some(done) = &self.done {
+            return Ok(done.clone());
+        }
+
         let deadline = Deadline::after(cluster.election_timeout() * PATIENCE_UNITS);
         loop {
             match self.ask(cluster).await {
@@ -93,6 +125,12 @@ impl Fault for Operate {
 
 impl Operate {
     async fn ask(&mut self, cluster: &dyn Cluster) -> Result<String, String> {
+        if let Some(command) = &self.command {
+            cluster.links().tap().show(|| Observation::Asked(&self.node));
+            let printed = command.execute(cluster, "run").await.map_err(|error| error.to_string())?;
+            return Ok(with_output(format!("{}: exit status 0", self.operation), &printed));
+        }
+
         let Operation::Transfer(to) = &mut self.operation else {
             return operate(cluster, &self.operation, &self.node).await.map_err(|error| error.to_string());
         };

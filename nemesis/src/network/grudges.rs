@@ -55,10 +55,9 @@ pub(crate) fn mute(node: &NodeId, nodes: &[NodeId]) -> Grudges {
     others(node, nodes).iter().map(|other| Link::new(node, other)).collect()
 }
 
-/// The node is cut off from the others, and its answers do not reach the clients: it accepts requests that it cannot
-/// complete.
-pub(crate) fn strand(node: &NodeId, nodes: &[NodeId]) -> Grudges {
-    isolate(node, nodes).into_iter().chain([Link::new(node, Endpoint::Clients)]).collect()
+/// Beside its isolation, the answers of the node do not reach the clients: it accepts requests that it cannot complete.
+pub(crate) fn strand(node: &NodeId, isolation: Grudges) -> Grudges {
+    isolation.into_iter().chain([Link::new(node, Endpoint::Clients)]).collect()
 }
 
 /// The node with a minority of the others against the rest.

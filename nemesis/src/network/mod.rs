@@ -11,4 +11,5 @@ pub(crate) mod link_probes;
 pub(crate) mod message;
 pub(crate) mod partition;
 pub(crate) mod replies;
+pub(crate) mod sides;
 pub(crate) mod traffic;

@@ -14,15 +14,16 @@
 
 use async_trait::async_trait;
 use history::NodeId;
+use internal::faults::Shape;
 use internal::text::count;
 use machine::SeededRng;
 use machine::links::Rule;
 
 use crate::fault::{Fault, FaultError, LINKS_PREFIX, Request, Resolved, Scope, Skip};
-use crate::faults::description::{Description, Need, Removes, resolve};
+use crate::faults::description::{Description, ForCommands, Need, Removes, resolve};
 use crate::network::affected_links::{AffectedLinks, by_name, without_spared};
 use crate::network::grudges::{self, Grudges};
-use crate::network::link_probes;
+use crate::network::{link_probes, sides};
 use crate::quorum::minority;
 use crate::{Cluster, Kind};
 
@@ -60,6 +61,8 @@ pub(crate) const PARTITION: Description = Description {
         _ => 1,
     }),
     is_fast: true,
+    for_commands: ForCommands::Default,
+    shape: Some(Shape::Groups),
     details: "Half of all partitions also reset the connections. With `--net switch`, packets between nodes \
               are dropped, and TCP sends them again. For commands that expect faults, every second connection that \
               waits for a reply at the heal stays silent, until its client sends again or closes. Verified by probes that do not arrive.",
@@ -76,11 +79,13 @@ pub(crate) const BLACK_HOLE: Description = Description {
     details: "It cuts the same links as `partition`, but the held bytes are lost with their connections. \
               Between nodes on `--net switch`, the two faults are the same. Verified by probes that do not \
               arrive.",
+    for_commands: ForCommands::Nothing,
     ..PARTITION
 };
 
 pub(crate) const IDLE: Description = Description {
     selectors: &[ALL_CLIENTS],
+    stops_service: true,
     removes: Removes::By(|_, nodes| nodes),
     details: "The nodes get no work, so no operation can succeed meanwhile. Verified by probes that do not \
               arrive.",
@@ -182,8 +187,7 @@ impl Fault for Partition {
     }
 }
 
-/// A single node is cut off from all `nodes`. The shapes with groups divide one role, and leave its links with
-/// the other roles open.
+/// The selector chooses within one role. The shapes with two [`sides`] then extend to the others.
 async fn shape(request: &Request<'_>, cluster: &dyn Cluster, nodes: &[NodeId]) -> Result<Grudges, Skip> {
     if request.selector.starts_with(LINKS_PREFIX) {
         return Ok(by_name(request, &cluster.roles())?.into_iter().collect());
@@ -195,14 +199,20 @@ async fn shape(request: &Request<'_>, cluster: &dyn Cluster, nodes: &[NodeId]) -
     let pool = request.pool(cluster).await?;
     let order = SeededRng::new(request.seed).shuffled(&pool);
     let one = order.first().ok_or_else(|| Skip("there are no nodes".into()))?;
+    let divided = |cut| sides::across_roles(cut, &pool, request, cluster);
+    let isolated = |node: &NodeId| sides::isolated(node, request, cluster);
+
     Ok(match request.selector {
-        "halves" => grudges::halves(&pool),
-        "random-halves" => grudges::halves(&order),
-        "isolate-one" => grudges::isolate(one, nodes),
-        "isolate-leader" => grudges::isolate(&request.leader(cluster).await?, nodes),
-        "strand-leader" => grudges::strand(&request.leader(cluster).await?, nodes),
-        "follower-minority" => grudges::minority_without(&request.leader(cluster).await?, &order),
-        "leader-minority" => grudges::minority_of(&request.leader(cluster).await?, &order),
+        "halves" => divided(grudges::halves(&pool)),
+        "random-halves" => divided(grudges::halves(&order)),
+        "isolate-one" => isolated(one),
+        "isolate-leader" => isolated(&request.leader(cluster).await?),
+        "strand-leader" => {
+            let leader = request.leader(cluster).await?;
+            grudges::strand(&leader, isolated(&leader))
+        }
+        "follower-minority" => divided(grudges::minority_without(&request.leader(cluster).await?, &order)),
+        "leader-minority" => divided(grudges::minority_of(&request.leader(cluster).await?, &order)),
         "majorities-ring" => grudges::majorities_ring(&order),
         "bridge" => grudges::bridge(&order),
         "deaf-one" => grudges::deaf(one, nodes),

@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use internal::faults::Shape;
 use machine::SeededRng;
 use machine::links::{Endpoint, Link, Links, ReplyProbe, Rule};
 use machine::wait::Deadline;
@@ -18,13 +19,21 @@ use tokio::time::Instant;
 use crate::fault::{
     Activity, EVIDENCE_LIMIT, Fault, FaultError, LINKS_PREFIX, Request, Resolved, Scope, Skip,
 };
-use crate::faults::description::{Description, resolve};
+use crate::faults::description::{AmongAll, Description, ForCommands, Length, resolve};
 use crate::network::affected_links::{AffectedLinks, by_name};
 use crate::network::link_probes::open_ones;
 use crate::{Aim, Cluster, Kind};
 
 pub(crate) const LOST_REPLY: Description = Description {
     selectors: &["all", "all", "one"],
+    length: Length::Brief,
+    affects_replies: true,
+    counts_effect: true,
+    among_all: AmongAll::WithRoles,
+    for_commands: ForCommands::Repeated,
+    phrase: Some("loss of replies"),
+    shape: Some(Shape::Requests),
+    stops_service: true,
     details: "It finds retries that repeat an effect, such as a payment that is sent again when the reply \
               to `COMMIT` is missing. It needs no knowledge of the protocol, and works with TLS. Each \
               connection loses one of its next 64 replies, and its client sees a reset or a clean close. \
@@ -46,6 +55,10 @@ pub(crate) const LATE_REPLY: Description = Description {
               their next request. One of the next 16 replies is affected, also in a handshake. The heal \
               releases it, except for commands that expect faults: those need a timeout. Links and limits are those of `lost-reply`. Verified by a probe whose reply arrives only after a second \
               request.",
+    length: Length::Long,
+    among_all: AmongAll::Never,
+    for_commands: ForCommands::RepeatedIfExpected,
+    phrase: Some("delay of replies"),
     ..LOST_REPLY
 };
 

@@ -59,6 +59,7 @@ pub(crate) const TERM: Description = Description {
 
 pub(crate) const POWER: Description = Description {
     name: "power",
+    phrase: Some("power failure"),
     summary: "cuts the power of nodes: processes are killed, and writes without fsync are lost",
     argument: Argument::None,
     needs: &[Need::Disks],

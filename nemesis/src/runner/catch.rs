@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{Ready, Record, WAIT_SHARE};
 use crate::fault::{LINKS_PREFIX, NODES_PREFIX, Scope, Skip, list, words};
-use crate::network::grudges;
+use crate::network::sides;
 use crate::quorum::peers_of;
 use crate::schedule::{DESTINATION, SOURCE};
 use crate::trigger::{Caught, Place, Powerless, Trap};
@@ -26,18 +26,19 @@ const CHOICES_PER_TIMEOUT: u32 = 2;
 impl Record<'_> {
     /// Waits for the event for as long as the fault is planned to last, or most of that time if the event is rare. Skips the
     /// fault if none comes.
-    pub(super) async fn catch(&self, trigger: Trigger) -> Result<Ready<'_>, Skip> {
+    pub(super) async fn catch(&self, trigger: &Trigger) -> Result<Ready<'_>, Skip> {
         let (begin, planned) = (Instant::now(), Duration::from(self.scheduled.duration));
         let (mut wait, duration) = match trigger.event.is_rare() {
             true => (planned - planned / WAIT_SHARE, planned / WAIT_SHARE),
             false => (planned, planned),
         };
-        let trap = Trap::set(trigger, self.index, self.cluster, &self.request(SOURCE).role(self.cluster));
+        let trap =
+            Trap::set(trigger.clone(), self.index, self.cluster, &self.request(SOURCE).role(self.cluster));
         let mut searches =
-            self.nemesis.kind() == Kind::Power && trigger == Trigger { event: Event::Acked, number: 1 };
+            self.nemesis.kind() == Kind::Power && trigger.event == Event::Acked && trigger.number == 1;
         if searches {
             // The search for an unsaved write is short, so it begins when the system acknowledges writes.
-            while !trap.has_seen() && !self.runner.is_stopped() && begin.elapsed() < wait {
+            while trap.seen() == 0 && !self.runner.is_stopped() && begin.elapsed() < wait {
                 self.runner.stopped_before(Instant::now() + POLL_INTERVAL).await;
             }
             wait += self.cluster.election_timeout();
@@ -116,7 +117,7 @@ impl Record<'_> {
         };
         match self.nemesis.kind() {
             Kind::Partition | Kind::BlackHole => {
-                format!("{LINKS_PREFIX}{}", words(grudges::isolate(node, &self.cluster.processes().nodes())))
+                format!("{LINKS_PREFIX}{}", words(sides::isolated(node, &self.request(SOURCE), self.cluster)))
             }
             _ => format!("{NODES_PREFIX}{node}"),
         }

@@ -339,6 +339,7 @@ impl Record<'_> {
             variant: "",
             selector,
             aim: self.aim.as_ref(),
+            is_aimed: self.nemesis.aim().is_some(),
             seed: self.scheduled.seed,
             event: self.nemesis.trigger().map(|trigger| trigger.event),
             quorum: self.runner.rules.quorum,
@@ -442,14 +443,9 @@ impl Record<'_> {
     }
 
     /// Whether a change of the leader is no effect of the fault: the steps of a script cause it, and a fault that waits
-    /// for an acknowledgement must show that it was one. A disk counts the calls that a fault has affected;
-    /// without one, the change has another cause.
+    /// for an acknowledgement must show that it was one.
     fn has_own_effect(&self) -> bool {
-        let is_counted = matches!(
-            self.nemesis.kind(),
-            Kind::DiskError | Kind::DiskFull | Kind::SlowDisk | Kind::LostReply | Kind::LateReply
-        );
-        is_counted
+        self.nemesis.kind().description().counts_effect
             || self.is_script()
             || self.nemesis.trigger().is_some_and(|trigger| trigger.event == Event::Acked)
     }

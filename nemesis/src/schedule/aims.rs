@@ -10,6 +10,8 @@ use crate::{Aim, Kind, Nemesis};
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Offers {
     pub has_leader: bool,
+    /// Whether its nodes share their hosts with those of the main role.
+    pub is_colocated: bool,
     /// The requested faults that need something of the target that this role lacks, such as an operation.
     pub unsupported: Vec<Nemesis>,
 }

@@ -73,6 +73,8 @@ pub struct Setting {
     pub has_leader: bool,
     /// Whether a partition may separate a node from its clients.
     pub cuts_clients: bool,
+    /// Whether generated scenarios may use simulated disks only to see the steps of recoveries.
+    pub shows_steps: bool,
     pub timing: Timing,
     /// Whether the seed chooses among the kinds if they do not all fit. Otherwise they get shorter than their least length.
     pub rotates: bool,
@@ -202,7 +204,8 @@ fn selectors_at_event(nemesis: &Nemesis) -> Option<&'static [&'static str]> {
     match (nemesis.kind(), nemesis.trigger()?.event) {
         (Kind::Power, Event::Acked) => Some(UNPROMISED),
         (Kind::Hold, _) | (_, Event::Acked) => None,
-        (Kind::Power, _) => Some(&[SOURCE]),
+        (Kind::Operation, Event::Bulk) => Some(&[DESTINATION]),
+        (Kind::Power | Kind::Operation, _) => Some(&[SOURCE]),
         _ => Some(&[SOURCE, SOURCE, DESTINATION]),
     }
 }

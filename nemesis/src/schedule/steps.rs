@@ -25,6 +25,7 @@ use machine::SeededRng;
 use super::layout::{Drafted, DraftedStep, Priority};
 use super::{Setting, Visit, names_a_role, removed, stops_chosen};
 use crate::clock::wrong_clock::BACK;
+use crate::faults::description::Length;
 use crate::network::partition::ALL_CLIENTS;
 use crate::quorum::minority;
 use crate::{Kind, Nemesis, Size};
@@ -63,6 +64,8 @@ const SUCCESSOR_UNITS: (f64, f64) = (0.1, 2.0);
 const WATCHED_SHARE: f64 = 0.3;
 /// The nodes whose lines a fault waits for; `any` means the first node that prints the line.
 const WATCHED: &[&str] = &["any", "any", "one", "leader"];
+/// The selector of the cut after which the others have to elect a leader.
+const DEPOSING: &str = "isolate-leader";
 /// One in so many events is held without a fault. What goes wrong then is caused by the wait.
 const FAULTS_PER_CONTROL: usize = 20;
 /// For so many kinds a round after the first one has every composition with a node that returns once.
@@ -245,6 +248,9 @@ impl Draft {
                 let selector = self.pick(&self.selectors(&nemesis));
                 self.add(0.0, FLAP_UNITS, nemesis, selector)
             }
+            Step::Single(nemesis) if priority == Priority::Kind && self.can_depose(&nemesis) => {
+                self.add(0.0, COMPOSED_UNITS, nemesis, DEPOSING)
+            }
             Step::Single(kind) => self.single(0.0, kind),
             Step::Exact(nemesis, selector, units) => self.add(0.0, (units, units), nemesis, &selector),
             Step::StaleMinority(kind, selector) => self.stale_minority(kind, selector),
@@ -290,6 +296,11 @@ impl Draft {
         factors.fold(0.0, f64::max)
     }
 
+    /// With roles, a round has so many places that a short load may have only one cut of the main role. It has to cause a failover.
+    fn can_depose(&self, nemesis: &Nemesis) -> bool {
+        self.visit.is_some() && nemesis.trigger().is_none() && self.selectors(nemesis).contains(&DEPOSING)
+    }
+
     fn is_flap(&mut self, nemesis: &Nemesis) -> bool {
         let can_flap = matches!(nemesis.kind(), Kind::Pause | Kind::Partition | Kind::BlackHole);
         let is_plain = nemesis.trigger().is_none() && !nemesis.waits_long() && nemesis.size().is_none();
@@ -329,10 +340,11 @@ impl Draft {
         let units = match nemesis.kind() {
             _ if nemesis.waits_long() => WATCH_UNITS,
             Kind::RollingRestart | Kind::Upgrade => (nodes * RECOVERY_UNITS.0, nodes * RECOVERY_UNITS.1),
-            // It has to outlast the timeout of a client.
-            Kind::LateReply => COMPOSED_UNITS,
-            kind if self.is_brief || kind == Kind::LostReply => BRIEF_UNITS,
-            _ => DURATION_UNITS,
+            kind => match kind.description().length {
+                Length::Long => COMPOSED_UNITS,
+                Length::Usual if !self.is_brief => DURATION_UNITS,
+                Length::Usual | Length::Brief => BRIEF_UNITS,
+            },
         };
         self.add(at, units, nemesis, selector)
     }

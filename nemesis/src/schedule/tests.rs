@@ -39,6 +39,7 @@ pub(super) fn setting(seed: u64, time_limit: Duration, election_timeout: Duratio
         offers,
         has_leader,
         cuts_clients,
+        shows_steps: false,
         timing,
         rotates: false,
         scripts,

@@ -113,7 +113,7 @@ fn moved_majority(means: &Means) -> Cases {
     let Sides { opening, near, far } = means.sides_of_election()?;
 
     // V falls behind, and F is the only other node that reaches a majority. An even cluster cannot commit without V.
-    let writes = if means.nodes() % 2 == 1 { "change keys at L" } else { "sleep 0.25 units" };
+    let writes = if means.is_odd() { "change keys at L" } else { "sleep 0.25 units" };
     let split = format!("{opening}; cut {near} {far} -> V; {writes}; cut {near} <-> {far} V");
 
     // V has only voted for F, or has also stored its writes.

@@ -28,6 +28,13 @@ pub(super) struct Sides {
     pub(super) far: String,
 }
 
+impl Sides {
+    /// The nodes that form a majority with `F` and without the near side.
+    pub(super) fn behind(&self) -> String {
+        self.far.replacen('F', "V", 1)
+    }
+}
+
 impl<'a> Means<'a> {
     pub(super) fn of(faults: &'a [Nemesis], setting: &'a Setting, role: &'a Role, has_leader: bool) -> Self {
         let offers = setting.offers.get(&role.name);
@@ -52,6 +59,25 @@ impl<'a> Means<'a> {
 
     pub(super) fn need(&self, kind: Kind) -> Result<(), Obstacle> {
         if self.has(kind) { Ok(()) } else { Err(Obstacle::Fault(kind)) }
+    }
+
+    /// Whether the near side and `F` are a majority.
+    pub(super) fn is_odd(&self) -> bool {
+        self.nodes() % 2 == 1
+    }
+
+    /// The mildest way to end a process at once.
+    pub(super) fn stop(&self) -> Result<Kind, Obstacle> {
+        [Kind::Kill, Kind::Power].into_iter().find(|kind| self.has(*kind)).ok_or(Obstacle::Fault(Kind::Kill))
+    }
+
+    pub(super) fn is_asked_for_steps(&self) -> bool {
+        self.setting.shows_steps && self.role.keeps_data
+    }
+
+    /// Whether the nodes have simulated disks, on which file operations can be seen.
+    pub(super) fn sees_files(&self) -> bool {
+        self.has(Kind::Power) || self.is_asked_for_steps()
     }
 
     /// These steps if the run has that fault, and otherwise none.

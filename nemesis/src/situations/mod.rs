@@ -15,11 +15,12 @@ mod recovery;
 mod tests;
 mod walk;
 
-pub use recovery::INTERRUPTED_RECOVERY;
+pub use recovery::{INTERRUPTED_RECOVERY, RECOVERY_STEP, SECOND_HAND};
 pub(crate) use walk::{ATTEMPTS, Walk};
 pub use walk::{POSITIONS, usual_duration};
 
 use history::{Role, ScheduledFault};
+use machine::links::CLIENTS;
 
 use self::means::Means;
 use crate::quorum::minority;
@@ -56,6 +57,8 @@ pub enum Obstacle {
     Role,
     /// Every case would break the quorum.
     Quorum,
+    /// The run does not show the steps on the disks.
+    Steps,
 }
 
 /// In the order of reports. The names of those that change members begin with `member-`.
@@ -76,6 +79,8 @@ pub const ALL: &[Situation] = &[
     lives::MEMBER_REPLACED,
     lives::MEMBER_CHANGE_CUT,
     INTERRUPTED_RECOVERY,
+    RECOVERY_STEP,
+    SECOND_HAND,
 ];
 
 /// The kinds of faults that some case uses.
@@ -149,7 +154,8 @@ impl Situation {
             has_leader => scripts(has_leader)?,
         };
 
-        let texts = Vec::from_iter(texts.into_iter().map(|text| in_role(text, role, setting)));
+        let placed = |text| in_role(with_coordinators(text, role, setting), role, setting);
+        let texts = Vec::from_iter(texts.into_iter().map(placed));
         let parse =
             |text: &String| Script::parse(self.name, text).expect("invariant: cases are valid scripts");
         let mut scripts: Vec<Script> = texts.iter().map(parse).collect();
@@ -166,6 +172,25 @@ impl Situation {
         let cases = internal::lists::distinct(scripts.iter().map(Script::one_line));
         if cases.is_empty() { Err(Obstacle::Quorum) } else { Ok(cases) }
     }
+}
+
+/// In a script that waits for a new leader, the roles that may choose it share the links of `V`, which is opposite the old one.
+/// Colocated nodes stay with their hosts.
+fn with_coordinators(script: String, role: &Role, setting: &Setting) -> String {
+    let mut coordinators = crate::network::sides::coordinators(role, &setting.roles);
+    coordinators.retain(|other| !setting.offers.get(&other.name).is_some_and(|offers| offers.is_colocated));
+    if !script.contains("wait new leader") || coordinators.is_empty() {
+        return script;
+    }
+
+    let side = String::from_iter(coordinators.iter().map(|other| format!(" {}", other.name)));
+    let widened = |step: &str| {
+        let is_between_nodes = step.contains("->") && !step.contains(CLIENTS);
+        let word =
+            |word| if is_between_nodes && word == "V" { format!("V{side}") } else { String::from(word) };
+        Vec::from_iter(step.split(' ').map(word)).join(" ")
+    };
+    Vec::from_iter(script.split(';').map(widened)).join(";")
 }
 
 /// Makes the steps of a script choose their nodes in a role.

@@ -28,6 +28,7 @@ fn setting(nodes: usize) -> Setting {
         offers: BTreeMap::new(),
         has_leader: true,
         cuts_clients: true,
+        shows_steps: true,
         rotates: false,
         timing: Timing::default(),
         scripts: Scripts::default(),
@@ -70,10 +71,44 @@ fn cases_use_only_the_faults_of_the_run() {
 }
 
 #[test]
-fn only_runs_with_power_wait_for_file_operations() {
-    let waits =
-        |names| cycle(&faults(names), &setting(3)).iter().any(|(_, script)| script.contains("unusual"));
-    assert!(waits("partition,power") && !waits("partition,kill"));
+fn only_runs_that_have_power_or_ask_for_steps_wait_for_file_operations() {
+    let waits = |names, shows_steps| {
+        let cases = cycle(&faults(names), &Setting { shows_steps, ..setting(3) });
+        cases.iter().any(|(_, script)| script.contains("unusual"))
+    };
+    assert!(
+        waits("partition,power", false) && waits("partition,kill", true) && !waits("partition,kill", false)
+    );
+}
+
+#[test]
+fn each_step_of_a_catch_up_meets_each_interruption() {
+    let cases = RECOVERY_STEP.cases(&faults("kill,partition,operation:x"), &setting(3)).unwrap();
+    for step in 1..=10 {
+        for interruption in ["kill F", "kill L", "inject operation:x at F"] {
+            let pair = format!("wait bulk on F; try wait unusual:{step} on F; {interruption};");
+            assert_eq!(cases.iter().filter(|case| case.contains(&pair)).count(), 1, "{pair}");
+        }
+    }
+}
+
+#[test]
+fn coordinator_is_opposite_the_old_leader_unless_it_is_colocated() {
+    let mut coordinator = Role::new("coord", vec![NodeId("coord1".into())]);
+    coordinator.serves_clients = false;
+
+    let store = Role::new("kv", (1..=3).map(|index| NodeId(format!("kv{index}"))).collect());
+    let roles = Roles::new(vec![coordinator, store]);
+
+    let names_it = |is_colocated| {
+        let offers = [("coord".to_owned(), Offers { is_colocated, ..Offers::default() })].into();
+        let setting = Setting { roles: roles.clone(), offers, ..setting(3) };
+        let cases = elections::STALE_CANDIDATE.cases(&faults(EVERY), &setting).unwrap();
+        cases
+            .iter()
+            .all(|case| case.contains("cut L <-> F V coord;") && case.contains("heal L <-> F V coord;"))
+    };
+    assert_eq!([false, true].map(names_it), [true, false]);
 }
 
 #[test]
@@ -102,7 +137,16 @@ fn system_without_status_gets_cases_with_and_without_a_leader() {
     }
     assert_eq!(
         without_leader,
-        ["behind", "late-restart", "failed-writes", "maintenance", "member-replaced", "interrupted-recovery"]
+        [
+            "behind",
+            "late-restart",
+            "failed-writes",
+            "maintenance",
+            "member-replaced",
+            "interrupted-recovery",
+            "recovery-step",
+            "second-hand"
+        ]
     );
 }
 

@@ -31,8 +31,7 @@ pub(super) enum Detector {
     Acked(Answers),
     Sync,
     Names,
-    /// Any file operation. The trap knows which are unusual.
-    Files,
+    Unusual,
     Hub(Hub),
     Answer(Calls),
     Replies(Replies),
@@ -49,7 +48,7 @@ impl Detector {
             Event::Acked => Self::Acked(Answers { operations: setting.operations, ..Answers::default() }),
             Event::Sync => Self::Sync,
             Event::Names => Self::Names,
-            Event::Unusual => Self::Files,
+            Event::Unusual => Self::Unusual,
             Event::Hub => Self::Hub(Hub::new(&setting)),
             Event::Answer => Self::Answer(Calls::new(&setting)),
             Event::Bulk => Self::Bulk(Bulk::new(&setting)),
@@ -89,9 +88,10 @@ impl Detector {
             }
             (Self::Replies(replies), Observation::Bytes(burst)) => replies.begin(burst),
             (Self::Transfer(transfer), Observation::Bytes(burst)) => transfer.goes_on(burst),
-            (Self::Sync, Observation::File(_, call, _)) => *call == Call::Fsync,
-            (Self::Names, Observation::File(_, call, _)) => *call != Call::Fsync,
-            (Self::Files, Observation::File(..)) | (Self::Asked, Observation::Asked(_)) => true,
+            (Self::Sync, Observation::File { call, .. }) => *call == Call::Fsync,
+            (Self::Names, Observation::File { call, .. }) => *call != Call::Fsync,
+            (Self::Unusual, Observation::File { step, .. }) => step.is_some(),
+            (Self::Asked, Observation::Asked(_)) => true,
             _ => false,
         }
     }

@@ -105,20 +105,22 @@ impl Event {
     }
 }
 
-/// An event, and which one counts: `acked:3` is the third after the fault has begun to wait.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// An event, and which one counts: `acked:3` is the third after the fault has begun to wait, and `names:snap:2` the second
+/// that concerns a file with `snap` in its path.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Trigger {
     pub event: Event,
+    /// A part of the path in the data directory.
+    pub file: Option<String>,
     /// Its number, from 1.
     pub number: u32,
 }
 
 impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.number {
-            1 => self.event.fmt(f),
-            number => write!(f, "{}:{number}", self.event),
-        }
+        self.event.fmt(f)?;
+        self.file.iter().try_for_each(|file| write!(f, ":{file}"))?;
+        if self.number > 1 { write!(f, ":{}", self.number) } else { Ok(()) }
     }
 }
 
@@ -126,16 +128,26 @@ impl FromStr for Trigger {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, number) = text.split_once(':').unwrap_or((text, "1"));
-        let event = Event::VARIANTS.iter().copied().find(|event| event.name() == name);
-        let number = number.parse().ok().filter(|number| *number > 0);
-        let (Some(event), Some(number)) = (event, number) else {
+        let mistake = || {
             let names = Event::VARIANTS.iter().copied().map(Event::name).collect::<Vec<_>>().join(", ");
-            return Err(format!(
+            format!(
                 "{text:?} is not an event; expected one of {names}, each with a number such as `acked:3` for the third"
-            ));
+            )
         };
-        Ok(Self { event, number })
+
+        let mut parts = text.split(':').peekable();
+        let name = parts.next().unwrap_or_default();
+        let event = Event::VARIANTS.iter().copied().find(|event| event.name() == name).ok_or_else(mistake)?;
+
+        // The segments of a log often have only digits, with zeros in front.
+        let is_number =
+            |part: &str| !part.starts_with("00") && part.chars().all(|letter| letter.is_ascii_digit());
+        let is_file = |part: &&str| event.needs_disks() && !is_number(part);
+        let file = parts.next_if(is_file).map(str::to_owned);
+
+        let number = parts.next().map_or(Some(1), |digits| digits.parse().ok());
+        let number = number.filter(|number| *number > 0 && parts.next().is_none()).ok_or_else(mistake)?;
+        Ok(Self { event, file, number })
     }
 }
 
@@ -147,11 +159,15 @@ mod tests {
     fn trigger_is_read_as_it_is_written() {
         for &event in Event::VARIANTS {
             for number in [1, 3] {
-                let trigger = Trigger { event, number };
-                assert_eq!(trigger.to_string().parse(), Ok(trigger));
+                for file in [None, event.needs_disks().then(|| "wal/1.log".to_owned())] {
+                    let trigger = Trigger { event, file, number };
+                    assert_eq!(trigger.to_string().parse(), Ok(trigger));
+                }
             }
         }
-        for wrong in ["", "asked?", "acked:", "acked:0", "acked:-1", "acked:x", "acked:1:2", ":1"] {
+        for wrong in
+            ["", "asked?", "acked:", "acked:0", "acked:-1", "acked:x", "acked:1:2", ":1", "sync:", "sync:a:b"]
+        {
             let error = wrong.parse::<Trigger>().unwrap_err().to_string();
             assert!(error.contains("expected one of acked"), "{error}");
         }

@@ -16,7 +16,7 @@ use machine::disk::Failures;
 use machine::links::{Endpoint, FaultId, Links, Rule};
 use machine::operations::Operation;
 use machine::process::Processes;
-use machine::tap::{Burst, Observation};
+use machine::tap::{Burst, FileStep, Observation};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -57,6 +57,8 @@ struct State {
     detector: Detector,
     /// The number of events so far.
     seen: u32,
+    /// The rare steps among them. One that comes again does not count again.
+    steps: Vec<FileStep>,
     /// The nodes whose events count; `None` for all.
     sources: Option<Vec<NodeId>>,
     /// What to do at the next event; `None` while none must be held.
@@ -89,6 +91,8 @@ pub(crate) struct Caught {
     early: usize,
     /// Empty for other events.
     file_operation: String,
+    /// The same without numbers, if it is a rare step.
+    pub(crate) step: Option<String>,
 }
 
 impl Trap {
@@ -110,7 +114,8 @@ impl Trap {
             disk.show_to(links.tap(), node);
         }
         let detector = Detector::new(trigger.event, setting);
-        let state = Mutex::new(State { detector, seen: 0, sources: None, aim: None, held: None });
+        let state =
+            Mutex::new(State { detector, seen: 0, steps: Vec::new(), sources: None, aim: None, held: None });
         let shared = Arc::new(Shared { id, links, trigger, disks, state, holds: watch::Sender::new(false) });
         let seen_by = Arc::clone(&shared);
         shared.links.tap().open(id, Arc::new(move |sight: &Observation<'_>| seen_by.sees(sight)));
@@ -131,9 +136,9 @@ impl Trap {
         }
     }
 
-    /// Whether the event has come.
-    pub(crate) fn has_seen(&self) -> bool {
-        self.0.state.lock().seen > 0
+    /// How often the event has come.
+    pub(crate) fn seen(&self) -> u32 {
+        self.0.state.lock().seen
     }
 
     /// Until [`Self::lower`] a majority of `members`, taken from the first of these nodes, saves nothing, and an acknowledgement is
@@ -218,19 +223,23 @@ impl Shared {
         }
         let (node, to) = match *sight {
             Observation::Bytes(Burst { link, .. }) => (link.source.node(), Some(link.destination.clone())),
-            Observation::File(node, ..) | Observation::Asked(node) => (Some(node), None),
+            Observation::File { node, .. } | Observation::Asked(node) => (Some(node), None),
         };
         let is_source = state.sources.as_ref().zip(node).is_none_or(|(sources, node)| sources.contains(node));
 
-        // The other nodes show what steady operation is.
-        let mut steps = (self.trigger.event == Event::Unusual).then(|| self.links.tap().file_steps.lock());
-        let counts = match (&mut steps, *sight) {
-            (Some(steps), Observation::File(node, call, name)) => {
-                steps.add(node, call, name) && is_source && steps.has_turn(node)
-            }
-            _ => is_source,
+        let is_named = match (*sight, &self.trigger.file) {
+            (Observation::File { name, .. }, Some(file)) => name.to_string_lossy().contains(file),
+            _ => true,
         };
-        if !counts {
+        if !is_source || !is_named {
+            return;
+        }
+
+        let step = match *sight {
+            Observation::File { step, .. } if self.trigger.event == Event::Unusual => step,
+            _ => None,
+        };
+        if step.is_some_and(|step| !self.counts(step, &mut state)) {
             return;
         }
         state.seen += 1;
@@ -238,7 +247,7 @@ impl Shared {
         // Messages of clients come from no node.
         let Some(node) = node.filter(|_| state.seen >= self.trigger.number) else { return };
         let Some(powerless) = state.aim.take() else { return };
-        steps.iter_mut().for_each(|steps| steps.hit(node));
+        step.inspect(|step| self.links.tap().file_steps.lock().hit(node, step));
 
         let (mut caught, frozen) = self.hold(Place { node: node.clone(), to }, &powerless, state.seen);
         match sight {
@@ -246,13 +255,27 @@ impl Shared {
                 let has_packets = self.links.are_switched() && link.is_between_nodes();
                 self.links.impose(self.id, link, if has_packets { Rule::PAUSE } else { Rule::HOLD });
             }
-            Observation::File(_, call, name) => {
-                caught.file_operation = format!("{call} {}", Path::new(".").join(name).display())
+            Observation::File { call, name, .. } => {
+                caught.file_operation = format!("{call} {}", Path::new(".").join(name).display());
+                caught.step = step.map(FileStep::name);
             }
             Observation::Asked(_) => {}
         }
         state.held = Some((caught, frozen));
         self.holds.send_replace(true);
+    }
+
+    /// A trigger that names its step by a number or a file gets that one. Any other takes the steps in turn.
+    fn counts(&self, step: &FileStep, state: &mut State) -> bool {
+        let mut known = self.links.tap().file_steps.lock();
+        known.list(step);
+        if self.trigger.number == 1 {
+            return self.trigger.file.is_some() || known.has_turn(step);
+        }
+
+        let is_new = !state.steps.contains(step);
+        state.steps.extend(is_new.then(|| step.clone()));
+        is_new
     }
 
     /// Freezes the disks that must save nothing from now on.
@@ -263,7 +286,8 @@ impl Shared {
             Powerless::Source => *node == place.node,
         });
         frozen.iter().for_each(|disk| disk.freeze());
-        let (trigger, writes) = (self.trigger, self.links.operations().writes());
+        let trigger = self.trigger.clone();
+        let writes = self.links.operations().writes();
         let (since, lasted) = (Instant::now(), Duration::ZERO);
         (
             Caught {
@@ -276,6 +300,7 @@ impl Shared {
                 writes,
                 early: 0,
                 file_operation: String::new(),
+                step: None,
             },
             frozen,
         )
@@ -336,9 +361,7 @@ impl fmt::Display for Caught {
             (Some(Endpoint::Clients), _) => write!(f, "the answer of {node} to a client was held"),
             (Some(Endpoint::Node(to)), _) => write!(f, "the message of {node} to {to} was held"),
             (None, Event::Acked) => write!(f, "the fsyncs of a majority were held"),
-            (None, Event::Sync) => write!(f, "an fsync of {node} was held"),
-            (None, Event::Names) => write!(f, "a change of file names of {node} was held"),
-            (None, Event::Unusual) => {
+            (None, Event::Sync | Event::Names | Event::Unusual) => {
                 write!(f, "`{}` of {node} was held", self.file_operation.escape_debug())
             }
             (None, _) => write!(f, "another fault sent a request to {node}"),
@@ -380,6 +403,7 @@ mod tests {
                 writes,
                 early,
                 file_operation: String::new(),
+                step: None,
             };
             assert_eq!(caught.acknowledged().len(), acknowledged, "{effect:?}");
             assert_eq!(caught.effect(Some("own".to_owned())).as_deref(), effect);

@@ -515,6 +515,7 @@ pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing)
         offers: std::collections::BTreeMap::new(),
         has_leader: true,
         cuts_clients: true,
+        shows_steps: false,
         timing,
         rotates: false,
         scripts: Scripts::default(),

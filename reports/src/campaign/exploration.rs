@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::campaign::{Dimension, FailedSamples, Row, Summary, Tried};
+use formats::campaign::{Dimension, FailedSamples, Row, Summary, Tried, steps_of};
 
 use crate::text::{joined, plural};
 
@@ -48,6 +48,54 @@ pub(super) fn strict_disk_failures(summary: &Summary) -> impl Iterator<Item = St
         });
     }
     sentences.into_values()
+}
+
+/// One sentence for each target whose nodes have crashed only on disks that the user has not asked for.
+pub(super) fn crashes_on_disks_for_steps(summary: &Summary) -> impl Iterator<Item = String> {
+    let mut places: BTreeMap<&str, BTreeSet<bool>> = BTreeMap::new();
+    for (row, _) in summary.results().filter(|(_, result)| result.kinds.iter().any(|kind| kind == "crash")) {
+        let is_for_steps = row.coverage().is_some_and(|run| run.has_disks_for_steps);
+        places.entry(&row.planned.cell.target).or_default().insert(is_for_steps);
+    }
+
+    places.into_iter().filter(|(_, places)| !places.contains(&false)).map(|(target, _)| {
+        format!(
+            "Nodes of {target} crashed only on the simulated disk that shows file steps, and in no run on an ordinary disk."
+        )
+    })
+}
+
+/// A rare file step, and what was done at it. Each list is joined by commas.
+pub(crate) struct StepRow {
+    pub(crate) target: String,
+    pub(crate) name: String,
+    pub(crate) tonight: String,
+    pub(crate) earlier: String,
+    /// What other steps of the target have had, and this one has not.
+    pub(crate) missing: String,
+}
+
+pub(crate) fn steps(summary: &Summary) -> Vec<StepRow> {
+    let all = summary.plan.exploration.iter().flat_map(|night| night.all_steps(&summary.runs));
+    let of_night = steps_of(&summary.runs);
+    let listed = |names: BTreeSet<String>| Vec::from_iter(names).join(", ");
+
+    let mut rows = Vec::new();
+    for (target, steps) in all {
+        let possible = BTreeSet::from_iter(steps.values().flatten().cloned());
+        for (name, done) in steps {
+            let tonight =
+                of_night.get(&target).and_then(|steps| steps.get(&name)).cloned().unwrap_or_default();
+            rows.push(StepRow {
+                target: target.clone(),
+                name,
+                earlier: listed(&done - &tonight),
+                missing: listed(&possible - &done),
+                tonight: listed(tonight),
+            });
+        }
+    }
+    rows
 }
 
 /// The aspects of each target and dimension, in this order.

@@ -80,6 +80,7 @@ pub fn limits(summary: &Summary) -> Vec<String> {
     let mut all = Vec::from_iter(interruption(summary));
     all.extend(exploration::changed_samples(summary));
     all.extend(exploration::strict_disk_failures(summary));
+    all.extend(exploration::crashes_on_disks_for_steps(summary));
     all.extend(summary.gaps());
     all.extend(exploration::cut_off(&summary.runs));
     all.extend(missing_faults(summary));

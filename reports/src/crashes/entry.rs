@@ -259,6 +259,7 @@ fn outage(crash: Crash, time: Nanos, history: &History) -> Fault {
 
     let mut fault = Fault::default();
     fault.kind = if crash.is_power_failure() { "power" } else { "kill" }.to_owned();
+    fault.properties.phrase = crash.is_power_failure().then(|| "power failure".to_owned());
     fault.style = usize::from(crash.is_power_failure());
     fault.window = Some((time, end));
     fault.healed = Some(end);

@@ -100,7 +100,7 @@ impl Recording {
             info,
             sources,
             operations: history.operations,
-            faults: faults::collect(&entries, end),
+            faults: faults::collect(&entries, &origin.fault_properties, end),
             leaders: LeaderTrack::all(&origin.roles, &entries),
             entries,
             events,

@@ -19,6 +19,7 @@ fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
         dimension,
         name: name.into(),
         is_required: name == "pause",
+        is_described: false,
         obstacle: (name == "power").then(|| "no FUSE".into()),
     };
     let mut aspects =
@@ -46,11 +47,12 @@ fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
             "low" | "cut" | "doubt" => (RunOutcome::Unknown, 3, Vec::new()),
             kinds => (RunOutcome::Violation, 1, words(kinds)),
         };
-        let faults = words(faults).into_iter().filter(|fault| fault != "term").collect();
+        let (idle_faults, faults) = words(faults).into_iter().partition(|fault| fault == "term");
         let coverage = Some(RunCoverage {
             is_low: matches!(result, "low" | "cut"),
             is_cut_off: result == "cut",
             faults,
+            idle_faults,
             ..RunCoverage::default()
         });
         let reason = format!("Run {run} says {result}.");
@@ -190,4 +192,15 @@ fn new_symptom_of_the_same_build_names_what_had_not_run() {
 
     assert!(text("a").starts_with("## 1 new, 1 ongoing"));
     assert!(text("a").contains("`values` had not run on it before") && !text("b").contains("had not run"));
+}
+
+#[test]
+fn fault_of_the_description_needs_an_effect_only_if_it_was_injected() {
+    let gaps = |runs: &[&str]| {
+        let mut summary = night(None, "a", runs);
+        summary.tried.iter_mut().for_each(|one| one.aspect.is_described = true);
+        summary.gaps().concat()
+    };
+    assert_eq!(gaps(&["pause - valid"]), "");
+    assert!(gaps(&["pause+term - valid"]).contains("`term` had no effect"));
 }

@@ -9,7 +9,7 @@ use toml::Spanned;
 
 use super::action::Action;
 use super::containers::is_inner_path;
-use super::file::{Client, Description, Question, Ready, TextError};
+use super::file::{Client, Description, Question, Ready, Status, TextError};
 use super::placeholders::{
     EVERYWHERE, OF_CLIENT, OF_CLUSTER, OF_COMMAND, OF_FAULT, OF_JOIN, OF_LOG, OF_MEMBER, OF_NODE, OF_PEER,
     OF_QUESTION,
@@ -79,7 +79,10 @@ fn actions(description: &Description) -> impl Iterator<Item = (&Action, &'static
     let members =
         members.flat_map(|members| [&members.list].into_iter().chain(&members.add).chain(&members.remove));
 
-    let later = members.chain(description.operations.actions()).map(|action| (action, OF_MEMBER));
+    let of_status = description.status.iter().flat_map(Status::actions);
+
+    let later =
+        members.chain(of_status).chain(description.operations.actions()).map(|action| (action, OF_MEMBER));
     later.chain(description.start_requests().map(|action| (action, OF_JOIN)))
 }
 

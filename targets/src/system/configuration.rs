@@ -17,7 +17,7 @@ use crate::access::AccessOptions;
 use crate::existing::NO_RUN;
 use crate::search::find_in_path;
 use crate::template::own_value;
-use crate::{Configuration, OptionLists};
+use crate::{Configuration, Explored, OptionLists};
 
 /// The options whose values are passed on to the nodes.
 const NODE_OPTIONS: [&str; 2] = ["--node-arg", "--node-env"];
@@ -107,7 +107,16 @@ impl Configuration for System {
         let mut values = self.description.values.clone();
         values.extend(self.crashes().into_iter().flat_map(|table| table.values.clone()));
         values.extend(self.setting().into_iter().flat_map(|setting| setting.values.clone()));
+
+        // A role that runs a shipped system has the values of that system instead.
+        let chosen =
+            self.choice.values.iter().filter(|(name, _)| self.description.values.contains_key(*name));
+        values.extend(chosen.map(|(name, value)| (name.clone(), value.clone())));
         values
+    }
+
+    fn explored(&self) -> Explored {
+        self.open_choices()
     }
 
     fn option_lists(&self) -> OptionLists {

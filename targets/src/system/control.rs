@@ -11,8 +11,8 @@ use super::System;
 use super::file::{Client, Description, Status, TextError};
 use crate::program::ClientPrograms;
 use crate::{
-    CatchUp, Control, Joins, LeaderLine, Leadership, Membership, NodeProcess, Operator, Routes, StatusFields,
-    StatusProbe, Terms,
+    CatchUp, Control, Joins, LeaderLine, Leadership, Membership, NodeProcess, Operator, Replica, Routes,
+    StatusFields, StatusProbe, Terms,
 };
 
 impl Control for System {
@@ -24,24 +24,25 @@ impl Control for System {
         let probe =
             self.probe(self.access.connector(routes), advertised.collect(), routes.containers.clone());
 
-        match &self.description.client {
+        let probe = match &self.description.client {
             Client::Program(words) if self.client_names_leader() => Box::new(ProgramProbe {
                 programs: self.client_programs(words, routes),
                 nodes: routes.endpoints.iter().map(|(node, address)| (*address, node.clone())).collect(),
                 readiness: probe,
             }),
             _ => probe,
-        }
+        };
+        self.with_inspection(probe, routes)
     }
 
     fn reports(&self) -> StatusFields {
         let status = self.description.status.as_ref();
         StatusFields {
-            leader: status.is_some_and(|status| status.ask.is_some())
+            leader: status.is_some_and(|status| status.leader.is_some())
                 || self.leader_line().is_some()
                 || self.client_names_leader(),
             progress: status.is_some_and(|status| status.applied.is_some()),
-            digest: false,
+            digest: self.inspected_status().is_some_and(|status| status.digest.is_some()),
         }
     }
 
@@ -123,7 +124,7 @@ impl Description {
 
         let has_program =
             self.role.is_background || matches!(self.client, Client::Program(_)) && !self.lacks_client();
-        let lacks_leader = self.status.is_none() && !has_program;
+        let lacks_leader = !self.status.as_ref().is_some_and(Status::shows_leader) && !has_program;
         match self.operations.transfer.as_ref().filter(|_| lacks_leader) {
             Some(transfer) => Err(transfer.mistake("add [status], which shows the leader")),
             None => Ok(()),
@@ -134,7 +135,8 @@ impl Description {
 impl System {
     /// Whether the client program has to be asked which node leads.
     fn client_names_leader(&self) -> bool {
-        self.description.status.is_none() && self.offer.functions.has("leader")
+        !self.description.status.as_ref().is_some_and(Status::shows_leader)
+            && self.offer.functions.has("leader")
     }
 }
 
@@ -151,6 +153,14 @@ impl StatusProbe for ProgramProbe {
         let leads = self.programs.leads(self.nodes.get(&client)?).await?;
         // Client programs know no terms.
         Some(Leadership { leads, term: 0 })
+    }
+
+    async fn replica(&self, client: SocketAddr) -> Option<Replica> {
+        self.readiness.replica(client).await
+    }
+
+    async fn position(&self, client: SocketAddr) -> Option<u64> {
+        self.readiness.position(client).await
     }
 
     fn has_reasons(&self) -> bool {

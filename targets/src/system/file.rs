@@ -27,6 +27,7 @@ use super::access::ClientAccess;
 use super::action::Action;
 use super::commands::Inside;
 use super::crashes::Crashes;
+use super::explore::Explore;
 use super::faults::FaultTable;
 use super::joins::Workdir;
 use super::operations::Operations;
@@ -259,7 +260,7 @@ pub(super) struct Description {
     /// The time that background work gets before the final reads.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) settle: Option<Duration>,
-    /// How to find the leader, its term, and how much each node has applied.
+    /// How to find the leader, its term, how much each node has applied, its health and a digest of its data.
     pub(super) status: Option<Status>,
     /// How to list, add and remove members.
     pub(super) members: Option<Members>,
@@ -269,6 +270,9 @@ pub(super) struct Description {
     /// What differs in `shakedown crashes`.
     #[serde(default)]
     pub(super) crashes: Crashes,
+    /// What an exploration may vary.
+    #[serde(default)]
+    pub(super) explore: Explore,
     /// The values and keys that the system accepts. Only the numbers of a workload can exceed them. Within them, a
     /// run finds out before the load what the system accepts.
     ///
@@ -398,7 +402,8 @@ impl TryFrom<String> for Ready {
     }
 }
 
-/// How shakedown finds the leader, so that faults can select it. Write `ask` and `leader`, or `leader_log` alone.
+/// What shakedown asks each node. For the leader, so that faults can select it, write `ask` and `leader`, or
+/// `leader_log`.
 /// `shakedown try` shows what it reads from each node.
 ///
 /// A number can be quoted, hexadecimal, or in the format of Prometheus. The string before it counts where it first
@@ -423,7 +428,22 @@ pub(super) struct Status {
     /// The string before the number of applied entries. With it, a run finds a node that never catches up. Of a list
     /// of strings, the first one that is followed by a number counts.
     pub(super) applied: Option<Alternatives>,
-    /// The time limit for a response. Default: `500ms` for a URL, `5s` for a command.
+    /// A request or a command that succeeds only if the node is healthy, such as `"GET /health"`. A member that was
+    /// healthy before the faults has to become so again, as soon as it has caught up. Not for an existing cluster.
+    pub(super) healthy: Option<Action>,
+    /// A request or a command that returns a digest of the node's data, such as `"GET /checksum"`. It needs `applied`
+    /// and `equal_copies`. After the faults, different digests at the same `applied` are a violation. A run is at best
+    /// `unknown` if a member cannot be compared, or if the load does not change the digest. A crash test compares the
+    /// digests that it gets. Not for an existing cluster.
+    pub(super) digest: Option<Action>,
+    /// The string before the digest in that response. The digest ends at a blank, a quote, a comma or a bracket.
+    /// Default: the digest is the whole response.
+    pub(super) digest_after: Option<Pattern>,
+    /// Whether all nodes of the role hold the same data once they have applied the same entries. That is not so for
+    /// shards, or for witnesses without data; give these roles of their own. Default: `false`.
+    #[serde(default)]
+    pub(super) equal_copies: bool,
+    /// The time limit for a response. Default: `500ms` for the URL in `ask`, otherwise `5s`.
     #[serde(default, deserialize_with = "optional_time")]
     pub(super) timeout: Option<Duration>,
 }

@@ -42,7 +42,7 @@ pub(super) mod role_default {
     /// With roles: whether the nodes keep data. Only such nodes get a simulated disk and disk faults. Default:
     /// whether the role uses `{data}` or a volume.
     pub(in crate::system) const DATA: Key<bool> = Key::new("data");
-    /// With roles: whether scenarios keep each node together with the main role's node of the same index.
+    /// With roles: whether cuts and scenarios keep each node together with the main role's node of the same index.
     pub(in crate::system) const COLOCATED: Key<bool> = Key::new("colocated");
     /// With roles: how the placeholder of another role, such as `{db}`, lists its nodes:
     /// `lists.db = { each = "http://{peer.ip}:{port}", join = ";" }`. Default: `IP:PORT` of each node, with commas.

@@ -63,6 +63,7 @@ const SYSTEM_KEYS: &[&str] = &[
     "settle",
     "never_run",
     "crashes",
+    "explore",
     "limits",
 ];
 

@@ -1,5 +1,7 @@
 //! Settings: other values and options of a run, which the description of a system names.
 
+use std::collections::BTreeMap;
+
 use internal::spelling;
 
 use super::System;
@@ -12,6 +14,8 @@ use crate::access::AccessOptions;
 pub(super) struct Choice {
     /// One of the settings of its description.
     pub(super) setting: Option<String>,
+    /// Replacements for its values, which override those of the setting.
+    pub(super) values: BTreeMap<String, String>,
     /// The server in place of the one that the description names.
     pub(super) server: Option<std::path::PathBuf>,
     pub(super) access: AccessOptions,
@@ -27,13 +31,15 @@ impl Description {
     /// The texts that `{value.NAME}` can stand for, with any setting.
     pub(super) fn all_values(&self) -> impl Iterator<Item = &String> {
         let of_settings = self.settings.values().flat_map(|setting| setting.values.values());
-        self.values.values().chain(self.crashes.values.values()).chain(of_settings)
+        let explored = self.explore.values.values().flatten();
+        self.values.values().chain(self.crashes.values.values()).chain(of_settings).chain(explored)
     }
 }
 
 impl System {
     /// Checks that the chosen setting exists, and that settings change known values.
     pub(super) fn check_settings(&self) -> Result<(), String> {
+        self.check_explore()?;
         let settings = &self.description.settings;
         let is_unknown = |key: &&String| !self.description.values.contains_key(*key);
         if let Some(unknown) = self.description.crashes.values.keys().find(is_unknown) {

@@ -30,7 +30,7 @@ use crate::{Inside, Leadership, Peer, Replica, ReportedStatus, StatusPoll, http}
 /// The time limit of an answer on loopback.
 const LIMIT: Duration = Duration::from_millis(500);
 /// The time limit of a command unless the file sets one. It may have to start an interpreter.
-const COMMAND_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const COMMAND_LIMIT: Duration = Duration::from_secs(5);
 /// How long a caller waits for an answer before the last one counts: the harness gives up after a second.
 const PATIENCE: Duration = Duration::from_millis(800);
 /// How long the output of a command counts as the present state: the leader is asked for many times a second.
@@ -126,15 +126,15 @@ impl Probe {
     /// The text that describes the state of a node. If the answer takes long, it is the last one.
     async fn state(self: Arc<Self>, node: SocketAddr) -> Option<String> {
         let answers = self.answers(node);
-        let asked = tokio::spawn(self.ask(node));
+        let asked = tokio::spawn(self.ask(node, COMMAND_PERIOD));
         match timeout(PATIENCE, asked).await {
             Ok(Ok(answer)) => answer.ok(),
             _ => answers.within(Duration::MAX)?.ok(),
         }
     }
 
-    /// Asks a node, unless its last answer is recent.
-    async fn ask(self: Arc<Self>, node: SocketAddr) -> Result<String, String> {
+    /// Asks a node, unless the last output of its command is younger than `age`.
+    async fn ask(self: Arc<Self>, node: SocketAddr, age: Duration) -> Result<String, String> {
         let Some(status @ Status { ask: Some(question), .. }) = &self.status else {
             return Err("there is no [status]".to_owned());
         };
@@ -147,7 +147,7 @@ impl Probe {
             }
             Question::Command(words) => {
                 _one_at_a_time = answers.asking.lock().await;
-                if let Some(answer) = answers.within(COMMAND_PERIOD) {
+                if let Some(answer) = answers.within(age) {
                     return answer;
                 }
                 sent = Instant::now();
@@ -247,8 +247,13 @@ impl StatusProbe for Arc<Probe> {
         Some(Replica { applied, digest: String::new() })
     }
 
+    async fn position(&self, client: SocketAddr) -> Option<u64> {
+        let state = self.clone().ask(client, Duration::ZERO).await.ok()?;
+        self.status.as_ref()?.read(&state, &self.values(client)).applied
+    }
+
     async fn reported(&self, client: SocketAddr) -> Option<ReportedStatus> {
-        self.clone().ask(client).await.ok()?;
+        self.clone().ask(client, COMMAND_PERIOD).await.ok()?;
         self.last_poll(client).map(|poll| poll.status)
     }
 
@@ -258,7 +263,7 @@ impl StatusProbe for Arc<Probe> {
             let shown = shortened(&response, SHOWN_CHARS).split_whitespace().collect::<Vec<_>>().join(" ");
             format!("← {shown}\n{}", status.explain(&response, &self.values(client)))
         };
-        Some(self.clone().ask(client).await.map_or_else(|error| error, explained))
+        Some(self.clone().ask(client, COMMAND_PERIOD).await.map_or_else(|error| error, explained))
     }
 
     fn last_poll(&self, client: SocketAddr) -> Option<StatusPoll> {

@@ -10,6 +10,7 @@ use regex_lite::Regex;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
+use super::action::Action;
 use super::file::{Status, TextError};
 use super::placeholders::OF_PATTERN;
 use super::template::{Template, Values};
@@ -103,7 +104,34 @@ impl Status {
     }
 
     pub(super) fn patterns(&self) -> impl Iterator<Item = &Pattern> {
+        self.of_response().chain(&self.digest_after)
+    }
+
+    fn of_response(&self) -> impl Iterator<Item = &Pattern> {
         self.leader.iter().chain(&self.term).chain(self.applied_patterns())
+    }
+
+    pub(super) fn actions(&self) -> impl Iterator<Item = &Action> {
+        self.healthy.iter().chain(&self.digest)
+    }
+
+    pub(super) fn shows_leader(&self) -> bool {
+        self.leader.is_some() || self.leader_log.is_some()
+    }
+
+    /// The digest in the response to its request.
+    pub(super) fn digest_in(&self, response: &str, values: &Values) -> Result<String, String> {
+        let Some(pattern) = &self.digest_after else {
+            return if response.is_empty() {
+                Err("the response is empty".to_owned())
+            } else {
+                Ok(response.to_owned())
+            };
+        };
+
+        let word = pattern.texts(values).iter().find_map(|text| word_after(response, text));
+        word.map(str::to_owned)
+            .ok_or_else(|| format!("no digest follows `{}` in the response", pattern.shown(values)))
     }
 
     pub(super) fn shown_leader(&self, values: &Values) -> String {
@@ -112,11 +140,26 @@ impl Status {
 
     /// Checks that it has the keys of a request, or the line of a log.
     pub(super) fn check_source(&self) -> Result<(), TextError> {
+        if let Some(digest) = self.digest.as_ref().filter(|_| self.applied.is_none() || !self.equal_copies) {
+            return Err(digest.mistake(
+                "digests are compared among equal copies at the same position; add `applied` and `equal_copies = true`",
+            ));
+        }
+        if self.digest.is_none() && self.digest_after.is_some() {
+            return Err("status: `digest_after` needs `digest`".to_owned().into());
+        }
+
+        // A system without a leader has health and data too.
+        let is_read = self.of_response().next().is_some();
+        let is_complete = match self.actions().next() {
+            Some(_) => self.ask.is_some() == is_read,
+            None => self.ask.is_some() && self.leader.is_some(),
+        };
         match &self.leader_log {
-            Some(line) if self.ask.is_some() || self.patterns().next().is_some() => {
+            Some(line) if self.ask.is_some() || is_read => {
                 Err(TextError::at(line.span(), "`leader_log` replaces `ask`, `leader`, `term` and `applied`"))
             }
-            None if self.ask.is_none() || self.leader.is_none() => {
+            None if !is_complete => {
                 Err("status: write `ask` and `leader`, or `leader_log`".to_owned().into())
             }
             _ => Ok(()),
@@ -140,10 +183,10 @@ impl Status {
     /// The same in words, with the pattern of everything that was not found.
     pub(super) fn explain(&self, response: &str, values: &Values) -> String {
         let status = self.read(response, values);
-        let mut parts = vec![match status.leads {
+        let mut parts = Vec::from_iter(self.leader.as_ref().map(|_| match status.leads {
             true => "leads".to_owned(),
             false => format!("does not lead (no `{}`)", self.shown_leader(values)),
-        }];
+        }));
 
         for (key, patterns, number) in [
             ("term", self.term.as_slice(), status.term),
@@ -174,6 +217,14 @@ fn number_after(response: &str, text: &str) -> Option<u64> {
 
     let found = NUMBER.captures(&response[at + text.len()..])?;
     integer(&found[1])
+}
+
+fn word_after<'a>(response: &'a str, text: &str) -> Option<&'a str> {
+    let (_, rest) = response.split_once(text)?;
+    let rest = rest.trim_start_matches([' ', '\t', '"', '\'', ':', '=']);
+
+    let word = rest.split(|letter: char| letter.is_whitespace() || "\"',;)]}".contains(letter)).next()?;
+    (!word.is_empty() && word != "null").then_some(word)
 }
 
 /// Prometheus writes integers as floating-point numbers: `7.0`, `1.234567e+06`.

@@ -133,6 +133,17 @@ impl Target for System {
         }
     }
 
+    fn with_values(&self, values: BTreeMap<String, String>) -> Result<Arc<dyn Target>, String> {
+        let known = Vec::from_iter(self.description.values.keys().map(String::as_str));
+        match values.keys().find(|name| !known.contains(&name.as_str())) {
+            Some(_) if known.is_empty() => Err("--value: the description has no `values`".to_owned()),
+            Some(name) => {
+                Err(format!("--value: {}", internal::spelling::unknown("value", name, &known, None)))
+            }
+            None => Ok(Arc::new(self.with_choice(Choice { values, ..self.choice.clone() })?)),
+        }
+    }
+
     fn choose(
         &self,
         setting: Option<&str>,

@@ -20,6 +20,14 @@ pub struct OptionLists {
     pub of_setting: Vec<String>,
 }
 
+/// The configurations with which a target keeps its promises.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Explored {
+    pub values: BTreeMap<String, Vec<String>>,
+    /// Numbers of nodes.
+    pub nodes: Vec<usize>,
+}
+
 /// The default of each method is the result for a target with nothing to set.
 pub trait Configuration: Send + Sync {
     /// The folder in which relative paths begin, and for which `{here}` stands.
@@ -60,6 +68,11 @@ pub trait Configuration: Send + Sync {
     /// The values of the placeholders `{value.NAME}`, with those of the chosen setting.
     fn values(&self) -> BTreeMap<String, String> {
         BTreeMap::new()
+    }
+
+    /// What an exploration may vary.
+    fn explored(&self) -> Explored {
+        Explored::default()
     }
 
     /// The options that it has for every test.

@@ -203,6 +203,21 @@ pub trait StatusProbe: Send + Sync {
         None
     }
 
+    /// The index of that state, from a request that is sent after this call.
+    async fn position(&self, client: SocketAddr) -> Option<u64> {
+        Some(self.replica(client).await?.applied)
+    }
+
+    /// The state with a digest that takes a request of its own, or why that failed. `None` if there is no such request.
+    async fn digest(&self, _client: SocketAddr) -> Option<Result<Replica, String>> {
+        None
+    }
+
+    /// Whether the node calls itself healthy, or why not. `None` if it has no health check.
+    async fn health(&self, _client: SocketAddr) -> Option<Result<(), String>> {
+        None
+    }
+
     /// The state that the replica had when `_applied` was its last applied entry. Few systems support this.
     async fn replica_at(&self, _client: SocketAddr, _applied: u64) -> Option<Replica> {
         None

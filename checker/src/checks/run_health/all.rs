@@ -26,7 +26,7 @@ pub(crate) fn of_run(events: &[RunEvent], caveats: &[Caveat], incidents: &mut In
         found.push(logs);
     }
 
-    let (silent, of_silence): (Vec<_>, Vec<_>) = caveats.iter().filter_map(unresponsive).unzip();
+    let (silent, of_silence): (Vec<_>, Vec<_>) = caveats.iter().filter_map(stays_out).unzip();
     incidents.extend(of_silence);
     found.push(recovery(events).with_anomalies(silent));
     found.extend(divergence(events));
@@ -48,16 +48,29 @@ fn unlisted_lines(caveat: &Caveat) -> Option<Anomaly> {
     Some(anomaly(&Symptom::unlisted().kind, text))
 }
 
-fn unresponsive(caveat: &Caveat) -> Option<(Anomaly, Incident)> {
-    let Caveat::Unresponsive { time, node, limit, error } = caveat else { return None };
-    let text = format!(
-        "Node {node} is running but does not respond: it answered no request on a new connection in the {} until {}, \
-         although no fault was active and other nodes answered. It had answered before the load. The last error was `{error}`.",
-        duration(*limit),
-        show(*time)
-    );
+/// A member that runs, and has not recovered.
+fn stays_out(caveat: &Caveat) -> Option<(Anomaly, Incident)> {
+    let (Caveat::Unresponsive { time, node, limit, error } | Caveat::Unhealthy { time, node, limit, error }) =
+        caveat
+    else {
+        return None;
+    };
+    let period = format!("in the {} until {}", duration(*limit), show(*time));
 
-    let anomaly = anomaly("unresponsive", text);
+    let anomaly = if matches!(caveat, Caveat::Unhealthy { .. }) {
+        let text = format!(
+            "Node {node} stays unhealthy: its health check failed and it made no progress {period}, although no fault was \
+             active. It had passed before the load. The last result was `{error}`."
+        );
+        anomaly("unhealthy", text)
+    } else {
+        let text = format!(
+            "Node {node} is running but does not respond: it answered no request on a new connection {period}, \
+             although no fault was active and other nodes answered. It had answered before the load. The last error was `{error}`."
+        );
+        anomaly("unresponsive", text)
+    };
+
     let incident = Incident::new(Symptom::of(&anomaly), Standing::Violation, anomaly.explanation.clone());
     Some((anomaly, incident.on(Some(node)).during(time.saturating_sub(*limit), *time)))
 }

@@ -3,7 +3,7 @@
 //! Other faults can meet the requirement of operations under faults, so the verdict names these. They are no
 //! violation unless the run has promised an availability.
 
-use history::{FaultPhase, Nanos, Operations, RunEvent, RunInfo};
+use history::{FaultPhase, Nanos, Operations, RunEvent};
 
 use super::{Window, windows};
 use crate::availability::service::{Access, Service};
@@ -12,12 +12,10 @@ use crate::text::duration;
 
 /// The time without service that is named, in election timeouts. One election takes up to two.
 const TIMEOUTS: u64 = 3;
-/// These keep clients from the system on purpose, or take the quorum in some of their steps.
-const EXEMPT: [&str; 4] = ["idle", "lost-reply", "late-reply", "scenario"];
 
-/// A remark on such faults, if the run had any. `own_readers` are those of [`Service::of`].
+/// A remark on those of some `faults` that were such, if there are any. `own_readers` are those of [`Service::of`].
 pub fn faults_without_service(
-    info: &RunInfo,
+    faults: &[String],
     operations: &Operations,
     events: &[RunEvent],
     own_readers: &[&str],
@@ -54,11 +52,9 @@ pub fn faults_without_service(
         (time.0 >= TIMEOUTS * election_timeout.0).then(|| format!("{} during `{kind}`", duration(time)))
     };
 
-    let is_exempt =
-        |kind: &String| kind.split([':', '@', ' ']).next().is_some_and(|name| EXEMPT.contains(&name));
     let mut of_writes = Vec::new();
     let mut of_reads = Vec::new();
-    for kind in info.nemesis.iter().filter(|kind| !is_exempt(kind)) {
+    for kind in faults {
         match outage(kind, Access::Write) {
             Some(time) => of_writes.push(time),
             None => of_reads.extend(outage(kind, Access::Read)),

@@ -289,7 +289,7 @@ fn fault_that_left_a_quorum_and_stopped_all_writes_is_named() {
             Operation { outcome, ..operation(index, "write", call, call + 1) }
         };
         let writes = (0..HEALED_MS / 100).map(write).collect();
-        faults_without_service(&info(&["pause"], 0.0), &writes, &events, &[], Nanos::from_millis(1000))
+        faults_without_service(&["pause".to_owned()], &writes, &events, &[], Nanos::from_millis(1000))
     };
 
     assert!(remark(Outcome::Fail).unwrap().contains("during `pause`, although a quorum was left"));
@@ -301,7 +301,7 @@ fn healing_after_the_load_is_no_time_without_writes() {
     let mut events = faults("pause", &[(0, FaultPhase::Injected), (HEALED_MS, FaultPhase::Healed)]);
     let writes = [operation(0, "write", 1, Nanos::from_millis(HEALED_MS).0)].into_iter().collect();
     let remark = |events: &[RunEvent]| {
-        faults_without_service(&info(&["pause"], 0.0), &writes, events, &[], Nanos::from_millis(1000))
+        faults_without_service(&["pause".to_owned()], &writes, events, &[], Nanos::from_millis(1000))
     };
     assert!(remark(&events).is_some());
 

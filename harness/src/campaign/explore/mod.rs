@@ -4,6 +4,7 @@
 //! night before. The plan is a pure function of the cells and that night. It is longer than the budget, so that the
 //! runner can pass over runs that would only repeat a bug.
 
+mod choices;
 mod space;
 #[cfg(test)]
 mod tests;
@@ -23,13 +24,22 @@ use crate::plan::arguments::Arguments;
 /// One round of turns. A short night gets only its beginning.
 ///
 /// A default run finds the most bugs. The sweep of a cluster needs the longest time that is left, and would be passed over later.
-const ROUND: [Approach; 12] = {
-    use Approach::{Crashes, Data, Default, Faults, Recovery, Scenarios, Workloads};
+const ROUND: [Approach; 16] = {
+    use Approach::{Crashes, Data, Default, Faults, Recovery, Scenarios, Steps, Workloads};
     [
-        Default, Crashes, Data, Recovery, Crashes, Scenarios, Data, Workloads, Faults, Scenarios, Workloads,
-        Faults,
+        Default, Crashes, Data, Recovery, Crashes, Scenarios, Steps, Recovery, Workloads, Steps, Data,
+        Faults, Steps, Scenarios, Workloads, Faults,
     ]
 };
+
+/// Crash tests get at most this share of a night. One that would exceed it waits for its next turn.
+const CRASH_TEST_SHARE: f64 = 0.4;
+/// The share of the budget that a default run may plan to take, and that the load of another run may.
+const DEFAULT_RUN_SHARE: f64 = 0.75;
+const VARIANT_SHARE: f64 = 1.0 / 3.0;
+/// No load is shortened below the first time. That of a variant only goes below the second if that of the default run does.
+const SHORTEST_LOAD: Duration = Duration::from_secs(5);
+const USUAL_LOAD: Duration = Duration::from_secs(30);
 
 /// How many times longer than its budget a plan is.
 const RESERVE: u32 = 3;
@@ -54,11 +64,16 @@ pub fn plan(mut inputs: Inputs, previous: Option<&Summary>, length: Length) -> a
         first_turn: previous.map_or(0, next_turn),
         is_open_ended: matches!(length, Length::Budget(..)),
         aspects: space::aspects(&spaces),
+        earlier_steps: earlier
+            .zip(previous)
+            .map(|(night, summary)| night.all_steps(&summary.runs))
+            .unwrap_or_default(),
     };
     let mut planner = Planner {
         spaces: &spaces,
         seed: inputs.header.seed,
         origin: exploration.origin,
+        length,
         cells: BTreeMap::new(),
     };
 
@@ -74,7 +89,7 @@ pub fn plan(mut inputs: Inputs, previous: Option<&Summary>, length: Length) -> a
         let seed = number(&[&inputs.header.seed.to_string(), &control.cell.name]);
         runs.push(planned((control, seed, None)));
     }
-    runs.extend(planner.new_runs(exploration.first_turn, length));
+    runs.extend(planner.new_runs(exploration.first_turn));
 
     for space in &spaces {
         inputs.header.missing_faults.extend(space.missing_faults().iter().cloned());
@@ -95,12 +110,14 @@ struct Planner<'a> {
     spaces: &'a [Space<'a>],
     seed: u64,
     origin: u64,
+    length: Length,
     /// The variants that were tried, by base and options; `None` for those that cannot run.
     cells: BTreeMap<(String, Vec<String>), Option<PlannedCell>>,
 }
 
 impl Planner<'_> {
-    fn new_runs(&mut self, first_turn: u64, length: Length) -> Vec<PlannedRun> {
+    fn new_runs(&mut self, first_turn: u64) -> Vec<PlannedRun> {
+        let length = self.length;
         let round = self.round();
         let turns = match length {
             Length::Budget(..) if round.is_empty() => 0,
@@ -110,6 +127,7 @@ impl Planner<'_> {
 
         let mut runs = Vec::new();
         let mut time = Duration::ZERO;
+        let mut of_crash_tests = Duration::ZERO;
         for turn in first_turn..first_turn.saturating_add(turns) {
             let Some(run) = self.of_turn(&round, turn) else { continue };
             if let Length::Budget(budget, jobs) = length {
@@ -117,7 +135,15 @@ impl Planner<'_> {
                 if time > budget.saturating_mul(RESERVE) && turn - first_turn >= round.len() as u64 {
                     break;
                 }
-                time += timing::estimate(std::slice::from_ref(&run), jobs);
+
+                let own = timing::estimate(std::slice::from_ref(&run), jobs);
+                if run.step.as_ref().is_some_and(|step| step.approach == Approach::Crashes) {
+                    if of_crash_tests + own > budget.max(time).mul_f64(CRASH_TEST_SHARE) {
+                        continue;
+                    }
+                    of_crash_tests += own;
+                }
+                time += own;
             }
             runs.push(run);
         }
@@ -180,7 +206,32 @@ impl Planner<'_> {
         self.run(step, &options, run.seed)
     }
 
+    /// A load that is too long for the night is shortened. Its faults then rotate with the seeds.
     fn run(&mut self, step: Step, options: &Arguments, seed: u64) -> Option<PlannedRun> {
+        let whole = self.exactly(step.clone(), options, seed)?;
+        let space = self.spaces.iter().find(|space| space.base.cell.name == step.base)?;
+
+        let is_too_long =
+            |most: &Duration| whole.sweep.is_none() && Duration::from_millis(whole.time_limit_ms) > *most;
+        let shorter = self
+            .longest_load(step.approach)
+            .filter(is_too_long)
+            .and_then(|most| space.with_load(options, most));
+        let shorter = shorter
+            .and_then(|options| self.exactly(Step { options: options.words(), ..step }, &options, seed));
+        shorter.or(Some(whole))
+    }
+
+    fn longest_load(&self, approach: Approach) -> Option<Duration> {
+        let Length::Budget(budget, _) = self.length else { return None };
+        let of_default_run =
+            budget.mul_f64(DEFAULT_RUN_SHARE).saturating_sub(timing::OVERHEAD).max(SHORTEST_LOAD);
+        let of_variant = budget.mul_f64(VARIANT_SHARE).max(USUAL_LOAD).min(of_default_run);
+
+        Some(if approach == Approach::Default { of_default_run } else { of_variant })
+    }
+
+    fn exactly(&mut self, step: Step, options: &Arguments, seed: u64) -> Option<PlannedRun> {
         let space = self.spaces.iter().find(|space| space.base.cell.name == step.base)?;
         let key = (step.base.clone(), step.options.clone());
         let cell = self.cells.entry(key).or_insert_with(|| space.variant(options).ok());

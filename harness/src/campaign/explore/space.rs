@@ -2,12 +2,15 @@
 //!
 //! A variant is the cell with more options of `run`. An option that the user has given to the cell is never replaced.
 
+use std::time::Duration;
+
 use anyhow::{bail, ensure};
 use checker::Expect;
 use formats::campaign::{Approach, Aspect, Dimension};
 use formats::scenarios::Cause;
 use history::MissingFault;
 use internal::lists::distinct;
+use nemesis::situations::{INTERRUPTED_RECOVERY, RECOVERY_STEP, SECOND_HAND, Situation};
 use nemesis::{Kind, Nemesis};
 use strum::VariantArray;
 use targets::DefaultFaults;
@@ -15,6 +18,7 @@ use workloads::availability::Availability;
 use workloads::families::{self, FAMILIES};
 use workloads::{Feature, Variation, Workload};
 
+use super::choices::{Choices, FEW_NODES, is_built_in};
 use crate::campaign::cells::PlannedCell;
 use crate::campaign::plan::number;
 use crate::durations::typed_time;
@@ -30,12 +34,15 @@ const MOSTLY_SCENARIOS_PERCENT: u32 = 85;
 const OF_RECOVERIES: [Kind; 6] =
     [Kind::Kill, Kind::Power, Kind::Partition, Kind::BlackHole, Kind::Transfer, Kind::Operation];
 /// The first sweeps are short, so that a night of two minutes has both sizes. Later ones get to more kinds of states.
-const FIRST_SWEEP_BUDGET: &str = "20s";
-const SWEEP_BUDGET: &str = "40s";
+const FIRST_SWEEP_BUDGET: Duration = Duration::from_secs(20);
+const SWEEP_BUDGET: Duration = Duration::from_secs(40);
 /// The options of a run that looks for errors of isolation.
 const CONTENTION: [&str; 4] = ["--faults=none", "--rate=0", "--concurrency=20", "--time-limit=1m"];
-/// The smallest cluster that survives a fault. Each of its nodes decides more often than one of five.
-const FEW_NODES: usize = 3;
+/// The longest load of a run that consists mostly of generated scenarios.
+const SCENARIOS_LOAD: Duration = Duration::from_secs(60);
+/// A verdict needs ten crash states. In a cluster, each takes about a second and so many election timeouts.
+const STATE_UNITS: u32 = 4;
+const LEAST_STATES: u32 = 10;
 /// With so many kinds of faults or fewer, two and a crash would be most of a default run.
 const FEW_KINDS: usize = 6;
 
@@ -45,6 +52,7 @@ type Possible = (String, Option<String>);
 pub(super) struct Space<'a> {
     pub(super) base: &'a PlannedCell,
     plan: Plan,
+    choices: Choices,
     /// The faults that the system promises to survive, and that this machine can apply.
     faults: Vec<Nemesis>,
     missing_faults: Vec<MissingFault>,
@@ -57,9 +65,18 @@ impl<'a> Space<'a> {
     pub(super) fn of(base: &'a PlannedCell) -> anyhow::Result<Self> {
         let (_, plan) = PlannedCell::of(None, base.arguments.clone())?;
         let faults = plan.nemesis.clone();
-        let mut space =
-            Self { base, plan, faults, missing_faults: Vec::new(), lists: Vec::new(), names: Vec::new() };
+        let choices = Choices::of(base, &plan);
+        let mut space = Self {
+            base,
+            plan,
+            choices,
+            faults,
+            missing_faults: Vec::new(),
+            lists: Vec::new(),
+            names: Vec::new(),
+        };
 
+        space.names.extend(space.choices.names().map(|name| (Dimension::Value, (name, None))));
         space.add_faults()?;
         let workloads = space.add_workloads();
         space.add_data(&workloads);
@@ -78,10 +95,32 @@ impl<'a> Space<'a> {
 
     /// The options of an approach that is allowed. `position` counts its runs of all nights.
     pub(super) fn options(&self, approach: Approach, position: usize, origin: u64) -> Arguments {
-        match self.list(approach) {
+        let mut options = match self.list(approach) {
             Some(Ok(list)) => list[position % list.len()].clone(),
             _ if approach == Approach::Faults => self.few_faults(position, origin),
             _ => Arguments::default(),
+        };
+
+        // A crash test has values of its own.
+        if ![Approach::Default, Approach::Crashes].contains(&approach) {
+            options.options.chosen_values =
+                self.choices.values(&[&origin.to_string(), &approach.to_string()], position);
+        }
+        options
+    }
+
+    /// The same run with another length of its load, unless the user has set that.
+    pub(super) fn with_load(&self, options: &Arguments, load: Duration) -> Option<Arguments> {
+        self.base.arguments.time_limit.is_none().then(|| self.lasting(load).over(options))
+    }
+
+    /// A typed time limit would otherwise end the wait for generated scenarios.
+    fn lasting(&self, load: Duration) -> Arguments {
+        let min_cases =
+            self.plan.options.min_cases.filter(|_| self.base.arguments.options.min_cases.is_none());
+        Arguments {
+            time_limit: typed_time(load.as_secs() * 1000).parse().ok(),
+            ..Options { min_cases, ..Options::default() }.into()
         }
     }
 
@@ -127,7 +166,7 @@ impl<'a> Space<'a> {
             let only = options.options.only_situation.clone();
             cell.cell = cell.cell.varied([only.unwrap_or_else(|| Approach::Scenarios.to_string())]);
         }
-        let is_base = *options == Arguments::default();
+        let is_base = options.names().iter().all(|name| ["time-limit", "min-cases"].contains(name));
         ensure!(is_base || cell.cell.name != self.base.cell.name, "it is the default run");
         Ok((cell, plan))
     }
@@ -317,11 +356,8 @@ impl<'a> Space<'a> {
     fn add_scenarios(&mut self) {
         let mut options =
             Arguments::from(Options { situations: Some(MOSTLY_SCENARIOS_PERCENT), ..Options::default() });
-        let is_used = |fault: &&Nemesis| {
-            nemesis::situations::FAULTS.contains(&fault.kind())
-                && fault.aim().is_none()
-                && fault.trigger().is_none()
-        };
+        let is_used =
+            |fault: &&Nemesis| is_plain(fault) && nemesis::situations::FAULTS.contains(&fault.kind());
         let used = Vec::from_iter(self.faults.iter().filter(is_used));
         if !self.has_given_faults() {
             options = Arguments::of_faults(used).over(&options);
@@ -329,9 +365,7 @@ impl<'a> Space<'a> {
 
         // Otherwise the load would grow until all these faults fit beside the cases, and short nights had no room for it.
         if self.base.arguments.time_limit.is_none() {
-            options.time_limit = typed_time(self.plan.time_limit_ms).parse().ok();
-            options.options.min_cases =
-                self.plan.options.min_cases.filter(|_| self.base.arguments.options.min_cases.is_none());
+            options = self.lasting(self.plan.time_limit().min(SCENARIOS_LOAD)).over(&options);
         }
 
         let planned = self.planned(&options).map_err(|error| print::with_causes(&error));
@@ -339,7 +373,9 @@ impl<'a> Space<'a> {
         let family = Vec::from_iter(family.map(|one| (one.name, one.obstacle)));
 
         let list = match planned {
-            Ok((cell, _)) if cell.walks => Ok(Vec::from_iter(self.sizes().map(|size| size.over(&options)))),
+            Ok((cell, _)) if cell.walks => {
+                Ok(Vec::from_iter(self.choices.sizes().iter().map(|size| size.over(&options))))
+            }
             Ok(_) => {
                 let first = family.iter().find_map(|(_, reason)| reason.as_ref());
                 Err(first.map_or_else(
@@ -355,15 +391,33 @@ impl<'a> Space<'a> {
         }
         self.lists.push((Approach::Scenarios, list));
 
-        options.options.only_situation = Some(nemesis::situations::INTERRUPTED_RECOVERY.name.to_owned());
+        self.add_recoveries(&options);
+    }
+
+    /// `options` are those of a run with all kinds of scenarios.
+    fn add_recoveries(&mut self, options: &Arguments) {
+        let mut options = options.clone();
 
         // Other kinds would only lengthen the random faults before the cases.
         if !self.has_given_faults() {
-            let needed =
-                self.faults.iter().filter(is_used).filter(|fault| OF_RECOVERIES.contains(&fault.kind()));
-            options = Arguments::of_faults(needed).over(&options);
+            let is_needed = |fault: &&Nemesis| is_plain(fault) && OF_RECOVERIES.contains(&fault.kind());
+            options = Arguments::of_faults(self.faults.iter().filter(is_needed)).over(&options);
         }
-        self.add_list(Approach::Recovery, self.sizes().map(|size| size.over(&options)).collect(), "");
+        let only = |situation: &Situation, size: &Arguments| {
+            let kind = Options { only_situation: Some(situation.name.to_owned()), ..Options::default() };
+            Arguments::from(kind).over(size).over(&options)
+        };
+
+        let sizes = self.choices.sizes();
+        let mut recoveries = Vec::from_iter(sizes.iter().map(|size| only(&INTERRUPTED_RECOVERY, size)));
+
+        // Only a large cluster has two nodes that are behind at once.
+        recoveries.insert(1, only(&SECOND_HAND, &sizes[sizes.len() - 1]));
+
+        let steps = only(&RECOVERY_STEP, &sizes[0]);
+        let steps = self.with_load(&steps, SCENARIOS_LOAD).unwrap_or(steps);
+        self.add_list(Approach::Recovery, recoveries, "");
+        self.add_list(Approach::Steps, vec![steps], "");
     }
 
     /// Only a cluster receives snapshots, and one node tries the most states, so they take turns. Records that cross a page
@@ -378,26 +432,27 @@ impl<'a> Space<'a> {
             );
         }
 
-        let sweep = |budget: &str| {
+        let sweep = |budget: Duration| {
             let mut options = Arguments::default();
             options.sweep.crashes = true;
-            options.sweep.budget = Some(budget.parse().expect("invariant: it is a duration"));
+            options.sweep.budget = typed_time(budget.as_secs() * 1000).parse().ok();
             options.sweep.jobs = Some(1);
             options
         };
+        let for_verdict =
+            (Duration::from_secs(1) + self.plan.target.election_timeout() * STATE_UNITS) * LEAST_STATES;
         let cluster = self.cluster();
+        let of_cluster = |budget: Duration| Some(cluster.as_ref()?.over(&sweep(budget.max(for_verdict))));
         let varied =
             self.unvaried(&self.plan, Variation::Values).is_none().then(|| vary(&[Variation::Values]));
 
         let mut sweeps = Vec::new();
-        for (of_cluster, of_one) in workloads.iter().chain(&varied).zip(varied.iter().chain(workloads)) {
-            let sweep = sweep(if sweeps.is_empty() { FIRST_SWEEP_BUDGET } else { SWEEP_BUDGET });
-            sweeps.extend(cluster.as_ref().map(|cluster| of_cluster.over(cluster).over(&sweep)));
-            sweeps.push(of_one.over(&sweep));
+        for (in_cluster, alone) in workloads.iter().chain(&varied).zip(varied.iter().chain(workloads)) {
+            let budget = if sweeps.is_empty() { FIRST_SWEEP_BUDGET } else { SWEEP_BUDGET };
+            sweeps.extend(of_cluster(budget).map(|sweep| in_cluster.over(&sweep)));
+            sweeps.push(alone.over(&sweep(budget)));
         }
-        sweeps.extend(
-            cluster.into_iter().chain([Arguments::default()]).map(|size| size.over(&sweep(SWEEP_BUDGET))),
-        );
+        sweeps.extend(of_cluster(SWEEP_BUDGET).into_iter().chain([sweep(SWEEP_BUDGET)]));
         self.add_list(Approach::Crashes, sweeps, "");
     }
 
@@ -412,7 +467,7 @@ impl<'a> Space<'a> {
             return Some(Arguments::default());
         }
 
-        let nodes = if self.is_built_in() { nodes.min(FEW_NODES) } else { nodes };
+        let nodes = if is_built_in(&self.plan) { nodes.min(FEW_NODES) } else { nodes };
         Some(Arguments { nodes: Some(NodeCounts::of(&roles, nodes).into()), ..Arguments::default() })
     }
 
@@ -433,20 +488,8 @@ impl<'a> Space<'a> {
         let mut exposing = self.faults.iter().filter(is_exposing).cycle();
         chosen.extend(exposing.nth(position % runs).filter(|_| pass.is_multiple_of(2)));
 
-        let size = self.sizes().cycle().nth(pass / 2 % 2).unwrap_or_default();
-        Arguments::of_faults(distinct(chosen)).over(&size)
-    }
-
-    /// The options for the sizes of the cluster. A description may work only with the size that it names.
-    fn sizes(&self) -> impl Iterator<Item = Arguments> + Clone + use<> {
-        let may_shrink =
-            self.is_built_in() && self.base.cell.nodes > FEW_NODES && self.base.arguments.nodes.is_none();
-        let few = may_shrink.then(|| size(FEW_NODES));
-        few.into_iter().chain([Arguments::default()])
-    }
-
-    fn is_built_in(&self) -> bool {
-        self.plan.target.configuration().folder().is_none() && self.plan.starts_nodes()
+        let sizes = self.choices.sizes();
+        Arguments::of_faults(distinct(chosen)).over(&sizes[pass / 2 % sizes.len()])
     }
 
     fn aspects(&self) -> impl Iterator<Item = Aspect> {
@@ -461,7 +504,8 @@ impl<'a> Space<'a> {
         };
         approaches.chain(self.names.iter().cloned()).map(move |(dimension, (name, obstacle))| Aspect {
             target: self.base.cell.target.clone(),
-            is_required: dimension == Dimension::Fault && is_named(&name),
+            is_required: dimension == Dimension::Fault && is_named(&name) && self.has_given_faults(),
+            is_described: dimension == Dimension::Fault && is_named(&name),
             dimension,
             name,
             obstacle,
@@ -479,6 +523,7 @@ pub(super) fn aspects(spaces: &[Space<'_>]) -> Vec<Aspect> {
         match all.iter_mut().find(is_same) {
             Some(known) => {
                 known.is_required |= aspect.is_required;
+                known.is_described |= aspect.is_described;
                 known.obstacle = known.obstacle.take().filter(|_| aspect.obstacle.is_some());
             }
             None => all.push(aspect),
@@ -499,8 +544,8 @@ fn left_out(missing: &MissingFault) -> Possible {
     (missing.fault.clone(), Some(missing.cause.clone()))
 }
 
-fn size(nodes: usize) -> Arguments {
-    Arguments { nodes: Some(NodeCounts::Main(nodes).into()), ..Arguments::default() }
+fn is_plain(fault: &Nemesis) -> bool {
+    fault.aim().is_none() && fault.trigger().is_none()
 }
 
 fn vary(variations: &[Variation]) -> Arguments {

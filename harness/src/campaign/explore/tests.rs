@@ -9,7 +9,7 @@ use formats::campaign::{Dimension, PlanHeader, RunResult, summarize};
 use super::*;
 use crate::campaign::cells::Cells;
 use crate::campaign::collect;
-use crate::plan::arguments::tests::description;
+use crate::plan::arguments::tests::{description, plan_of};
 
 const SERVER: &str = "command = ['true', '{data}']\nport = 8001\nnodes = 3\npeer_ports = [7001]";
 
@@ -98,7 +98,7 @@ fn every_promised_fault_gets_runs_with_few_others_and_no_other_fault_does() {
     assert_eq!(BTreeSet::from_iter(few.iter().flat_map(|run| &run.cell.nemesis)).len(), 4);
 
     let aspects = &plan.header.exploration.unwrap().aspects;
-    assert_eq!(aspects.iter().filter(|aspect| aspect.is_required).count(), 4);
+    assert_eq!(aspects.iter().filter(|aspect| aspect.is_described && !aspect.is_required).count(), 4);
     let sweeps = aspects.iter().find(|aspect| aspect.name == Approach::Crashes.to_string()).unwrap();
     assert!(sweeps.obstacle.as_ref().unwrap().contains("neither `kill` nor `power`"), "{sweeps:?}");
 }
@@ -218,4 +218,55 @@ fn system_with_isolation_levels_gets_transactions_at_full_speed() {
         plan.runs.iter().any(is_contention)
     };
     assert_eq!(["postgres", "raft"].map(has_contention), [true, false]);
+}
+
+#[test]
+fn short_night_has_a_default_run_that_fits_and_few_crash_tests() {
+    let dir = tempfile::tempdir().unwrap();
+    let faults = "faults = ['kill', 'pause', 'partition', 'latency', 'term', 'reset', 'black-hole', 'rolling-restart', 'power']";
+    let file = description(dir.path(), &format!("{SERVER}\nelection_timeout = '6s'\n{faults}"));
+    let block = format!("target = '{}'\noptions.net = 'links'", file.display());
+
+    let whole = night(&block, None, Length::Rounds(1));
+    assert!(whole.runs[0].time_limit_ms > 120_000);
+
+    let budget = Duration::from_mins(2);
+    let plan = night(&block, None, Length::Budget(budget, 2));
+    assert_eq!((step(&plan.runs[0]).approach, &plan.runs[0].cell), (Approach::Default, &whole.runs[0].cell));
+    assert!(timing::reserved(&plan.runs[0]) + timing::OVERHEAD < budget);
+    assert!(Arguments::parse(&plan.runs[0].arguments).unwrap().plan().unwrap().has_cases());
+
+    let first_crash_test = plan.runs.iter().find(|run| run.sweep.is_some()).unwrap();
+    assert_eq!(first_crash_test.cell.nodes, 1, "the cluster needs more time for a verdict");
+}
+
+#[test]
+fn only_declared_values_and_sizes_are_varied_and_the_runs_name_them() {
+    let keys = "values = { entries = '100', mode = 'safe', fixed = '1' }
+        settings.s = { about = '', values = { mode = 'safer' } }
+        explore = { nodes = [5], values = { entries = ['10', '1000'], mode = ['fast'] } }";
+    let plan = described(keys, "options.setting = 's'", 2);
+
+    let chosen = plan.runs.iter().flat_map(|run| &run.arguments).filter(|word| word.starts_with("--value="));
+    expect![[r#"{"--value=entries=10", "--value=entries=1000"}"#]]
+        .assert_eq(&format!("{:?}", BTreeSet::from_iter(chosen)));
+
+    let sizes = plan.runs.iter().filter(|run| run.sweep.is_none()).map(|run| run.cell.nodes);
+    assert_eq!(BTreeSet::from_iter(sizes), [3, 5].into());
+
+    let varied = plan.runs.iter().find(|run| run.cell.variant.contains(&"entries=10".to_owned())).unwrap();
+    assert!(varied.arguments.contains(&"--value=entries=10".to_owned()));
+}
+
+#[test]
+fn value_overrides_the_setting_and_is_in_the_command_that_repeats_the_run() {
+    let dir = tempfile::tempdir().unwrap();
+    let keys = "values = { entries = '100' }\nsettings.s = { about = '', values = { entries = '50' } }";
+    let file = description(dir.path(), &format!("{SERVER}\n{keys}"));
+    let plan = |options| plan_of(&format!("{} --net links --setting s {options}", file.display()));
+
+    let varied = plan("--value entries=10").unwrap();
+    assert_eq!(varied.target.configuration().values()["entries"], "10");
+    assert!(varied.repro().contains("--value=entries=10"), "{}", varied.repro());
+    assert!(plan("--value entry=10").unwrap_err().to_string().contains("did you mean `entries`?"));
 }

@@ -6,12 +6,14 @@
 use std::fs::File;
 use std::io::{self, BufReader};
 
+use formats::origin::LoggedException;
 use history::Nanos;
 use machine::process::KeptLog;
 use memchr::{memchr, memchr_iter, memrchr};
 
 use super::aborts::{self, Sender};
 use super::crash_lines::{self, CHILD_HINTS, PANICS};
+use super::exceptions::{self, Exceptions};
 use super::sanitizer::{self, Report};
 use super::symptoms::{Line, Symptoms};
 use crate::any_of::AnyOf;
@@ -35,6 +37,8 @@ pub(super) struct Found {
     pub(super) aborts: Symptoms,
     /// Other lines that begin a panic.
     pub(super) panics: Symptoms,
+    /// Without their node and file.
+    pub(super) exceptions: Exceptions,
     /// When the node said that its disk is full, without a fault that explains it.
     pub(super) no_space: Vec<Nanos>,
 }
@@ -56,7 +60,8 @@ impl Rules {
         Ok(Self {
             forbidden: any_of(&[forbidden, &sanitizer::HEADERS].concat())?,
             noteworthy: any_of(
-                &[forbidden, &sanitizer::HEADERS, &CHILD_HINTS, &aborts::HINTS, &PANICS].concat(),
+                &[forbidden, &sanitizer::HEADERS, &CHILD_HINTS, &aborts::HINTS, &PANICS, &exceptions::HINTS]
+                    .concat(),
             )?,
             allowed: any_of(allowed)?,
             no_space: any_of(&NO_SPACE)?,
@@ -73,6 +78,7 @@ impl Rules {
             child_crashes: Symptoms::default(),
             aborts: Symptoms::with_all_times(),
             panics: Symptoms::default(),
+            exceptions: Exceptions::default(),
             no_space: Vec::new(),
         };
         let mut scan = Scan { rules: self, found, time: now, is_tolerated: false, crash: None, report: None };
@@ -213,6 +219,16 @@ impl Scan<'_> {
             self.found.aborts.add(line);
         } else if PANICS.iter().any(|beginning| line.text.contains(beginning)) {
             self.found.panics.add(line);
+        } else if let Some(class) = exceptions::class_in(&line.text) {
+            let text = line.text.clone();
+            let exception = LoggedException {
+                node: String::new(),
+                file: String::new(),
+                line: line.number,
+                text,
+                times: 1,
+            };
+            self.found.exceptions.add(class, line.time, exception);
         }
     }
 

@@ -5,12 +5,14 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use formats::origin::LoggedException;
 use history::{Caveat, LineSort, Nanos, NodeId, RunEvent, RunPaths};
 use machine::process::{KeptLog, ProcessError, Processes};
 use parking_lot::Mutex;
 use targets::Server;
 
 use super::arrivals::Arrivals;
+use super::exceptions::Exceptions;
 use super::scan::Rules;
 use super::symptoms::{Line, Symptoms};
 use super::{BUFFERING, own};
@@ -46,6 +48,7 @@ pub(crate) struct SearchResult {
     pub(crate) caveats: Vec<Caveat>,
     /// When nodes said that their disk is full.
     pub(crate) no_space: Vec<(Nanos, NodeId)>,
+    pub(crate) exceptions: Exceptions,
 }
 
 impl RunLogs {
@@ -195,6 +198,13 @@ impl RunLogs {
             };
             lines += found.lines;
             result.no_space.extend(found.no_space.into_iter().map(|time| (time, node.clone())));
+            result.exceptions.merge(found.exceptions, |exception| LoggedException {
+                node: node.to_string(),
+                file: file.clone(),
+                text: self.quoted(&exception.text),
+                ..exception
+            });
+
             panic = panic.or(found.panics.lines().first().map(|Line { number, text, .. }| {
                 format!(
                     "Node {node} logged a panic: {} ({file}:{number}). Name it in `forbidden_log` or `allowed_log`.",

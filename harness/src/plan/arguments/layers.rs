@@ -62,6 +62,7 @@ impl Arguments {
         }
 
         let is_same_server = all.binary == given.binary
+            && all.options.chosen_values == given.options.chosen_values
             && all.options.image == given.options.image
             && all.options.commands.test == given.options.commands.test
             && all.options.access == given.options.access;
@@ -86,6 +87,7 @@ impl Arguments {
 
     fn chosen(&self, named: &Named<dyn Target>) -> anyhow::Result<Named<dyn Target>> {
         let target = named.with_choice(self.options.setting.as_deref(), self.binary.as_deref());
+        let target = target.and_then(|target| target.valued(&self.options.chosen_values));
         let target = target.and_then(|target| target.reached_by(&self.options.access));
         let target = target.and_then(|target| target.tested_by(&self.options.commands));
         let target = target.and_then(|target| target.swept(self.sweep.crashes));

@@ -96,6 +96,7 @@ impl Group for Options {
     fn add(&mut self, other: &Self, adder: &mut Adder<'_>) {
         let Self {
             setting,
+            chosen_values,
             image,
             access,
             commands,
@@ -129,6 +130,7 @@ impl Group for Options {
 
         adder.flag("as-defaults", &[RunOnly, RunSize, StartedNodes], as_defaults, other.as_defaults);
         adder.single("setting", &[], setting, &other.setting);
+        adder.repeated("value", &[], chosen_values, &other.chosen_values);
         adder.single("image", &[], image, &other.image);
         access.add(&other.access, adder);
         commands.add(&other.commands, adder);

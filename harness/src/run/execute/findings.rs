@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use formats::hits::{HitRow, Hits};
 use formats::requirement::{Step, StepEnd};
-use history::{Caveat, RunEvent, ScheduledFault};
+use history::{Caveat, FaultPhase, Nanos, RunEvent, ScheduledFault, read_run_events};
 use internal::lists::Order;
 use internal::situations::is_case;
 use nemesis::HitCounts;
@@ -45,6 +45,7 @@ impl Run<'_> {
         record.info.load_ms = load_ms;
         record.info.schedule = schedule;
         record.origin.hits = hits;
+        record.origin.recovery_steps.clone_from(self.cluster.links.tap().file_steps.lock().listed());
         record.limits = self.cluster.data.get().map(|varied| varied.limits.clone());
         record.failed_samples = self.cluster.data.get().and_then(|varied| varied.failed_samples.clone());
         if self.cluster.has_no_only_writer() {
@@ -187,6 +188,8 @@ impl Run<'_> {
         self.progress.now("Searching", "the logs of the nodes");
         let began = Instant::now();
         let found = block_in_place(|| cluster.logs.search(&cluster.processes, recorder.clock.now()))?;
+        let exceptions =
+            self.first_fault().await.map(|time| found.exceptions.new_since(time)).unwrap_or_default();
         let duration_ms = began.elapsed().as_millis() as u64;
 
         self.step_ended(Step::Logs, found.problems);
@@ -195,6 +198,28 @@ impl Run<'_> {
         for event in found.events {
             self.sink.record(event).await;
         }
-        Record::update(self.paths, |record| record.log_search_ms = Some(duration_ms))
+        Record::update(self.paths, |record| {
+            record.log_search_ms = Some(duration_ms);
+            record.origin.exceptions = exceptions;
+        })
+    }
+
+    async fn first_fault(&self) -> Option<Nanos> {
+        self.recorder.flush().await;
+        let (events, _) = block_in_place(|| read_run_events(&self.paths.nemesis())).ok()?;
+
+        let is_injection =
+            |event: &&RunEvent| matches!(event, RunEvent::Fault { phase: FaultPhase::Injected, .. });
+        events.iter().find(is_injection).map(RunEvent::time)
+    }
+
+    /// The server may not work on a simulated disk, although that loses nothing in such a run.
+    pub(super) fn report_disks_for_steps(&self) {
+        let has_crash = self.cluster.nodes.iter().any(|node| self.cluster.processes.has_crashed(node));
+        if has_crash && self.record.origin.has_disks_for_steps {
+            let detail = "The nodes had simulated disks (FUSE), which only showed their file steps and lost nothing. If the \
+                          crash does not recur without `--only-situation`, that difference may be its cause.";
+            self.sink.caveat(Caveat::Remark { detail: detail.to_owned() });
+        }
     }
 }

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use workloads::{Feature, Invocation, Request, Template, Variation, durability};
 
 use super::Run;
+use super::inspection::Inspection;
 use crate::load::commands::CommandLoad;
 use crate::load::final_reads::{FinalReads, only_readable_keys};
 use crate::load::stop::Reason;
@@ -34,7 +35,7 @@ const STACKS_TIME: Duration = Duration::from_secs(2);
 
 impl Run<'_> {
     /// What is left of the time to recover, which grows by the length of a recent outage.
-    fn time_to_recover(&self) -> Duration {
+    pub(super) fn time_to_recover(&self) -> Duration {
         let backoff = self.sink.activity().recovery_start().saturating_sub(self.sink.now());
         self.plan.recovery_limit() + Duration::from_secs(Duration::from(backoff).as_secs())
     }
@@ -328,14 +329,19 @@ impl Run<'_> {
     }
 
     /// Records what the nodes have applied. A voting member that is behind gets time to catch up.
-    pub(super) async fn compare_replicas(&self, stalls: &StallDetector) -> Result<(), CutOff> {
-        if self.plan.sought_kind.as_deref().is_some_and(|kind| !REPLICA_KINDS.contains(&kind)) {
+    pub(super) async fn compare_replicas(
+        &self,
+        inspection: &Inspection,
+        stalls: &StallDetector,
+    ) -> Result<(), CutOff> {
+        let is_sought = self.plan.sought_kind.as_deref().is_none_or(|kind| REPLICA_KINDS.contains(&kind));
+        if !is_sought || inspection.has_diverged() {
             return Ok(());
         }
 
         let of_all_roles = async {
             for role in self.cluster.roles.all() {
-                self.observe_replicas(role, stalls).await;
+                self.observe_replicas(role, inspection, stalls).await;
             }
         };
         self.phases.run("Waiting", "for every replica to catch up", of_all_roles).await
@@ -388,13 +394,20 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn observe_replicas(&self, role: &Role, stalls: &StallDetector) {
+    async fn observe_replicas(&self, role: &Role, inspection: &Inspection, stalls: &StallDetector) {
         let cluster = &self.cluster;
         let leading = cluster.leading_replica(role).await;
         let wanted = leading.as_ref().map_or(0, |(_, replica)| replica.applied);
         self.record_replicas(leading.as_slice()).await;
 
-        let replicas = cluster.replicas(role, wanted).await;
+        let found = cluster.replicas(role, wanted).await;
+        inspection
+            .uncompared(&found)
+            .filter(|_| role.nodes.len() > 1)
+            .into_iter()
+            .for_each(|caveat| self.sink.caveat(caveat));
+
+        let replicas = found.reported;
         self.record_replicas(&replicas).await;
         self.record_replicas(&cluster.replicas_at_common_index(&replicas).await).await;
 
@@ -411,7 +424,7 @@ impl Run<'_> {
         self.record_replicas(&stuck).await;
     }
 
-    async fn record_replicas(&self, replicas: &[(NodeId, Replica)]) {
+    pub(super) async fn record_replicas(&self, replicas: &[(NodeId, Replica)]) {
         for (node, Replica { applied, digest }) in replicas.iter().cloned() {
             let time = self.recorder.clock.now();
             let role = self.cluster.role_of(&node);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use formats::requirement::StepEnd;
 use history::{Caveat, Clock, RunEntry, RunEvent, RunPaths, RunPhase};
+use internal::faults::DeclaredFaults;
 use machine::EventSink;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -42,7 +43,9 @@ pub(super) async fn record(
     let reserve = reserve_space(&paths.dir);
     let machine = Machine::watch(&paths.dir, clock);
     let (events, forwarded) = mpsc::channel(SINK_EVENTS);
-    let forward = tokio::spawn(forward(forwarded, recorder.clone(), progress.clone(), machine.clone()));
+    let declared = record.origin.fault_properties.clone();
+    let forward =
+        tokio::spawn(forward(forwarded, recorder.clone(), progress.clone(), declared, machine.clone()));
     let recording =
         Recording { recorder, sink: EventSink::new(clock, events), machine, steps: Mutex::default() };
 
@@ -103,11 +106,12 @@ async fn forward(
     mut events: mpsc::Receiver<RunEntry>,
     recorder: Recorder,
     progress: Progress,
+    declared: DeclaredFaults,
     machine: Arc<Machine>,
 ) -> Vec<RunEvent> {
     let mut log_events = Vec::new();
     while let Some(entry) = events.recv().await {
-        progress.observe(&entry);
+        progress.observe(&entry, &declared);
         machine.observe(&entry.event);
         if matches!(entry.event, RunEvent::ForbiddenLog { .. }) {
             log_events.push(entry.event.clone());

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use fuser::INodeNo;
@@ -21,6 +21,12 @@ impl DiskFilesystem {
         place.stat().map_or(Ok(None), |stat| self.inodes.existing(stat.st_ino))
     }
 
+    /// The path of a name from the root of the disk, for triggers.
+    pub(super) fn path_in(&self, parent: u64, name: &OsStr) -> Option<PathBuf> {
+        let directory = self.inodes.get(parent).ok().and_then(|inode| self.inodes.path(&inode));
+        Some(directory.unwrap_or_default().join(name))
+    }
+
     /// Puts what has a name into the trash, while `remove` takes the name from it.
     fn trash(&self, place: &Place, remove: impl FnOnce() -> io::Result<()>) -> io::Result<Trashed> {
         let inode = self.keep_open(place)?;
@@ -34,12 +40,13 @@ impl DiskFilesystem {
         self.inodes.journal.add([Change::Removed { place, trashed, cause: Cause::Unlink }]);
 
         self.inodes.usage.name_dropped(name);
-        self.failures.renames(Call::Remove, &|| Some(name.into()));
+        self.failures.renames(Call::Remove, &|| self.path_in(parent.0, name));
         Ok(())
     }
 
     pub(in crate::disk) fn rename_file(&self, from: Place, to: Place, flags: RenameFlags) -> io::Result<()> {
         let moved = [self.keep_open(&from)?, self.keep_open(&to)?];
+        let old_parent = from.parent;
         let old_name = from.name.clone();
         let changes = self.move_name(from, to, flags, moved[0].as_deref())?;
         self.inodes.journal.add(changes);
@@ -57,7 +64,7 @@ impl DiskFilesystem {
                 self.seal_files_in(&path);
             }
         }
-        self.failures.renames(Call::Rename, &|| Some((&old_name).into()));
+        self.failures.renames(Call::Rename, &|| self.path_in(old_parent, &old_name));
         Ok(())
     }
 

@@ -116,8 +116,24 @@ impl Execution<'_> {
             return self.act(step, role).await;
         };
         let (seen, caught) = held.hold_while(self.cluster, self.act(step, role)).await;
-        let held = caught.map(|caught| format!("; {caught} for {:.0?}", caught.lasted));
-        Ok(seen? + &held.unwrap_or_default())
+        let seen = seen?;
+        let Some(caught) = caught else { return Ok(seen) };
+
+        if let Some(name) = &caught.step {
+            let interruption = self.interruption(line, &caught.place.node);
+            self.cluster.links().tap().file_steps.lock().interrupted(name, interruption);
+        }
+        Ok(format!("{seen}; {caught} for {:.0?}", caught.lasted))
+    }
+
+    /// What a step has done to a node: `kill`, `operation:compact`, `kill of a peer`.
+    fn interruption(&self, line: &Line, node: &NodeId) -> String {
+        let verb = line.text.split(' ').next().unwrap_or_default();
+        match &line.step {
+            Step::Inject(fault, _) => fault.to_string(),
+            Step::Process(_, names) if !self.nodes(names).contains(node) => format!("{verb} of a peer"),
+            _ => verb.to_owned(),
+        }
     }
 
     async fn act(&mut self, step: &Step, role: &Role) -> Observed {
@@ -125,9 +141,9 @@ impl Execution<'_> {
             Step::WaitLeader { new, name } => self.wait_leader(*new, name, role).await,
             Step::WaitLeads(name) => self.wait_leads(self.only(name)?).await,
             Step::WaitUncommitted(name) => self.wait_uncommitted(self.only(name)?).await,
-            Step::WaitEvent(trigger, name) => self.wait_event(*trigger, name, role).await,
+            Step::WaitEvent(trigger, name) => self.wait_event(trigger, name, role).await,
             Step::WaitEventOn { trigger, node, only_tried } => {
-                self.wait_event_on(*trigger, self.only(node)?, *only_tried).await
+                self.wait_event_on(trigger, self.only(node)?, *only_tried).await
             }
             Step::Pick(names) => self.pick(names, role, self.cluster.leader_of(&role.name).await.as_ref()),
             Step::PickAmong { place, name } => self.pick_among(place, name),
@@ -180,9 +196,9 @@ impl Execution<'_> {
         }
     }
 
-    async fn wait_event(&mut self, trigger: Trigger, name: &str, role: &Role) -> Observed {
+    async fn wait_event(&mut self, trigger: &Trigger, name: &str, role: &Role) -> Observed {
         let processes = self.cluster.processes();
-        let trap = Trap::set(trigger, self.id.0, self.cluster, &role.name);
+        let trap = Trap::set(trigger.clone(), self.id.0, self.cluster, &role.name);
         trap.only_from(role.nodes.clone());
         loop {
             // The next step may be a power failure of any nodes.
@@ -200,15 +216,21 @@ impl Execution<'_> {
         }
     }
 
-    async fn wait_event_on(&mut self, trigger: Trigger, node: NodeId, only_tried: bool) -> Observed {
+    async fn wait_event_on(&mut self, trigger: &Trigger, node: NodeId, only_tried: bool) -> Observed {
         let roles = self.cluster.roles();
-        let trap = Trap::set(trigger, self.id.0, self.cluster, roles.of(&node).map_or("", |role| &role.name));
+        let trap = Trap::set(
+            trigger.clone(),
+            self.id.0,
+            self.cluster,
+            roles.of(&node).map_or("", |role| &role.name),
+        );
         trap.only_on(node.clone());
-        trap.aim(Powerless::These(vec![node]), self.cluster.processes());
+        trap.aim(Powerless::These(vec![node.clone()]), self.cluster.processes());
 
         tokio::select! {
             () = trap.holds() => {}
-            slept = self.sleep(event_limit(self.cluster.election_timeout(), only_tried)) => slept?,
+            slept = self.sleep(event_limit(self.cluster.election_timeout(), false)) => slept?,
+            slept = self.until_quiet(&trap, &node), if only_tried => slept?,
         }
         let Some(place) = trap.lower() else {
             let missed = format!("the event `{trigger}` did not come");
@@ -216,6 +238,21 @@ impl Execution<'_> {
         };
         self.state.held = Some(trap);
         Ok(format!("the event came from {}", place.node))
+    }
+
+    /// Waits until a node has started, and has then had no event for a while.
+    async fn until_quiet(&self, trap: &Trap, node: &NodeId) -> Result<(), FaultError> {
+        let pause = event_limit(self.cluster.election_timeout(), true);
+
+        // A node that does not start fails a later step.
+        let _started = self.cluster.wait_ready(node, pause).await;
+        loop {
+            let seen = trap.seen();
+            self.sleep(pause).await?;
+            if trap.seen() == seen {
+                return Ok(());
+            }
+        }
     }
 
     fn pick_among(&mut self, place: &str, name: &str) -> Observed {

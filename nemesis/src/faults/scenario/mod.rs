@@ -17,6 +17,7 @@ use std::collections::HashMap;
 
 use async_trait::async_trait;
 use history::{FaultScope, Roles, ScheduledFault};
+use internal::situations::is_case;
 use machine::links::{Endpoint, FaultId, Link};
 use tokio::time::Instant;
 
@@ -36,6 +37,7 @@ pub(crate) use script::Script;
 pub(crate) const SCENARIO: Description = Description {
     argument: Argument::Required("NAME"),
     needs: &[Need::NETWORK],
+    stops_service: true,
     details: "The scenario is repeated, with other choices, as long as the load lasts. Each step is \
               verified like a fault. If no attempt reaches the last step, the run is `unknown`.",
     ..Description::new(
@@ -213,7 +215,7 @@ impl Fault for Scenario {
         };
 
         let mut state = State::new(request.seed, script.named_nodes(&roles));
-        state.names_hosts = script.places.is_empty();
+        state.names_hosts = script.places.is_empty() || is_case(&format!("{}:{name}", request.kind));
 
         let mut fault = Self { id: request.id, script, state, done: 0, halted: None };
         let opening = opening(cluster);

@@ -8,6 +8,7 @@
 //! wait uncommitted on L          until L has entries that it does not know to be committed
 //! wait acked as M                until a node M answers a client's write; the answer waits for the next change
 //! wait bulk on F                 until this node has the event. `try wait` goes on without it after a while
+//! wait names:snap on F           an event on the disk can name a part of the file's path
 //! pick follower as F             a node without a name that does not lead
 //! pick 2 followers as A B
 //! pick api as A                  a node of a role that has no name yet; or a certain node
@@ -62,12 +63,14 @@ const MEMBERS: Duration = Duration::from_millis(1500);
 const REQUESTS: Duration = Duration::from_millis(500);
 /// Additional planned time for all steps together, in election timeouts.
 const SLACK_UNITS: f64 = 4.0;
+/// How long an event is waited for at least, beside an election timeout.
+const LEAST_WAIT: Duration = Duration::from_secs(1);
 const STEPS_LIMIT: usize = 200;
 const NAMES_LIMIT: usize = 12;
 
 /// How long the event of a certain node is waited for. A leader may have backed off from a node that was away.
 pub(super) fn event_limit(unit: Duration, only_tried: bool) -> Duration {
-    if only_tried { unit + Duration::from_secs(1) } else { 4 * unit + Duration::from_secs(5) }
+    if only_tried { unit + LEAST_WAIT } else { 4 * unit + Duration::from_secs(5) }
 }
 
 /// A script, and the smallest cluster for it.
@@ -355,6 +358,7 @@ impl Step {
             }
             Self::Keys { .. } | Self::PauseClients | Self::Elect(_) => took.saturating_sub(REQUESTS),
             Self::Members(_) => took.saturating_sub(MEMBERS),
+            Self::WaitEventOn { only_tried: true, .. } => took.saturating_sub(LEAST_WAIT),
             _ => Duration::ZERO,
         }
     }

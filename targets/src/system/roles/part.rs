@@ -52,7 +52,8 @@ pub(super) fn expand<'i>(
         let table = table::moved(parsed(built_in.keys()), &from.span(), &str::to_owned);
         vec![Draft { built_in: Some(built_in), ..Draft::new(name, table)? }]
     } else {
-        let outer = values(top, source.choice.setting.as_deref())?;
+        let mut outer = values(top, source.choice.setting.as_deref())?;
+        outer.extend(source.choice.values.clone());
         of_shipped(source, &from, &name, &mut own, &outer)?
     };
 

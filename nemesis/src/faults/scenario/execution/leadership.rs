@@ -4,7 +4,6 @@
 //! a leader that is cut off gets no write from these steps.
 
 use std::collections::BTreeSet;
-use std::slice::from_ref;
 use std::time::Duration;
 
 use futures_util::future::select_ok;
@@ -15,7 +14,7 @@ use tokio::time::timeout;
 use super::{Execution, LinkChange, Observed, require};
 use crate::cluster::operate;
 use crate::fault::FaultError::NotApplicable;
-use crate::network::grudges;
+use crate::network::{grudges, sides};
 use crate::quorum::{members_beside, reaches_majority};
 use crate::{FaultError, LeaderSource, Operation};
 
@@ -63,7 +62,7 @@ impl Execution<'_> {
             }
             self.sleep(unit.mul_f64(CATCH_UP_UNITS * patience)).await?;
 
-            let of_leader = BTreeSet::from_iter(grudges::split(from_ref(&leader), from_ref(&candidate)));
+            let of_leader = self.deposing(&leader, &candidate)?;
             let cut_before = self.state.links.clone();
             self.change_links(LinkChange::Cut, between_others.clone()).await?;
             let seen = self.change_links(LinkChange::Cut, of_leader).await?;
@@ -81,6 +80,18 @@ impl Execution<'_> {
             }
             self.change_links(LinkChange::Heal, &self.state.links - &cut_before).await?;
         }
+    }
+
+    /// The links of a leader with the candidate, and with the coordinators that do not share its host.
+    fn deposing(&self, leader: &NodeId, candidate: &NodeId) -> Result<BTreeSet<Link>, FaultError> {
+        let roles = self.cluster.roles();
+        let host = self.host(leader.clone());
+        let coordinators = sides::coordinators(&self.role_of(leader)?, &roles);
+
+        let mut opposite = Vec::from_iter(coordinators.iter().flat_map(|role| role.nodes.clone()));
+        opposite.retain(|node| !host.contains(node));
+        opposite.push(candidate.clone());
+        Ok(grudges::split(&host, &opposite))
     }
 
     pub(super) async fn transfer(&mut self, successor: NodeId) -> Observed {

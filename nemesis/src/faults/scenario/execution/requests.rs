@@ -156,6 +156,7 @@ impl Execution<'_> {
             variant,
             selector: &format!("{NODES_PREFIX}{}", words(nodes)),
             aim: None,
+            is_aimed: false,
             seed: self.state.rng.seed(),
             event: None,
             quorum: Quorum::AtMost,

@@ -1,0 +1,120 @@
+//! What a run asks each node of a described system: its health, a digest of its data, and what its log has.
+
+use checker::RunOutcome;
+
+use crate::common::{Folder, assert_has};
+use crate::recovery::store_with_index;
+
+const RUN: &str = "run store.toml --workload register --faults none --rate 100 --time-limit 1s --seed 1";
+
+/// A correct store whose `[status]` has these further keys.
+fn asked(keys: &str) -> Folder {
+    let dir = store_with_index(false);
+    dir.write("store.toml", &(dir.read("store.toml") + keys));
+    dir
+}
+
+/// The digest is what a script prints after `sum`. It gets the name of the node, and `$count` says how often that was asked.
+fn with_digest(script: &str) -> Folder {
+    let dir = asked(
+        "equal_copies = true\nhealthy = 'GET /health'\ndigest_after = 'sum'\ndigest = ['sh', 'digest.sh', '{name}']",
+    );
+    dir.write(
+        "digest.sh",
+        &format!(
+            "echo >> asked-$1; count=$(wc -l < asked-$1); test $count = 1 && echo sum 0 && exit; {script}"
+        ),
+    );
+    dir
+}
+
+#[test]
+fn equal_digests_are_valid_whatever_else_the_responses_have() {
+    let dir = with_digest("echo $1 sum: 7f, up");
+    dir.judged(RunOutcome::Valid, RUN);
+    assert_eq!(dir.read("store/latest/nemesis.jsonl").matches(r#""digest":"7f""#).count(), 3);
+}
+
+#[test]
+fn different_digests_at_the_same_position_are_a_violation() {
+    let verdict = with_digest("echo sum: $1").judged(RunOutcome::Violation, RUN);
+    assert_eq!(verdict.anomalies[0].kind, "replicas-diverged");
+}
+
+#[test]
+fn difference_counts_although_the_last_restart_cures_it() {
+    let dir = with_digest(
+        "grep -q '\"name\":\"final-reads\"' store/*.partial/nemesis.jsonl && echo sum 7f || echo sum $1",
+    );
+    let run =
+        "run store.toml --workload register --faults kill --rate 100 --time-limit 3s --extend 60s --seed 1";
+    dir.judged(RunOutcome::Violation, run);
+}
+
+#[test]
+fn failed_request_is_neither_a_difference_nor_agreement() {
+    let dir = with_digest("test $1 != n3 && echo sum 7f");
+    assert_has(&dir.judged(RunOutcome::Unknown, RUN).reason, &["The data of n3 was not compared"]);
+}
+
+#[test]
+fn digest_that_the_load_does_not_change_is_no_agreement() {
+    let verdict = with_digest("echo sum 0").judged(RunOutcome::Unknown, RUN);
+    assert_has(&verdict.reason, &["the load did not change its digest"]);
+}
+
+#[test]
+fn digest_needs_equal_copies() {
+    assert_has(&asked("digest = ['true']").run(2, RUN), &["equal_copies = true"]);
+}
+
+#[test]
+fn report_lists_only_the_exceptions_that_faults_have_brought_out() {
+    let dir = store_with_index(false);
+    let start =
+        "echo 'UsualError: always'; mkdir started-$1 || echo 'a.RareException: <again>'; shift; exec \"$@\"";
+    dir.write("start.sh", start);
+    dir.write(
+        "store.toml",
+        &dir.read("store.toml").replacen("\"python3\", ", "'sh', 'start.sh', '{name}', 'python3', ", 1),
+    );
+
+    dir.run(
+        0,
+        "run store.toml --workload register --faults kill --rate 100 --time-limit 3s --extend 60s --seed 1",
+    );
+    let page = dir.read("store/latest/report.html");
+    let (_, listed) = page.split_once("Exceptions after faults").unwrap();
+    let (listed, _) = listed.split_once("</table>").unwrap();
+    assert!(listed.contains("a.RareException: &") && !listed.contains("UsualError"), "{listed}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn node_that_does_not_become_healthy_again_is_a_violation() {
+        // The check of n3 passes only once.
+        let dir = asked("healthy = ['sh', '-c', 'test $0 != n3 || mkdir asked', '{name}']");
+        let verdict = dir.judged(RunOutcome::Violation, RUN);
+        assert_has(&verdict.anomalies[0].explanation, &["Node n3 stays unhealthy"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn check_that_passes_on_one_node_may_move_to_another() {
+        // It passes on n1, and on n2 after the load.
+        let dir = asked("healthy = ['sh', 'healthy.sh', '{name}']");
+        let is_late = "grep -q '\"name\":\"heal\"' store/*.partial/nemesis.jsonl";
+        dir.write("healthy.sh", &format!("if {is_late}; then test $1 = n2; else test $1 = n1; fi"));
+        dir.judged(RunOutcome::Valid, RUN);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn check_that_never_passes_tests_nothing() {
+        let verdict = asked("healthy = ['false']").judged(RunOutcome::Unknown, RUN);
+        assert_has(&verdict.reason, &["was not healthy before the load"]);
+    }
+}
