@@ -3,6 +3,7 @@
 admin.py IP PORT create NODES      creates the stream of the clients
 admin.py IP PORT update            changes the metadata of every stream
 admin.py IP PORT roll              fills a block of the clients' stream with messages that replace each other
+admin.py IP PORT transfer NAME     asks the leader of the clients' stream to hand over to a server
 """
 
 import json
@@ -77,10 +78,14 @@ def roll() -> None:
     print("filled a block up to message", request("check")["seq"])
 
 
+def transfer(successor: str) -> None:
+    request(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", json.dumps({"placement": {"preferred": successor}}))
+
+
 IP, PORT, COMMAND, *ARGUMENTS = sys.argv[1:]
 try:
-    if COMMAND == "create":
-        create(*ARGUMENTS)
+    if ARGUMENTS:
+        {"create": create, "transfer": transfer}[COMMAND](*ARGUMENTS)
     else:
         {"update": update, "roll": roll}[COMMAND]()
 except (OSError, Refused) as failure:

@@ -1,0 +1,5 @@
+#!/bin/bash
+# Prints a node's response to a command of four letters: ask.sh IP PORT COMMAND
+exec 3<> "/dev/tcp/$1/$2" || exit
+printf %s "$3" >&3
+exec cat <&3
