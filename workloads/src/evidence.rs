@@ -15,6 +15,40 @@ use crate::{Feature, Workload};
 /// With fewer operations, a correct system can lack a result by chance.
 pub(crate) const MANY: usize = 50;
 
+/// Whether the operations of a workload suffice for a correct system to show its results.
+///
+/// Their number alone does not: at a low rate, nearly all renewals meet a lease that has expired.
+#[derive(Default)]
+pub(crate) struct Sample {
+    operations: usize,
+    /// The functions that returned `false`.
+    refused: BTreeSet<String>,
+    /// The functions that returned something else, each with its key.
+    granted: BTreeSet<(String, Option<String>)>,
+    /// The functions that did so twice for one key, as the check of a lock needs.
+    repeated: BTreeSet<String>,
+}
+
+impl Sample {
+    pub(crate) fn add(&mut self, operation: &Operation) {
+        self.operations += 1;
+        if operation.outcome != Outcome::Ok {
+            return;
+        }
+
+        let function = operation.f.clone();
+        if operation.output == false {
+            self.refused.insert(function);
+        } else if !self.granted.insert((function.clone(), operation.key.clone())) {
+            self.repeated.insert(function);
+        }
+    }
+
+    pub(crate) fn is_enough(&self) -> bool {
+        self.operations >= MANY && self.refused.is_subset(&self.repeated)
+    }
+}
+
 /// A result that some operation of a function should have.
 #[derive(Clone, Copy)]
 pub struct Evidence {

@@ -5,7 +5,7 @@ use checker::{Budget, CheckError, CheckName, Claim, Finding, Isolation, Requirem
 use history::{History, Operations};
 use internal::lists::{Order, distinct};
 
-use crate::evidence::MANY;
+use crate::evidence::Sample;
 use crate::families::{self, Part, part_of, possible_parts};
 use crate::workload::{FULL_SECONDS, only_reads};
 use crate::{Feature, Invocation, Promises, Properties, Template, Workload};
@@ -121,7 +121,7 @@ impl Workload for Parts {
             self.parts.iter().filter(|part| counted.iter().all(|usual| usual.feature != part.feature));
         let others =
             others.filter(|part| part.member.workload.spec().is_none_or(|spec| !spec.is_transactional()));
-        let mut missing = Vec::from_iter(others.map(|part| (part.member.workload, MANY)));
+        let mut missing = Vec::from_iter(others.map(|part| (part.member.workload, Sample::default())));
 
         let possible = possible_parts();
         for operation in operations.iter() {
@@ -129,9 +129,11 @@ impl Workload for Parts {
                 break;
             }
             let name = part_of(&operation, &possible).map(|at| possible[at].workload.name());
-            missing.retain_mut(|(part, left)| {
-                *left -= usize::from(Some(part.name()) == name);
-                *left > 0
+            missing.retain_mut(|(part, sample)| {
+                if Some(part.name()) == name {
+                    sample.add(&operation);
+                }
+                !sample.is_enough()
             });
         }
         missing.first().map(|(part, _)| part.name())
@@ -288,6 +290,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::evidence::MANY;
     use crate::memory::{self, Defect};
     use crate::promises::tests::promises;
     use crate::{Request, find};
@@ -304,6 +307,27 @@ mod tests {
         assert_eq!(short_part("write", "k1", 10 * MANY), Some("lease"));
         assert_eq!(short_part("renew-lease", "lease1", MANY - 1), Some("lease"));
         assert_eq!(short_part("renew-lease", "lease1", MANY), None);
+    }
+
+    #[test]
+    fn part_is_short_until_a_function_that_is_refused_succeeds_twice_for_one_key() {
+        let offers = [Feature::Registers, Feature::Set, Feature::Leases];
+        let mixed = find("mixed").unwrap().fitted(&offers, &Promises::USUAL).unwrap();
+        let renewal = |key: &str, is_renewed: bool| Operation {
+            f: "renew-lease".into(),
+            key: Some(key.into()),
+            output: is_renewed.into(),
+            outcome: history::Outcome::Ok,
+            ..Operation::default()
+        };
+        let short_part = |renewed: &[&str]| {
+            let refused = std::iter::repeat_n(renewal("lease0", false), 2 * MANY);
+            mixed.short_part(&refused.chain(renewed.iter().map(|key| renewal(key, true))).collect())
+        };
+
+        assert_eq!(short_part(&[]), Some("lease"));
+        assert_eq!(short_part(&["lease1", "lease2"]), Some("lease"));
+        assert_eq!(short_part(&["lease2", "lease2"]), None);
     }
 
     #[test]
