@@ -67,6 +67,17 @@ fn part_that_was_not_tested_is_not_valid() {
 }
 
 #[test]
+fn rerun_also_waits_for_the_operations_of_each_part() {
+    let dir = store("read,write,generate", "none", "");
+    dir.run(0, "run store.toml --time-limit 500ms --extend 90s --rate 100 --seed 1");
+    dir.edit_run(|run| run["load_ms"] = 500.into());
+
+    dir.run(0, "rerun store/latest");
+    let generated = dir.history().operations.iter().filter(|operation| operation.f == "generate").count();
+    assert!(generated >= 50, "{generated}");
+}
+
+#[test]
 fn claim_without_its_functions_is_named() {
     let dir = store("acquire,generate", "none", "claim = 'exclusive-locks'");
     assert_has(&dir.run(0, RUN), &["Claimed and not tested", "`exclusive-locks`"]);

@@ -99,7 +99,7 @@ impl Extension {
                 chosen_faults: plan.chosen_faults.clone(),
                 repeated_faults: plan.repeated_faults(),
                 // With `--keys`, a part may never get an operation.
-                workload: plan.options.keys.is_empty().then(|| plan.workload.shared()),
+                workload: plan.options.keys.is_empty().then(|| plan.fitted_workload()),
                 ..meter
             }),
             progress: progress.clone(),
