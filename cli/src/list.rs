@@ -6,7 +6,7 @@ use harness::judge::{Model, models_of};
 use harness::plan::{self, Named};
 use harness::print;
 use internal::lists::distinct;
-use nemesis::scenario::SHIPPED;
+use nemesis::scripts::SHIPPED;
 use nemesis::{Event, Kind};
 use strum::VariantArray;
 use targets::Target;

@@ -45,8 +45,8 @@ use std::time::Duration;
 use anyhow::Context;
 use checker::{Claim, Expect};
 use history::{MissingFault, Nanos, NodeId, RunInfo, ScheduledFault};
-use nemesis::scenario::Scripts;
 use nemesis::schedule::{Quorum, Timing};
+use nemesis::scripts::Scripts;
 use nemesis::{Kind, Nemesis};
 use serde::{Serialize, Serializer};
 use targets::{IsolationLevel, Node, Target, Transport};
@@ -255,7 +255,7 @@ impl Plan {
         // A schedule has the scripts of its scenarios, whose files may have changed since.
         let scenarios_do = match &self.schedule[..] {
             [] => Scripts::load(&self.nemesis).is_ok_and(|scripts| scripts.need_disks()),
-            schedule => schedule.iter().any(nemesis::scenario::needs_disks),
+            schedule => schedule.iter().any(nemesis::scripts::needs_disks),
         };
         self.sweep.is_some() || scenarios_do || self.nemesis.iter().any(Nemesis::needs_disks)
     }

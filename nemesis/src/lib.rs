@@ -1,55 +1,40 @@
 //! Faults with heal and evidence, and when they happen. The mechanisms that they use are in the crate [`machine`].
 //!
-//! | where | what |
+//! The modules are layers. Each uses only those that come before it in this table, which `cargo xtask tidy` checks.
+//!
+//! | layer | what |
 //! |---|---|
-//! | [`Cluster`] | what this crate needs to know of a running system: the harness implements it |
-//! | `process`, `network`, `disk`, `clock`, `members` | the faults, by the mechanism that they use |
-//! | `fault`, `faults` | what all faults have in common, and their registry |
-//! | `selection`, `quorum`, `recovery` | chooses nodes, counts majorities, and heals everything at the end |
-//! | `aim`, `hits` | the nodes, roles and links that a fault names, and those that faults have hit |
-//! | `trigger` | lets a fault wait for an event, which is held until the fault is active |
-//! | [`schedule`] | plans faults from a seed |
-//! | [`runner`] | carries out a schedule, and records every step |
-//! | [`scenario`] | scripts of several faults |
+//! | `terms` | aims, quorums, timing options, and [`Cluster`]: what this crate needs to know of a running system |
+//! | `faults` | the single faults, the events that they wait for, and their registry |
+//! | [`scripts`] | scenarios: scripts of several faults |
+//! | `setting` | the faults and scripts that a cluster allows |
 //! | [`situations`] | the family of generated scenarios, and the walk of seeds through it |
+//! | [`schedule`], [`runner`] | plans faults from a seed; carries them out, and records every step |
 //!
 //! Guarantees: an active fault is verified from outside the mechanism that applied it; a run ends with everything healed, or
 //! says what is not.
 //!
 //! The crate knows no system by name and makes no verdicts: it records [`history::RunEvent`]s. Start reading at
-//! [`Cluster`], then [`runner`], then a fault such as `process/pause.rs`.
+//! [`Cluster`], then [`runner`], then a fault such as `faults/process/pause.rs`.
 
-mod aim;
-mod clock;
-mod cluster;
-mod disk;
-mod fault;
 mod faults;
-mod hits;
-mod members;
-mod nemesis;
-mod network;
-mod process;
-mod quorum;
-mod recovery;
 pub mod runner;
 pub mod schedule;
-mod selection;
+pub mod scripts;
+mod setting;
 pub mod situations;
-mod size;
-mod trigger;
+mod terms;
 
-pub use aim::{Aim, names_in};
 pub use async_trait::async_trait;
-pub use cluster::{Cluster, KeyStep, LeaderSource, NodeStatus, Operation, Refill};
-pub use fault::FaultError;
 pub use faults::description::ForCommands;
-pub use faults::{Kind, scenario};
-pub use hits::{HitCounts, Hits};
+pub use faults::fault::FaultError;
+pub use faults::hits::{HitCounts, Hits};
+pub use faults::nemesis::{Nemesis, UnknownNemesis};
+pub use faults::process::on_failure::restart_failed_nodes;
+pub use faults::recovery::heal_everything;
+pub use faults::registry::Kind;
+pub use faults::size::Size;
+pub use faults::trigger::{Event, Trigger};
 pub use internal::cluster::{CustomFault, RequestError};
-pub use nemesis::{Nemesis, UnknownNemesis};
-pub use process::on_failure::restart_failed_nodes;
-pub use process::upgrade::UpgradePasses;
-pub use recovery::heal_everything;
-pub use size::Size;
-pub use trigger::{Event, Trigger};
+pub use terms::aim::{Aim, names_in};
+pub use terms::cluster::{Cluster, KeyStep, LeaderSource, NodeStatus, Operation, Refill, UpgradePasses};

@@ -1,6 +1,6 @@
 //! The page of faults, events, shipped scenarios and generated scenarios.
 
-use nemesis::scenario::{SHIPPED, Shipped};
+use nemesis::scripts::{SHIPPED, Shipped};
 use nemesis::situations::{self, Situation};
 use nemesis::{Event, Kind};
 use strum::VariantArray;

@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use checker::Expect;
 use formats::campaign::{Baseline, Cell, PlannedSweep, Purpose};
 use history::{MissingFault, RunInfo};
-use nemesis::scenario::SHIPPED;
+use nemesis::scripts::SHIPPED;
 use nemesis::{Kind, Nemesis};
 use targets::Target;
 use targets::system::is_path;

@@ -10,7 +10,7 @@ use history::{NodeId, Roles};
 use internal::cluster::Reply;
 use machine::links::Links;
 use machine::process::Processes;
-use nemesis::{Cluster, CustomFault, KeyStep, LeaderSource, Nemesis, NodeStatus, Operation, async_trait};
+use nemesis::{Cluster, CustomFault, KeyStep, LeaderSource, NodeStatus, Operation, async_trait};
 use targets::{Membership, NodeProcess, Peer};
 use workloads::Request;
 use workloads::commands::Commands;
@@ -83,8 +83,8 @@ impl Cluster for RunCluster {
         self.commands.as_ref().is_some_and(|commands| commands.expects_faults)
     }
 
-    fn is_own_outage(&self, fault: &Nemesis) -> bool {
-        self.own_outage.as_ref() == Some(fault)
+    fn is_own_outage(&self, fault: &str) -> bool {
+        self.own_outage.as_ref().is_some_and(|outage| outage.to_string() == fault)
     }
 
     fn clock_offset(&self) -> Option<Duration> {

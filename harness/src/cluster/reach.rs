@@ -17,7 +17,7 @@ use machine::EventSink;
 use machine::clock::Area;
 use machine::links::Link;
 use machine::process::ServerLocation;
-use nemesis::{Kind, Nemesis, scenario};
+use nemesis::{Kind, Nemesis, scripts};
 
 use self::disks::Disks;
 pub(crate) use self::storage::OWN_ENTRIES;
@@ -54,14 +54,14 @@ impl Requested {
         let roles = plan.roles();
         let named_links = match nemesis.aim() {
             Some(aim) if kind.affects_links() && needs_peers => Some(aim.possible_links(&roles)),
-            _ => script.and_then(|script| scenario::named_links(script, &roles)),
+            _ => script.and_then(|script| scripts::named_links(script, &roles)),
         };
         Self {
             named_links,
             nemesis: nemesis.clone(),
-            affects_processes: kind.affects_processes() || script_does(scenario::affects_processes),
-            affects_data: nemesis.needs_disks() || kind == Kind::Wipe || script_does(scenario::needs_disks),
-            affects_peer_links: needs_peers || script_does(scenario::affects_peer_links),
+            affects_processes: kind.affects_processes() || script_does(scripts::affects_processes),
+            affects_data: nemesis.needs_disks() || kind == Kind::Wipe || script_does(scripts::needs_disks),
+            affects_peer_links: needs_peers || script_does(scripts::affects_peer_links),
         }
     }
 }

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use anyhow::anyhow;
 use history::{Role, ScheduledFault};
-use nemesis::scenario::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::schedule::{Quorum, Setting, Timing};
+use nemesis::scripts::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::{Event, ForCommands, Kind, Nemesis, UnknownNemesis};
 use serde::Serializer;
 use strum::VariantArray;

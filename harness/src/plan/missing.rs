@@ -2,7 +2,7 @@
 //! out, with the cause and the fix.
 
 use history::MissingFault;
-use nemesis::scenario::Scripts;
+use nemesis::scripts::Scripts;
 use nemesis::{Kind, Nemesis};
 use targets::Situation;
 

@@ -307,7 +307,7 @@ impl Run<'_> {
         recorder.phase(RunPhase::Load).await;
         // The nemesis starts later, and its first fault may need to know the links with traffic.
         self.cluster.links.begin_load();
-        if plan.schedule.iter().any(|fault| is_case(&fault.kind) && nemesis::scenario::needs_disks(fault)) {
+        if plan.schedule.iter().any(|fault| is_case(&fault.kind) && nemesis::scripts::needs_disks(fault)) {
             self.cluster.processes.show_files_to(self.cluster.links.tap());
         }
         let begin = Instant::now();

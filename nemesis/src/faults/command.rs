@@ -27,10 +27,12 @@ use internal::text::last_lines;
 use machine::guardian::{ExitStatus, SpawnCommand};
 
 use crate::Cluster;
-use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, words};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::faults::effects::{self, NodeWatch};
-use crate::selection::Victims;
+use crate::faults::fault::{Activity, Fault, FaultError, Request, Resolved, Scope};
+use crate::faults::selection::Victims;
+use crate::terms::lists::words;
+use crate::terms::skip::Skip;
 
 pub(crate) const COMMAND: Description = Description {
     argument: Argument::Required("FILE"),

@@ -28,14 +28,16 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Cluster;
-use crate::fault::{Activity, Fault, FaultError, Request, Resolved, Scope, Skip, list};
 use crate::faults::description::{Argument, Description, Need, resolve};
 use crate::faults::effects::{self, NodeWatch};
-use crate::members::Member;
-use crate::process::kill::KILL;
-use crate::process::restart::bring_up_tolerated;
-use crate::recovery::external_answers;
-use crate::selection::Victims;
+use crate::faults::fault::{Activity, Fault, FaultError, Request, Resolved, Scope};
+use crate::faults::members::Member;
+use crate::faults::process::kill::KILL;
+use crate::faults::process::restart::bring_up_tolerated;
+use crate::faults::recovery::external_answers;
+use crate::faults::selection::Victims;
+use crate::terms::lists::list;
+use crate::terms::skip::Skip;
 
 pub(crate) const CUSTOM: Description = Description {
     name: "custom",
@@ -43,7 +45,7 @@ pub(crate) const CUSTOM: Description = Description {
     argument: Argument::Required("NAME"),
     needs: &[Need::Other("a description with that table")],
     is_fast: false,
-    resolve: resolve::<Custom>,
+    resolve: Some(resolve::<Custom>),
     details: "`NAME` alone is short for `custom:NAME`.",
     ..KILL
 };

@@ -5,8 +5,8 @@ use machine::Answer;
 use machine::clock::Area;
 
 use crate::Cluster;
-use crate::fault::{Fault, Request, Resolved};
-use crate::quorum::{majority, minority};
+use crate::faults::fault::{Fault, Request, Resolved};
+use crate::terms::quorum::{majority, minority};
 
 /// Everything that is known of a fault before a run. Each fault defines one such constant in its own file.
 pub(crate) struct Description {
@@ -41,8 +41,8 @@ pub(crate) struct Description {
     pub(crate) phrase: Option<&'static str>,
     pub(crate) shape: Option<Shape>,
     pub(crate) stops_service: bool,
-    /// Chooses the affected nodes or links; usually [`resolve`].
-    pub(crate) resolve: Resolve,
+    /// Chooses the affected nodes or links; usually [`resolve`]. `None` for a scenario.
+    pub(crate) resolve: Option<Resolve>,
 }
 
 /// Chooses the affected nodes or links by the current state of the cluster.
@@ -59,6 +59,10 @@ pub(crate) fn resolve<'a, F: Fault + 'static>(
 impl Description {
     /// A fault without argument, needs and effect on the quorum. Descriptions override what differs.
     pub(crate) const fn new(name: &'static str, summary: &'static str, resolve: Resolve) -> Self {
+        Self { resolve: Some(resolve), ..Self::without_resolve(name, summary) }
+    }
+
+    pub(super) const fn without_resolve(name: &'static str, summary: &'static str) -> Self {
         Self {
             name,
             summary,
@@ -78,7 +82,7 @@ impl Description {
             phrase: None,
             shape: None,
             stops_service: false,
-            resolve,
+            resolve: None,
         }
     }
 }

@@ -15,7 +15,7 @@ use machine::procfs::{Identity, TaskCount};
 use tokio::time::timeout;
 
 use crate::Cluster;
-use crate::fault::Activity;
+use crate::faults::fault::Activity;
 
 /// The time limit for a connection that shows whether a node closes it.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);

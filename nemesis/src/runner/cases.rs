@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Record;
-use crate::scenario::Script;
+use crate::scripts::Script;
 use crate::situations::{ATTEMPTS, lacks_leader, usual_duration};
 
 /// Until one is completed, a case begins only if this part of the usual duration is left.

@@ -13,11 +13,13 @@ use machine::wait::POLL_INTERVAL;
 use tokio::time::Instant;
 
 use super::{Ready, Record, WAIT_SHARE};
-use crate::fault::{LINKS_PREFIX, NODES_PREFIX, Scope, Skip, list, words};
-use crate::network::sides;
-use crate::quorum::peers_of;
-use crate::schedule::{DESTINATION, SOURCE};
-use crate::trigger::{Caught, Place, Powerless, Trap};
+use crate::faults::fault::{LINKS_PREFIX, NODES_PREFIX, Scope};
+use crate::faults::network::sides;
+use crate::faults::trigger::{Caught, Place, Powerless, Trap};
+use crate::setting::{DESTINATION, SOURCE};
+use crate::terms::lists::{list, words};
+use crate::terms::quorum::peers_of;
+use crate::terms::skip::Skip;
 use crate::{Event, Kind, Trigger};
 
 /// How often the nodes are chosen again, in each election timeout.

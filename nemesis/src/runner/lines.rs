@@ -16,7 +16,8 @@ use regex_lite::Regex;
 use tokio::time::Instant;
 
 use super::{Ready, Record, WAIT_SHARE};
-use crate::fault::{NODES_PREFIX, Scope, Skip};
+use crate::faults::fault::{NODES_PREFIX, Scope};
+use crate::terms::skip::Skip;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The maximum length of a line, in bytes; longer lines are ignored.

@@ -36,15 +36,17 @@ use machine::{Answer, EventSink};
 
 use self::progress::Pace;
 use self::waiting::Waiting;
-use crate::fault::{Action, Activity, Fault, FaultError, Request, Scope, Skip};
-use crate::hits::{Hits, Touched};
-use crate::network::traffic;
-use crate::process::grace;
-use crate::quorum::{is_idle, is_undisturbed, leader_beside, leaders_near, quorum_is_left_after};
-use crate::recovery::heal_everything;
-use crate::schedule::{Quorum, Visit};
-use crate::trigger::Trap;
-use crate::{Aim, Cluster, Event, Kind, Nemesis};
+use crate::faults::fault::{Action, Activity, Fault, FaultError, Request, Scope};
+use crate::faults::hits::{Hits, Touched};
+use crate::faults::network::traffic;
+use crate::faults::process::grace;
+use crate::faults::recovery::heal_everything;
+use crate::faults::trigger::Trap;
+use crate::setting::Visit;
+use crate::terms::quorum::{is_idle, is_undisturbed, leader_beside, leaders_near, quorum_is_left_after};
+use crate::terms::skip::Skip;
+use crate::terms::timing::Quorum;
+use crate::{Aim, Cluster, Event, Kind, Nemesis, scripts};
 
 /// Faults are healed early after this time without a successful operation, in election timeouts.
 const SILENCE_TIMEOUTS: u32 = 3;
@@ -324,8 +326,7 @@ impl Record<'_> {
 
     /// Chooses the affected nodes or links.
     async fn choose(&self, selector: &str) -> Result<Ready<'_>, Skip> {
-        let resolve = self.nemesis.kind().description().resolve;
-        let (scope, fault) = resolve(&self.request(selector), self.cluster).await?;
+        let (scope, fault) = scripts::resolve(&self.request(selector), self.cluster).await?;
         let until = Instant::now() + Duration::from(self.scheduled.duration);
         Ok(Ready { scope, fault, injection: None, trap: None, at_line: String::new(), until })
     }
@@ -383,7 +384,7 @@ impl Record<'_> {
 
         let length = self.nemesis.length();
         let early_heal = (!self.is_script() && length.is_none()).then(|| self.runner.early_heal.subscribe());
-        if cluster.is_own_outage(&self.nemesis) {
+        if cluster.is_own_outage(&self.nemesis.to_string()) {
             cluster.processes().allow_giving_up(FaultId(self.index));
         }
         cluster.processes().begin_disturbances(FaultId(self.index), touched.disturbances());

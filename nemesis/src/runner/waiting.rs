@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{Ready, Record, WAIT_SHARE};
-use crate::fault::Skip;
+use crate::terms::skip::Skip;
 
 /// What the waiting faults of a schedule share.
 #[derive(Default)]

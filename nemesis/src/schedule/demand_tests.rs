@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use internal::situations::is_case;
 
 use super::*;
+use crate::Kind;
 use crate::situations::{ALL, Situation};
 
 const DEFAULT: &str = "kill,pause,partition,idle,black-hole,power@acked";

@@ -5,8 +5,8 @@
 
 use history::Roles;
 
-use super::Visit;
 use super::layout::DraftedStep;
+use crate::setting::Visit;
 use crate::{Aim, Nemesis};
 
 /// Whether a scheduled fault gives nodes of a [dependent](Roles::is_dependent) role a new process.

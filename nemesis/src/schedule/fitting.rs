@@ -5,8 +5,8 @@
 
 use internal::lists::Order;
 
-use super::Setting;
 use super::layout::{DraftedStep, Priority};
+use crate::setting::Setting;
 
 /// The part of the time that compositions get if the kinds do not all fit anyway.
 const COMPOSITION_SHARE: f64 = 1.0 / 3.0;

@@ -9,8 +9,10 @@ use std::time::Duration;
 use history::{Nanos, ScheduledFault};
 use internal::lists::Order;
 
-use super::{Lacking, Quiet, Setting, fitting, in_order};
+use super::{Lacking, fitting, in_order};
+use crate::setting::Setting;
 use crate::situations::Walk;
+use crate::terms::timing::Quiet;
 
 /// The fault-free time at the beginning, or a tenth of a short run.
 pub(super) const QUIET_HEAD: Duration = Duration::from_secs(1);

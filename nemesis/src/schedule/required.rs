@@ -11,8 +11,10 @@ use machine::links::{Endpoint, Link};
 use super::layout::{QUIET_HEAD, quiet_tail, random_time};
 use super::rounds::Placed;
 use super::steps::{ELECTION_UNITS, RECOVERY_UNITS, Step};
-use super::{Quorum, Setting, Timing, Visit};
-use crate::fault::{LINKS_PREFIX, NODES_PREFIX, words};
+use crate::faults::fault::{LINKS_PREFIX, NODES_PREFIX};
+use crate::setting::{Setting, Visit};
+use crate::terms::lists::words;
+use crate::terms::timing::{Quorum, Timing};
 use crate::{Kind, Nemesis};
 
 /// The length of a long fault as a multiple of the limit, so that an outage until its end clearly exceeds the limit.

@@ -4,8 +4,9 @@ use std::collections::HashMap;
 
 use history::{FaultPhase, FaultScope, Nanos, RunEntry, RunEvent, ScheduledFault};
 
-use super::{DESTINATION, SOURCE, Visit, in_order};
+use super::in_order;
 use crate::Nemesis;
+use crate::setting::{DESTINATION, SOURCE, Visit};
 
 /// The injected faults of `schedule`, as recorded in `entries`: with the times at which they were injected and began to
 /// heal, and with selectors that name the chosen nodes or links. Seeds are kept, because they also decide how strong a

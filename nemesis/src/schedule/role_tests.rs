@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use strum::VariantArray;
 
 use super::*;
-use crate::aim::tests::stack;
+use crate::Kind;
+use crate::setting::Visit;
+use crate::terms::aim::tests::stack;
 
 const DEFAULTS: &str = "kill,pause,partition,lost-reply";
 
@@ -22,7 +24,7 @@ fn planned(faults: &str, setting: &Setting) -> Vec<ScheduledFault> {
 
 fn selectors(fault: &str, setting: &Setting) -> String {
     let all: BTreeSet<String> = planned(fault, setting).into_iter().map(|fault| fault.selector).collect();
-    crate::fault::list(all)
+    crate::terms::lists::list(all)
 }
 
 #[test]

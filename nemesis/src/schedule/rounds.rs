@@ -10,7 +10,7 @@ use internal::lists::Order;
 
 use super::layout::{DraftedStep, Priority, random_time};
 use super::steps::{Draft, Step};
-use super::{Setting, Visit};
+use crate::setting::{Setting, Visit};
 use crate::{Kind, Nemesis};
 
 /// The additional pauses of a round for a role whose nodes coordinate through other roles. A lock or lease expires

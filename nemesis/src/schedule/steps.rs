@@ -23,11 +23,11 @@ use std::collections::BTreeSet;
 use machine::SeededRng;
 
 use super::layout::{Drafted, DraftedStep, Priority};
-use super::{Setting, Visit, names_a_role, removed, stops_chosen};
-use crate::clock::wrong_clock::BACK;
+use crate::faults::clock::wrong_clock::BACK;
 use crate::faults::description::Length;
-use crate::network::partition::ALL_CLIENTS;
-use crate::quorum::minority;
+use crate::faults::network::partition::ALL_CLIENTS;
+use crate::setting::{Setting, Visit, names_a_role, removed, stops_chosen};
+use crate::terms::quorum::minority;
 use crate::{Kind, Nemesis, Size};
 
 // Ranges and lengths are in election timeouts.

@@ -8,6 +8,9 @@ use strum::VariantArray;
 
 use super::layout::{QUIET_HEAD, QUIET_TAIL};
 use super::*;
+use crate::Kind;
+use crate::scripts::Scripts;
+use crate::setting::removed;
 
 const THREE: [Kind; 3] = [Kind::Kill, Kind::Pause, Kind::Partition];
 const LOAD: Duration = Duration::from_secs(20);
@@ -242,7 +245,7 @@ fn faults_at_events_respect_the_quorum_and_leave_time_to_see_their_effect() {
     };
     let selectors = |faults: &[ScheduledFault]| {
         let harmful = faults.iter().filter(|fault| !fault.kind.starts_with("hold"));
-        crate::fault::words(harmful.map(|fault| &fault.selector).collect::<BTreeSet<_>>())
+        crate::terms::lists::words(harmful.map(|fault| &fault.selector).collect::<BTreeSet<_>>())
     };
     let powerless = planned("power@acked:2", Quorum::AtMost, 5);
     assert_eq!(selectors(&powerless), "all majority");
@@ -307,7 +310,7 @@ fn faults_of_a_system_without_a_known_leader_choose_nodes_by_number() {
     for nemesis in &nemeses {
         assert!(planned.iter().any(|fault| fault.kind == nemesis.to_string()), "{nemesis}");
     }
-    let by_role = planned.iter().find(|fault| super::names_a_role(&fault.selector));
+    let by_role = planned.iter().find(|fault| crate::setting::names_a_role(&fault.selector));
     assert_eq!(by_role, None);
     assert!(!setting.allows(&Kind::Transfer.into()));
 }

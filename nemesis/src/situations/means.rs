@@ -3,8 +3,9 @@
 use history::Role;
 
 use super::{FEWEST_NODES, Obstacle};
-use crate::quorum::minority;
-use crate::schedule::{Quorum, Setting};
+use crate::setting::Setting;
+use crate::terms::quorum::minority;
+use crate::terms::timing::Quorum;
 use crate::{Kind, Nemesis};
 
 /// A script has at most 12 names, and cases give one to nearly every node.

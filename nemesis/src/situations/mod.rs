@@ -23,9 +23,10 @@ use history::{Role, ScheduledFault};
 use machine::links::CLIENTS;
 
 use self::means::Means;
-use crate::quorum::minority;
-use crate::scenario::{Script, may_have_one_writer};
-use crate::schedule::{Quorum, Setting};
+use crate::scripts::{Script, may_have_one_writer};
+use crate::setting::Setting;
+use crate::terms::quorum::minority;
+use crate::terms::timing::Quorum;
 use crate::{Cluster, Kind, Nemesis};
 
 /// A smaller cluster has no majority without one of its nodes.
@@ -177,7 +178,7 @@ impl Situation {
 /// In a script that waits for a new leader, the roles that may choose it share the links of `V`, which is opposite the old one.
 /// Colocated nodes stay with their hosts.
 fn with_coordinators(script: String, role: &Role, setting: &Setting) -> String {
-    let mut coordinators = crate::network::sides::coordinators(role, &setting.roles);
+    let mut coordinators = crate::faults::network::sides::coordinators(role, &setting.roles);
     coordinators.retain(|other| !setting.offers.get(&other.name).is_some_and(|offers| offers.is_colocated));
     if !script.contains("wait new leader") || coordinators.is_empty() {
         return script;

@@ -8,8 +8,9 @@ use internal::situations::{PREFIX, keeps_members};
 
 use super::walk::cycle;
 use super::*;
-use crate::scenario::Scripts;
-use crate::schedule::{Offers, Timing};
+use crate::scripts::Scripts;
+use crate::setting::Offers;
+use crate::terms::timing::Timing;
 
 const EVERY: &str =
     "kill,pause,partition,black-hole,power,term,clock,slow-disk,disk-error,transfer,membership,operation:x";
@@ -153,7 +154,7 @@ fn system_without_status_gets_cases_with_and_without_a_leader() {
 #[test]
 fn cases_act_on_the_cluster_behind_a_gateway() {
     let offers = |name: &str| (name.to_owned(), Offers { has_leader: name == "db", ..Offers::default() });
-    let roles = crate::aim::tests::stack();
+    let roles = crate::terms::aim::tests::stack();
     let offers = ["db", "api", "worker"].map(offers).into();
     let setting = Setting { roles: roles.clone(), offers, has_leader: false, ..setting(2) };
     assert_eq!(role(&setting).name, "db");

@@ -16,7 +16,7 @@ use machine::SeededRng;
 
 use super::{ALL, may_lack_leader};
 use crate::Nemesis;
-use crate::schedule::{CaseQuota, Setting};
+use crate::setting::{CaseQuota, Setting};
 
 /// The position of a run is its seed modulo this, so that a campaign can choose it and still draw its seeds.
 pub const POSITIONS: u64 = 100_000;
