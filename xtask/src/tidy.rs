@@ -3,6 +3,8 @@
 
 mod features;
 mod harness;
+mod nemesis;
+mod source_paths;
 
 use std::path::{Path, PathBuf};
 
@@ -87,6 +89,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
     }
 
     complaints.extend(harness::check(root, &files)?);
+    complaints.extend(nemesis::check(root, &files)?);
     complaints.extend(features::check(&LAYERS.map(|(name, _)| name))?);
 
     let pages = pages(root)?;

@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
-use proc_macro2::{Delimiter, TokenStream, TokenTree};
+use super::source_paths::SourcePaths;
 
 /// The upper modules, and which of them each may use. All other modules, such as `store`, are below them and
 /// may use none, so that no rule can be bypassed through a third module.
@@ -79,13 +78,12 @@ fn implementors(text: &str) -> impl Iterator<Item = String> {
 
 /// `file` is relative to `harness/src`.
 fn complaints(file: &str, text: &str, target_types: &[String]) -> anyhow::Result<BTreeSet<String>> {
-    let modules: Vec<&str> = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
-    let module = modules[0];
-    let tokens = text.parse().map_err(|error| anyhow!("{file}: {error}"))?;
+    let source = SourcePaths::parse(file, text)?;
+    let module = source.module;
 
     let mut complaints = BTreeSet::new();
-    for path in paths(tokens, &[]) {
-        if let Some(used) = top_module(&path, modules.len()).filter(|used| !may_use(module, used)) {
+    for path in &source.paths {
+        if let Some(used) = source.root_item(path).filter(|used| !may_use(module, used)) {
             complaints.insert(format!("{module} may not use {used}"));
         }
 
@@ -108,57 +106,6 @@ fn may_use(module: &str, used: &str) -> bool {
     let is_upper = UPPER_MODULES.iter().any(|(name, _)| *name == used);
     let is_allowed = UPPER_MODULES.iter().any(|(name, allowed)| *name == module && allowed.contains(&used));
     !is_upper || is_allowed || module == used || module == CLI
-}
-
-/// The module below the crate's root that a path leads to, from a module at this depth.
-fn top_module(path: &[String], depth: usize) -> Option<&String> {
-    if path[0] == "crate" {
-        return path.get(1);
-    }
-
-    let steps_up = path.iter().take_while(|segment| *segment == "super").count();
-    path.get(depth).filter(|_| steps_up == depth)
-}
-
-/// The paths with at least two segments, outside of tests. `a::{b, c}` gives `a::b` and `a::c`.
-///
-/// Tokens include the arguments of macros, which a syntax tree would leave unparsed.
-fn paths(tokens: TokenStream, prefix: &[String]) -> Vec<Vec<String>> {
-    let mut found: Vec<Vec<String>> = Vec::new();
-    let mut path = Vec::new();
-    let mut colons = 0;
-
-    let mut tokens = tokens.into_iter();
-    while let Some(token) = tokens.next() {
-        if is_punct(&token, ':') {
-            colons += 1;
-            continue;
-        }
-        if std::mem::take(&mut colons) != 2 {
-            found.push(std::mem::replace(&mut path, prefix.to_vec()));
-        }
-
-        match token {
-            TokenTree::Ident(segment) => path.push(segment.to_string()),
-            TokenTree::Group(group) if group.to_string().replace(' ', "") == "[cfg(test)]" => {
-                let _end = tokens.find(ends_item);
-            }
-            TokenTree::Group(group) => found.extend(paths(group.stream(), &path)),
-            TokenTree::Punct(_) | TokenTree::Literal(_) => {}
-        }
-    }
-
-    found.push(path);
-    found.retain(|path| path.len() > 1);
-    found
-}
-
-fn is_punct(token: &TokenTree, wanted: char) -> bool {
-    matches!(token, TokenTree::Punct(punct) if punct.as_char() == wanted)
-}
-
-fn ends_item(token: &TokenTree) -> bool {
-    is_punct(token, ';') || matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace)
 }
 
 #[cfg(test)]
