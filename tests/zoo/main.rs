@@ -30,6 +30,7 @@ mod servers;
 mod shapes;
 mod situations;
 mod sweep_campaign;
+mod torn_logs;
 mod untested;
 mod vendors;
 mod versions;

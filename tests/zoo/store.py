@@ -150,9 +150,9 @@ class Node:
     def replay(self) -> None:
         with open(self.path, "rb") as journal:
             for line in journal:
-                # A power failure may tear the last record.
+                # A power failure may tear the last record, or replace it and its leading newline with zeros.
                 with contextlib.suppress(ValueError):
-                    key, version = json.loads(line)
+                    key, version = json.loads(line.partition(b"\0")[0])
                     self.versions[key] = tuple(version)
 
     def compact(self) -> None:
