@@ -54,7 +54,7 @@ services:
     image: ./images/shop-tests.tar
     command:
       - sh
-      - -c
+      - -ec
       - |
         echo '{"antithesis_setup": {"status": "complete"}}' >>"$${ANTITHESIS_OUTPUT_DIR:-/tmp}/sdk.jsonl"
         exec sleep infinity

@@ -1,8 +1,9 @@
 //! House rules that a compiler does not check: layers, equal features, module documentation, long files,
-//! unfinished marks, broken links.
+//! unfinished marks, launch scripts, broken links.
 
 mod features;
 mod harness;
+mod launch_scripts;
 mod nemesis;
 mod source_paths;
 
@@ -90,6 +91,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
 
     complaints.extend(harness::check(root, &files)?);
     complaints.extend(nemesis::check(root, &files)?);
+    complaints.extend(launch_scripts::check(root)?);
     complaints.extend(features::check(&LAYERS.map(|(name, _)| name))?);
 
     let pages = pages(root)?;

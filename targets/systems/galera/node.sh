@@ -12,7 +12,7 @@ PATH=$PATH:$(dirname "$0")
 recover_position() {
   position=
   if [ -e "$data/database/grastate.dat" ]; then
-    # An open port would look as if the server had started.
+    # An open port would look as if the server had started. If this step fails, the node starts without a position.
     position=$("$mariadb" "$server" "$data" "$@" --wsrep-recover --skip-networking 2>&1 |
       sed -n 's/.*WSREP: Recovered position: *//p')
   fi

@@ -1,5 +1,6 @@
 #!/bin/bash
 # Prints a node's response to a command of four letters: ask.sh IP PORT COMMAND
-exec 3<> "/dev/tcp/$1/$2" || exit
+set -eu
+exec 3<> "/dev/tcp/$1/$2"
 printf %s "$3" >&3
 exec cat <&3

@@ -1,6 +1,8 @@
 #!/bin/sh
 # Starts a node without the scripts of a distribution, which Maven does not have for 1.1: start.sh LIB DIR SERIES
-home=$(dirname "$1") configuration=$2/$3
+set -eu
+home=$(dirname "$1")
+configuration=$2/$3
 set -- -Xms256m -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Des.path.conf="$configuration" -cp "$1/*"
 
 if [ -d "$home/modules" ]; then
