@@ -12,6 +12,7 @@ mod past;
 mod plan;
 mod rate;
 mod retests;
+mod seeds;
 mod speed;
 mod summary;
 mod symptom;
@@ -25,12 +26,14 @@ pub use exploration::{
 pub use goals::Goal;
 pub use night::summarize;
 pub use past::{CampaignLink, Past, REMEMBERED_DAYS, Started};
+pub(crate) use plan::is_zero;
 pub use plan::{
     Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, PlannedSweep, RunResult, SCHEMA,
     SweepFigures,
 };
 pub use rate::Rate;
 pub use retests::MOST_IN_VAIN;
+pub use seeds::{OtherSeeds, seed_version};
 pub use speed::{LEAST_PAIRS, Measure, Speed, Trend};
 pub use summary::{Row, Status, Summary, by_cell, group_by};
 pub use symptom::{IncidentSummary, ProofFact, Proofs, RunSymptom, Symptom, UNEXPECTED_PASS};

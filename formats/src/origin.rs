@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use internal::faults::DeclaredFaults;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::campaign::CampaignLink;
+use crate::campaign::{CampaignLink, is_zero};
 use crate::hits::Hits;
 use crate::requirement::Requirement;
 use crate::scenarios::{PlannedSituation, RecoverySteps};
@@ -56,6 +56,10 @@ pub struct Origin {
     /// The SHA-256 digest of all files that the command of a node names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub build_digest: Option<String>,
+
+    /// How its seed became faults; see [`crate::campaign::seed_version`].
+    #[serde(skip_serializing_if = "is_zero")]
+    pub seed_version: u32,
 
     /// The path of the report as the CI system knows it.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -32,6 +32,17 @@ time-limit = "2m"
 options = { node-arg = ["--lie=lost-update", "--one-in=5"], rate = 500, fail-fast = true }
 "#;
 
+const LIE_WITH_FAULTS: &str = r#"
+seeds = 1
+time-limit = "2m"
+
+[[cells]]
+target = "liar"
+workload = "counter"
+faults = "pause"
+options = { node-arg = ["--lie=lost-update", "--one-in=5"], rate = 500, fail-fast = true }
+"#;
+
 fn results(dir: &Folder) -> Vec<RunResult> {
     let text = fs::read_to_string(dir.join("night/results.jsonl")).unwrap_or_default();
     let complete = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
@@ -186,6 +197,34 @@ fn socket_fits_into_the_data_directory_and_lines_about_runs_are_escaped() {
     let (_, data) = text.split_once("bound in ").expect(&text);
     let (link, _) = data.split_once("/nodes/").unwrap();
     assert!(fs::symlink_metadata(link).is_err(), "{link} is left over");
+}
+
+#[test]
+fn retest_of_a_released_bug_forgets_its_rate_and_changes_the_seed() {
+    let dir = Folder::in_memory();
+    dir.write("campaign.toml", LIE_WITH_FAULTS);
+    dir.run(1, "campaign --config campaign.toml --date 2027-01-01 --out night");
+
+    // A release has seen it in every retest.
+    let mut night = summary(&dir, "night");
+    let bug = &mut night.plan.past.bugs[0];
+    assert_ne!(bug.build.seed_version, 0);
+    bug.build.seed_version = 0;
+    bug.failed = 6;
+    bug.runs = 6;
+    let retest = format!("campaign retest night {}", bug.id);
+    dir.write("night/summary.json", &serde_json::to_string(&night).unwrap());
+
+    assert_has(&dir.run(1, &retest), &["its seed gives other faults", "90 runs must pass"]);
+
+    fs::remove_dir_all(dir.join("night/retests")).unwrap();
+    dir.run(0, &format!("{retest} --times 2 -- --node-arg=--one-in=5 --time-limit 1s --extend 60s"));
+
+    let records =
+        fs::read_dir(dir.join("night/retests")).unwrap().map(|run| run.unwrap().path().join("run.json"));
+    let records = records.filter_map(|record| fs::read(record).ok());
+    let seeds = records.map(|record| serde_json::from_slice::<history::RunInfo>(&record).unwrap().seed);
+    assert_eq!(BTreeSet::from_iter(seeds).len(), 2);
 }
 
 mod long {

@@ -5,8 +5,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use formats::campaign::{Bug, MOST_IN_VAIN, PlanHeader, PlannedRun, Row, Status};
-use harness::plan::Arguments;
+use formats::campaign::{Bug, MOST_IN_VAIN, PlanHeader, PlannedRun, Rate, Row, Status};
+use harness::plan::{Arguments, Plan};
 use harness::{Progress, campaign, exit, perform, print};
 use internal::text::count;
 
@@ -38,7 +38,8 @@ struct Retest {
     plan: PlanHeader,
     bug: Bug,
     run: PlannedRun,
-    arguments: Arguments,
+    /// The options of the command line, which replace those of the run.
+    typed: Arguments,
     store: PathBuf,
 }
 
@@ -64,7 +65,8 @@ impl Retest {
         let bug = bug.with_context(|| harness::unknown_name("bug", &args.bug, &ids, None))?.clone();
 
         let run = bug.run.clone().context("the campaign has not recorded a run of this bug")?;
-        let arguments = Arguments::parse_options(&args.options)?.over(&Arguments::parse(&run.arguments)?);
+        let typed = Arguments::parse_options(&args.options)?;
+        let arguments = typed.over(&Arguments::parse(&run.arguments)?);
 
         // The baseline is the same for all commits. A name with a tag is that of an image.
         if let Some(baseline) = &arguments.options.baseline {
@@ -84,20 +86,35 @@ impl Retest {
 
         let is_folder = args.campaign.is_dir();
         let folder = if is_folder { &args.campaign } else { args.campaign.parent().unwrap_or(Path::new("")) };
-        Ok(Self { plan: summary.plan, bug, run, arguments, store: folder.join("retests") })
+        Ok(Self { plan: summary.plan, bug, run, typed, store: folder.join("retests") })
     }
 
     fn judge(&self, times: Option<u32>) -> anyhow::Result<u8> {
-        let rate = self.bug.rate();
+        let has_other_faults = self.bug.has_other_faults_in(self.plan_of(&self.run)?.seed_version());
+        let rate = if has_other_faults { Rate::default() } else { self.bug.rate() };
         let needed = times.unwrap_or_else(|| rate.passes_needed(RISK)) as usize;
-        let retests = count(rate.runs as usize, "retest");
+
         let title = reports::printable(&self.bug.title);
-        say(&format!("{title}, in {} of {retests}; {} must pass", rate.failed, count(needed, "run")));
+        let evidence = match has_other_faults {
+            true => "; its seed gives other faults in this version of shakedown, so its rate is unknown"
+                .to_owned(),
+            false => format!(", in {} of {}", rate.failed, count(rate.runs as usize, "retest")),
+        };
+        let seeds =
+            if has_other_faults && self.typed.seed.is_none() { ", each with another seed" } else { "" };
+        say(&format!("{title}{evidence}; {} must pass{seeds}", count(needed, "run")));
 
         let mut passed = 0;
         let mut in_vain = 0;
         while passed < needed {
-            let Some((row, report)) = self.attempt()? else { return Ok(exit::INTERRUPTED) };
+            // All commits get the same seeds.
+            let run = match passed + in_vain {
+                attempt @ 1.. if has_other_faults => {
+                    self.run.with_seed_from(&format!("{} {attempt}", self.bug.id))
+                }
+                _ => self.run.clone(),
+            };
+            let Some((row, report)) = self.attempt(run)? else { return Ok(exit::INTERRUPTED) };
             if self.bug.is_shown_by(&self.plan, &row) {
                 say(&format!("bad: this build has the bug; see {}", report.display()));
                 return Ok(BAD);
@@ -121,16 +138,20 @@ impl Retest {
         Ok(GOOD)
     }
 
+    fn plan_of(&self, run: &PlannedRun) -> anyhow::Result<Plan> {
+        self.typed.over(&Arguments::parse(&run.arguments)?).merged()?.plan()
+    }
+
     /// One run and its report; `None` if the user has interrupted it.
-    fn attempt(&self) -> anyhow::Result<Option<(Row, PathBuf)>> {
-        let outcome = perform::perform(self.arguments.merged()?.plan()?, &self.store, Progress::silent())?;
+    fn attempt(&self, run: PlannedRun) -> anyhow::Result<Option<(Row, PathBuf)>> {
+        let outcome = perform::perform(self.plan_of(&run)?, &self.store, Progress::silent())?;
         if outcome.interrupted {
             return Ok(None);
         }
 
         let row = campaign::stored_runs(&outcome.paths.dir).pop().context("the run has left no result")?;
-        let status = Status::of(&self.plan, &self.run, row.result.as_ref());
-        Ok(Some((Row { planned: self.run.clone(), status, ..row }, outcome.paths.report())))
+        let status = Status::of(&self.plan, &run, row.result.as_ref());
+        Ok(Some((Row { planned: run, status, ..row }, outcome.paths.report())))
     }
 }
 

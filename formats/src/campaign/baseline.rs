@@ -188,10 +188,16 @@ impl Repeats {
             seen.iter()
                 .any(|one| !one.is_doubt() && symptoms.iter().any(|symptom| is_same(symptom, &one.symptom)))
         };
+
+        // If a later version has continued the campaign, the earlier repeats had other faults.
+        let is_repeat = |row: &&&Row| plan.repeats(&row.planned, run, row.planned.on_baseline);
+        let is_decided = |row: &&&Row| bug.is_passed_by(row) || bug.is_shown_by(plan, row);
+        let mut repeats = Vec::from_iter(rows.iter().filter(is_repeat).filter(is_decided));
+        let seed_version = repeats.iter().map(|row| row.seed_version()).max();
+        repeats.retain(|row| Some(row.seed_version()) == seed_version);
+
         let rate = |on_baseline: bool, symptoms: &[&Symptom]| {
-            let repeats = rows.iter().filter(|row| plan.repeats(&row.planned, run, on_baseline));
-            let counted =
-                Vec::from_iter(repeats.filter(|row| bug.is_passed_by(row) || bug.is_shown_by(plan, row)));
+            let counted = Vec::from_iter(repeats.iter().filter(|row| row.planned.on_baseline == on_baseline));
             Rate {
                 failed: counted.iter().filter(|row| shows(row, symptoms)).count() as u32,
                 runs: counted.len() as u32,

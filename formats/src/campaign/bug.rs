@@ -2,7 +2,7 @@
 //!
 //! A bug that no run had is *flaky* if the same build ran with the same options. It is *fixed* if the build is another one, and
 //! so many runs passed in a row that chance does not explain them. Only runs in the cell of its smallest run count, because its
-//! [`Rate`] is known only there.
+//! [`Rate`] is known only there. `seeds` has the rule for a bug whose seed gives other faults than it did.
 
 use checker::run_health::NOT_STARTED;
 use internal::lists::Order;
@@ -13,12 +13,16 @@ use super::build::{Build, Change, OTHER_OPTIONS};
 use super::past::{REMEMBERED_DAYS, has_started, is_within};
 use super::plan::{Earlier, PlanHeader, PlannedRun, is_zero};
 use super::rate::Rate;
+use super::seeds::OtherSeeds;
 use super::summary::{Row, Status};
 use super::symptom::{RunSymptom, Symptom, is_same};
 use crate::text::{commit, plural, prefixed, share};
 
 /// The chance that a bug is ever called fixed without a repair.
 const RISK: f64 = 0.05;
+
+const OTHER_FAULTS: &str =
+    "; its seed gives other faults in this version of shakedown, so only runs with different seeds count";
 
 /// Earlier versions stored the fields up to `build`, once for each cell and kind.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -91,6 +95,9 @@ pub struct Bug {
     /// In how many campaigns the runs of `passed` were.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub passing_nights: u32,
+    /// Set while its seed gives other faults than it did with `build`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_seeds: Option<OtherSeeds>,
 }
 
 /// A campaign in which a cell passed.
@@ -176,8 +183,11 @@ impl Bug {
         self.has_symptom(symptom) || self.covers_kinds && self.has_kind(&symptom.kind)
     }
 
-    /// Without the run that found it.
+    /// Without the run that found it, and without runs whose seeds gave other faults.
     pub fn rate(&self) -> Rate {
+        if self.other_seeds.is_some() {
+            return Rate::default();
+        }
         Rate { failed: self.failed.saturating_sub(1), runs: self.runs.saturating_sub(1) }
     }
 
@@ -186,6 +196,12 @@ impl Bug {
     pub(super) fn passes_needed(&self) -> u32 {
         let times = f64::from(self.nights.max(1));
         self.rate().passes_needed(RISK / (times * (times + 1.0)))
+    }
+
+    /// How many more seeds have to pass on the build that had it, before it counts as flaky. None while its seed gives the same faults.
+    pub(super) fn seeds_until_flaky(&self) -> u32 {
+        let seeds = self.other_seeds.as_ref().filter(|_| self.state != Some(Gone::Flaky));
+        seeds.map_or(0, |seeds| self.passes_needed().saturating_sub(seeds.same_build.len() as u32))
     }
 
     /// If it has never repeated, something about the night may have caused it, and the runs of one other night prove little.
@@ -223,6 +239,7 @@ impl Bug {
             date: self.last,
             kinds: internal::lists::distinct(self.symptoms.iter().map(|symptom| symptom.kind.clone())),
             target_digest: self.build.executable.clone(),
+            needs_other_seeds: false,
         }
     }
 
@@ -236,6 +253,12 @@ impl Bug {
     pub(super) fn appear(&mut self, plan: &PlanHeader, found: &[&RunSymptom<'_>], runs: &[Row]) {
         let mut equals = found.iter().take_while(|one| one.size() == found[0].size());
         let smallest = equals.find(|one| one.cell().name == self.cell).unwrap_or(&found[0]);
+
+        // A campaign that a later version has continued can have runs of two seed versions.
+        let in_cell = found.iter().filter(|one| one.cell().name == smallest.cell().name);
+        let seed_version = in_cell.clone().map(|one| one.row.seed_version()).min().unwrap_or_default();
+        self.appear_in_seed_version(seed_version);
+
         if smallest.cell().name != self.cell {
             self.cell.clone_from(&smallest.cell().name);
             self.failed = 0;
@@ -246,9 +269,8 @@ impl Bug {
             self.last_pass = plan.last_pass(&self.cell);
         }
         self.run = Some(PlannedRun { earlier: None, ..smallest.row.planned.clone() });
-        self.build = smallest.row.build(plan.commit()).unwrap_or_default();
+        self.build = Build { seed_version, ..smallest.row.build(plan.commit()).unwrap_or_default() };
 
-        let in_cell = found.iter().filter(|one| one.cell().name == self.cell);
         let failed = internal::lists::distinct(in_cell.map(|one| one.row.planned.run)).len() as u32;
         self.failed += failed;
 
@@ -270,11 +292,21 @@ impl Bug {
         let passing = self.passing(runs);
         self.is_gone |= !passing.is_empty();
         self.retests += u32::from(!passing.is_empty());
+        self.follow_seed_version(&passing);
 
         match self.change(plan, &passing) {
-            Some(Change::Nothing) => self.runs += passing.len() as u32,
+            Some(Change::Nothing) => match &mut self.other_seeds {
+                Some(seeds) => seeds.same_build.extend(seeds.among(&passing)),
+                None => self.runs += passing.len() as u32,
+            },
             Some(Change::Build) => {
-                self.passed += passing.len() as u32;
+                self.passed = match &mut self.other_seeds {
+                    Some(seeds) => {
+                        seeds.other_builds.extend(seeds.among(&passing));
+                        seeds.other_builds.len() as u32
+                    }
+                    None => self.passed + passing.len() as u32,
+                };
                 self.passing_nights += 1;
                 let is_fixed = self.passed >= self.passes_needed() && !self.needs_another_night();
                 self.fixed = self.fixed.or(is_fixed.then_some(plan.date));
@@ -291,7 +323,10 @@ impl Bug {
         let closed = self.closed.filter(|_| self.state == Some(state));
         self.closed = is_closed.then(|| closed.unwrap_or(plan.date));
         self.state = Some(state);
-        self.remark = format!("before: {}{since}", share(self.failed as usize, self.runs as usize));
+
+        let before = share(self.failed as usize, self.runs as usize);
+        let other_faults = if self.other_seeds.is_some() { OTHER_FAULTS } else { "" };
+        self.remark = format!("before: {before}{other_faults}{since}");
     }
 
     fn evidence(&self, plan: &PlanHeader, runs: &[Row]) -> (Gone, String) {
@@ -308,7 +343,7 @@ impl Bug {
                 Some(Status::NotRun) => (Gone::NotRetested, "; its run did not end".to_owned()),
                 Some(_) => (Gone::NotRetested, "; its run decided nothing".to_owned()),
             },
-            Some(Change::Nothing) => (Gone::Flaky, ", with the same build and options".to_owned()),
+            Some(Change::Nothing) => self.evidence_of_same_build(),
             Some(Change::Unknown(why)) => {
                 let is_replaced = why == OTHER_OPTIONS && !is_within(self.last, REMEMBERED_DAYS, plan.date);
                 let state = if is_replaced { Gone::Dropped } else { Gone::NotSeen };
@@ -320,6 +355,21 @@ impl Bug {
                     runs => plural(runs as usize, "more passing run"),
                 };
                 (Gone::NotSeen, format!("; another build passed {passed}; it counts as fixed after {more}"))
+            }
+        }
+    }
+
+    fn evidence_of_same_build(&self) -> (Gone, String) {
+        let Some(seeds) = &self.other_seeds else {
+            return (Gone::Flaky, ", with the same build and options".to_owned());
+        };
+
+        let passed = format!("; the same build passed {}", plural(seeds.same_build.len(), "run"));
+        match self.seeds_until_flaky() {
+            0 => (Gone::Flaky, passed),
+            runs => {
+                let more = plural(runs as usize, "more passing run");
+                (Gone::NotSeen, format!("{passed}; it counts as flaky after {more}"))
             }
         }
     }
@@ -351,8 +401,13 @@ impl Bug {
         }
     }
 
-    pub(super) fn is_absent_from_another_build(&self, plan: &PlanHeader, runs: &[Row]) -> bool {
-        self.change(plan, &self.passing(runs)) == Some(Change::Build)
+    /// How many more runs of the build of this campaign have to pass, before it counts as fixed or flaky.
+    pub(super) fn passes_left(&self, plan: &PlanHeader, runs: &[Row]) -> u32 {
+        match self.change(plan, &self.passing(runs)) {
+            Some(Change::Build) => self.passes_needed().saturating_sub(self.passed),
+            Some(Change::Nothing) => self.seeds_until_flaky(),
+            Some(Change::Unknown(_)) | None => 0,
+        }
     }
 
     /// What is different in these runs, if there are any.

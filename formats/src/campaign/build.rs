@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use history::RunInfo;
 use serde::{Deserialize, Serialize};
 
-use super::plan::{PlannedRun, RunResult};
+use super::plan::{PlannedRun, RunResult, is_zero};
 
 /// Options that make no difference: the seed, and the place of a build.
 const IGNORED: [&str; 5] = ["--seed=", "--binary=", "--image=", "--upgrade-to=", "--baseline="];
@@ -31,6 +31,9 @@ pub struct Build {
     /// The options of `run`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub options: String,
+    /// How the seed of the run became faults.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub seed_version: u32,
 }
 
 /// What is different in a later run.
@@ -81,7 +84,7 @@ impl Build {
     pub fn of(planned: &PlannedRun, result: &RunResult, commit: &str) -> Self {
         let options = Vec::from_iter(planned.stored_options());
         let build = Self::new(commit, &result.target_version, &result.build_digest, &result.target_digest);
-        Self { options: options.join(" "), ..build }
+        Self { options: options.join(" "), seed_version: result.seed_version, ..build }
     }
 
     /// A build as a run recorded it, without options.
@@ -92,7 +95,7 @@ impl Build {
             version: if version == RunInfo::UNKNOWN_VERSION { String::new() } else { version.to_owned() },
             digest: digest.clone().unwrap_or_default(),
             executable: executable.to_owned(),
-            options: String::new(),
+            ..Self::default()
         }
     }
 
@@ -144,7 +147,7 @@ mod tests {
 
     fn build(commit: &str, version: &str, digest: &str) -> Build {
         let [commit, version, digest] = [commit, version, digest].map(str::to_owned);
-        Build { commit, version, digest, executable: "python3".into(), options: String::new() }
+        Build { commit, version, digest, executable: "python3".into(), ..Build::default() }
     }
 
     #[test]

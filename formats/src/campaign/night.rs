@@ -142,13 +142,15 @@ fn with_failures_of(mut worst: RunResult, other: RunResult) -> RunResult {
     worst
 }
 
-/// Whether a run failed before with the same seed, build and options.
+/// Whether a run failed before with the same seed, faults, build and options.
 fn had_failed(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult>) -> bool {
     let (Some(earlier), Some(result)) = (&planned.earlier, result) else { return false };
     let build = Build::of(planned, result, plan.commit());
     let mut same =
         plan.past.bugs.iter().filter(|bug| bug.cell == planned.cell.name && bug.last == earlier.date);
-    same.any(|bug| bug.build.change(&build) == Change::Nothing)
+    same.any(|bug| {
+        bug.build.change(&build) == Change::Nothing && !bug.has_other_faults_in(build.seed_version)
+    })
 }
 
 /// For how many campaigns in a row a known failure has not appeared. A campaign that decided none of its runs changes nothing.

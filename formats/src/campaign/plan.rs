@@ -258,6 +258,9 @@ pub struct Earlier {
     pub kinds: Vec<String>,
     /// The SHA-256 digest of the executable that failed.
     pub target_digest: String,
+    /// Whether the seed gives other faults than it did then. Each retest of the run has a new seed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_other_seeds: bool,
 }
 
 /// A known failure. It does not change the exit code until its date has passed.
@@ -309,7 +312,7 @@ impl Known {
     }
 }
 
-pub(super) fn is_zero(count: &u32) -> bool {
+pub(crate) fn is_zero(count: &u32) -> bool {
     *count == 0
 }
 
@@ -384,6 +387,9 @@ pub struct RunResult {
     /// The SHA-256 digest of all files that the command of a node names, if they are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build_digest: Option<String>,
+    /// How its seed became faults; see [`super::seed_version`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub seed_version: u32,
     /// The number and model of the processors; empty if they are not known.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub machine: String,

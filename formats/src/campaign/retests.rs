@@ -33,7 +33,10 @@ impl PlanHeader {
     /// The retest of a planned run that has this number.
     pub(super) fn retest(&self, run: &PlannedRun, number: u32) -> PlannedRun {
         let purpose = run.purpose.filter(|purpose| *purpose != Purpose::Speed);
-        let retest = PlannedRun { run: number, purpose, ..run.clone() };
+        let mut retest = PlannedRun { run: number, purpose, ..run.clone() };
+        if run.needs_other_seeds() {
+            retest = retest.with_seed_from(&format!("{} {} {number}", self.date, self.digest));
+        }
 
         let is_even = ((number - 1) / self.runs).is_multiple_of(2);
         self.on_baseline(&retest).filter(|_| is_even).unwrap_or(retest)
@@ -154,9 +157,12 @@ impl Bug {
                 (is_violation && row.status == Status::Failed || is_compared)
                     .then_some((&row.planned, needed))
             }
-            Some(Gone::NotSeen) if self.is_absent_from_another_build(plan, ended) => {
+            Some(Gone::NotSeen) => {
                 let row = ended.iter().find(|row| self.is_repeated_by(&row.planned))?;
-                Some((&row.planned, self.passes_needed().saturating_sub(self.passed)))
+
+                // A plan of an earlier version would repeat one seed, which counts once.
+                let can_count = self.other_seeds.is_none() || row.planned.needs_other_seeds();
+                can_count.then(|| (&row.planned, self.passes_left(plan, ended)))
             }
             Some(_) => None,
         }

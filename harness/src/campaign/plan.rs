@@ -70,7 +70,11 @@ impl CampaignPlan {
     pub(super) fn of_planned(inputs: &Inputs, runs: Vec<PlannedRun>) -> Self {
         let id = digest::of_texts([described(inputs).as_str()]);
         let runs = baseline::runs(inputs).into_iter().chain(runs);
-        let runs = Vec::from_iter((1..).zip(runs).map(|(run, planned)| PlannedRun { run, ..planned }));
+        let mut runs = Vec::from_iter((1..).zip(runs).map(|(run, planned)| PlannedRun { run, ..planned }));
+        for run in &mut runs {
+            inputs.header.past.choose_seeds(run);
+        }
+
         let header = PlanHeader {
             schema: SCHEMA,
             id: id[..ID_DIGITS].to_owned(),
@@ -235,13 +239,17 @@ pub fn add_previous(Inputs { header, cells, earlier, .. }: &mut Inputs, previous
             earlier.push((bug.cell.clone(), run.seed, bug.earlier()));
         }
     }
-    for row in planned_rows(previous) {
+
+    // A bug may have appeared only in a retest with a seed of its own.
+    let is_failed_retest =
+        |row: &&Row| previous.plan.retested_by(row.planned.run).is_some() && row.status == Status::Failed;
+    for row in planned_rows(previous).chain(previous.runs.iter().filter(is_failed_retest)) {
         let failure = failure(row, previous.plan.date, header.date);
         earlier.extend(failure.map(|failure| (row.planned.cell.name.clone(), row.planned.seed, failure)));
     }
 }
 
-/// Without the retests, which have the seeds of other runs.
+/// Without the retests, which repeat other runs.
 fn planned_rows(summary: &Summary) -> impl DoubleEndedIterator<Item = &Row> + Clone {
     summary.runs.iter().filter(|row| summary.plan.retested_by(row.planned.run).is_none())
 }
@@ -266,6 +274,7 @@ fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
         date: then,
         kinds: result.kinds.clone(),
         target_digest: result.target_digest.clone(),
+        needs_other_seeds: false,
     });
     let last = failed.or_else(|| row.planned.earlier.clone())?;
     let until = last.date.checked_add(REMEMBERED_DAYS.days()).ok()?;
@@ -274,11 +283,12 @@ fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use formats::campaign::Cell;
-    use formats::campaign::summarize;
+    use checker::RunOutcome;
+    use formats::campaign::{Cell, RunResult, summarize};
     use proptest::prelude::*;
 
     use super::*;
+    use crate::campaign::collect;
 
     pub(crate) fn inputs(seed: u64, cells: &[(u32, u32)], earlier: &[(usize, u64)]) -> Inputs {
         let cell = |(n, &(seeds, weight)): (usize, &(u32, u32))| PlannedCell {
@@ -294,7 +304,12 @@ pub(crate) mod tests {
         };
         let date = "2026-12-20".parse().unwrap();
         let failure = |&(cell, seed): &(usize, u64)| {
-            let earlier = Earlier { date, kinds: vec!["lost".into()], target_digest: String::new() };
+            let earlier = Earlier {
+                date,
+                kinds: vec!["lost".into()],
+                target_digest: String::new(),
+                needs_other_seeds: false,
+            };
             (format!("raft/w{cell}/kill/3"), seed, earlier)
         };
         Inputs {
@@ -350,6 +365,40 @@ pub(crate) mod tests {
             let start = positions(&first)[0] + made as u64;
             assert_eq!(positions(&CampaignPlan::new(&next)), [start, start + 1, start + 2]);
         }
+    }
+
+    #[test]
+    fn bug_of_a_release_is_retested_with_new_seeds_until_one_shows_it() {
+        let after = |previous: &Summary| {
+            let mut next = inputs(previous.plan.seed + 1, &[(1, 1)], &[]);
+            add_previous(&mut next, previous);
+            CampaignPlan::new(&next)
+        };
+        let passed = |run: &PlannedRun| RunResult {
+            outcome: RunOutcome::Valid,
+            code: 0,
+            build_digest: Some("1".into()),
+            ..collect::broken("".as_ref(), run, std::time::Duration::ZERO, "")
+        };
+        let lost = |run: &PlannedRun| RunResult {
+            outcome: RunOutcome::Violation,
+            code: 1,
+            kinds: vec!["lost".into()],
+            ..passed(run)
+        };
+
+        let first = CampaignPlan::new(&inputs(1, &[(1, 1)], &[]));
+        let released = RunResult { seed_version: 0, ..lost(&first.runs[0]) };
+        let CampaignPlan { header, runs } = after(&summarize(&first.header, &first.runs, [released]));
+
+        let ended = summarize(&header, &runs, runs.iter().map(passed)).runs;
+        let retest = header.next_retest(&ended, &[], |_| true).unwrap();
+        assert_eq!(Arguments::parse(&retest.arguments).unwrap().seed, Some(retest.seed));
+        assert!(runs.iter().all(|run| run.seed != retest.seed));
+
+        let third = after(&summarize(&header, &runs, runs.iter().map(passed).chain([lost(&retest)])));
+        let again = third.runs.iter().find(|run| run.seed == retest.seed).unwrap();
+        assert!(!again.earlier.as_ref().unwrap().needs_other_seeds);
     }
 
     #[test]

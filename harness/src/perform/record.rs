@@ -40,6 +40,7 @@ pub(super) async fn begin(
 
     let mut record = plan.to_record();
     record.origin.roles = plan.roles();
+    record.origin.seed_version = plan.seed_version();
     if let Some(files) = files {
         files.keep(&open.paths.dir)?;
         record.set_files(files);

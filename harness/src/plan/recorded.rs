@@ -107,6 +107,11 @@ impl Plan {
         }
     }
 
+    /// How its seed becomes faults.
+    pub fn seed_version(&self) -> u32 {
+        formats::campaign::seed_version(!self.nemesis.is_empty(), self.sweep.is_some())
+    }
+
     /// What the user has to know before the run and in its verdict.
     pub fn warnings(&self) -> Vec<String> {
         self.never_run_warning()

@@ -15,7 +15,7 @@ pub use annotations::annotations;
 pub use answer::answer;
 pub use exploration::extent;
 
-use formats::campaign::{Pass, Status, Summary};
+use formats::campaign::{Gone, Pass, Status, Summary};
 use history::MissingFault;
 use strum::VariantArray;
 
@@ -87,7 +87,23 @@ pub fn limits(summary: &Summary) -> Vec<String> {
     all.extend(summary.gaps());
     all.extend(exploration::cut_off(&summary.runs));
     all.extend(missing_faults(summary));
+    all.extend(bugs_with_other_faults(summary));
     all
+}
+
+/// Says why bugs stay open although their seeds have passed.
+fn bugs_with_other_faults(summary: &Summary) -> Option<String> {
+    let entries = entries::entries(summary);
+    let not_seen = entries.iter().filter(|entry| entry.topic == Topic::Gone(Gone::NotSeen));
+    let open = not_seen.filter_map(|entry| entry.bug).filter(|bug| bug.other_seeds.is_some()).count();
+
+    (open > 0).then(|| {
+        format!(
+            "Seeds give other faults in this version of shakedown than in the one that found {}. Such a bug stays open until \
+             enough different seeds have passed; a campaign with `--budget` tries them.",
+            plural(open, "open bug")
+        )
+    })
 }
 
 /// The doubts, one in a line.

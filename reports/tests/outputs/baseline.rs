@@ -195,3 +195,19 @@ fn smaller_run_that_shows_the_bug_later_keeps_its_repeats() {
     assert_eq!(summary.plan.past.bugs[0].cell, "kv/set/kill/3");
     assert_eq!(standings, [Standing::Regression]);
 }
+
+#[test]
+fn repeats_whose_seed_gave_other_faults_are_not_compared() {
+    let (header, planned) = EQUAL.plan();
+    let (.., passed) = campaign(1);
+
+    let standing = |version_on_baseline: u32| {
+        let result = |multiple: u32| match multiple * header.runs {
+            run if multiple == 1 || multiple.is_multiple_of(2) => RunResult { run, ..lost(&passed[0], 1) },
+            run => RunResult { run, seed_version: version_on_baseline, ..passed[0].clone() },
+        };
+        let comparison = summarize(&header, &planned, (1..=11).map(result)).comparison.unwrap();
+        comparison.bugs.into_values().next().unwrap().standing
+    };
+    assert_eq!([0, 1].map(standing), [Standing::Regression, Standing::Undecided]);
+}

@@ -300,7 +300,12 @@ fn flaky_failure_is_remembered_for_two_weeks() {
 fn seed_that_failed_and_passes_is_flaky_only_with_the_same_build() {
     let Summary { plan, runs, .. } = &nights(&[(1, 1, 2)])[0];
     let is_flaky = |date, digest: &str, code| {
-        let earlier = Some(Earlier { date, kinds: vec!["lost".into()], target_digest: String::new() });
+        let earlier = Some(Earlier {
+            date,
+            kinds: vec!["lost".into()],
+            target_digest: String::new(),
+            needs_other_seeds: false,
+        });
         let result = RunResult { code, build_digest: Some(digest.into()), ..runs[1].result.clone().unwrap() };
         summarize(plan, &[PlannedRun { earlier, ..runs[1].planned.clone() }], [result]).runs[0].flaky
     };

@@ -10,4 +10,5 @@ mod markup;
 mod record;
 mod render;
 mod retests;
+mod seed_versions;
 mod snapshot;

@@ -67,6 +67,7 @@ fn planned(run: u32) -> PlannedRun {
         date: jiff::civil::date(2026, 12, 19),
         kinds: vec!["lost".into()],
         target_digest: "7".repeat(64),
+        needs_other_seeds: false,
     });
     PlannedRun {
         run,
@@ -116,6 +117,7 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         target_version: "3.4.23".into(),
         target_digest: "7".repeat(64),
         build_digest: None,
+        seed_version: 0,
         machine: String::new(),
         repro: format!("shakedown run {}", planned.arguments.join(" ")),
         figures: Figures { ok: 9000 + u64::from(run * 31 % 4000), ..Figures::default() },
