@@ -162,7 +162,7 @@ fn resolved(paths: &RunPaths, info: &RunInfo) -> anyhow::Result<Vec<ScheduledFau
     let events = RunEntry::events(&entries);
     let planned = of_the_load(info);
     let load = RunPhase::Load.began(&events);
-    let faults = load.map_or_else(Vec::new, |load| nemesis::schedule::resolved(&planned, &entries, load));
+    let faults = load.map_or_else(Vec::new, |load| nemesis::queue::resolved(&planned, &entries, load));
     if faults.is_empty() && !planned.is_empty() {
         let file = paths.nemesis();
         return Err(usage(format!("{}: no fault was injected; leave --resolved out", file.display())));

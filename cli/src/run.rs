@@ -43,6 +43,9 @@ fn dry_run(plan: &Plan) -> anyhow::Result<u8> {
     let load =
         format!("{} and the workload {}", count(plan.concurrency as usize, "client"), plan.workload.name());
     line("Would run", &format!("{cluster}, {load} for {seconds} s"));
+    if plan.sweep.is_none() {
+        line("Time", &plan.ends());
+    }
     for warning in plan.warnings() {
         line("Warning", &warning);
     }
@@ -123,7 +126,7 @@ fn job_summary(job: &targets::Node, binaries: &Binaries) -> String {
     format!("{}: {} runs once, {when}", job.id, binaries.of_nodes[&job.id].display())
 }
 
-/// `8 kill, 19 pause@acked, 1 hold@acked`: the faults that were named, and those that the schedule adds.
+/// `8 kill, 19 pause@acked, 1 hold@acked`: the faults of the forecast.
 fn faults(plan: &Plan) -> String {
     let mut counts: Vec<(String, usize)> = plan.nemesis.iter().map(|named| (named.to_string(), 0)).collect();
     for fault in plan.schedule.iter().filter(|fault| !is_case(&fault.kind)) {

@@ -137,6 +137,7 @@ pub(crate) struct RunCluster {
     pub(crate) key_client: Mutex<Option<Weak<dyn KeyClient>>>,
     /// By the name of the role.
     leaders: Mutex<BTreeMap<String, KnownLeader>>,
+    slowest_failover: Mutex<Option<Duration>>,
     /// The same, for roles whose logs show the leader.
     leader_lines: Mutex<BTreeMap<String, LeaderLines>>,
     writers: Writers,
@@ -258,6 +259,7 @@ impl RunCluster {
             data: OnceLock::new(),
             key_client: Mutex::default(),
             leaders: Mutex::default(),
+            slowest_failover: Mutex::default(),
             leader_lines: Mutex::default(),
             writers: Writers::default(),
             own_requests: own_requests(plan),

@@ -114,7 +114,8 @@ fn run(
     let (open, record) = runtime.block_on(record::begin(plan, binaries, store))?;
 
     let nodes = count(plan.nodes.len(), "node");
-    progress.line("Starting", &format!("{} ({nodes}, seed {})", open.run_id, plan.seed));
+    let ends = if plan.sweep.is_some() { String::new() } else { format!("; {}", plan.ends()) };
+    progress.line("Starting", &format!("{} ({nodes}, seed {}){ends}", open.run_id, plan.seed));
     if let Some(load) = addresses::load(plan) {
         progress.line("Loading", &load);
     }

@@ -15,7 +15,6 @@ mod combination;
 mod commands;
 pub(crate) mod containers;
 mod executions;
-mod extension;
 mod faults;
 mod kept;
 mod limits;
@@ -28,6 +27,7 @@ mod omissions;
 mod options;
 mod outage;
 pub(crate) mod own_workload;
+mod queue;
 mod recorded;
 mod required_faults;
 mod requirements;
@@ -45,7 +45,7 @@ use std::time::Duration;
 use anyhow::Context;
 use checker::{Claim, Expect};
 use history::{MissingFault, Nanos, NodeId, RunInfo, ScheduledFault};
-use nemesis::schedule::{Quorum, Timing};
+use nemesis::queue::{Quorum, Timing};
 use nemesis::scripts::Scripts;
 use nemesis::{Kind, Nemesis};
 use serde::{Serialize, Serializer};
@@ -72,6 +72,8 @@ pub use self::node_env::NodeVariable;
 pub use self::nodes::NodeCounts;
 pub use self::options::{Assignment, Options};
 pub use self::own_workload::all_of as own_workloads;
+pub use self::queue::ScheduleKind;
+pub(crate) use self::queue::{delay_faults, lack_of};
 pub use self::sweep::for_help as crash_test_help;
 pub use self::typed::TypedOptions;
 use crate::shell::quoted;
@@ -130,7 +132,7 @@ pub struct Plan {
     /// The names of the faults that the user has not named.
     #[serde(skip)]
     pub chosen_faults: Vec<String>,
-    /// The names of the faults for which the load is too short. Other seeds leave out others.
+    /// The names of the faults for which the load is expected to be too short. Other seeds leave out others.
     #[serde(skip)]
     pub rotated_out: Vec<String>,
     /// Each with its own launch. The identity of a plan needs only their number, or with roles their names.
@@ -144,9 +146,6 @@ pub struct Plan {
     /// How much longer it lasts in any case: for required faults, or because that of the repeated run did.
     #[serde(skip)]
     pub extended_ms: u64,
-    /// The seeds of the generated scenarios that the repeated run has begun.
-    #[serde(skip)]
-    pub repeated_cases: Vec<u64>,
     pub seed: u64,
     #[serde(flatten)]
     pub options: Options,
@@ -154,6 +153,8 @@ pub struct Plan {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sweep: Option<SweepOptions>,
     pub schedule: Vec<ScheduledFault>,
+    #[serde(skip)]
+    pub schedule_kind: ScheduleKind,
     pub expect: Named<Expect>,
     /// Another build of the target.
     #[serde(skip)]
@@ -257,7 +258,15 @@ impl Plan {
             [] => Scripts::load(&self.nemesis).is_ok_and(|scripts| scripts.need_disks()),
             schedule => schedule.iter().any(nemesis::scripts::needs_disks),
         };
-        self.sweep.is_some() || scenarios_do || self.nemesis.iter().any(Nemesis::needs_disks)
+        let is_forecast = self.schedule_kind == ScheduleKind::Forecast;
+        let may_get_steps =
+            || self.queue(Duration::ZERO).is_ok_and(|(queue, _)| queue.may_wait_for_file_steps());
+        let later_scenarios_do = !scenarios_do && is_forecast && self.asks_for_steps() && may_get_steps();
+
+        self.sweep.is_some()
+            || scenarios_do
+            || later_scenarios_do
+            || self.nemesis.iter().any(Nemesis::needs_disks)
     }
 
     /// The planned time of the load; what the run has to cover is measured by it.
@@ -285,19 +294,18 @@ impl Plan {
         Duration::from_millis(self.extend_ms.saturating_sub(self.extended_ms))
     }
 
-    /// Lets the load last exactly as long as that of the repeated run.
+    /// Lets the load last exactly as long as that of the repeated run, for a caller that changes its schedule.
     pub fn without_extension(mut self) -> Self {
+        self.schedule_kind = ScheduleKind::Listed;
         self.time_limit_ms += self.extended_ms;
         (self.extend_ms, self.extended_ms) = (0, 0);
         self.options.min_cases = None;
         self
     }
 
-    /// The same plan with its faults, and the end of its load, at later times. That uses up a part of the extension.
+    /// The same plan with a later end of its load. That uses up a part of the extension.
     pub(crate) fn delayed(mut self, delay: Duration) -> Self {
-        let delay_ms = delay.as_millis() as u64;
-        self.schedule.iter_mut().for_each(|fault| fault.at = fault.at + Nanos::from_millis(delay_ms));
-        self.extended_ms += delay_ms;
+        self.extended_ms += delay.as_millis() as u64;
         self
     }
 
@@ -372,7 +380,12 @@ impl Plan {
     /// The identity of the plan: same plan, same binaries (by their digests), same id.
     pub(crate) fn id(&self, digests: &[&str]) -> anyhow::Result<String> {
         // How a run is checked and extended makes no other plan of it, and neither do the faults of an extension.
-        let mut planned = Self { extend_ms: 0, expect: Expect::Valid.into(), ..self.clone() };
+        let mut planned = Self { extend_ms: 0, extended_ms: 0, expect: Expect::Valid.into(), ..self.clone() };
+        if let Some(setting) = self.setting().ok().filter(|_| self.schedule_kind != ScheduleKind::Listed) {
+            // The times of the steps differ from run to run, and the forecast stands for all of these runs.
+            planned.schedule =
+                if self.sweep.is_some() { Vec::new() } else { planned.forecast(&setting).faults };
+        }
         planned.schedule.retain(|fault| fault.at < Nanos::from(self.time_limit()));
         let planned = serde_json::to_value(&planned).context("cannot serialize the plan")?.to_string();
         let digest = digest::of_texts([&[&*planned], digests].concat());

@@ -9,17 +9,18 @@
 //! | [`scripts`] | scenarios: scripts of several faults |
 //! | `setting` | the faults and scripts that a cluster allows |
 //! | [`situations`] | the family of generated scenarios, and the walk of seeds through it |
-//! | [`schedule`], [`runner`] | plans faults from a seed; carries them out, and records every step |
+//! | [`runner`] | carries out a fault, and records each of its phases |
+//! | [`queue`] | decides from the seed and from the system which step comes next, and when |
 //!
 //! Guarantees: an active fault is verified from outside the mechanism that applied it; a run ends with everything healed, or
 //! says what is not.
 //!
 //! The crate knows no system by name and makes no verdicts: it records [`history::RunEvent`]s. Start reading at
-//! [`Cluster`], then [`runner`], then a fault such as `faults/process/pause.rs`.
+//! [`Cluster`], then [`queue`] and [`runner`], then a fault such as `faults/process/pause.rs`.
 
 mod faults;
+pub mod queue;
 pub mod runner;
-pub mod schedule;
 pub mod scripts;
 mod setting;
 pub mod situations;

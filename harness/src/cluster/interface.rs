@@ -263,6 +263,10 @@ impl Cluster for RunCluster {
         Ok(())
     }
 
+    fn slowest_failover(&self) -> Option<Duration> {
+        *self.slowest_failover.lock()
+    }
+
     fn election_timeout(&self) -> Duration {
         self.target.election_timeout()
     }

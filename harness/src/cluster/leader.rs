@@ -77,6 +77,11 @@ impl RunCluster {
         entry
     }
 
+    pub(crate) fn note_failover(&self, time: Duration) {
+        let mut slowest = self.slowest_failover.lock();
+        *slowest = Some(time).max(*slowest);
+    }
+
     pub(super) fn known_leader(&self, role: &str) -> Option<NodeId> {
         self.leaders.lock().get(role)?.node.clone()
     }

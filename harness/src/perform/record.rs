@@ -6,6 +6,7 @@ use std::path::Path;
 
 use history::{Clock, RunInfo, UpgradeInfo};
 
+use crate::plan::ScheduleKind;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, about, build_digest, upgrade, version};
 use crate::shell::quoted_path;
@@ -78,10 +79,10 @@ pub(super) async fn begin(
     Ok((open, record))
 }
 
-/// The command that repeats the run in a directory: `run` if the seed gives the same schedule, else `rerun`.
+/// The command that repeats the run in a directory: `run` if the seed gives the same steps, else `rerun`.
 fn repro(plan: &Plan, run: &Path) -> String {
-    let is_seeded = plan.sweep.is_some()
-        || plan.clone().with_schedule().is_ok_and(|planned| planned.schedule == plan.schedule);
+    let is_seeded =
+        plan.sweep.is_some() || plan.schedule_kind != ScheduleKind::Listed || plan.nemesis.is_empty();
 
     // `run` would name only the faults that are left, and so could be valid.
     let lacks_faults = plan.left_out.iter().any(|missing| missing.required);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use history::Role;
-use nemesis::schedule::Offers;
+use nemesis::queue::Offers;
 use nemesis::{Kind, Nemesis, names_in};
 use targets::CatchUp;
 use toml::Spanned;

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 
 use anyhow::{bail, ensure};
 use checker::Claim;
-use nemesis::schedule::Quorum;
+use nemesis::queue::Quorum;
 use nemesis::{Kind, Nemesis};
 use targets::{CatchUp, Control, Node, Target};
 use workloads::{Feature, Promises, Reads, Workload};

@@ -60,7 +60,7 @@ pub struct Arguments {
     #[arg(long, default_value = "30s", value_name = "TIME")]
     pub time_limit: Option<Named<Span>>,
     /// How much longer the load may last if the run has not covered enough by then; 0 = not at all [default: as long as
-    /// --time-limit; with --min-cases up to 3m for slow systems; longer for test commands]
+    /// --time-limit; longer with --min-cases for slow systems, and for test commands]
     #[arg(long, value_name = "TIME")]
     pub extend: Option<Named<Span>>,
     /// Operations per second of all clients together; 0 = as fast as possible [default: depends on the workload]

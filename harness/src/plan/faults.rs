@@ -1,13 +1,14 @@
 //! The faults of a run: those that were named, the default ones, and those that `all` stands for; and the events that they can wait for.
 //!
-//! Their schedule is determined by the seed.
+//! The seed decides their order; see `queue`.
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::anyhow;
 use history::{Role, ScheduledFault};
-use nemesis::schedule::{Quorum, Setting, Timing};
+use nemesis::queue::{Quorum, Setting, Timing};
 use nemesis::scripts::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::{Event, ForCommands, Kind, Nemesis, UnknownNemesis};
 use serde::Serializer;
@@ -27,12 +28,14 @@ const AT_PROMISE: &str = "power@acked";
 const BETWEEN_WRITES: &str = "kill@sync";
 /// An old leader that still hears from its followers. No random overlap of faults keeps it in office for so long.
 const LATE_ACKNOWLEDGEMENTS: &str = "scenario:late-acknowledgements";
-/// The shortest load that has room for that scenario beside all other faults, in election timeouts.
+/// The shortest load that gets that scenario beside all other faults, in election timeouts.
 const LONG_LOAD_UNITS: u32 = 300;
 /// The same for the compositions with `idle`, `black-hole` and `clock` beside the other default faults.
 const USUAL_LOAD_UNITS: u32 = 50;
 /// The same for the maintenance operations.
 const MAINTAINED_LOAD_UNITS: u32 = 25;
+/// A slower system gets the kinds of one with this election timeout, and fewer steps of them.
+const FAST_TIMEOUT: Duration = Duration::from_millis(200);
 /// The schedules that are tried before a fault is reported as impossible.
 const SEEDS_TRIED: u64 = 20;
 
@@ -247,9 +250,15 @@ pub(super) fn add_kill_between_writes(plan: &mut Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether the load lasts so many election timeouts, and no timing option restricts its faults.
+/// Whether the load is long enough for further kinds, and no timing option restricts its faults.
 fn has_room(plan: &Plan, units: u32) -> bool {
-    plan.time_limit() >= plan.target.election_timeout() * units && plan.fault_timing() == Timing::default()
+    // Further kinds would spoil a measurement, or disturb a system that shakedown does not control.
+    let is_restrained =
+        plan.options.availability.is_some() || plan.net() == Net::Router || !plan.starts_nodes();
+    let declared = plan.target.election_timeout();
+    let unit = if is_restrained { declared } else { declared.min(FAST_TIMEOUT) };
+
+    plan.time_limit() >= unit * units && plan.fault_timing() == Timing::default()
 }
 
 /// Every event, with the reason why it cannot be seen in runs of this plan.
@@ -285,7 +294,7 @@ impl Plan {
         self.time_limit() >= self.target.election_timeout() * MAINTAINED_LOAD_UNITS
     }
 
-    /// Plans the faults from the seed.
+    /// Checks that the faults are possible, and makes their forecast.
     pub(crate) fn with_schedule(mut self) -> anyhow::Result<Self> {
         let setting = self.setting()?;
 
@@ -316,10 +325,9 @@ impl Plan {
             )));
         }
 
-        let (schedule, extended) = self.planned(&setting);
-        self.schedule = schedule.faults;
-        let extended = extended + self.schedule_upgrade();
-        self.extended_ms = self.extended_ms.max(extended.as_millis() as u64);
+        self.extended_ms = (self.borrowed_time(&setting) + self.time_before_upgrade()).as_millis() as u64;
+        self.schedule = self.forecast(&setting).faults;
+        self.rotated_out.clear();
 
         // The times in a description were not chosen for the further faults of commands.
         if setting.rotates && (setting.timing.is_free() || self.commands.is_some()) {
@@ -333,15 +341,11 @@ impl Plan {
 
     /// Rejects timing options that leave no room for a fault, whatever the seed.
     fn every_nemesis_fits(&self, setting: &Setting) -> anyhow::Result<()> {
-        let drawn = self.drawn_faults();
-        let names: Vec<String> = drawn.iter().map(Nemesis::to_string).collect();
+        let names: Vec<String> = self.drawn_faults().iter().map(Nemesis::to_string).collect();
         let fits = |schedule: &[ScheduledFault]| {
             names.iter().all(|name| schedule.iter().any(|fault| fault.kind == *name))
         };
-        let of_seed = |seed| {
-            nemesis::schedule::plan(&drawn, &Setting { seed, ..setting.clone() }, &[], self.case_quota())
-                .faults
-        };
+        let of_seed = |seed| self.forecast(&Setting { seed, ..setting.clone() }).faults;
         if fits(&self.schedule) || (0..SEEDS_TRIED).any(|seed| fits(&of_seed(seed))) {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use machine::disk::Promises;
 use machine::links::Distribution;
-use nemesis::schedule::{Interval, Quiet, Quorum};
+use nemesis::queue::{Interval, Quiet, Quorum};
 use serde::Serialize;
 use targets::maelstrom::topology::Topology;
 use workloads::kept::MOST_KEYS;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use formats::requirement::Requirement;
 use history::{NodeId, Role};
-use nemesis::schedule::Quorum;
+use nemesis::queue::Quorum;
 use nemesis::{Kind, Nemesis};
 use workloads::commands::Commands;
 
@@ -143,7 +143,7 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use nemesis::schedule::restarts_dependent;
+    use nemesis::queue::restarts_dependent;
 
     use super::*;
     use crate::plan::arguments::tests::plan_of;
@@ -219,9 +219,6 @@ mod tests {
                     "{options} {:?}",
                     plan.schedule
                 );
-
-                let extension = plan.extension_part(0, &[]).unwrap().faults;
-                assert!(!extension.iter().any(|fault| restarts(fault) || fault.duration >= LENGTH.into()));
             }
         }
     }

@@ -6,8 +6,9 @@ use std::str::FromStr;
 
 use anyhow::{Context, anyhow};
 use formats::origin::{Origin, Promise};
-use history::{Caveat, RunInfo, RunPaths, UpgradeInfo};
+use history::{Caveat, RunInfo, RunPaths, ScheduledFault, UpgradeInfo};
 use internal::faults::DeclaredFaults;
+use internal::situations::is_case;
 use nemesis::Nemesis;
 use targets::{Target, by_role};
 use workloads::{Feature, evidence};
@@ -17,7 +18,9 @@ use super::access::UNVERIFIED;
 use super::commands::CommandOptions;
 use super::options::is_links;
 use super::upgrade::anchored;
-use super::{Named, NodeCounts, Options, Plan, TypedOptions, containers, of_the_load, parse_nemeses};
+use super::{
+    Named, NodeCounts, Options, Plan, ScheduleKind, TypedOptions, containers, of_the_load, parse_nemeses,
+};
 use crate::exit::usage;
 use crate::recorded_claim;
 use crate::store::{Evidence, Record, RecordedOptions};
@@ -100,6 +103,7 @@ impl Plan {
             left_out: self.left_out.clone(),
             chosen_faults: self.chosen_faults.clone(),
             rotated_out: self.rotated_out.clone(),
+            is_from_seed: self.schedule_kind != ScheduleKind::Listed,
             typed: self.typed.0.clone(),
             omissions: self.omissions(),
             caveats: self.warnings().into_iter().map(|detail| Caveat::Remark { detail }).collect(),
@@ -118,7 +122,6 @@ impl Plan {
             .into_iter()
             .chain(self.no_case_warning())
             .chain(self.no_steps_warning())
-            .chain(self.rotation_warning())
             .collect()
     }
 
@@ -170,15 +173,11 @@ impl Plan {
             time_limit_ms: info.time_limit_ms,
             extend_ms: info.extend_ms.unwrap_or_default(),
             extended_ms: info.load_ms.map_or(0, |load| load.saturating_sub(info.time_limit_ms)),
-            repeated_cases: record
-                .begun_cases
-                .iter()
-                .filter_map(|at| Some(info.schedule.get(*at)?.seed))
-                .collect(),
             seed: info.seed,
             options,
             sweep: record.crashes,
-            schedule: of_the_load(info),
+            schedule: repeated_faults(record),
+            schedule_kind: if record.is_from_seed { ScheduleKind::Repeated } else { ScheduleKind::Listed },
             expect: parse(&info.expect).map_err(invalid)?,
             binary,
             upgrade_to: info.upgrade.as_ref().map(|upgrade| recorded_upgrade(record, upgrade)),
@@ -212,6 +211,17 @@ impl Plan {
         let unsent = is_declared.then(|| evidence::unsent(&*self.workload, self.target.offers()));
         Evidence { unsent: unsent.into_iter().flatten().map(str::to_owned).collect() }
     }
+}
+
+/// Earlier releases listed more generated scenarios than a run had time for. Only those that began are repeated.
+fn repeated_faults(record: &Record) -> Vec<ScheduledFault> {
+    let schedule = &record.info.schedule;
+    let begun = Vec::from_iter(record.begun_cases.iter().filter_map(|at| Some(schedule.get(*at)?.seed)));
+    let lists_spares = !record.is_from_seed && !begun.is_empty();
+
+    let mut faults = of_the_load(&record.info);
+    faults.retain(|fault| !lists_spares || !is_case(&fault.kind) || begun.contains(&fault.seed));
+    faults
 }
 
 /// The target of a run, by its description if it has one.

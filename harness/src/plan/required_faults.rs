@@ -1,17 +1,18 @@
 //! Gives the faults that the requirements of a plan need their place in the schedule, and their time in the load.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use formats::requirement::{Requirement, Victim};
-use nemesis::schedule::{self, CaseQuota, Obstacle, RequiredFault, Schedule, Setting};
+use nemesis::queue::{self, CaseQuota, Obstacle, RequiredFault, Setting};
 
-use super::Plan;
+use super::{Plan, ScheduleKind};
 
-/// The other faults get half of the time limit, but need no more than this time or so many election timeouts.
+/// The other faults get half of the time limit, but need no more than this time.
 const OTHERS_TIME: Duration = Duration::from_secs(15);
-const OTHERS_UNITS: u32 = 15;
 
-/// A time limit grows in steps of this length.
+/// A time limit grows up to this time, in steps of that length.
+const LONGEST_LOAD: Duration = Duration::from_hours(24);
 const TIME_STEP: Duration = Duration::from_secs(5);
 
 /// The fault that the planner has to place for a requirement. Random faults are enough for the others.
@@ -20,9 +21,9 @@ pub(super) fn required_fault(requirement: &Requirement) -> Option<RequiredFault>
         Requirement::Failover => Some(RequiredFault::Failover),
         Requirement::LongFault { faults, victim, limit_ms } => {
             let victim = match victim {
-                Victim::Any => schedule::Victim::Any,
-                Victim::Leader => schedule::Victim::Leader,
-                Victim::Node(node) => schedule::Victim::Node(node.clone()),
+                Victim::Any => queue::Victim::Any,
+                Victim::Leader => queue::Victim::Leader,
+                Victim::Node(node) => queue::Victim::Node(node.clone()),
             };
             Some(RequiredFault::Long {
                 faults: faults.clone(),
@@ -38,7 +39,7 @@ pub(super) fn required_fault(requirement: &Requirement) -> Option<RequiredFault>
 }
 
 impl Plan {
-    fn required_faults(&self) -> Vec<RequiredFault> {
+    pub(super) fn required_faults(&self) -> Vec<RequiredFault> {
         self.requirements().iter().filter_map(required_fault).collect()
     }
 
@@ -53,12 +54,12 @@ impl Plan {
 
     /// The load that has room for the required faults and the others, in whole seconds, if the plan has this time limit.
     fn needed_load(&self, setting: &Setting, time_limit: Duration) -> Duration {
-        let required = schedule::required_time(&self.drawn_faults(), setting, &self.required_faults());
+        let required = queue::required_time(&self.drawn_faults(), setting, &self.required_faults());
         if required.is_zero() {
             return required;
         }
 
-        let others = OTHERS_TIME.max(setting.election_timeout * OTHERS_UNITS).min(time_limit / 2);
+        let others = OTHERS_TIME.min(time_limit / 2);
         Duration::from_secs((required + others).as_secs_f64().ceil() as u64)
     }
 
@@ -67,76 +68,70 @@ impl Plan {
         Ok(self.needed_load(&self.setting()?, Duration::MAX))
     }
 
-    /// Raises a time limit that the user has left open to what the requirements need.
+    /// Raises a time limit that the user has left open to what the requirements and the dependent roles need.
     pub(super) fn take_needed_time(&mut self) -> anyhow::Result<()> {
         let setting = self.setting()?;
-        if self.needed_load(&setting, self.time_limit()) > self.time_limit() {
-            self.time_limit_ms = self.needed_load(&setting, Duration::MAX).as_millis() as u64;
+        let for_dependents = queue::dependents_time(&self.drawn_faults(), &setting);
+        let for_others = self.needed_load(&setting, Duration::MAX).max(OTHERS_TIME.min(self.time_limit()));
+
+        if self.needed_load(&setting, self.time_limit()) > self.time_limit() || !for_dependents.is_zero() {
+            let needed_s = (for_dependents + for_others).as_secs_f64().ceil() as u64;
+            self.time_limit_ms = self.time_limit_ms.max(needed_s * 1000);
         }
         Ok(())
     }
 
-    /// The shortest time limit, from the present one on, with room for every kind of fault and the compositions.
+    /// The shortest time limit, from the present one on, with room for every kind of fault. A load that waits for generated
+    /// scenarios has its extension for that too.
     pub(super) fn time_for_all_faults(&self) -> anyhow::Result<Duration> {
-        let required = self.required_faults();
-        let mut setting = self.setting()?;
+        let extend_ms = if self.min_cases() > 0 { self.extend_ms } else { 0 };
+        let mut plan = Self { extend_ms, extended_ms: 0, ..self.clone() };
         loop {
-            let lacking = schedule::plan(&self.drawn_faults(), &setting, &required, self.case_quota())
-                .lacking
-                .for_round;
-            if lacking.is_zero() {
-                return Ok(setting.time_limit);
+            let lacking = plan.forecast(&plan.setting()?).lacking;
+            if lacking.is_zero() || plan.time_limit() >= LONGEST_LOAD {
+                return Ok(plan.time_limit());
             }
-            setting.time_limit += TIME_STEP * lacking.div_duration_f64(TIME_STEP).ceil() as u32;
+            let steps = lacking.div_duration_f64(TIME_STEP).ceil() as u32;
+            plan.time_limit_ms += (TIME_STEP * steps).as_millis() as u64;
         }
     }
 
-    pub(super) fn rotation_warning(&self) -> Option<String> {
-        if self.rotated_out.is_empty() {
+    /// A sentence on these faults, which the load has no time for.
+    pub(crate) fn rotation_note(&self, faults: &[String]) -> Option<String> {
+        if faults.is_empty() {
             return None;
         }
-        let names = Vec::from_iter(self.rotated_out.iter().map(|name| format!("`{name}`"))).join(", ");
-        let needed = self.time_for_all_faults().ok()?.as_secs_f64().ceil();
-        let cure = match self.fault_timing().is_free() {
-            true => format!("--time-limit {needed}s has room for all"),
-            false => "a longer --time-limit has room for more".to_owned(),
+        let names = Vec::from_iter(faults.iter().map(|name| format!("`{name}`"))).join(", ");
+        let needed = self.time_for_all_faults().ok().filter(|needed| *needed > self.time_limit());
+        let cure = match needed {
+            Some(needed) => format!("--time-limit {}s has room for all", needed.as_secs_f64().ceil()),
+            None => "a longer --time-limit has room for more".to_owned(),
         };
-        Some(format!("Left out for lack of time: {names}. Other seeds leave out other faults, and {cure}."))
+        Some(format!("for lack of time: {names}. Other seeds leave out other faults, and {cure}."))
     }
 
-    /// The schedule, and the part of the extension that it uses for required and typed faults.
-    pub(super) fn planned(&self, setting: &Setting) -> (Schedule, Duration) {
-        let required = self.required_faults();
-        let longer_by = |time| {
-            let setting = Setting { time_limit: self.time_limit() + time, ..setting.clone() };
-            (schedule::plan(&self.drawn_faults(), &setting, &required, self.case_quota()), time)
-        };
-
+    /// The part of the extension that the required faults take in any case.
+    pub(super) fn borrowed_time(&self, setting: &Setting) -> Duration {
         let lacking = self.needed_load(setting, self.time_limit()).saturating_sub(self.time_limit());
-        let (schedule, used) = longer_by(lacking.min(Duration::from_millis(self.extend_ms)));
-        let is_in_vain = !used.is_zero() && schedule.unplaced.len() == required.len();
-        let (schedule, used) = if is_in_vain { longer_by(Duration::ZERO) } else { (schedule, used) };
+        let borrowed = lacking.min(Duration::from_millis(self.extend_ms));
 
-        // The other half is for what the run turns out to lack. A default extension may yet grow beyond the time limit.
-        let half = Duration::from_millis(self.extend_ms.min(self.time_limit_ms) / 2);
-        // Twice the time, because the fault-free times at both ends grow with a short load.
-        let lacking = Duration::from_secs((2 * schedule.lacking.for_kinds).as_secs_f64().ceil() as u64);
-        let wanted = half.min(used + lacking);
-        if setting.rotates || wanted <= used { (schedule, used) } else { longer_by(wanted) }
+        let is_in_vain = self.obstacles(setting, borrowed).len() == self.required_faults().len();
+        if is_in_vain { Duration::ZERO } else { borrowed }
     }
 
-    /// The requirements for which the planner has found no fault.
+    fn obstacles(&self, setting: &Setting, borrowed: Duration) -> BTreeMap<usize, Obstacle> {
+        let setting = Setting { time_limit: self.time_limit() + borrowed, ..setting.clone() };
+        queue::unplaced(&self.drawn_faults(), &setting, &self.required_faults())
+    }
+
+    /// The requirements for which the queue has no fault.
     pub(crate) fn unplaced(&self) -> Vec<(Requirement, Obstacle)> {
         let mut needing = self.requirements();
         needing.retain(|requirement| required_fault(requirement).is_some());
 
         let Some(Ok(setting)) = (!needing.is_empty()).then(|| self.setting()) else { return Vec::new() };
-        let (schedule, _) = self.planned(&setting);
-        schedule
-            .unplaced
-            .into_iter()
-            .map(|(position, obstacle)| (needing[position].clone(), obstacle))
-            .collect()
+        let obstacles = self.obstacles(&setting, self.borrowed_time(&setting));
+        obstacles.into_iter().map(|(position, obstacle)| (needing[position].clone(), obstacle)).collect()
     }
 
     /// What the user reads about the required faults before the run: lines with their first words.
@@ -160,7 +155,11 @@ impl Plan {
             ));
         }
 
-        if !setting.rotates && self.sweep.is_none() && !self.planned(&setting).0.lacking.for_kinds.is_zero() {
+        let left_out = self.rotation_note(&self.rotated_out);
+        notes.extend(left_out.map(|note| ("Warning", format!("Probably left out {note}"))));
+
+        let is_drawn = self.sweep.is_none() && self.schedule_kind == ScheduleKind::Forecast;
+        if !setting.rotates && is_drawn && !self.forecast(&setting).lacking.is_zero() {
             let needed = self.time_for_all_faults().unwrap_or_default().as_secs_f64().ceil();
             let note = format!(
                 "faults are shortened so far that the system may not notice them; use --time-limit {needed}s"
@@ -241,7 +240,7 @@ mod tests {
         ] {
             let (plan, _dir) = plan_with(keys, options);
             assert_eq!(
-                (plan.time_limit_ms > 30_000, plan.rotation_warning().is_some()),
+                (plan.time_limit_ms > 30_000, !plan.rotated_out.is_empty()),
                 (is_longer, rotates),
                 "{keys} {options}"
             );

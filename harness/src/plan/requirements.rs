@@ -35,9 +35,9 @@ impl Plan {
             time_limit_ms: _,
             extend_ms: _,
             extended_ms: _,
-            repeated_cases: _,
             seed: _,
             schedule: _,
+            schedule_kind: _,
             // Which build is tested. The fault `upgrade` stands for the second one.
             binary: _,
             upgrade_to: _,

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use formats::scenarios::{Cause, PlannedSituation, Reason};
 use internal::lists::distinct;
 use nemesis::situations::{self, INTERRUPTED_RECOVERY, Obstacle, RECOVERY_STEP};
-use nemesis::{Kind, Nemesis, schedule};
+use nemesis::{Kind, Nemesis, queue};
 
 use super::faults::every_fault;
 use super::machine::Mechanism;
@@ -16,15 +16,16 @@ use crate::spelling;
 
 /// A shorter load needs all its time to cover the random faults.
 const SHORTEST_LOAD: Duration = Duration::from_secs(20);
-/// The default shares in percent, each for loads of at least so many election timeouts.
-const SHARES: &[(u32, u32)] = &[(50, 100), (35, 25)];
-/// The same for one or two nodes, which have few cases.
-const SHARES_OF_FEW_NODES: &[(u32, u32)] = &[(20, 25)];
+/// The default share in percent, and that of one or two nodes, which have few cases.
+const SHARE: u32 = 50;
+const SHARE_OF_FEW_NODES: u32 = 20;
 /// The cases that a run completes if the user has not limited its time.
 const MIN_CASES: u32 = 3;
-/// The default extension of such a run, in election timeouts for each role, and its limit.
+/// The default extension of such a run, in election timeouts for each role. It is cut to this time, but not below the
+/// election timeouts that six faults and three scenarios take.
 const EXTENSION_UNITS: u32 = 100;
 const EXTENSION_LIMIT: Duration = Duration::from_secs(180);
+const LEAST_EXTENSION_UNITS: u32 = 25;
 
 /// What the user has left to the defaults.
 #[derive(Clone, Copy)]
@@ -59,21 +60,38 @@ pub(super) fn scheduled(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
     if open.time_limit {
         plan.take_needed_time()?;
     }
+    let mut plan = with_default_times(plan, open)?;
+    check_only_situation(&plan).map_err(usage)?;
+    if plan.has_cases() {
+        return Ok(plan);
+    }
+
+    // A default that yields nothing deserves no warning. The report says why there is no case.
+    let defaults = (plan.options.situations, plan.options.min_cases);
+    plan.options.situations = typed.situations.or(plan.options.situations.map(|_| 0));
+    plan.options.min_cases = typed.min_cases;
+    if defaults == (plan.options.situations, plan.options.min_cases) {
+        Ok(plan)
+    } else {
+        with_default_times(plan, open)
+    }
+}
+
+/// The plan with its forecast, and with the time limit and the extension that the user has left open.
+fn with_default_times(mut plan: Plan, open: Open) -> anyhow::Result<Plan> {
+    let extend = |plan: &mut Plan| {
+        let for_commands = if open.time_limit { plan.extension_for_commands() } else { Duration::ZERO };
+        if open.extension {
+            plan.extend_ms = plan.default_extend_ms().max(for_commands.as_millis() as u64);
+        }
+    };
+
+    extend(&mut plan);
     if open.time_for_faults {
         plan.time_limit_ms = plan.time_for_all_faults()?.as_millis() as u64;
+        extend(&mut plan);
     }
-    let mut plan = plan.with_schedule()?;
-    check_only_situation(&plan).map_err(usage)?;
-    if !plan.has_cases() {
-        // A default that yields nothing deserves no warning. The report says why there is no case.
-        plan.options.situations = typed.situations.or(plan.options.situations.map(|_| 0));
-        plan.options.min_cases = typed.min_cases;
-    }
-    if open.extension {
-        let for_commands = if open.time_limit { plan.extension_for_commands() } else { Duration::ZERO };
-        plan.extend_ms = plan.default_extend_ms().max(for_commands.as_millis() as u64);
-    }
-    Ok(plan)
+    plan.with_schedule()
 }
 
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
@@ -101,9 +119,9 @@ impl Plan {
     pub(super) fn default_extend_ms(&self) -> u64 {
         // After an election, the other roles have to find the new leader before the system serves.
         let units = EXTENSION_UNITS * self.roles().all().len() as u32;
-        let for_cases = (self.target.election_timeout() * units).min(EXTENSION_LIMIT);
-        let waits_for_cases = self.has_cases() && self.min_cases() > 0;
-        self.time_limit_ms.max(if waits_for_cases { for_cases.as_secs() * 1000 } else { 0 })
+        let unit = self.target.election_timeout();
+        let for_cases = (unit * units).min(EXTENSION_LIMIT).max(unit * LEAST_EXTENSION_UNITS);
+        self.time_limit_ms.max(if self.min_cases() > 0 { for_cases.as_secs() * 1000 } else { 0 })
     }
 
     /// Whether generated scenarios are to wait for file steps even if no fault needs a simulated disk.
@@ -174,15 +192,13 @@ fn default_share(plan: &Plan) -> Option<u32> {
         && plan.time_limit() >= SHORTEST_LOAD;
 
     let nodes = plan.setting().map_or(plan.nodes.len(), |setting| situations::role(&setting).nodes.len());
-    let shares = match nodes {
+    let share = match nodes {
         // An explicit interval means that the system needs this time between two faults.
-        _ if plan.options.nemesis_interval.is_some() => &[],
-        ..3 => SHARES_OF_FEW_NODES,
-        _ => SHARES,
+        _ if plan.options.nemesis_interval.is_some() => 0,
+        ..3 => SHARE_OF_FEW_NODES,
+        _ => SHARE,
     };
-    let fitting =
-        shares.iter().find(|(_, units)| plan.time_limit() >= plan.target.election_timeout() * *units);
-    is_meant.then(|| fitting.map_or(0, |(percent, _)| *percent))
+    is_meant.then_some(share)
 }
 
 /// Every situation with the number of its cases, for the report.
@@ -220,7 +236,7 @@ impl Plan {
     }
 }
 
-fn reason(obstacle: Obstacle, plan: &Plan, setting: &schedule::Setting, survived: &[Nemesis]) -> Reason {
+fn reason(obstacle: Obstacle, plan: &Plan, setting: &queue::Setting, survived: &[Nemesis]) -> Reason {
     let role = situations::role(setting);
     let nodes = role.nodes.len();
     let subject = match role.name.as_str() {

@@ -8,7 +8,7 @@ use checker::{Claim, Expect};
 use clap::Arg;
 use internal::crash::Crash;
 use machine::disk::Promises;
-use nemesis::schedule::Quorum;
+use nemesis::queue::Quorum;
 use nemesis::{Kind, Nemesis};
 use targets::{Node, Target};
 use workloads::{Feature, Workload};

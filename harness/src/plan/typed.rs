@@ -4,7 +4,7 @@
 //! apply are [rejected](super::applicable), and faults, `--vary` and `--availability` are [required](super::requirements).
 
 use checker::Claim;
-use nemesis::schedule::Quorum;
+use nemesis::queue::Quorum;
 use workloads::{Feature, Reads};
 
 use super::sweep::SweepArguments;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use history::{NodeId, ScheduledFault};
 use machine::process::Age;
-use nemesis::schedule::Quorum;
+use nemesis::queue::Quorum;
 use nemesis::{Kind, Nemesis, UpgradePasses};
 use targets::{Executable, Node, Target, by_role};
 
@@ -156,27 +156,22 @@ impl Plan {
         self.nemesis.iter().filter(is_drawn).cloned().collect()
     }
 
-    /// Begins the schedule with a time for writing and the upgrade. Returns how much longer the load has to be for that.
-    pub(super) fn schedule_upgrade(&mut self) -> Duration {
-        if !self.upgrades_once() {
-            return Duration::ZERO;
-        }
-
+    /// How long the baseline has the load for itself. The load is longer by that time.
+    pub(super) fn time_before_upgrade(&self) -> Duration {
         let writing =
             Duration::from_millis(self.time_limit_ms / u64::from(WRITING_SHARE)).min(LONGEST_WRITING);
-        self.schedule.iter_mut().for_each(|fault| fault.at = fault.at + writing.into());
+        if self.upgrades_once() { writing } else { Duration::ZERO }
+    }
 
-        // The faults that begin in this time overlap it.
+    pub(super) fn upgrade_fault(&self) -> Option<ScheduledFault> {
         let usual = self.target.election_timeout() * NODE_UNITS * self.nodes.len() as u32;
-        let upgrade = ScheduledFault {
-            at: writing.into(),
-            duration: usual.min(writing * 2).into(),
+        self.upgrades_once().then(|| ScheduledFault {
+            at: Duration::ZERO.into(),
+            duration: usual.min(self.time_before_upgrade() * 2).into(),
             kind: Kind::Upgrade.to_string(),
             selector: "all".to_owned(),
             seed: self.seed,
-        };
-        self.schedule.insert(0, upgrade);
-        writing
+        })
     }
 
     pub(crate) fn upgrade_passes(&self) -> UpgradePasses {

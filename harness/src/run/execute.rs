@@ -18,19 +18,19 @@ use anyhow::{Context, bail};
 use formats::requirement::{Step, StepEnd};
 use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
-use internal::situations::is_case;
 use machine::EventSink;
-use nemesis::runner::Cases;
+use nemesis::queue::{Examined, Status};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use self::faults::RunningNemesis;
+use self::faults::{Injected, QueueOfLoad, RunningNemesis};
 use self::inspection::Inspection;
 use self::recording::Recording;
-use super::extension_ends::{Deadline, Ends};
+use super::extension_ends::{Deadline, Ends, Silence};
 use super::load_extension::Extension;
+use super::load_progress::LoadTimes;
 use super::many_keys::{self, Filled};
 use super::phase::{CutOff, Phases};
 use super::scenario_client::ScenarioClient;
@@ -126,7 +126,6 @@ struct EndedLoad {
     /// How long it would have lasted without an extension.
     planned: Duration,
     is_extended: bool,
-    cases: Cases,
     nemesis: RunningNemesis,
     /// One task, in a set so that it is aborted with a phase that is cut off.
     workers: JoinSet<anyhow::Result<u64>>,
@@ -178,7 +177,7 @@ impl Run<'_> {
         *self.cluster.key_client.lock() = Some(Arc::<ScenarioClient>::downgrade(&scenario_client));
 
         let deadline = self.deadline(start, &load, filled);
-        let ends = Ends::new(SoFar::for_extension(self.plan, self.paths), deadline);
+        let ends = Ends::new(SoFar::for_extension(self.plan, self.paths), deadline, self.silence());
         let ended = self.apply_load(&load, &reach, ends).await?;
         let used = self.heal(ended, &reach, &baseline.inspection, stalls).await;
         scenario_client.close().await;
@@ -288,6 +287,16 @@ impl Run<'_> {
         })
     }
 
+    fn silence(&self) -> Option<Silence> {
+        self.commands.is_none().then(|| Silence {
+            served: self.recorder.counts.served.clone(),
+            clock: self.recorder.clock,
+            since: self.recorder.clock.now(),
+            limit: self.plan.recovery_limit(),
+            has_faults: !self.plan.nemesis.is_empty(),
+        })
+    }
+
     /// Runs clients and nemesis concurrently, until the time is over or something stops the run.
     async fn apply_load(
         &self,
@@ -302,16 +311,28 @@ impl Run<'_> {
         let test = paced.and_then(|commands| commands.duration());
         test.inspect(|test| plan.fit_to_test(*test));
         plan.pacing_note(test).inspect(|note| progress.line("Planned", note));
-        let expected = test.map_or(plan.load_time(), |test| plan.expected_load(test));
+        let times = LoadTimes {
+            expected: test.map_or_else(|| plan.expected_load_time(), |test| plan.expected_load(test)),
+            latest: plan.latest_load_end(),
+            closing: plan.closing_time(),
+        };
+        let waits_for_file_steps =
+            plan.has_cases() && plan.queue(Duration::ZERO)?.0.may_wait_for_file_steps();
 
         recorder.phase(RunPhase::Load).await;
         // The nemesis starts later, and its first fault may need to know the links with traffic.
         self.cluster.links.begin_load();
-        if plan.schedule.iter().any(|fault| is_case(&fault.kind) && nemesis::scripts::needs_disks(fault)) {
+        if waits_for_file_steps {
             self.cluster.processes.show_files_to(self.cluster.links.tap());
         }
         let begin = Instant::now();
-        let shown = tokio::spawn(load_progress::show(self.progress.clone(), self.recorder.clone(), expected));
+        let (awaited, shown_wait) = watch::channel(None);
+        let shown = tokio::spawn(load_progress::show(
+            self.progress.clone(),
+            self.recorder.clone(),
+            times,
+            shown_wait,
+        ));
 
         let (workers, delay) = match &self.commands {
             Some(commands) => {
@@ -329,16 +350,27 @@ impl Run<'_> {
         let plan = plan.delayed(delay);
         let planned = plan.load_time();
 
-        // A load that has not covered enough at its planned end goes on, and asks the nemesis for more faults.
-        let cases = Cases::new(&plan.schedule, plan.min_cases(), &plan.repeated_cases);
+        // A load that has not covered enough at its planned end goes on, and asks the queue for more faults.
+        let (status, of_queue) = watch::channel(Status::default());
         let mut extension =
-            Extension::new(&plan, begin, self.record, paths, progress, cases.clone(), reach.clone());
+            Extension::new(&plan, begin, self.record, paths, progress, (of_queue, awaited), reach.clone());
         paced.inspect(|commands| extension.wait_for_executions(commands.pacing.clone(), &plan, test));
-        let nemesis = self.start_nemesis(plan, load, begin, cases.clone(), extension.unmet());
 
+        let (queue, delay) = plan.queue(delay)?;
+        let (questions, mut asked) = mpsc::channel(1);
+        let of_load = QueueOfLoad { queue, begin, delay, lack: extension.lack(), status, questions };
+        let nemesis = self.start_nemesis(&plan, load, of_load);
+
+        let answer = async {
+            while let Some((_after, answer)) = asked.recv().await {
+                _ = answer.send(Examined { serves: true, needs_restart: false });
+            }
+            std::future::pending().await
+        };
         tokio::select! {
             () = extension.over(ends) => stop.request(Reason::LoadComplete),
             () = stop.load_over() => {}
+            () = answer => {}
         }
         let lasted = begin.elapsed();
         shown.abort();
@@ -349,7 +381,7 @@ impl Run<'_> {
             progress.line("Violated", "found a violation; healing, then checking the whole run");
             recorder.run_event(RunEvent::FailedFast { time: recorder.clock.now() }).await;
         }
-        Ok(EndedLoad { lasted, planned, is_extended: extension.is_extended(), cases, nemesis, workers })
+        Ok(EndedLoad { lasted, planned, is_extended: extension.is_extended(), nemesis, workers })
     }
 
     /// Ends all faults, waits for the last requests, and makes the last restart. Returns how many templates the
@@ -368,7 +400,8 @@ impl Run<'_> {
         let stopped = self.stop_nemesis(ended.nemesis).await;
         if stopped.is_err() && stop.has(Reason::Reproduced) {
             // An attempt of --shrink ends here, and the search needs the time of its load.
-            self.record_load(planned_part, self.plan.schedule.clone(), &ended.cases, None)?;
+            let planned = Injected { schedule: self.plan.schedule.clone(), ..Injected::default() };
+            self.record_load(planned_part, &planned, None)?;
         }
         let mut injected = stopped?;
         self.commands.iter().for_each(|commands| commands.all_healed());
@@ -402,8 +435,8 @@ impl Run<'_> {
         let is_idle = self.commands.as_ref().is_some_and(|commands| commands.pacing.has_only_been_silent());
         reach.report(self.sink, can_be_valid && !is_idle);
 
-        self.report_cases(&ended.cases);
-        self.record_load(lasted, injected.schedule, &ended.cases, hits)?;
+        self.report_left_out(&injected);
+        self.record_load(lasted, &injected, hits)?;
         if let Some(first) = injected.unhealed.first() {
             bail!("not everything could be healed: {first}");
         }

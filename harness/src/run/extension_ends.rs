@@ -1,9 +1,12 @@
-//! Why a load is not extended although it has not covered enough: it has a violation, or the rest of the run needs the time.
+//! Why a load is not extended although it has not covered enough: it has a violation, nothing is served, or the rest of the run
+//! needs the time.
 //!
 //! A campaign stops its runs when its budget is over. A run that is stopped in its final reads has shown nothing about lost writes.
 
 use std::time::Duration;
 
+use history::{Clock, Nanos};
+use nemesis::runner::Served;
 use tokio::time::Instant;
 
 use super::watcher::SoFar;
@@ -31,22 +34,47 @@ impl Deadline<'_> {
     }
 }
 
+/// Tells whether the system has stopped serving the clients.
+pub(super) struct Silence {
+    pub(super) served: Served,
+    pub(super) clock: Clock,
+    /// The start of the load.
+    pub(super) since: Nanos,
+    /// The time to recover.
+    pub(super) limit: Duration,
+    pub(super) has_faults: bool,
+}
+
+impl Silence {
+    /// One step may take the service away for long, so a silence counts only if it began before `unexplained_before`.
+    fn lasts(&self, now: Instant, unexplained_before: Option<Instant>) -> bool {
+        let last_success = Instant::from(self.clock.instant(self.served.time().max(self.since)));
+        let is_unexplained = !self.has_faults || unexplained_before > Some(last_success);
+        is_unexplained && now > last_success + self.limit
+    }
+}
+
 pub(super) struct Ends<'a> {
     so_far: SoFar,
     deadline: Option<Deadline<'a>>,
+    /// `None` for test commands, which have their own limits.
+    silence: Option<Silence>,
     next_check: Instant,
 }
 
 impl<'a> Ends<'a> {
-    pub(super) fn new(so_far: SoFar, deadline: Option<Deadline<'a>>) -> Self {
-        Self { so_far, deadline, next_check: Instant::now() }
+    pub(super) fn new(so_far: SoFar, deadline: Option<Deadline<'a>>, silence: Option<Silence>) -> Self {
+        Self { so_far, deadline, silence, next_check: Instant::now() }
     }
 
     /// A clause, if the load has to end now.
-    pub(super) async fn reason(&mut self) -> Option<&'static str> {
+    pub(super) async fn reason(&mut self, unexplained_before: Option<Instant>) -> Option<&'static str> {
         let now = Instant::now();
         if self.deadline.as_ref().is_some_and(|deadline| deadline.is_near(now)) {
             return Some("the final reads need the rest of the campaign's time");
+        }
+        if self.silence.as_ref().is_some_and(|silence| silence.lasts(now, unexplained_before)) {
+            return Some("no client is served");
         }
         if now < self.next_check {
             return None;

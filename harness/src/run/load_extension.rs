@@ -1,5 +1,5 @@
-//! The end of a load. If the run has not covered enough after the planned time, the load is extended until it has, at most by
-//! `--extend`. The same holds for generated scenarios that have to be completed, and for the executions of a slow test.
+//! The end of a load. After its planned time it is extended, at most by `--extend`, until it has covered enough and the queue
+//! has no step left that it needs. The same holds for the executions of a slow test.
 //!
 //! The requirements of the plan are assessed by the code that makes the verdict, from the files that the run writes. Each event
 //! of the history is read once. [`Ends`] has the reasons to stop before that.
@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use checker::{Assessed, Assessment, Measured, Need};
 use formats::requirement::Requirement;
 use history::operation::Pairing;
 use history::{FaultPhase, RunEvent, RunInfo, RunPaths, read_run_events};
-use nemesis::runner::Cases;
+use nemesis::queue::{Lack, Status};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -24,7 +23,7 @@ use super::extension_ends::Ends;
 use crate::cluster::reach::Reach;
 use crate::judge::requirements::{counted, of_faults};
 use crate::load::commands::Pacing;
-use crate::plan::{Plan, TIME_FOR_CHOSEN_FAULTS, WANTED_REPLY_FAULTS};
+use crate::plan::{Plan, TIME_FOR_CHOSEN_FAULTS, WANTED_REPLY_FAULTS, lack_of};
 use crate::progress::Progress;
 use crate::store::Record;
 
@@ -41,19 +40,17 @@ const UNNOTICED_FAULTS: u64 = 3;
 /// The most executions from one fault to the next: under it, too early, without faults, too short, and under the next.
 const EXECUTIONS_PER_FAULT: u32 = 5;
 
-/// A break has the clause of [`Ends::reason`].
-type Ended = ControlFlow<&'static str>;
-
 pub(super) struct Extension {
-    /// `None` while it measures.
+    /// `None` while it measures, and once the load has covered enough.
     meter: Option<CoverageMeter>,
     progress: Progress,
     end: Instant,
     limit: Duration,
-    cases: Cases,
-    min_cases: usize,
-    /// What the latest measurement has found missing, for the nemesis.
-    unmet: watch::Sender<Option<Vec<Requirement>>>,
+    queue: watch::Receiver<Status>,
+    /// What the latest measurement has found missing, for the queue.
+    lack: watch::Sender<Option<Lack>>,
+    /// What the load waits for, for the progress line.
+    awaited: watch::Sender<Option<String>>,
     is_extended: bool,
     executions: Option<Executions>,
 }
@@ -83,7 +80,7 @@ impl Extension {
         record: &Record,
         paths: &RunPaths,
         progress: &Progress,
-        cases: Cases,
+        (queue, awaited): (watch::Receiver<Status>, watch::Sender<Option<String>>),
         reach: Arc<Reach>,
     ) -> Self {
         // More time helps neither the phases after the load, nor a fault for which the planner has no place.
@@ -105,9 +102,9 @@ impl Extension {
             progress: progress.clone(),
             end: begin + plan.load_time(),
             limit: plan.extension(),
-            cases,
-            min_cases: plan.min_cases(),
-            unmet: watch::Sender::new(None),
+            queue,
+            lack: watch::Sender::new(None),
+            awaited,
             is_extended: false,
             executions: None,
         }
@@ -124,8 +121,8 @@ impl Extension {
         });
     }
 
-    pub(super) fn unmet(&self) -> watch::Receiver<Option<Vec<Requirement>>> {
-        self.unmet.subscribe()
+    pub(super) fn lack(&self) -> watch::Receiver<Option<Lack>> {
+        self.lack.subscribe()
     }
 
     pub(super) fn is_extended(&self) -> bool {
@@ -139,69 +136,50 @@ impl Extension {
         }
         sleep_until(self.end.checked_sub(AHEAD).unwrap_or(self.end)).await;
 
-        let mut ended = self.until_covered(&mut ends).await;
-        self.unmet.send_replace(None);
-        if ended.is_continue() {
-            ended = self.until_cases_settle(&mut ends).await;
-        }
-
-        if let Break(why) = ended {
-            self.progress.line("Ending", &format!("the load without all that it should show, because {why}"));
-        }
-    }
-
-    async fn until_cases_settle(&mut self, ends: &mut Ends<'_>) -> Ended {
         let latest = self.end + self.limit;
-        let mut is_announced = false;
-
-        while self.cases.are_pending() && Instant::now() < latest {
-            ends.reason().await.map_or(Continue(()), Break)?;
-            if !std::mem::replace(&mut is_announced, true) {
-                self.extend(&match (self.cases.completed(), self.min_cases) {
-                    (completed, least) if completed < least => {
-                        format!("only {completed} of {least} generated scenarios completed")
-                    }
-                    _ => "a generated scenario of the repeated run is not over".to_owned(),
-                });
-            }
-
-            if timeout_at(latest.min(Instant::now() + PERIOD), self.cases.settled()).await.is_ok() {
-                break;
-            }
-        }
-        Continue(())
-    }
-
-    async fn until_covered(&mut self, ends: &mut Ends<'_>) -> Ended {
-        let latest = self.end + self.limit;
-        while Instant::now() < latest
-            && let Some(mut meter) = self.meter.take()
-        {
-            let start = Instant::now();
-            meter.ignores_chosen =
-                self.executions.as_ref().is_some_and(|own| start + AHEAD >= own.end_for_chosen_faults);
-            let measured = tokio::task::spawn_blocking(move || (meter.shortfall(), meter)).await;
+        while Instant::now() < latest {
+            let start = Instant::now().max(self.end);
+            let shortfall = self.measure().await;
             let pause = PERIOD.max(PERIOD_SHARE * start.elapsed());
             sleep_until(self.end).await;
 
-            // A file that cannot be read ends the extension; the check after the run reports it.
-            let Ok((Ok(shortfall), meter)) = measured else { break };
-            let Some(shortfall) = self.with_executions(shortfall) else { break };
-            self.meter = Some(meter);
-            ends.reason().await.map_or(Continue(()), Break)?;
+            let status = self.queue.borrow().clone();
+            let is_in_vain = self.executions.as_ref().is_some_and(Executions::is_in_vain);
+            let need = status.need.filter(|_| !is_in_vain);
+            let Some(why) = need.or(shortfall.as_ref().map(|shortfall| shortfall.first.clone())) else {
+                break;
+            };
 
-            if !self.is_extended {
-                self.extend(&shortfall.first);
+            if let Some(reason) = ends.reason(status.unexplained_before).await {
+                self.progress
+                    .line("Ending", &format!("the load without all that it should show, because {reason}"));
+                break;
             }
-            self.unmet.send_replace(Some(shortfall.for_faults));
+            self.extend(why);
+            self.lack.send_replace(shortfall.map(|shortfall| lack_of(&shortfall.for_faults)));
 
-            // The faults of an extension follow the cases. The verdict needs them, and cases only add to its worth.
-            if Instant::now() >= self.end + self.limit / 2 {
-                self.cases.give_up();
-            }
-            sleep_until((Instant::now() + pause).min(latest)).await;
+            let next = latest.min(Instant::now() + pause);
+            let is_covered = self.meter.is_none();
+            _ = timeout_at(next, self.queue.wait_for(|status| is_covered && status.need.is_none())).await;
         }
-        Continue(())
+        self.lack.send_replace(None);
+    }
+
+    /// What the load has not shown yet. Coverage never decreases, so nothing is measured after the first `None`.
+    async fn measure(&mut self) -> Option<Shortfall> {
+        let mut meter = self.meter.take()?;
+        let now = Instant::now();
+        meter.ignores_chosen =
+            self.executions.as_ref().is_some_and(|own| now + AHEAD >= own.end_for_chosen_faults);
+
+        // A file that cannot be read ends the extension; the check after the run reports it.
+        let (shortfall, meter) =
+            tokio::task::spawn_blocking(move || (meter.shortfall(), meter)).await.ok()?;
+        sleep_until(self.end).await;
+
+        let shortfall = self.with_executions(shortfall.ok()?)?;
+        self.meter = Some(meter);
+        Some(shortfall)
     }
 
     fn with_executions(&self, measured: Option<Shortfall>) -> Option<Shortfall> {
@@ -214,13 +192,14 @@ impl Extension {
         (!executions.is_in_vain()).then_some(Shortfall { first, for_faults })
     }
 
-    fn extend(&mut self, why: &str) {
+    fn extend(&mut self, why: String) {
         let limit = self.limit.as_secs_f64();
-        if Instant::now() < self.end + self.limit {
+        if !self.is_extended && Instant::now() < self.end + self.limit {
             self.progress
                 .line("Extending", &format!("{why}; extending the load by at most {limit} s (--extend)"));
         }
         self.is_extended = true;
+        self.awaited.send_replace(Some(why));
     }
 }
 
@@ -484,15 +463,15 @@ mod tests {
         assert_eq!(found(&mut recording.meter(1)), [FIRST_EVENTS as u64, 1]);
     }
 
-    fn extension(meter: CoverageMeter, cases: Cases) -> Extension {
+    fn extension(meter: CoverageMeter, queue: watch::Receiver<Status>) -> Extension {
         Extension {
             meter: Some(meter),
             progress: Progress::silent(),
             end: Instant::now(),
             limit: Duration::from_secs(3600),
-            cases,
-            min_cases: 1,
-            unmet: watch::Sender::new(None),
+            queue,
+            lack: watch::Sender::new(None),
+            awaited: watch::Sender::new(None),
             is_extended: false,
             executions: None,
         }
@@ -503,11 +482,12 @@ mod tests {
         let mut recording = Recording::start();
         let text = recording.operations("read", 19) + &recording.operations("write", 1);
         recording.write(&text);
-        let mut extension = extension(recording.meter(20), Cases::default());
-        let mut missing = extension.unmet();
+        let status = watch::Sender::default();
+        let mut extension = extension(recording.meter(20), status.subscribe());
+        let mut missing = extension.lack();
 
         let so_far = SoFar::for_extension(&plan_of("").unwrap(), &RunPaths::new(recording.dir.path()));
-        let over = tokio::spawn(async move { extension.over(Ends::new(so_far, None)).await });
+        let over = tokio::spawn(async move { extension.over(Ends::new(so_far, None, None)).await });
         for _measurement in 0..2 {
             missing.changed().await.unwrap();
             assert!(missing.borrow_and_update().is_some() && !over.is_finished());

@@ -1,17 +1,41 @@
-//! The progress line during the load: time, operations and active faults.
+//! The progress line during the load: the time of the run, operations, active faults, and what the load waits for.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use internal::text::count;
+use tokio::sync::watch;
 
 use crate::progress::Progress;
 use crate::recorder::{LiveCounts, Recorder};
 
-/// Shows the load until the task is aborted.
-pub(super) async fn show(progress: Progress, recorder: Recorder, limit: Duration) {
-    let start = recorder.clock.now();
-    let limit = limit.as_secs_f64();
+/// The times of a load that has just begun.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LoadTimes {
+    pub(super) expected: Duration,
+    pub(super) latest: Duration,
+    /// What the run usually takes after its load.
+    pub(super) closing: Duration,
+}
+
+impl LoadTimes {
+    /// The expected end of the run, from the start of the load. Once the load is overdue, only its limit is known.
+    fn end_of_run(self, elapsed: Duration) -> Duration {
+        self.closing + if elapsed <= self.expected + OVERDUE { self.expected } else { self.latest }
+    }
+}
+
+/// A load is overdue so long after its expected end.
+const OVERDUE: Duration = Duration::from_secs(1);
+
+/// Shows the load until the task is aborted. `awaited` has a clause while the load is extended.
+pub(super) async fn show(
+    progress: Progress,
+    recorder: Recorder,
+    times: LoadTimes,
+    awaited: watch::Receiver<Option<String>>,
+) {
+    let start = Duration::from(recorder.clock.now());
 
     // The first tick is immediate.
     let mut ticks = tokio::time::interval(progress.period());
@@ -20,9 +44,13 @@ pub(super) async fn show(progress: Progress, recorder: Recorder, limit: Duration
     loop {
         ticks.tick().await;
 
-        let elapsed = (recorder.clock.now() - start).as_secs_f64();
+        let now = Duration::from(recorder.clock.now());
+        let end = (start + times.end_of_run(now - start)).as_secs_f64().ceil();
         let counted = counted(&recorder.counts);
-        let text = format!("{elapsed:>5.1}/{limit} s  {counted}{}", progress.active_faults());
+        let awaited = awaited.borrow().as_ref().map(|clause| format!("  ({clause})")).unwrap_or_default();
+
+        let text =
+            format!("{:>5.1}/{end} s  {counted}{awaited}{}", now.as_secs_f64(), progress.active_faults());
         progress.update("Running", &text);
     }
 }

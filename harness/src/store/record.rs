@@ -108,6 +108,10 @@ pub struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) rotated_out: Vec<String>,
 
+    /// Whether the seed gives the steps of the schedule. Those of `--resolved`, `--shrink` and earlier releases it does not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_from_seed: bool,
+
     /// The typed options that the verdict names if they fall short.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) typed: Vec<TypedOption>,

@@ -1,4 +1,4 @@
-//! Executes a schedule: every fault at its time, each with evidence, and none left at the end.
+//! Carries out faults: each at its time, with evidence, and none left at the end.
 //!
 //! Faults are resolved, injected and verified one at a time; afterwards they overlap. Overlapping faults add up: a link
 //! opens when the last fault that holds it is healed, a paused node can be killed, and a restart and a pause of the
@@ -10,11 +10,10 @@
 //!
 //! The runner makes no verdict: `Record` goes through the life cycle of one fault, and records each step as an event.
 
-mod cases;
 mod catch;
-mod gate;
+mod injector;
 mod lines;
-mod progress;
+mod stopping;
 mod waiting;
 
 use std::sync::Arc;
@@ -22,25 +21,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use history::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent, ScheduledFault};
-use internal::situations::is_case;
-use tokio::sync::{Mutex, MutexGuard, mpsc, oneshot, watch};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::{Mutex, MutexGuard, mpsc, watch};
+use tokio::time::Instant;
 
-pub use self::cases::Cases;
-pub use self::gate::Gate;
-pub use self::progress::LoadProgress;
-use machine::links::{FaultId, audit_until};
+pub use self::injector::{Injector, Outcome, Part, Summary, run};
+use machine::EventSink;
+use machine::links::FaultId;
 use machine::process::Removal;
-use machine::{Answer, EventSink};
 
-use self::progress::Pace;
 use self::waiting::Waiting;
 use crate::faults::fault::{Action, Activity, Fault, FaultError, Request, Scope};
 use crate::faults::hits::{Hits, Touched};
 use crate::faults::network::traffic;
 use crate::faults::process::grace;
-use crate::faults::recovery::heal_everything;
 use crate::faults::trigger::Trap;
 use crate::setting::Visit;
 use crate::terms::quorum::{is_idle, is_undisturbed, leader_beside, leaders_near, quorum_is_left_after};
@@ -55,23 +48,17 @@ const LEADER_INTERVAL: Duration = Duration::from_millis(50);
 /// A fault that waits for a trigger is active for at least this part of its time.
 const WAIT_SHARE: u32 = 4;
 
-/// What a schedule respects while it is executed.
+/// What faults respect while they are carried out.
 #[derive(Debug, Clone, Default)]
 pub struct Rules {
     /// Whether faults may take the majority away.
     pub quorum: Quorum,
     /// The end of the last operation that succeeded; `None` if faults last as planned although no client is served.
     pub served: Option<Served>,
-    /// `None` if steps keep their times, whether or not the system serves.
-    pub progress: Option<LoadProgress>,
-    /// Takes the place of `progress`, and has no limit: a step waits for it until the load is over.
-    pub gate: Option<Arc<dyn Gate>>,
     /// While this is set, active faults are healed and others are skipped.
     pub is_suspended: Option<watch::Receiver<bool>>,
     /// Whether the schedule has times that must stay free of faults, so that none may end later than planned.
     pub has_quiet_times: bool,
-    /// Which generated scenarios may outlast their window; `None` if none may.
-    pub cases: Option<Cases>,
 }
 
 /// The time at which a client was last served. Clones share it.
@@ -84,92 +71,9 @@ impl Served {
         self.0.fetch_max(time.0, Ordering::Relaxed);
     }
 
-    fn time(&self) -> Nanos {
+    pub fn time(&self) -> Nanos {
         Nanos(self.0.load(Ordering::Relaxed))
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Summary {
-    /// What could not be healed at the end. Empty when the cluster is whole.
-    pub unhealed: Vec<String>,
-    /// The number of faults of the schedule that were started.
-    pub begun: usize,
-    pub hits: Hits,
-}
-
-/// A schedule; or the rest of one, for a load that lasts longer than planned.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Part<'a> {
-    pub schedule: &'a [ScheduledFault],
-    /// The number of its faults that were executed before.
-    pub done: usize,
-    /// The time since the schedule started.
-    pub elapsed: Duration,
-}
-
-/// Executes a schedule until it is over or `stop` becomes true. Then heals everything and verifies that. Faults that the rules
-/// forbid at the moment of their injection are skipped. Of a rest, faults whose time has not come when it is stopped are not
-/// recorded: they were planned in case the load lasts that long.
-pub fn run<'a>(
-    Part { schedule, done, elapsed }: Part<'a>,
-    cluster: Arc<dyn Cluster>,
-    sink: EventSink,
-    stop: watch::Receiver<bool>,
-    rules: Rules,
-) -> Answer<'a, Summary> {
-    let (injection, early_heal) = (Mutex::default(), watch::Sender::default());
-    let cases = rules.cases.clone().unwrap_or_default();
-    let waiting = Waiting::default();
-    let hits = parking_lot::Mutex::default();
-    let runner = Arc::new(Runner { cluster, sink, stop, rules, injection, early_heal, waiting, cases, hits });
-    // The box compiles all faults in this crate and not in every program that awaits the result.
-    Box::pin(async move {
-        runner.cluster.links().begin_load();
-        let (audits, ended) = oneshot::channel();
-        let audit = tokio::spawn(audit_until(ended, runner.cluster.links().clone(), runner.sink.clone()));
-        let begin = Instant::now();
-        let mut lives = JoinSet::new();
-        let mut begun = done;
-        let limits = waiting::limits(schedule);
-        let mut pace = Pace::new(schedule, runner.cluster.roles());
-        for (index, fault) in (0..).zip(schedule.iter().cloned()).skip(done) {
-            let moment = begin + Duration::from(fault.at).saturating_sub(elapsed);
-            let latest_start = begin + limits[begun].saturating_sub(elapsed);
-            let delay = pace.delay(&runner, &schedule[begun..], moment, latest_start, &mut lives).await;
-            let is_over = timeout_at(moment + delay.unwrap_or_default(), runner.load_over()).await.is_ok();
-            if is_over && done > 0 {
-                break;
-            }
-            begun += 1;
-
-            if delay.is_none() {
-                runner.leave_out(index, fault).await;
-                continue;
-            }
-            if is_case(&fault.kind) {
-                // A case needs a whole cluster, so it overlaps with nothing.
-                std::mem::take(&mut lives).join_all().await;
-                let end = moment + Duration::from(fault.duration);
-                let seed = fault.seed;
-                runner.clone().live(index, fault, latest_start, Some(end)).await;
-                runner.cases.close(seed);
-                continue;
-            }
-            lives.spawn(runner.clone().live(index, fault, latest_start, None));
-            // Collects finished tasks, because a long schedule has too many faults to keep.
-            while let Some(ended) = lives.try_join_next() {
-                ended.expect("invariant: a fault neither panics nor is aborted");
-            }
-        }
-        lives.join_all().await;
-        drop(audits);
-        audit.await.expect("invariant: an audit does not panic");
-
-        let unhealed = heal_everything(&*runner.cluster, &runner.sink).await;
-        let hits = std::mem::take(&mut *runner.hits.lock());
-        Summary { unhealed, begun, hits }
-    })
 }
 
 struct Runner {
@@ -182,55 +86,27 @@ struct Runner {
     /// Asks for an early heal. Each fault that allows one has a receiver, from its injection to the end of its healing.
     early_heal: watch::Sender<()>,
     waiting: Waiting,
-    cases: Cases,
+    /// What the faults have done since this was last taken.
+    outcome: parking_lot::Mutex<Outcome>,
     hits: parking_lot::Mutex<Hits>,
 }
 
 impl Runner {
     /// Executes one fault from its start to its heal.
-    async fn live(
-        self: Arc<Self>,
-        index: u32,
-        scheduled: ScheduledFault,
-        latest_start: Instant,
-        window_end: Option<Instant>,
-    ) {
+    async fn live(&self, index: u32, scheduled: ScheduledFault, ends_by: Option<Instant>) {
         match scheduled.kind.parse() {
             Ok(nemesis) => {
                 let cluster = &*self.cluster;
                 let forbidden = parking_lot::Mutex::default();
-                Record {
-                    runner: &self,
-                    cluster,
-                    index,
-                    nemesis,
-                    aim: None,
-                    scheduled,
-                    latest_start,
-                    window_end,
-                    forbidden,
-                }
-                .live()
-                .await;
+                Record { runner: self, cluster, index, nemesis, aim: None, scheduled, ends_by, forbidden }
+                    .live()
+                    .await;
             }
             Err(error) => {
                 let (time, detail) = (self.sink.now(), format!("fault {index}: {error}"));
                 self.sink.record(RunEvent::Infrastructure { time, detail }).await;
             }
         }
-    }
-
-    async fn leave_out(&self, index: u32, ScheduledFault { kind, .. }: ScheduledFault) {
-        let event = RunEvent::Fault {
-            time: self.sink.now(),
-            fault: index,
-            detail: format!("{kind}: the system needed its time to recover from earlier faults"),
-            kind,
-            phase: FaultPhase::Skipped,
-            nodes: Vec::new(),
-            leaves_quorum: None,
-        };
-        self.sink.record(event).await;
     }
 
     /// Waits until no other fault is being injected.
@@ -260,10 +136,8 @@ struct Record<'a> {
     /// That of the fault, or the place that it visits.
     aim: Option<Aim>,
     scheduled: ScheduledFault,
-    /// Until when the schedule lets it wait for other faults.
-    latest_start: Instant,
-    /// Of a generated scenario: the end of the time that it shares with others.
-    window_end: Option<Instant>,
+    /// The start of the next fault-free time, for a script that could outlast it.
+    ends_by: Option<Instant>,
     /// The last choice that the quorum option forbade. It is recorded if the fault is skipped.
     forbidden: parking_lot::Mutex<Option<FaultScope>>,
 }
@@ -285,9 +159,6 @@ struct Ready<'a> {
 impl Record<'_> {
     /// Executes all steps of the fault, from the choice of its nodes to the heal.
     async fn live(mut self) {
-        if !self.fit_into_window() {
-            return;
-        }
         if let Err(skip) = self.take_aim().await {
             return self.step(FaultPhase::Skipped, &[], self.not_tried(skip)).await;
         }
@@ -407,6 +278,7 @@ impl Record<'_> {
         match verified {
             Ok(evidence) => {
                 self.record(FaultPhase::Verified, nodes, None, fault.last_step(), evidence + &at_line).await;
+                self.runner.outcome.lock().verified += 1;
 
                 // A length counts from here. The schedule has less after `--shrink`, and more if the fault waits for an event.
                 let planned = Duration::from(self.scheduled.duration);
@@ -428,9 +300,7 @@ impl Record<'_> {
         let effect = fault.effect(cluster);
         if let Some(effect) = caught.map_or(effect.clone(), |caught| caught.effect(effect)) {
             self.step(FaultPhase::Effect, nodes, effect).await;
-            if is_case(&self.scheduled.kind) {
-                self.runner.cases.complete();
-            }
+            self.runner.outcome.lock().is_completed |= self.is_script();
         }
         if let Some(rest) = fault.unfinished() {
             self.step(FaultPhase::Skipped, nodes, rest).await;
@@ -464,7 +334,7 @@ impl Record<'_> {
         let wait = async {
             let is_early = || early_heal.is_some_and(|request| request.has_changed().unwrap_or(false));
             let mut is_over = over.subscribe();
-            while !is_early() && self.window_end.is_none_or(|end| Instant::now() < end) {
+            while !is_early() && self.ends_by.is_none_or(|end| Instant::now() < end) {
                 tokio::select! {
                     is_stopped = self.runner.stopped_before(Instant::now() + LEADER_INTERVAL) => if is_stopped { break },
                     () = async { _ = is_over.wait_for(|over| *over).await } => break,

@@ -1,6 +1,6 @@
 //! Lets a fault wait while other faults have its nodes, its leader or its quorum.
 //!
-//! The first fault of a kind waits as long as the schedule allows, and then lasts for its whole time: the run
+//! The first fault of a kind waits until they are healed, and then lasts for its whole time: the run
 //! needs one of each kind. Later ones stay within their planned time. Otherwise a server that starts slowly would
 //! collect so many faults that it never served a client.
 
@@ -8,8 +8,6 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use history::ScheduledFault;
-use internal::situations::is_case;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -17,7 +15,10 @@ use tokio::time::Instant;
 use super::{Ready, Record, WAIT_SHARE};
 use crate::terms::skip::Skip;
 
-/// What the waiting faults of a schedule share.
+/// The longest wait of the first fault of a kind. It is longer than any load.
+const FIRST_WAIT: Duration = Duration::from_hours(48);
+
+/// What the waiting faults of a run share.
 #[derive(Default)]
 pub(super) struct Waiting {
     active: AtomicUsize,
@@ -36,22 +37,6 @@ impl Waiting {
     }
 }
 
-/// For each fault of a schedule, until when it may wait: as long as it ends before the next case, which needs an
-/// undisturbed cluster. Without one, until the end of all faults.
-pub(super) fn limits(schedule: &[ScheduledFault]) -> Vec<Duration> {
-    let end = schedule.iter().map(|fault| fault.at + fault.duration).max().unwrap_or_default();
-    let mut next_case = None;
-
-    let mut limits = Vec::from_iter(schedule.iter().rev().map(|fault| {
-        if is_case(&fault.kind) {
-            next_case = Some(Duration::from(fault.at));
-        }
-        next_case.map_or(end.into(), |start| start.saturating_sub(fault.duration.into()))
-    }));
-    limits.reverse();
-    limits
-}
-
 impl Record<'_> {
     /// Chooses the nodes of a fault that waits for nothing but other faults.
     pub(super) async fn ready(&self) -> Result<Ready<'_>, Skip> {
@@ -62,7 +47,7 @@ impl Record<'_> {
         let duration = Duration::from(self.scheduled.duration);
         let planned_end = Instant::now() + duration;
         let latest = match is_first {
-            true => self.latest_start,
+            true => Instant::now() + FIRST_WAIT,
             // The steps of a script need all of its time.
             false if self.is_script() => Instant::now(),
             false => planned_end - duration / WAIT_SHARE,

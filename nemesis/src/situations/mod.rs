@@ -16,7 +16,7 @@ mod tests;
 mod walk;
 
 pub use recovery::{INTERRUPTED_RECOVERY, RECOVERY_STEP, SECOND_HAND};
-pub(crate) use walk::{ATTEMPTS, Walk};
+pub(crate) use walk::Walk;
 pub use walk::{POSITIONS, usual_duration};
 
 use history::{Role, ScheduledFault};

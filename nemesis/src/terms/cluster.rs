@@ -249,6 +249,12 @@ pub trait Cluster: Send + Sync + 'static {
     /// The time in which the system notices a failure: its election timeout. Durations of faults scale with it.
     fn election_timeout(&self) -> Duration;
 
+    /// The longest time that this run has seen from the loss of a leader to the first write that its successor served. Before
+    /// the first failover it is `None`.
+    fn slowest_failover(&self) -> Option<Duration> {
+        None
+    }
+
     /// How long a healing change of members may be refused because other faults have broken the quorum.
     fn change_limit(&self) -> Duration {
         Duration::from_secs(30)

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use history::FaultPhase::*;
 use nemesis::Kind;
-use nemesis::schedule::resolved;
+use nemesis::queue::resolved;
 
 use crate::common::{eventually, n};
 use crate::scene::*;

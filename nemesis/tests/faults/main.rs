@@ -28,7 +28,7 @@ use common::{n, within};
 use history::FaultPhase::*;
 use history::RunEvent;
 use machine::procfs::NODE_VARIABLE;
-use nemesis::schedule::{self, Timing};
+use nemesis::queue::{self, Timing};
 use nemesis::{Kind, Nemesis, heal_everything};
 use scene::*;
 
@@ -162,7 +162,7 @@ async fn resolved_schedule_can_be_repeated() {
         let planned = [at_once(kind, selector)];
         scene.host.entries.clear();
         let events = scene.run_whole(&planned).await;
-        let again = schedule::resolved(&planned, &scene.host.entries, events[0].time());
+        let again = queue::resolved(&planned, &scene.host.entries, events[0].time());
         let events_again = scene.run_whole(&again).await;
         assert_eq!(injected(&events), format!("{selector}: {}", injected(&events_again)));
     }

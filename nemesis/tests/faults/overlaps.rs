@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use history::FaultPhase::*;
 use history::RunEvent;
-use nemesis::runner::{LoadProgress, Rules, Served};
-use nemesis::schedule::Timing;
+use nemesis::queue::Timing;
+use nemesis::runner::{Rules, Served};
 use nemesis::{Kind, Nemesis};
 
 use crate::common::{eventually, n};
@@ -54,25 +54,6 @@ async fn faults_that_leave_no_service_are_healed_before_others_begin() {
         assert_eq!((fault, phase), expected, "{selector}");
         scene.end(handle).await;
     }
-}
-
-/// The load never makes progress, and its planned time is over.
-#[tokio::test]
-async fn step_waits_for_the_heal_of_the_last_one_and_is_left_out_if_it_is_late_and_adds_no_kind() {
-    let mut scene = Scene::new().await;
-    let brief = Duration::from_millis(1);
-    let kinds = [Kind::Kill, Kind::Kill, Kind::Pause];
-    let faults = Vec::from_iter((0..).zip(kinds).map(|(step, kind)| fault(step * brief, brief, kind, "one")));
-
-    let progress = LoadProgress { served: Served::default(), end: tokio::time::Instant::now() };
-    let run = scene.run_with(&faults, Rules { progress: Some(progress), ..Rules::default() });
-    scene.has_reached(2, Healed).await;
-
-    let order = Vec::from_iter(scene.end(run).await.into_iter().filter_map(|event| match event {
-        RunEvent::Fault { fault, phase: phase @ (Injected | Healed | Skipped), .. } => Some((fault, phase)),
-        _ => None,
-    }));
-    assert_eq!(order, [(0, Injected), (0, Healed), (1, Skipped), (2, Injected), (2, Healed)]);
 }
 
 /// The heal of the partition lets bytes through that count as sent by the paused node.

@@ -4,8 +4,8 @@
 use history::FaultPhase::*;
 use history::RunEvent;
 use machine::links::{FaultId, Rule};
+use nemesis::queue::Quorum::{AtMost, Never};
 use nemesis::runner::Rules;
-use nemesis::schedule::Quorum::{AtMost, Never};
 
 use crate::common::{eventually, n};
 use crate::scene::*;

@@ -1,7 +1,7 @@
 //! The rules under which tests run a schedule, beside the default ones.
 
+use nemesis::queue::Quorum;
 use nemesis::runner::Rules;
-use nemesis::schedule::Quorum;
 
 /// No fault may take the majority away.
 pub(crate) const KEEP_QUORUM: Rules = Rules {

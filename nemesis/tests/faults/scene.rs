@@ -12,8 +12,8 @@ use history::{FaultPhase, Framing, NodeId, RunEvent, ScheduledFault};
 use machine::links::{ANY_PORT, Endpoint, Link, LinkStats, Links, Unattributed};
 use machine::process::Processes;
 use machine::procfs::{Identity, TaskCount};
+use nemesis::queue::{Demands, Queue, Setting, Timing};
 use nemesis::runner::{Part, Rules, Summary, run};
-use nemesis::schedule::{self, Setting, Timing};
 use nemesis::scripts::Scripts;
 use nemesis::{Cluster, CustomFault, Kind, Nemesis, NodeStatus, Operation, RequestError};
 use regex_lite::Regex;
@@ -510,7 +510,7 @@ pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing)
         rotates: false,
         scripts: Scripts::default(),
     };
-    schedule::plan(nemeses, &setting, &[], schedule::CaseQuota::default()).faults
+    Queue::new(nemeses, &setting, &Demands::default()).forecast(Duration::ZERO).faults
 }
 
 pub(crate) fn scenario(script: &str, duration: Duration) -> ScheduledFault {

@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 
 use super::source_paths::SourcePaths;
 
-/// The modules of each layer, the lowest first.
-const LAYERS: [&[&str]; 6] =
-    [&["terms"], &["faults"], &["scripts"], &["setting"], &["situations"], &["queue", "schedule", "runner"]];
+/// Each module is a layer, the lowest first.
+const LAYERS: [&str; 7] = ["terms", "faults", "scripts", "setting", "situations", "runner", "queue"];
 
 const SOURCES: &str = "nemesis/src/";
 const CRATE_ROOT: &str = "lib.rs";
@@ -68,7 +67,7 @@ fn complaints(file: &str, text: &str, exports: &Exports) -> anyhow::Result<BTree
 }
 
 fn layer_of(module: &str) -> Option<usize> {
-    LAYERS.iter().position(|modules| modules.contains(&module))
+    LAYERS.iter().position(|layer| *layer == module)
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use machine::{Answer, EventSink, FaultPeriod};
-use nemesis::runner::Gate;
+use nemesis::queue::Gate;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 use workloads::commands::Commands;
 use workloads::commands::end::{Cut, NoContact, Outcome};
 
@@ -196,10 +196,8 @@ impl Pacing {
 }
 
 impl Gate for Pacing {
-    fn next_moment<'a>(&'a self, earliest: Instant, _: &'a [history::ScheduledFault]) -> Answer<'a, ()> {
+    fn next_moment<'a>(&'a self, _: &'a [history::ScheduledFault]) -> Answer<'a, ()> {
         Box::pin(async move {
-            sleep_until(earliest).await;
-
             // The heal of a change of members can be postponed until the end of the load.
             let may_go_on = |state: &State| {
                 let period = self.sink.activity().period();

@@ -24,8 +24,8 @@ use crate::plan::nodes::client_names;
 use crate::plan::situations::{self, Open};
 use crate::plan::sweep::{self, SweepArguments};
 use crate::plan::{
-    CONCURRENCY_LIMIT, Named, Net, Options, Plan, TypedOptions, addresses, aims, applicable, commands,
-    limits, prefers_switch, separated,
+    CONCURRENCY_LIMIT, Named, Net, Options, Plan, ScheduleKind, TypedOptions, addresses, aims, applicable,
+    commands, limits, prefers_switch, separated,
 };
 use crate::store::SweepOptions;
 
@@ -197,7 +197,6 @@ fn draft(Merged { target, all: mut args, given: typed }: Merged) -> anyhow::Resu
         time_limit_ms: milliseconds("--time-limit", time_limit)?,
         extend_ms: milliseconds("--extend", extend)?,
         extended_ms: 0,
-        repeated_cases: Vec::new(),
         seed,
         options: Options {
             accept_missing: separated(&args.options.accept_missing),
@@ -211,6 +210,7 @@ fn draft(Merged { target, all: mut args, given: typed }: Merged) -> anyhow::Resu
         commands,
         sweep,
         schedule: Vec::new(),
+        schedule_kind: ScheduleKind::Forecast,
         binary: args.binary.or(given),
         upgrade_to: args.upgrade_to,
         expect: args.expect.expect("invariant: it has a default"),

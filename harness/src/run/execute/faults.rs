@@ -1,111 +1,145 @@
-//! The nemesis of a run: the planned faults, those of an extended load, and the restart after it.
+//! The nemesis of a run: the queue of its steps, and the restart after the load.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use formats::requirement::Requirement;
-use history::ScheduledFault;
-use nemesis::runner::{self, Cases, Gate, LoadProgress, Part, Rules};
+use history::{Nanos, ScheduledFault};
+use internal::situations::is_case;
+use machine::Answer;
+use nemesis::queue::{self, After, Driver, Examined, Examiner, Gate, Lack, LiveSystem, Queue, Status};
+use nemesis::runner::{self, Injector, Part, Rules};
 use nemesis::{Hits, Kind};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use super::Run;
 use super::outage_gate::OutageGate;
+use crate::cluster::RunCluster;
 use crate::load::Load;
-use crate::plan::Plan;
+use crate::plan::{Plan, delay_faults};
 
 /// In one run of so many, faults last as planned although no client is served: some bugs need a long outage.
 const LONG_OUTAGE_EVERY: u64 = 10;
 
+/// The queue asks for an examination, and waits for its result.
+pub(super) type Question = (After, oneshot::Sender<Examined>);
+
 /// Injects faults until it is told to heal them.
 pub(super) struct RunningNemesis {
-    task: JoinHandle<anyhow::Result<Injected>>,
+    task: JoinHandle<Injected>,
     heal: watch::Sender<bool>,
 }
 
+/// The queue of a load, and its connections with that load.
+pub(super) struct QueueOfLoad {
+    pub(super) queue: Queue,
+    /// The start of the load, and how much later the times of the queue begin.
+    pub(super) begin: Instant,
+    pub(super) delay: Duration,
+    pub(super) lack: watch::Receiver<Option<Lack>>,
+    pub(super) status: watch::Sender<Status>,
+    pub(super) questions: mpsc::Sender<Question>,
+}
+
 /// What the nemesis has done.
+#[derive(Default)]
 pub(super) struct Injected {
-    /// The faults that were due.
+    /// The faults that were due. If the load has ended early, those that it was expected to have follow, for `rerun`.
     pub(super) schedule: Vec<ScheduledFault>,
+    /// How many of them were due.
+    pub(super) due: usize,
+    pub(super) completed_cases: usize,
     /// The errors of healing.
     pub(super) unhealed: Vec<String>,
     pub(super) hits: Hits,
 }
 
-impl Run<'_> {
-    /// Injects the faults of the schedule, and more as long as `unmet` tells what a longer load lacks.
-    pub(super) fn start_nemesis(
-        &self,
-        plan: Plan,
-        load: &Load,
-        begin: Instant,
-        cases: Cases,
-        mut unmet: watch::Receiver<Option<Vec<Requirement>>>,
-    ) -> RunningNemesis {
-        let cluster = self.cluster.clone();
-        let sink = self.sink.clone();
-        let (heal, mut healing) = watch::channel(false);
+impl Injected {
+    /// The positions of the generated scenarios that have begun.
+    pub(super) fn begun_cases(&self) -> Vec<usize> {
+        (0..self.due).filter(|at| is_case(&self.schedule[*at].kind)).collect()
+    }
+}
 
-        let allows_long_outage = plan.seed.is_multiple_of(LONG_OUTAGE_EVERY);
-        let served = (!allows_long_outage).then(|| self.recorder.counts.served.clone());
-        let progress = LoadProgress { served: load.progress.clone(), end: begin + plan.load_time() };
+/// Passes the questions of the queue to the run, which has what an examination needs.
+struct QuestionsToRun {
+    questions: mpsc::Sender<Question>,
+    cluster: Arc<RunCluster>,
+}
+
+impl Examiner for QuestionsToRun {
+    fn examine(&self, after: After) -> Answer<'_, Examined> {
+        Box::pin(async move {
+            let (answer, answered) = oneshot::channel();
+            _ = self.questions.send((after, answer)).await;
+
+            // No answer comes only when the load is over, and the queue is then stopped.
+            match answered.await {
+                Ok(examined) => examined,
+                Err(_) => std::future::pending().await,
+            }
+        })
+    }
+
+    fn note_failover(&self, time: Duration) {
+        self.cluster.note_failover(time);
+    }
+}
+
+impl Run<'_> {
+    pub(super) fn start_nemesis(&self, plan: &Plan, load: &Load, of_load: QueueOfLoad) -> RunningNemesis {
+        let QueueOfLoad { mut queue, begin, delay, lack, status, questions } = of_load;
+        let (heal, stop) = watch::channel(false);
+
+        let system = self.live_system(plan, load, stop.clone(), questions);
+        let driver = Driver { begin, delay, stop, lack, status, restart: plan.last_restart(Duration::ZERO) };
+        let planned_end = plan.load_time();
+
+        let task = tokio::spawn(async move {
+            let mut schedule = queue::drive(&mut queue, &system, driver).await;
+            let lasted = begin.elapsed();
+            let due = schedule.len();
+            let completed_cases = queue.completed_cases();
+            let summary = system.injector.finish().await;
+
+            if lasted < planned_end {
+                let mut rest = queue.forecast(lasted.saturating_sub(delay)).faults;
+                delay_faults(&mut rest, delay);
+                schedule.extend(rest.into_iter().filter(|fault| fault.at < Nanos::from(planned_end)));
+            }
+            Injected { schedule, due, completed_cases, unhealed: summary.unhealed, hits: summary.hits }
+        });
+        RunningNemesis { task, heal }
+    }
+
+    fn live_system(
+        &self,
+        plan: &Plan,
+        load: &Load,
+        stop: watch::Receiver<bool>,
+        questions: mpsc::Sender<Question>,
+    ) -> LiveSystem {
+        let cluster = &self.cluster;
         let timing = plan.fault_timing();
+        let allows_long_outage = plan.seed.is_multiple_of(LONG_OUTAGE_EVERY);
+        let rules = Rules {
+            quorum: timing.quorum,
+            served: (!allows_long_outage).then(|| self.recorder.counts.served.clone()),
+            is_suspended: cluster.is_suspended(),
+            has_quiet_times: timing.quiet.is_some(),
+        };
+
         let paced = self.commands.as_ref().filter(|_| plan.is_paced_by_commands());
         let gate =
             paced.map(|commands| OutageGate { usual: commands.pacing.clone(), cluster: cluster.clone() });
-        let rules = Rules {
-            quorum: timing.quorum,
-            served,
-            progress: (timing.is_free() && self.commands.is_none()).then_some(progress),
+        LiveSystem {
+            injector: Injector::start(cluster.clone(), self.sink.clone(), stop, rules),
+            served: self.commands.is_none().then(|| load.progress.clone()),
             gate: gate.map(|gate| Arc::new(gate) as Arc<dyn Gate>),
-            is_suspended: cluster.is_suspended(),
-            has_quiet_times: timing.quiet.is_some(),
-            cases: Some(cases),
-        };
-
-        let task = tokio::spawn(async move {
-            let planned = Part { schedule: &plan.schedule, done: 0, elapsed: begin.elapsed() };
-            let first =
-                runner::run(planned, cluster.clone(), sink.clone(), healing.clone(), rules.clone()).await;
-            let mut injected =
-                Injected { schedule: plan.schedule.clone(), unhealed: first.unhealed, hits: first.hits };
-
-            let mut next_start = Instant::now();
-            for number in 0.. {
-                let wanted = async {
-                    sleep_until(next_start).await;
-                    unmet.wait_for(Option::is_some).await.ok()?.clone()
-                };
-                let wanted = tokio::select! {
-                    biased;
-                    _ = healing.wait_for(|is_healing| *is_healing) => None,
-                    wanted = wanted => wanted,
-                };
-                let Some(wanted) = wanted else { break };
-
-                let part = plan.extension_part(number, &wanted)?;
-                let elapsed = begin.elapsed();
-                next_start = begin + elapsed + part.length;
-
-                let schedule = &mut injected.schedule;
-                let done = schedule.len();
-                let delayed =
-                    |fault: ScheduledFault| ScheduledFault { at: fault.at + elapsed.into(), ..fault };
-                schedule.extend(part.faults.into_iter().map(delayed));
-
-                let added = Part { schedule, done, elapsed };
-                let summary =
-                    runner::run(added, cluster.clone(), sink.clone(), healing.clone(), rules.clone()).await;
-                schedule.truncate(summary.begun);
-                injected.unhealed.extend(summary.unhealed);
-                injected.hits.append(summary.hits);
-            }
-            Ok(injected)
-        });
-        RunningNemesis { task, heal }
+            examiner: Box::new(QuestionsToRun { questions, cluster: cluster.clone() }),
+        }
     }
 
     /// Ends all faults, and waits until they are healed.
@@ -122,7 +156,7 @@ impl Run<'_> {
             self.phases.run("Healing", TEXT, &mut task).await
         };
         task.abort();
-        ended?.context("the nemesis panicked")?
+        ended?.context("the nemesis panicked")
     }
 
     /// Restarts the nodes at once if the run ends their processes at all, so that the final reads show what is on

@@ -4,15 +4,14 @@ use std::time::{Duration, Instant};
 
 use formats::hits::{HitRow, Hits};
 use formats::requirement::{Step, StepEnd};
-use history::{Caveat, FaultPhase, Nanos, RunEvent, ScheduledFault, read_run_events};
+use history::{Caveat, FaultPhase, Nanos, RunEvent, read_run_events};
 use internal::lists::Order;
-use internal::situations::is_case;
 use nemesis::HitCounts;
-use nemesis::runner::Cases;
 use targets::ClientFinding;
 use tokio::task::block_in_place;
 
 use super::Run;
+use super::faults::Injected;
 use crate::load::stop::Reason;
 use crate::store::{Record, redact};
 
@@ -26,8 +25,7 @@ impl Run<'_> {
     pub(super) fn record_load(
         &self,
         load: Duration,
-        schedule: Vec<ScheduledFault>,
-        cases: &Cases,
+        injected: &Injected,
         hits: Option<Hits>,
     ) -> anyhow::Result<()> {
         let load_ms = u64::try_from(load.as_millis()).ok();
@@ -37,13 +35,11 @@ impl Run<'_> {
             self.progress.line("Extended", &format!("the load lasted {load:.1} s instead of {limit} s"));
         }
 
-        let begun = cases.begun();
-        let has_begun = |at: &usize| is_case(&schedule[*at].kind) && begun.contains(&schedule[*at].seed);
-
         let mut record = self.record.clone();
-        record.begun_cases = (0..schedule.len()).filter(has_begun).collect();
+        record.begun_cases = injected.begun_cases();
+        record.rotated_out = self.rotated_out(injected);
         record.info.load_ms = load_ms;
-        record.info.schedule = schedule;
+        record.info.schedule.clone_from(&injected.schedule);
         record.origin.hits = hits;
         record.origin.recovery_steps.clone_from(self.cluster.links.tap().file_steps.lock().listed());
         record.limits = self.cluster.data.get().map(|varied| varied.limits.clone());
@@ -54,21 +50,46 @@ impl Run<'_> {
         record.write(self.paths)
     }
 
-    /// Lets the verdict say so if the whole load has completed fewer generated scenarios than it was meant to.
-    pub(super) fn report_cases(&self, cases: &Cases) {
-        let completed = cases.completed();
+    /// The faults that the load was expected to be too short for, and that it indeed did not get to.
+    fn rotated_out(&self, injected: &Injected) -> Vec<String> {
+        let was_due =
+            |name: &String| injected.schedule[..injected.due].iter().any(|fault| fault.kind == *name);
+        self.plan.rotated_out.iter().filter(|name| !was_due(name)).cloned().collect()
+    }
+
+    /// Lets the verdict name what the whole load had no time for.
+    pub(super) fn report_left_out(&self, injected: &Injected) {
+        let of_kinds =
+            self.plan.rotation_note(&self.rotated_out(injected)).map(|note| format!("Left out {note}"));
+        let of_cases = self.lack_of_cases(injected).filter(|_| !self.stop.is_early());
+        let of_roles = self.missed_dependents(&injected.hits).filter(|_| !self.stop.is_early());
+
+        for detail in [of_kinds, of_cases, of_roles].into_iter().flatten() {
+            self.sink.caveat(Caveat::Remark { detail });
+        }
+    }
+
+    fn lack_of_cases(&self, injected: &Injected) -> Option<String> {
+        let completed = injected.completed_cases;
         let least = self.plan.min_cases().max(1);
-        if !self.plan.has_cases() || completed >= least || self.stop.is_early() {
-            return;
+        if !self.plan.has_cases() || completed >= least {
+            return None;
         }
 
         let what = match completed {
             0 => "No generated scenario was completed".to_owned(),
             _ => format!("Only {completed} of {least} generated scenarios were completed"),
         };
-        let detail =
-            format!("{what} ({} began); the report says why under \"Coverage\".", cases.begun().len());
-        self.sink.caveat(Caveat::Remark { detail });
+        let begun = injected.begun_cases().len();
+        Some(format!("{what} ({begun} began); the report says why under \"Coverage\"."))
+    }
+
+    /// Any fault counts as a hit of a role, but only a kill or a pause shows what a worker does between two requests.
+    fn missed_dependents(&self, hits: &nemesis::Hits) -> Option<String> {
+        let missed = self.plan.missed_dependents(&hits.of_roles(&*self.cluster));
+        let clauses =
+            Vec::from_iter(missed.iter().map(|(role, kind)| format!("the role `{role}` by `{kind}`")));
+        (!clauses.is_empty()).then(|| format!("Not hit: {}.", clauses.join(", ")))
     }
 
     /// What the faults have hit so far, if the run distinguishes its nodes at all. Prints what they have missed.
@@ -85,7 +106,10 @@ impl Run<'_> {
         let links = rows(hits.of_links(&*self.cluster));
         let hits = Hits { roles, links };
 
-        if !has_aims && !hits.missed().is_empty() {
+        // A user who names every place has left the others out on purpose.
+        let visits_all =
+            faults.iter().any(|nemesis| nemesis.aim().is_none()) && !self.cluster.roles.is_uniform();
+        if visits_all && !hits.missed().is_empty() {
             self.progress.line("Not hit", &hits.missed().join(", "));
         }
         Some(hits)

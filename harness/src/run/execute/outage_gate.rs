@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use history::ScheduledFault;
 use machine::Answer;
-use nemesis::runner::Gate;
+use nemesis::queue::Gate;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::RunCluster;
@@ -42,9 +42,9 @@ impl OutageGate {
 }
 
 impl Gate for OutageGate {
-    fn next_moment<'a>(&'a self, earliest: Instant, step: &'a [ScheduledFault]) -> Answer<'a, ()> {
+    fn next_moment<'a>(&'a self, step: &'a [ScheduledFault]) -> Answer<'a, ()> {
         Box::pin(async move {
-            self.usual.next_moment(earliest, step).await;
+            self.usual.next_moment(step).await;
 
             let outage = self.cluster.own_outage.as_ref().map(ToString::to_string);
             if step.iter().any(|fault| Some(&fault.kind) == outage.as_ref()) {

@@ -24,7 +24,7 @@ fn planned(faults: &str, setting: &Setting) -> Vec<ScheduledFault> {
 
 fn selectors(fault: &str, setting: &Setting) -> String {
     let all: BTreeSet<String> = planned(fault, setting).into_iter().map(|fault| fault.selector).collect();
-    crate::terms::lists::list(all)
+    crate::terms::lists::list(all.into_iter().filter(|selector| !selector.starts_with("nodes")))
 }
 
 #[test]
@@ -40,6 +40,54 @@ fn every_role_and_link_is_visited_also_if_the_description_does_not_suggest_the_l
         }
         assert_eq!((roles.len(), links.len()), (3, 6), "seed {seed}");
     }
+}
+
+#[test]
+fn load_begins_with_kills_and_pauses_of_dependent_roles_and_restarts_none_later() {
+    for seed in 0..200 {
+        let setting = setting(seed, 120);
+        let dependent =
+            Vec::from_iter(setting.roles.all().iter().filter(|role| setting.roles.is_dependent(role)));
+        let faults = planned(DEFAULTS, &setting);
+
+        let restarts =
+            |fault: &ScheduledFault| restarts_dependent(&fault.kind, &fault.selector, &setting.roles);
+        let opening = &faults[..=faults.iter().rposition(restarts).unwrap()];
+        let count = |faults: &[ScheduledFault], kind: &str, part: &str| {
+            faults.iter().filter(|fault| fault.kind == kind && fault.selector.contains(part)).count()
+        };
+
+        assert!(
+            !dependent.is_empty() && !opening.iter().any(|fault| fault.selector.ends_with("db")),
+            "seed {seed}"
+        );
+        for role in dependent {
+            assert!(count(opening, "kill", &role.name) >= 3, "seed {seed}");
+            for node in role.nodes.iter().filter(|_| role.nodes.len() > 1) {
+                assert_eq!(count(&faults, "pause", &node.0), 1, "seed {seed}");
+            }
+        }
+    }
+}
+
+#[test]
+fn spared_role_is_left_alone_and_a_missed_one_is_named() {
+    let nemeses = [Kind::Kill.into()];
+    let paused = [("worker".to_owned(), [("pause".to_owned(), 2)].into())];
+    let mut setting = setting(1, 60);
+    assert!(missed_dependents(&nemeses, &setting, &paused).contains(&("worker".to_owned(), Kind::Kill)));
+
+    let mut roles = setting.roles.all().to_vec();
+    roles.iter_mut().for_each(|role| role.is_spared = role.name == "worker");
+    setting.roles = history::Roles::new(roles);
+    assert!(missed_dependents(&nemeses, &setting, &paused).iter().all(|(role, _)| role != "worker"));
+    assert!(planned("kill", &setting).iter().all(|fault| !fault.selector.contains("worker")));
+}
+
+#[test]
+fn restarts_of_a_dependent_role_fill_the_load_if_it_has_nothing_else() {
+    let last = planned("kill worker", &setting(1, 120)).pop().unwrap();
+    assert!(last.at.as_secs_f64() > 100.0, "{last:?}");
 }
 
 #[test]

@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 
 use machine::SeededRng;
 
-use super::layout::{Drafted, DraftedStep, Priority};
+use super::drafted::{Drafted, DraftedStep, FailoverUse, Priority};
 use crate::faults::clock::wrong_clock::BACK;
 use crate::faults::description::Length;
 use crate::faults::network::partition::ALL_CLIENTS;
@@ -30,22 +30,26 @@ use crate::setting::{Setting, Visit, names_a_role, removed, stops_chosen};
 use crate::terms::quorum::minority;
 use crate::{Kind, Nemesis, Size};
 
-// Ranges and lengths are in election timeouts.
+// Ranges and lengths are in election timeouts. The queue scales most steps by the failovers that the run measures.
 
 /// The time to notice a stopped leader and to replace it.
 pub(super) const ELECTION_UNITS: f64 = 2.5;
 /// The shortest and the longest fault.
 const DURATION_UNITS: (f64, f64) = (1.0, 6.0);
-/// The same for a flap: a cut or pause that ends while requests still wait, and before any election.
+/// If the system decides the times, one fault in so many is long. The others end with the second value at the latest.
+const FAULTS_PER_LONG: usize = 5;
+const LONG_UNITS: (f64, f64) = (4.0, DURATION_UNITS.1);
+const ORDINARY_UNITS: f64 = 3.5;
+/// The shortest and the longest time of a flap: a cut or pause that ends while requests still wait, and before any election.
 const FLAP_UNITS: (f64, f64) = (0.2, 0.8);
-/// The same where no election has to be waited for.
+/// The shortest and the longest fault where no election has to be waited for.
 const BRIEF_UNITS: (f64, f64) = (DURATION_UNITS.0, ELECTION_UNITS);
 /// The same for the first fault of a composition.
 const COMPOSED_UNITS: (f64, f64) = (ELECTION_UNITS, DURATION_UNITS.1);
 /// The same for a fault that waits for a line or a rare event.
 const WATCH_UNITS: (f64, f64) = (8.0, 16.0);
 /// The first fault of a step is not shortened below this: a randomized election timeout is up to twice its least value.
-const NOTICED_UNITS: f64 = 2.0;
+pub(super) const NOTICED_UNITS: f64 = 2.0;
 /// No step is shortened to less than this part, and none that has no time to spare to less than that.
 const LEAST_FACTOR: f64 = NOTICED_UNITS / DURATION_UNITS.1;
 const LEAST_TIMED_FACTOR: f64 = 0.8;
@@ -53,8 +57,11 @@ const LEAST_TIMED_FACTOR: f64 = 0.8;
 const FAULTS_PER_FLAP: usize = 6;
 /// The gap after a step, and between the death of the leader and the return of a *stale minority*.
 const GAP_UNITS: (f64, f64) = (0.3, 1.5);
+/// A step waits until the system serves, so a gap need not be long for a slow one. Gaps, and requests of an operator, count
+/// at most so many seconds as an election timeout.
+const LONGEST_GAP_UNIT: f64 = 2.0;
 /// The time in which a cluster elects a leader, repairs its logs and serves again.
-pub(super) const RECOVERY_UNITS: (f64, f64) = (ELECTION_UNITS, 4.0);
+const RECOVERY_UNITS: (f64, f64) = (ELECTION_UNITS, 4.0);
 /// The time between two faults that have to come in their order, but before any election.
 const LEAD_UNITS: f64 = 0.5;
 /// The time between the cut of an *uncommitted tail* and the kill of the successor. An early kill comes before the
@@ -83,6 +90,10 @@ pub(super) enum Step {
     Single(Nemesis),
     /// One fault with this selector, for so many election timeouts.
     Exact(Nemesis, String, f64),
+    /// The same with the fault-free time after it.
+    Required(Nemesis, String, f64, f64),
+    /// A fault with this selector, which takes the leader away until its successor has served.
+    Probe(Nemesis, &'static str),
     StaleMinority(Kind, &'static str),
     UncommittedTail(&'static str),
     IdleSuccessor,
@@ -96,18 +107,23 @@ impl Step {
     /// The fault that a round has this step for; `None` for compositions of faults that also occur alone.
     pub(super) fn own_fault(&self) -> Option<Nemesis> {
         match self {
-            Self::Single(nemesis) | Self::Exact(nemesis, ..) => Some(nemesis.clone()),
+            Self::Single(nemesis)
+            | Self::Exact(nemesis, ..)
+            | Self::Required(nemesis, ..)
+            | Self::Probe(nemesis, _) => Some(nemesis.clone()),
             Self::IdleSuccessor => Some(Kind::Idle.into()),
             Self::Both(nemesis, _) if nemesis.waits_long() => Some(nemesis.clone()),
             _ => None,
         }
     }
 
+    /// Whether it is a random step after which a node may have missed something.
     fn takes_node_away(&self) -> bool {
         match self {
             Self::Single(nemesis) => {
                 stops_chosen(nemesis.kind()) || matches!(nemesis.kind(), Kind::Partition | Kind::BlackHole)
             }
+            Self::Exact(..) | Self::Required(..) | Self::Probe(..) => false,
             _ => true,
         }
     }
@@ -140,9 +156,20 @@ pub(super) struct Draft {
     controls_due: usize,
     /// The kinds that have occurred so far.
     drawn: BTreeSet<Nemesis>,
-    /// Those of the present step.
+    /// The number of steps so far that could have been long, from a start that the seed chooses.
+    long_candidates: usize,
+    present: PresentStep,
+}
+
+/// What is known of the step that is being drawn.
+#[derive(Default)]
+struct PresentStep {
     faults: Vec<Drafted>,
     has_length: bool,
+    is_script: bool,
+    is_long: bool,
+    /// Whether one of its faults takes a time that has nothing to do with failovers.
+    has_own_pace: bool,
 }
 
 impl Draft {
@@ -156,8 +183,8 @@ impl Draft {
             transfers: nemeses.contains(&Kind::Transfer.into()) && setting.timing.is_free(),
             controls_due: 0,
             drawn: BTreeSet::new(),
-            faults: Vec::new(),
-            has_length: false,
+            long_candidates: (setting.seed % FAULTS_PER_LONG as u64) as usize,
+            present: PresentStep::default(),
         }
     }
 
@@ -238,7 +265,9 @@ impl Draft {
     pub(super) fn draw(&mut self, step: Step, priority: Priority) -> DraftedStep {
         let kind = step.own_fault().map(|fault| fault.to_string()).unwrap_or_default();
         let least_factor = if step.is_timed() { LEAST_TIMED_FACTOR } else { LEAST_FACTOR };
-        let transfers = self.transfers && priority != Priority::Required && step.takes_node_away();
+        let transfers = self.transfers && step.takes_node_away();
+        let is_exact = matches!(step, Step::Exact(..) | Step::Required(..) | Step::Probe(..));
+        let rest_units = if let Step::Required(.., units) = step { Some(units) } else { None };
 
         // Clients go on after a fault at an event, so that they can see what it did.
         let after = if step.waits_for_event() { self.seconds(RECOVERY_UNITS) } else { 0.0 };
@@ -252,7 +281,10 @@ impl Draft {
                 self.add(0.0, COMPOSED_UNITS, nemesis, DEPOSING)
             }
             Step::Single(kind) => self.single(0.0, kind),
-            Step::Exact(nemesis, selector, units) => self.add(0.0, (units, units), nemesis, &selector),
+            Step::Exact(nemesis, selector, units) | Step::Required(nemesis, selector, units, _) => {
+                self.add(0.0, (units, units), nemesis, &selector)
+            }
+            Step::Probe(nemesis, selector) => self.add(0.0, (LONG_UNITS.0, LONG_UNITS.0), nemesis, selector),
             Step::StaleMinority(kind, selector) => self.stale_minority(kind, selector),
             Step::UncommittedTail(selector) => self.uncommitted_tail(selector),
             Step::IdleSuccessor => self.idle_successor(),
@@ -261,36 +293,45 @@ impl Draft {
             Step::KillDuringFault(fault) => self.kill_during_fault(fault),
             Step::Both(first, second) => self.both(first, second),
         };
-        let has_length = std::mem::take(&mut self.has_length);
-        let least_factor = if has_length { 1.0 } else { self.noticed_factor().clamp(least_factor, 1.0) };
+        let keeps_length = is_exact || self.present.has_length || self.present.is_script;
+        let least_factor = if keeps_length { 1.0 } else { self.noticed_factor().clamp(least_factor, 1.0) };
         if transfers {
             length = self.transfer_after(length);
         }
 
-        let until_next = match self.setting.timing.interval {
-            _ if priority == Priority::Required => length + RECOVERY_UNITS.1 * self.election_timeout,
-            Some(interval) => interval.draw(&mut self.rng),
-            None => length + after + self.seconds(GAP_UNITS),
+        let until_next = match (rest_units, self.setting.timing.interval) {
+            (Some(units), _) => length + units * self.election_timeout,
+            (None, Some(interval)) => interval.draw(&mut self.rng),
+            (None, None) => length + after + self.rng.even(GAP_UNITS.0, GAP_UNITS.1) * self.gap_unit(),
         };
+        let PresentStep { faults, has_length, is_script, has_own_pace, .. } =
+            std::mem::take(&mut self.present);
         DraftedStep {
-            faults: std::mem::take(&mut self.faults),
+            faults,
             length,
             until_next,
             priority,
             kind,
             least_factor,
             has_length,
+            is_script,
+            follows_failovers: !keeps_length && !has_own_pace,
+            failover: FailoverUse::Ignored,
         }
     }
 
     /// The part of their lengths with which the system still notices the faults of the present step.
     fn noticed_factor(&self) -> f64 {
-        let factors = self.faults.iter().enumerate().map(|(position, fault)| {
-            // A request of an operator has no length, and its time is only a gap.
-            let is_request = matches!(Kind::find(&fault.kind), Some(Kind::Operation | Kind::Transfer));
+        let factors = self.present.faults.iter().enumerate().map(|(position, fault)| {
+            let is_request = Kind::find(&fault.kind).is_some_and(is_request);
             let outlasts_election = position == 0 && !is_request && !self.is_brief && self.setting.nodes > 1;
 
-            let units = if outlasts_election { NOTICED_UNITS } else { DURATION_UNITS.0 };
+            let units = match position {
+                _ if is_request => 0.0,
+                0 if self.present.is_long => LONG_UNITS.0,
+                _ if outlasts_election => NOTICED_UNITS,
+                _ => DURATION_UNITS.0,
+            };
             (units * self.election_timeout + MILLISECOND) / fault.duration
         });
         factors.fold(0.0, f64::max)
@@ -315,7 +356,7 @@ impl Draft {
         if matches!(self.visit, Some(Visit::BusyLink(_))) || self.selectors(&transfer).is_empty() {
             return end;
         }
-        let at = end + LEAD_UNITS * self.election_timeout;
+        let at = end + LEAD_UNITS * self.gap_unit();
         self.add(at, (DURATION_UNITS.0, DURATION_UNITS.0), transfer, "leader")
     }
 
@@ -323,6 +364,7 @@ impl Draft {
         if let Some(script) = self.setting.scripts.get(&nemesis) {
             let units = script.units(self.setting.election_timeout);
             let selector = script.one_line();
+            self.present.is_script = true;
             return self.add(at, (units, units), nemesis, &selector);
         }
         if nemesis.waits_for_a_line() {
@@ -425,15 +467,39 @@ impl Draft {
         self.rng.pick(selectors).expect("invariant: kinds without selectors are not planned")
     }
 
+    fn gap_unit(&self) -> f64 {
+        let waits_for_system = self.setting.timing.is_free();
+        if waits_for_system { self.election_timeout.min(LONGEST_GAP_UNIT) } else { self.election_timeout }
+    }
+
     /// A time in a range of election timeouts.
     fn seconds(&mut self, (low, high): (f64, f64)) -> f64 {
         self.rng.even(low, high) * self.election_timeout
     }
 
+    /// The ordinary or the long part of a range. Every long fault takes the time of several others, but some bugs need one.
+    fn narrowed(&mut self, units: (f64, f64)) -> (f64, f64) {
+        if !self.setting.timing.is_free() || ![DURATION_UNITS, COMPOSED_UNITS].contains(&units) {
+            return units;
+        }
+
+        if self.present.faults.is_empty() {
+            self.long_candidates += 1;
+            self.present.is_long = self.long_candidates.is_multiple_of(FAULTS_PER_LONG);
+            if self.present.is_long {
+                return LONG_UNITS;
+            }
+        }
+        (units.0, ORDINARY_UNITS)
+    }
+
     /// Adds a fault and returns its end.
     fn add(&mut self, at: f64, units: (f64, f64), nemesis: Nemesis, selector: &str) -> f64 {
-        let drawn = self.rng.log_even(units.0, units.1) * self.election_timeout;
+        let units = self.narrowed(units);
         let waits = nemesis.trigger().is_some() || nemesis.waits_long();
+        let is_gap = is_request(nemesis.kind()) && !waits && units.0 < ELECTION_UNITS;
+        let drawn = self.rng.log_even(units.0, units.1)
+            * if is_gap { self.gap_unit() } else { self.election_timeout };
         let duration = match (nemesis.kind().size(), nemesis.size().map(|size| size.as_secs_f64())) {
             // Times are rounded down.
             (Some(Size::Length), Some(length)) => {
@@ -442,14 +508,22 @@ impl Draft {
             (Some(Size::Latency), Some(latency)) => drawn.max(latency * LEAST_LATENCIES),
             _ => drawn,
         };
-        self.has_length |= nemesis.length().is_some();
+        self.present.has_length |= nemesis.length().is_some();
+        self.present.has_own_pace |= nemesis.waits_long()
+            || nemesis.kind().size() == Some(Size::Latency) && nemesis.size().is_some()
+            || matches!(nemesis.kind(), Kind::RollingRestart | Kind::Upgrade | Kind::CrashLoop);
 
         let seed = self.rng.seed();
         let selector =
             self.visit.as_ref().map_or_else(|| selector.to_owned(), |visit| visit.appended_to(selector));
 
-        self.faults.push(Drafted { at, duration, kind: nemesis.to_string(), selector, seed });
+        self.present.faults.push(Drafted { at, duration, kind: nemesis.to_string(), selector, seed });
         self.drawn.insert(nemesis);
         at + duration
     }
+}
+
+/// A request of an operator has no length, and its time is only a gap.
+fn is_request(kind: Kind) -> bool {
+    matches!(kind, Kind::Operation | Kind::Transfer)
 }

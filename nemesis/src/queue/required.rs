@@ -8,9 +8,9 @@ use std::time::Duration;
 use history::NodeId;
 use machine::links::{Endpoint, Link};
 
-use super::layout::{QUIET_HEAD, quiet_tail, random_time};
 use super::rounds::Placed;
-use super::steps::{ELECTION_UNITS, RECOVERY_UNITS, Step};
+use super::steps::{ELECTION_UNITS, Step};
+use super::times::{QUIET_HEAD, QUIET_TAIL, quiet_ends};
 use crate::faults::fault::{LINKS_PREFIX, NODES_PREFIX};
 use crate::setting::{Setting, Visit};
 use crate::terms::lists::words;
@@ -19,6 +19,10 @@ use crate::{Kind, Nemesis};
 
 /// The length of a long fault as a multiple of the limit, so that an outage until its end clearly exceeds the limit.
 const LIMIT_FACTOR: f64 = 1.5;
+/// The fault-free time after a long fault, in election timeouts, so that its recovery is measured alone.
+const REST_UNITS: f64 = 4.0;
+/// The other required faults have no limit of their own for the recovery, and get at most this time.
+const LONGEST_REST: Duration = Duration::from_secs(4);
 /// The shapes of long partitions that the seeds choose in turn, for systems with and without a known leader.
 const SHAPES: [(&str, &str); 3] =
     [("isolate-leader", "isolate-one"), ("deaf-one", "deaf-one"), ("deaf-leader", "mute-one")];
@@ -33,6 +37,12 @@ pub enum RequiredFault {
     Outage { fault: Nemesis, nodes: Vec<NodeId> },
 }
 
+impl RequiredFault {
+    pub(super) fn is_outage_by(&self, nemesis: &Nemesis) -> bool {
+        matches!(self, Self::Outage { fault, .. } if fault == nemesis)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Victim {
     Any,
@@ -40,7 +50,7 @@ pub enum Victim {
     Node(NodeId),
 }
 
-/// Why a schedule lacks a required fault.
+/// Why a queue lacks a required fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {
     /// None of its kinds of faults can do that.
@@ -57,14 +67,21 @@ struct Candidate {
     selector: String,
     visit: Option<Visit>,
     length: Duration,
+    /// The fault-free time after it, in election timeouts.
+    rest_units: f64,
 }
 
 impl Candidate {
+    fn placed(self, setting: &Setting) -> Placed {
+        let units = self.length.div_duration_f64(setting.election_timeout);
+        (Step::Required(self.nemesis, self.selector, units, self.rest_units), self.visit)
+    }
+
     /// The most that it takes from the load, with the recovery after it.
     fn time(&self, setting: &Setting) -> Duration {
         // It may have to wait for the end of a fault-free time.
         let wait = setting.timing.quiet.map_or(Duration::ZERO, |quiet| quiet.quiet + self.length);
-        wait + self.length + setting.election_timeout.mul_f64(RECOVERY_UNITS.1)
+        wait + self.length + setting.election_timeout.mul_f64(self.rest_units)
     }
 }
 
@@ -74,7 +91,16 @@ pub fn required_time(nemeses: &[Nemesis], setting: &Setting, required: &[Require
     let candidates = required.iter().filter_map(|fault| candidate(fault, &nemeses, setting).ok());
 
     let time: Duration = candidates.map(|candidate| candidate.time(setting)).sum();
-    if time.is_zero() { time } else { QUIET_HEAD + time + quiet_tail(setting) }
+    if time.is_zero() { time } else { QUIET_HEAD + time + QUIET_TAIL }
+}
+
+/// The required faults that a queue lacks, by their positions.
+pub fn unplaced(
+    nemeses: &[Nemesis],
+    setting: &Setting,
+    required: &[RequiredFault],
+) -> BTreeMap<usize, Obstacle> {
+    choose(required, &super::possible(nemeses, setting), setting).1
 }
 
 /// The steps that fit into the load, and the obstacles of the others by their positions.
@@ -83,8 +109,8 @@ pub(super) fn choose(
     nemeses: &[Nemesis],
     setting: &Setting,
 ) -> (Vec<Placed>, BTreeMap<usize, Obstacle>) {
-    let load = random_time(setting);
-    let mut left = Duration::from_secs_f64(load.end - load.start);
+    let (head, tail) = quiet_ends(setting.time_limit);
+    let mut left = setting.time_limit - head - tail;
 
     let mut steps = Vec::new();
     let mut unplaced = BTreeMap::new();
@@ -92,14 +118,20 @@ pub(super) fn choose(
         match candidate(fault, nemeses, setting) {
             Ok(candidate) if candidate.time(setting) < left => {
                 left -= candidate.time(setting);
-                let units = candidate.length.div_duration_f64(setting.election_timeout);
-                steps.push((Step::Exact(candidate.nemesis, candidate.selector, units), candidate.visit));
+                steps.push(candidate.placed(setting));
             }
             Ok(_) => _ = unplaced.insert(position, Obstacle::Time),
             Err(obstacle) => _ = unplaced.insert(position, obstacle),
         }
     }
     (steps, unplaced)
+}
+
+/// The steps for required faults that did not count the first time. The long outage is never repeated.
+pub(super) fn again(required: &[RequiredFault], nemeses: &[Nemesis], setting: &Setting) -> Vec<Placed> {
+    let repeatable = required.iter().filter(|fault| !matches!(fault, RequiredFault::Outage { .. }));
+    let candidates = repeatable.filter_map(|fault| candidate(fault, nemeses, setting).ok());
+    candidates.map(|candidate| candidate.placed(setting)).collect()
 }
 
 fn candidate(fault: &RequiredFault, nemeses: &[Nemesis], setting: &Setting) -> Result<Candidate, Obstacle> {
@@ -110,6 +142,11 @@ fn candidate(fault: &RequiredFault, nemeses: &[Nemesis], setting: &Setting) -> R
         RequiredFault::Outage { fault, .. } => fault.length().unwrap_or_default(),
     };
 
+    let rest_units = match fault {
+        RequiredFault::Long { .. } => REST_UNITS,
+        _ => REST_UNITS.min(LONGEST_REST.div_duration_f64(setting.election_timeout)),
+    };
+
     let of_kind = |nemesis: &Nemesis| {
         let (selector, visit) = match fault {
             RequiredFault::Failover => for_failover(nemesis, setting)?,
@@ -118,7 +155,7 @@ fn candidate(fault: &RequiredFault, nemeses: &[Nemesis], setting: &Setting) -> R
             RequiredFault::Outage { fault, .. } if fault != nemesis => return None,
             RequiredFault::Outage { nodes, .. } => (for_outage(nemesis, nodes, setting), None),
         };
-        Some(Candidate { nemesis: nemesis.clone(), selector, visit, length })
+        Some(Candidate { nemesis: nemesis.clone(), selector, visit, length, rest_units })
     };
     let mut candidates = Vec::from_iter(nemeses.iter().filter_map(of_kind));
     let chosen = setting.seed.checked_rem(candidates.len() as u64).ok_or(Obstacle::Kinds)?;

@@ -1,19 +1,9 @@
-//! How the load says when faults may come, and when they have to end.
+//! When faults have to end: with the load, or while a command or a node has stopped them.
 
-use std::fmt::Debug;
-
-use history::ScheduledFault;
-use machine::Answer;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::Runner;
-
-/// Chooses the moments of steps, for a load that uses the system only at times.
-pub trait Gate: Debug + Send + Sync {
-    /// Resolves when the next step should begin, and not before `earliest`. All earlier steps are healed.
-    fn next_moment<'a>(&'a self, earliest: Instant, step: &'a [ScheduledFault]) -> Answer<'a, ()>;
-}
 
 impl Runner {
     /// Resolves when the run is stopped.

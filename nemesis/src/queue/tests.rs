@@ -1,4 +1,4 @@
-//! The guarantees of schedules.
+//! The guarantees of the random steps, as a forecast shows them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -6,7 +6,7 @@ use std::fmt::Write;
 use history::Nanos;
 use strum::VariantArray;
 
-use super::layout::{QUIET_HEAD, QUIET_TAIL};
+use super::times::{QUIET_HEAD, QUIET_TAIL};
 use super::*;
 use crate::Kind;
 use crate::scripts::Scripts;
@@ -25,7 +25,7 @@ fn plan(kinds: &[Kind], seed: u64, limit: Duration, unit: Duration, nodes: usize
 }
 
 pub(super) fn random_faults(nemeses: &[Nemesis], setting: &Setting) -> Vec<ScheduledFault> {
-    super::plan(nemeses, setting, &[], CaseQuota::default()).faults
+    Queue::new(nemeses, setting, &Demands::default()).forecast(Duration::ZERO).faults
 }
 
 pub(super) fn setting(seed: u64, time_limit: Duration, election_timeout: Duration, nodes: usize) -> Setting {

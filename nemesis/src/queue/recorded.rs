@@ -1,12 +1,75 @@
-//! The schedule of a finished run with its actual nodes, links and times, so that it can be repeated.
+//! The schedule of a finished run: as the steps of a run that repeats it, and with its actual nodes, links and times.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 
 use history::{FaultPhase, FaultScope, Nanos, RunEntry, RunEvent, ScheduledFault};
+use internal::lists::Order;
+use internal::situations::is_case;
 
-use super::in_order;
-use crate::Nemesis;
-use crate::setting::{DESTINATION, SOURCE, Visit};
+use super::cases::script_limit;
+use super::drafted::{DraftedStep, Priority};
+use crate::setting::{DESTINATION, SOURCE, Setting, Visit};
+use crate::{Kind, Nemesis};
+
+/// Steps that keep their faults and lengths. None begins before its recorded time.
+pub(super) struct RecordedSteps(VecDeque<(f64, DraftedStep)>);
+
+impl RecordedSteps {
+    /// If steps wait for each other, faults that overlap form one step. Otherwise each fault is one.
+    pub(super) fn new(schedule: &[ScheduledFault], is_sequential: bool, setting: &Setting) -> Self {
+        let mut schedule = schedule.to_vec();
+        schedule.order_by_key(|fault| fault.at);
+
+        let mut steps = VecDeque::new();
+        let mut rest = &mut schedule[..];
+        while let Some(first) = rest.first() {
+            let start = first.at.as_secs_f64();
+            let priority = if is_case(&first.kind) { Priority::Case } else { Priority::Rest };
+            let count = if is_sequential && priority != Priority::Case { overlapping(rest) } else { 1 };
+
+            let faults;
+            (faults, rest) = rest.split_at_mut(count);
+            faults.iter_mut().for_each(|fault| restore_limit(fault, setting));
+
+            let mut step = DraftedStep::exactly(faults, priority);
+            step.until_next = 0.0;
+            steps.push_back((start, step));
+        }
+        Self(steps)
+    }
+
+    pub(super) fn next_start(&self) -> Option<f64> {
+        self.0.front().map(|(start, _)| *start)
+    }
+
+    pub(super) fn pop(&mut self) -> Option<DraftedStep> {
+        self.0.pop_front().map(|(_, step)| step)
+    }
+
+    pub(super) fn need(&self) -> Option<String> {
+        (!self.0.is_empty()).then(|| "a step of the repeated run is not over".to_owned())
+    }
+}
+
+/// The number of random faults that overlap the first one, directly or not.
+fn overlapping(faults: &[ScheduledFault]) -> usize {
+    let mut end = faults[0].at + faults[0].duration;
+    let mut count = 1;
+    while let Some(fault) = faults.get(count).filter(|fault| fault.at < end && !is_case(&fault.kind)) {
+        end = end.max(fault.at + fault.duration);
+        count += 1;
+    }
+    count
+}
+
+/// A schedule has the time that a script took, and the script may take longer now.
+fn restore_limit(fault: &mut ScheduledFault, setting: &Setting) {
+    let may_grow = setting.timing.is_free() || is_case(&fault.kind);
+    if may_grow && Kind::find(&fault.kind) == Some(Kind::Scenario) {
+        let limit = script_limit(fault, setting.election_timeout).unwrap_or_default();
+        fault.duration = fault.duration.max(limit.into());
+    }
+}
 
 /// The injected faults of `schedule`, as recorded in `entries`: with the times at which they were injected and began to
 /// heal, and with selectors that name the chosen nodes or links. Seeds are kept, because they also decide how strong a
@@ -37,8 +100,7 @@ pub fn resolved(schedule: &[ScheduledFault], entries: &[RunEntry], load: Nanos) 
 
         let is_script = matches!(scope, Some(FaultScope::Scenario { .. }));
         let waits = |nemesis: Nemesis| nemesis.trigger().is_some() || nemesis.waits_for_a_line();
-        // Generated scenarios keep their window.
-        if !fault.kind.parse().is_ok_and(waits) && !internal::situations::is_case(&fault.kind) {
+        if !fault.kind.parse().is_ok_and(waits) {
             fault.at = time - load;
             // The duration of a script is a limit.
             let healing = healing.get(index).filter(|_| !is_script);
@@ -46,7 +108,9 @@ pub fn resolved(schedule: &[ScheduledFault], entries: &[RunEntry], load: Nanos) 
         }
         Some(fault)
     });
-    in_order(faults.collect())
+    let mut faults = Vec::from_iter(faults);
+    faults.order_by_key(|fault| fault.at);
+    faults
 }
 
 #[cfg(test)]
