@@ -1,6 +1,6 @@
 //! The events of a run by their kinds. For the crates of shakedown; not part of the public API.
 
-use history::{FaultPhase, Nanos, NodeId, Operations, Outcome, RunEvent};
+use history::{FaultPhase, Nanos, NodeId, Operations, Outcome, RunEvent, RunPhase};
 use rustc_hash::FxHashSet;
 
 /// When a phase of the run began.
@@ -55,11 +55,30 @@ pub(crate) struct Replica<'a> {
     pub digest: &'a str,
 }
 
-pub(crate) fn replicas(events: &[RunEvent]) -> Vec<Replica<'_>> {
-    Vec::from_iter(events.iter().filter_map(|event| {
-        let RunEvent::Replica { time, ref node, applied, ref digest } = *event else { return None };
-        Some(Replica { time, node, applied, digest })
-    }))
+/// The replicas of each examination that has any. Between two examinations a fault or a phase begins.
+pub(crate) fn replicas(events: &[RunEvent]) -> Vec<Vec<Replica<'_>>> {
+    let is_boundary = |event: &RunEvent| {
+        matches!(event, RunEvent::Phase { .. } | RunEvent::Fault { phase: FaultPhase::Injected, .. })
+    };
+    let examinations = events.split(is_boundary).map(|events| {
+        Vec::from_iter(events.iter().filter_map(|event| {
+            let RunEvent::Replica { time, ref node, applied, ref digest } = *event else { return None };
+            Some(Replica { time, node, applied, digest })
+        }))
+    });
+    examinations.filter(|replicas| !replicas.is_empty()).collect()
+}
+
+/// The times in which the load paused for an examination of the nodes.
+#[doc(hidden)]
+pub fn pauses(events: &[RunEvent]) -> Vec<(Nanos, Nanos)> {
+    let mut pauses = Vec::new();
+    for (at, event) in events.iter().enumerate().filter(|(_, event)| RunPhase::Pause.begins_with(event)) {
+        let next = events[at + 1..].iter().find(|later| matches!(later, RunEvent::Phase { .. }));
+        let end = next.or(events.last()).unwrap_or(event);
+        pauses.push((event.time(), end.time().max(event.time())));
+    }
+    pauses
 }
 
 /// The times in which the harness was stalled.

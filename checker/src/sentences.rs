@@ -231,6 +231,12 @@ fn runs_with_a_violation() -> Vec<Run> {
         limit: Nanos::from_millis(15_000),
         error: "GET /healthz: 503".to_owned(),
     };
+    let unlisting = Caveat::MembersMissing {
+        time: Nanos::from_millis(48_000),
+        node: NodeId::numbered(2),
+        limit: Nanos::from_millis(15_000),
+        missing: vec![NodeId::numbered(3)],
+    };
     let unresponsive = Caveat::Unresponsive {
         time: Nanos::from_millis(20_000),
         node: NodeId::numbered(3),
@@ -255,6 +261,7 @@ fn runs_with_a_violation() -> Vec<Run> {
         ]),
         Run::new().changed(|run| run.caveats.push(unresponsive)),
         Run::new().changed(|run| run.caveats.push(unhealthy)),
+        Run::new().changed(|run| run.caveats.push(unlisting)),
         Run::new().changed(|run| run.caveats.push(unlisted)),
     ]
 }

@@ -72,7 +72,7 @@ impl Symptom {
             ("lost", "") | (_, LOST_WRITE) => 0,
             ("crash" | "restart-failed" | "forbidden-log", _) => 2,
             ("stale", _) | (_, "stale read") => 3,
-            ("not-recovered" | "unresponsive" | "unhealthy" | "unavailable", _) => 4,
+            ("not-recovered" | "unresponsive" | "unhealthy" | "member-missing" | "unavailable", _) => 4,
             _ => 1,
         }
     }

@@ -28,7 +28,7 @@ pub(crate) mod reach;
 mod ready;
 mod ready_logs;
 mod recovery;
-pub(crate) mod replicas;
+mod replicas;
 pub(crate) mod restarts;
 mod retries;
 mod services;
@@ -141,6 +141,8 @@ pub(crate) struct RunCluster {
     /// The same, for roles whose logs show the leader.
     leader_lines: Mutex<BTreeMap<String, LeaderLines>>,
     writers: Writers,
+    /// The members that the run has tried to change, and whether its last request has added them.
+    pub(crate) changed_members: Mutex<BTreeMap<NodeId, bool>>,
     upgrade: Option<UpgradePasses>,
     /// Set when the jobs of the new build have succeeded.
     new_jobs: tokio::sync::OnceCell<()>,
@@ -262,6 +264,7 @@ impl RunCluster {
             slowest_failover: Mutex::default(),
             leader_lines: Mutex::default(),
             writers: Writers::default(),
+            changed_members: Mutex::default(),
             own_requests: own_requests(plan),
             attempts: AtomicU64::new(0),
             paths: paths.clone(),
@@ -337,6 +340,18 @@ impl RunCluster {
         };
         self.processes.request_stacks(node, signal);
         true
+    }
+
+    pub(crate) fn own_requests(&self) -> &[Request] {
+        &self.own_requests
+    }
+
+    /// The longest `start_timeout` of any node.
+    pub(crate) fn longest_start(&self) -> Duration {
+        self.nodes
+            .iter()
+            .map(|node| self.part_of(node).start_timeout())
+            .fold(self.target.start_timeout(), Duration::max)
     }
 
     /// A request that reads, or takes from, what no workload uses.

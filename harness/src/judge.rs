@@ -4,6 +4,7 @@
 
 mod after_heal;
 mod assertions;
+mod backlog;
 pub(crate) mod check_progress;
 mod command_end;
 mod commands;
@@ -178,6 +179,7 @@ fn load(
     let excused = excused_exits(&entries);
     caveats.extend(excused.map(|exits| Caveat::Remark { detail: format!("`restart` excused {exits}.") }));
     caveats.extend(not_recovered::exceptions(paths, &record.info.nodes, &events));
+    caveats.extend(not_recovered::lost_quorum(&record.info.nodes, &events));
 
     let (of_terms, about_terms) = terms::check(&record.terms, data_was_damaged(&events));
     caveats.extend(about_terms);

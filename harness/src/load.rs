@@ -4,13 +4,16 @@
 //! unknown outcome the worker continues as a new process with a new connection, and so it does when it leaves
 //! a node that does not serve it ([`Home`]).
 
+pub(crate) mod answers;
 pub(crate) mod commands;
 pub(crate) mod final_reads;
 pub(crate) mod home;
 mod keepers;
+mod last_writes;
 mod late_answers;
 pub(crate) mod limits;
 pub(crate) mod overhead;
+mod pause;
 mod session;
 mod speed;
 pub(crate) mod stop;
@@ -19,7 +22,7 @@ pub(crate) mod warm_up;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -35,7 +38,7 @@ use rustix::time::{
 use targets::ClientOptions;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, RwLockReadGuard};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::bytes::Expanded;
@@ -46,6 +49,7 @@ use workloads::meeting::Meetings;
 use workloads::shape::{Access, LoadShape};
 use workloads::{Client, Completion, Feature, Invocation, Template, Variation, Workload};
 
+use self::answers::{Answers, EndedWrite};
 use self::home::Home;
 use self::late_answers::LateAnswers;
 pub(crate) use self::session::Session;
@@ -100,6 +104,11 @@ pub(crate) struct Load {
     pub(crate) writes: WriteStreak,
     /// The start of the last write that succeeded; of any operation, if the workload only reads.
     pub(crate) progress: Served,
+    pub(crate) answers: Answers,
+    request_timeout: Duration,
+    /// The highest process that has performed an operation.
+    last_process: AtomicU32,
+    paused_ns: AtomicU64,
     pub(crate) kept: Mutex<KeptKeys>,
     latencies: FirstLatencies,
     keepers_needed: Notify,
@@ -194,6 +203,10 @@ impl Load {
             foremost: 0.into(),
             writes: WriteStreak::new(plan),
             progress: Served::default(),
+            answers: Answers::default(),
+            request_timeout: plan.target.request_timeout(),
+            last_process: first_process.into(),
+            paused_ns: 0.into(),
             kept: Mutex::new(KeptKeys::new(kept, start)),
             latencies: FirstLatencies::default(),
             keepers_needed: Notify::new(),
@@ -220,11 +233,9 @@ impl Load {
         let mut last_seen = None;
         let mut repeated = None;
         for turn in 0.. {
-            let intended = self.intended(worker, turn);
-            if intended >= self.end || !self.wait_until(intended, &mut alarm, &stop).await? {
+            let Some((intended, _turn)) = self.wait_for_turn(worker, turn, &mut alarm, &stop).await? else {
                 break;
-            }
-            let _turn = self.operations.turn().await;
+            };
             // A worker that lags behind does not extend the load.
             if self.recorder.clock.now() >= self.end {
                 break;
@@ -274,6 +285,28 @@ impl Load {
         Ok(numbers.used)
     }
 
+    /// The intended start of an operation, when it has come and the load does not pause. `None` if the load ends first.
+    async fn wait_for_turn(
+        &self,
+        worker: u32,
+        turn: u64,
+        alarm: &mut Alarm,
+        stop: &Stop,
+    ) -> anyhow::Result<Option<(Nanos, RwLockReadGuard<'_, ()>)>> {
+        loop {
+            let paused = self.paused();
+            let intended = self.intended(worker, turn);
+            if intended >= self.end || !self.wait_until(intended, alarm, stop).await? {
+                return Ok(None);
+            }
+
+            let permission = self.operations.turn().await;
+            if self.paused() == paused {
+                return Ok(Some((intended, permission)));
+            }
+        }
+    }
+
     /// The number of the template for a worker's turn; `None` if it leaves the turn out.
     fn template_number(&self, turn: u64, numbers: &mut TemplateNumbers) -> Option<u64> {
         // The workers of a burst meet on one key only if they have the same numbers.
@@ -321,8 +354,17 @@ impl Load {
         if completion.is_ok() {
             self.latencies.add(self.recorder.clock.now() - began);
         }
-        if completion.is_ok() && !(invocation.is_read() && self.writes.has_begun()) {
+        let shows_service = !(invocation.is_read() && self.writes.has_begun());
+        if completion.is_ok() && shows_service {
             self.progress.at(began);
+        }
+        if shows_service && !is_local(invocation) {
+            let ended = self.recorder.clock.now();
+            let is_late = Duration::from(ended - began) >= self.request_timeout;
+            self.answers.observe(
+                &EndedWrite { function: invocation.function(), node, began, ended, is_late },
+                completion,
+            );
         }
         if let (Some(node), Invocation::Request(request)) = (self.position(node), invocation) {
             self.kept.lock().observe(node, request, completion);
@@ -334,8 +376,14 @@ impl Load {
         self.workers + self.keepers
     }
 
+    /// The process of the first worker in a generation that no session has reached.
+    pub(crate) fn unused_process(&self) -> u32 {
+        (self.last_process.load(Ordering::Relaxed) + 1).next_multiple_of(self.process_stride)
+    }
+
+    /// The time of the load without its pauses.
     fn elapsed(&self) -> Duration {
-        (self.recorder.clock.now() - self.start).into()
+        (self.recorder.clock.now() - self.start).saturating_sub(self.paused()).into()
     }
 
     /// Waits until a point in time; returns whether the load continues.
@@ -382,7 +430,7 @@ impl Load {
             return self.recorder.clock.now().max(self.start);
         }
         let of_meeting = self.meetings.and_then(|meetings| meetings.intended(i));
-        self.start + Nanos::from(of_meeting.unwrap_or_else(|| self.shape.intended(worker, i)))
+        self.start + self.paused() + Nanos::from(of_meeting.unwrap_or_else(|| self.shape.intended(worker, i)))
     }
 }
 

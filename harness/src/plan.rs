@@ -286,7 +286,14 @@ impl Plan {
 
     /// How soon the system has to serve after all faults were healed. A server that starts slowly also recovers slowly.
     pub(crate) fn recovery_limit(&self) -> Duration {
-        RECOVERY_LIMIT.max(self.target.start_timeout() / 2)
+        RECOVERY_LIMIT.max(self.target.start_timeout() / 2).max(self.least_wait())
+    }
+
+    /// The least time that any question of an examination gets. An election takes up to two timeouts, and may begin late.
+    pub(crate) fn least_wait(&self) -> Duration {
+        const TIMEOUTS: u32 = 3;
+
+        TIMEOUTS * self.target.election_timeout()
     }
 
     /// By how much the load can be extended.

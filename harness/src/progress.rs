@@ -23,6 +23,23 @@ pub struct Progress {
     pub(crate) is_verbose: bool,
     /// The faults that are active, by their positions in the schedule.
     faults: Arc<Mutex<BTreeMap<u32, String>>>,
+    /// What the run waits for, the oldest first.
+    awaited: Arc<Mutex<Vec<String>>>,
+}
+
+/// Progress lines name what is awaited until this is dropped.
+pub(crate) struct Awaited {
+    all: Arc<Mutex<Vec<String>>>,
+    what: String,
+}
+
+impl Drop for Awaited {
+    fn drop(&mut self) {
+        let mut all = self.all.lock();
+        if let Some(at) = all.iter().position(|what| *what == self.what) {
+            all.remove(at);
+        }
+    }
 }
 
 impl Progress {
@@ -33,7 +50,7 @@ impl Progress {
         let style = ProgressStyle::with_template("{prefix:>12.cyan.bold} {wide_msg}")
             .expect("invariant: the template is constant");
         let live = (!bar.is_hidden()).then(|| bar.with_style(style));
-        Self { live, is_silent: false, is_verbose: false, faults: Arc::default() }
+        Self { live, is_silent: false, is_verbose: false, faults: Arc::default(), awaited: Arc::default() }
     }
 
     pub fn verbose(self, is_verbose: bool) -> Self {
@@ -41,7 +58,13 @@ impl Progress {
     }
 
     pub fn silent() -> Self {
-        Self { live: None, is_silent: true, is_verbose: false, faults: Arc::default() }
+        Self {
+            live: None,
+            is_silent: true,
+            is_verbose: false,
+            faults: Arc::default(),
+            awaited: Arc::default(),
+        }
     }
 
     pub(crate) fn is_live(&self) -> bool {
@@ -90,11 +113,21 @@ impl Progress {
         }
     }
 
-    /// The active faults after a colon, or an empty string.
+    pub(crate) fn awaiting(&self, what: &str) -> Awaited {
+        self.awaited.lock().push(what.to_owned());
+        Awaited { all: self.awaited.clone(), what: what.to_owned() }
+    }
+
+    /// What the run has waited for longest, after a colon, or an empty string.
+    pub(crate) fn awaited(&self) -> String {
+        self.awaited.lock().first().map(|what| format!(": waiting for {what}")).unwrap_or_default()
+    }
+
+    /// The active faults after a colon, or else [`Self::awaited`].
     pub(crate) fn active_faults(&self) -> String {
         let faults = self.faults.lock();
         let labels: Vec<&str> = faults.values().map(String::as_str).collect();
-        if labels.is_empty() { String::new() } else { format!(": {}", labels.join(", ")) }
+        if labels.is_empty() { self.awaited() } else { format!(": {}", labels.join(", ")) }
     }
 
     /// Removes the live line.

@@ -2,7 +2,9 @@
 //!
 //! Start reading at [`execute`]. The other modules are its phases, and what watches them.
 
+mod backlog;
 mod convergence;
+mod examination;
 pub(crate) mod execute;
 mod extension_ends;
 mod load_extension;
@@ -14,6 +16,4 @@ mod read_back;
 mod scenario_client;
 mod settle;
 mod stacks;
-mod unhealthy;
-mod unresponsive;
 mod watcher;

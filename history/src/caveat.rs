@@ -29,7 +29,8 @@ pub enum Caveat {
         /// Complete sentences.
         detail: String,
     },
-    /// What was seen of a system that did not serve after the load. It is shown with the anomaly `not-recovered`.
+    /// What was seen of a system that did not serve after a heal. It is shown with the anomaly `not-recovered`; if there
+    /// are several, in their order.
     NotRecovered {
         /// Complete sentences.
         detail: String,
@@ -105,6 +106,35 @@ pub enum Caveat {
         limit: Nanos,
         /// The result of the last attempt.
         error: String,
+    },
+    /// A running member did not list other running members that it had listed before the load.
+    MembersMissing {
+        /// The end of the attempts.
+        time: Nanos,
+        /// The node that was asked.
+        node: NodeId,
+        /// How long it was asked.
+        limit: Nanos,
+        /// The members that its last list lacked.
+        missing: Vec<NodeId>,
+    },
+    /// A node answered with errors for the whole time to recover, after a fault under which it may exit. It was restarted.
+    ErrorsAfterFault {
+        /// The end of the attempts.
+        time: Nanos,
+        /// The name of the node.
+        node: NodeId,
+        /// The kind of anomaly that this would be without the fault.
+        anomaly: String,
+        /// Its last error.
+        error: String,
+    },
+    /// The system was still doing background work when the longest time to settle was over.
+    Backlog {
+        /// How long the run waited.
+        waited: Nanos,
+        /// The kinds of anomalies that had become fewer in the last part of that time.
+        anomalies: Vec<String>,
     },
     /// Before the load, a built-in client wrote a value and read something else. That is a violation.
     WrongBytes {

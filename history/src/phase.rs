@@ -4,7 +4,7 @@ use crate::{Nanos, RunEvent};
 
 /// A phase of a run. It writes and reads the `name` of [`RunEvent::Phase`].
 ///
-/// A run enters its phases in this order. One that ends early leaves some of them out.
+/// A run enters its phases in this order. One that ends early leaves some of them out. Only pauses of the load repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RunPhase {
@@ -20,6 +20,10 @@ pub enum RunPhase {
     FinalReads,
     /// Everything is recorded.
     End,
+    /// Within the load: clients send nothing, because the nodes are examined.
+    Pause,
+    /// The load goes on after a pause.
+    Resume,
 }
 
 impl RunPhase {
@@ -43,6 +47,8 @@ impl RunPhase {
             Self::Start => "start",
             Self::Ready => "ready",
             Self::Load => "load",
+            Self::Pause => "pause",
+            Self::Resume => "resume",
             Self::Heal => "heal",
             Self::FinalReads => "final-reads",
             Self::End => "end",

@@ -40,7 +40,7 @@ impl FaultPhase {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum RunEvent {
-    /// The run entered a phase: `start`, `ready`, `load`, `heal`, `final-reads`, `end`.
+    /// The run entered a phase: `start`, `ready`, `load`, `heal`, `final-reads`, `end`; within the load `pause` and `resume`.
     /// [`RunPhase`](crate::RunPhase) writes and reads it.
     Phase {
         /// The start of the phase.
@@ -202,7 +202,7 @@ pub enum RunEvent {
     },
     /// The state of a node's replica, after all faults were healed and the clients had stopped. The first one is that of the leader,
     /// if it is known, and a further write was acknowledged after it. A node that was behind the leader and did not move has another
-    /// one at the end of that time.
+    /// one at the end of that time. A fault or a phase separates the states of two examinations.
     Replica {
         /// The time of the request.
         time: Nanos,

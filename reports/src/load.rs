@@ -206,6 +206,7 @@ impl Run {
     /// The times in which shakedown itself kept the clients from being served, in ascending order.
     pub(crate) fn own_pauses(&self) -> Vec<(Nanos, Nanos)> {
         let mut pauses = Vec::from_iter(self.faults.iter().flat_map(Fault::pauses_of_clients));
+        pauses.extend(checker::events::pauses(&self.events));
         merge_ranges(&mut pauses, |end, next| next <= end);
         pauses
     }

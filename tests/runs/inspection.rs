@@ -103,25 +103,6 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
-    fn node_that_catches_up_late_is_still_compared() {
-        let dir = with_digest("echo sum 7f");
-
-        // n3 copies nothing more until the run has recorded that it is behind.
-        let events = dir.join("store/*.partial/nemesis.jsonl");
-        let is_recorded =
-            format!("__import__('os').system('grep -q n3.,.applied {}') == 0", events.display());
-        let server = dir
-            .read("mykv.py")
-            .replace("return STUCK and", "return")
-            .replace("lines) > 5", &format!("lines) > 5 and not {is_recorded}"));
-        dir.write("mykv.py", &server);
-
-        dir.judged(RunOutcome::Valid, RUN);
-        assert_eq!(dir.read("store/latest/nemesis.jsonl").matches(r#""node":"n3","applied""#).count(), 2);
-    }
-
-    #[test]
-    #[ignore = "part of `cargo xtask ci`"]
     fn check_that_only_times_out_accuses_no_node() {
         let dir = asked(
             "timeout = '2s'\nhealthy = ['sh', '-c', 'test $0 != n3 || mkdir asked || exec sleep 60', '{name}']",
@@ -131,18 +112,15 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
-    fn check_that_passes_on_one_node_may_move_to_another() {
-        // It passes on n1, and on n2 after the load.
-        let dir = asked("healthy = ['sh', 'healthy.sh', '{name}']");
-        let is_late = "grep -q '\"name\":\"heal\"' store/*.partial/nemesis.jsonl";
-        dir.write("healthy.sh", &format!("if {is_late}; then test $1 = n2; else test $1 = n1; fi"));
-        dir.judged(RunOutcome::Valid, RUN);
-    }
+    fn forgotten_member_is_a_violation() {
+        let dir = asked("\n[members]\nlist = ['sh', 'members.sh', '{name}']");
+        let is_late = "grep -q '\"name\":\"final-reads\"' store/*.partial/nemesis.jsonl";
+        dir.write("members.sh", &format!("echo n1 n3; test $1 = n3 && {is_late} || echo n2"));
 
-    #[test]
-    #[ignore = "part of `cargo xtask ci`"]
-    fn check_that_never_passes_tests_nothing() {
-        let verdict = asked("healthy = ['false']").judged(RunOutcome::Unknown, RUN);
-        assert_has(&verdict.reason, &["was not healthy before the load"]);
+        let verdict = dir.judged(RunOutcome::Violation, RUN);
+        assert_has(
+            &verdict.anomalies[0].explanation,
+            &["Node n3 does not list all members: its list lacked n2"],
+        );
     }
 }

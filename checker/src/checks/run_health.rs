@@ -51,7 +51,7 @@ pub(crate) fn nodes_are_external(events: &[RunEvent]) -> bool {
 /// limit, and the request to add a removed member again within [`PATIENCE`].
 pub fn recovery(events: &[RunEvent]) -> Finding {
     let (mut anomalies, mut remark, mut is_reached) = (unavailable(events), None, false);
-    for event in events {
+    for (at, event) in events.iter().enumerate() {
         match event {
             RunEvent::Recovered { after, .. } => {
                 let unknown = "; the nodes report no index, so it is unknown whether all of them caught up";
@@ -61,11 +61,12 @@ pub fn recovery(events: &[RunEvent]) -> Finding {
             }
             RunEvent::NotRecovered { time, limit } => {
                 (is_reached, remark) = (true, None);
-                let silence = format!("{} within {}", asked(events, "not successful"), duration(*limit));
+                let earlier = &events[..at];
+                let silence = format!("{} within {}", asked(earlier, "not successful"), duration(*limit));
                 let is_restart =
                     |event: &RunEvent| matches!(event, RunEvent::Started { generation: 1.., .. });
-                let had_faults = fault_events(events).any(|event| event.phase == FaultPhase::Injected)
-                    || events.iter().any(is_restart);
+                let had_faults = fault_events(earlier).any(|event| event.phase == FaultPhase::Injected)
+                    || earlier.iter().any(is_restart);
                 let damage = match had_faults {
                     true => format!("The system did not recover: {silence} after all faults were healed"),
                     false => format!("The system stopped serving without a fault: {silence} after the load"),
@@ -83,9 +84,20 @@ pub fn recovery(events: &[RunEvent]) -> Finding {
         .unless_lacking(lacking)
 }
 
-/// `None` for a read and a write.
+/// Whether the system did not serve when it was last asked. An earlier failure that a restart has cured explains nothing.
+#[doc(hidden)]
+pub fn stays_down(events: &[RunEvent]) -> bool {
+    let is_down = events.iter().rev().find_map(|event| match event {
+        RunEvent::Recovered { .. } => Some(false),
+        RunEvent::NotRecovered { .. } => Some(true),
+        _ => None,
+    });
+    is_down == Some(true)
+}
+
+/// What the last of these events asked; `None` for a read and a write.
 fn asked_functions(events: &[RunEvent]) -> Option<&[String]> {
-    events.iter().find_map(|event| match event {
+    events.iter().rev().find_map(|event| match event {
         RunEvent::Asked { functions, .. } => Some(&functions[..]),
         _ => None,
     })
@@ -173,15 +185,21 @@ pub fn protocol(events: &[RunEvent]) -> Option<Finding> {
 
 /// Checks that replicas which have applied the same part of the log have the same digest, and that no member stays
 /// behind the leader for ever. `None` when the nodes do not report what they have applied. Replicas without a digest
-/// are not compared.
+/// are not compared. Each examination is checked by itself, so that a later one hides nothing.
 pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
-    let replicas = replicas(events);
-    let first = replicas.first()?;
-    let last = last_digests(&replicas);
+    let examinations = replicas(events);
+    let of_examination = |replicas: &Vec<Replica>| {
+        let last = last_digests(replicas);
+        let by_index = last.chunk_by(|one, other| one.applied == other.applied);
+        let stuck = stuck(replicas, events).into_iter().map(|(anomaly, _)| anomaly);
+        Vec::from_iter(by_index.filter_map(diverged).chain(stuck))
+    };
+    let anomalies = Vec::from_iter(examinations.iter().flat_map(of_examination));
+
+    let replicas = examinations.last()?;
+    let last = last_digests(replicas);
     let mut by_index = last.chunk_by(|one, other| one.applied == other.applied);
-    let stuck = stuck(&replicas, events).into_iter().map(|(anomaly, _)| anomaly);
-    let anomalies = Vec::from_iter(by_index.clone().filter_map(diverged).chain(stuck));
-    let is_alone = replicas.iter().all(|replica| replica.node == first.node);
+    let is_alone = replicas.iter().all(|replica| replica.node == replicas[0].node);
     let is_decided =
         is_alone || last.is_empty() || !anomalies.is_empty() || by_index.any(|all| all.len() > 1);
     let doubt = (!is_decided).then(|| "no two replicas had applied the same part of the log".to_owned());
@@ -214,8 +232,8 @@ fn diverged(replicas: &[Replica]) -> Option<Anomaly> {
     (details.len() > 1).then(|| Anomaly { details, ..anomaly("replicas-diverged", text) })
 }
 
-/// Finds members that made no progress for [`PATIENCE`] although they were behind the leader. The first replica of a
-/// run is the leader's, and a write was acknowledged after it.
+/// Finds members that made no progress for [`PATIENCE`] although they were behind the leader. The first replica of an
+/// examination is the leader's, and a write was acknowledged after it.
 fn stuck<'a>(replicas: &[Replica<'a>], events: &[RunEvent]) -> Vec<(Anomaly, Moment<'a>)> {
     let Replica { node: leader, applied: reached, .. } = replicas[0];
     let mut behind = Vec::from_iter(replicas.iter().filter(|replica| replica.applied < reached));
@@ -284,6 +302,18 @@ mod tests {
 
     fn fault(second: u64, fault: u32, phase: FaultPhase, leaves_quorum: Option<bool>) -> RunEvent {
         rows::fault(at(second), (fault, "membership"), phase, (3, leaves_quorum))
+    }
+
+    #[test]
+    fn later_examination_hides_nothing_of_an_earlier_one() {
+        let diverged = [replica_at(1, 1, 5, "a"), replica_at(1, 2, 5, "b")];
+        let stuck = [replica_at(3, 1, 9, ""), replica_at(3, 2, 7, ""), replica_at(40, 2, 7, "")];
+        let cured = [replica_at(50, 1, 5, "a"), replica_at(50, 2, 5, "a")];
+        let restart = [fault(41, 0, FaultPhase::Injected, None)];
+
+        let events = [&diverged[..], &[RunPhase::Heal.event(at(2))], &stuck, &restart, &cured].concat();
+        let kinds = Vec::from_iter(divergence(&events).unwrap().anomalies.into_iter().map(|one| one.kind));
+        assert_eq!(kinds, ["replicas-diverged", "replica-stuck"]);
     }
 
     #[test]

@@ -272,6 +272,8 @@ const NODES: Group = Group {
         Entry::new("unhealthy", "a member ran, but failed its health check after all faults were healed.").with_details("The check is `healthy` in `[status]`. The limit is the time to recover, which begins again \
              while the node catches up. The node must be a voting member that shakedown started, and that was healthy \
              before the load. Stalls of the test machine do not count."),
+        Entry::new("member missing", "a member did not list another one that it had listed before the load.").with_details("The list is `list` in `[members]`, and the limit is the time to recover. Both nodes must be running \
+             voting members. One that the run has tried to remove counts only if it was added again, and most members list it."),
         Entry::new("replicas diverged", "nodes hold different data, although they applied the same part of the log."),
         Entry::new("replica stuck", "a node stays behind the leader without any progress."),
     ],

@@ -5,7 +5,7 @@ use internal::lists::distinct;
 
 use crate::incident::{Excuse, Incident, Standing};
 use crate::symptom::Symptom;
-use crate::{Anomaly, Need};
+use crate::{Anomaly, Finding, Need};
 
 /// The caveats of one run.
 #[derive(Debug, Clone, Copy, Default)]
@@ -67,18 +67,27 @@ impl<'a> Caveats<'a> {
         })
     }
 
-    /// Adds the possible causes of lost data to an anomaly that operations prove, and the errors to a failed
-    /// recovery.
+    /// Adds the possible causes of lost data to an anomaly that operations prove.
     pub(super) fn add_hints(self, anomaly: &mut Anomaly) {
         // The failure of a command does not say that data was lost.
         let may_be_loss = !anomaly.operations.is_empty() && !crate::commands::has_failed(anomaly);
 
-        for caveat in self.0 {
-            let detail = match caveat {
-                Caveat::LossHint { detail } if may_be_loss => detail,
-                Caveat::NotRecovered { detail } if anomaly.kind == "not-recovered" => detail,
-                _ => continue,
-            };
+        for caveat in self.0.iter().filter(|_| may_be_loss) {
+            if let Caveat::LossHint { detail } = caveat {
+                anomaly.explanation += &format!(" {detail}");
+            }
+        }
+    }
+
+    /// Adds to each failed recovery its own errors.
+    pub(super) fn add_errors(self, findings: &mut [Finding]) {
+        let details = self.0.iter().filter_map(|caveat| match caveat {
+            Caveat::NotRecovered { detail } => Some(detail),
+            _ => None,
+        });
+        let anomalies = findings.iter_mut().flat_map(|finding| &mut finding.anomalies);
+
+        for (anomaly, detail) in anomalies.filter(|anomaly| anomaly.kind == "not-recovered").zip(details) {
             anomaly.explanation += &format!(" {detail}");
         }
     }
@@ -135,7 +144,9 @@ impl<'a> Caveats<'a> {
     /// The same for the failures that are recorded as caveats.
     pub(super) fn unexplained_caveats(self) -> Vec<Caveat> {
         let is_explained = |caveat: &Caveat| match caveat {
-            Caveat::Unresponsive { time, .. } | Caveat::Unhealthy { time, .. } => self.explains(*time, None),
+            Caveat::Unresponsive { time, .. }
+            | Caveat::Unhealthy { time, .. }
+            | Caveat::MembersMissing { time, .. } => self.explains(*time, None),
             _ => false,
         };
         self.0.iter().filter(|caveat| !is_explained(caveat)).cloned().collect()

@@ -299,7 +299,7 @@ fn overlaps(operations: &Operations, windows: &[Window], required: &Requirements
 /// Replicas can be compared only after applying the same part of the log; at least two are needed.
 fn replicas(nodes: usize, events: &[RunEvent]) -> Measured {
     let mut by_applied: FxHashMap<u64, FxHashSet<&NodeId>> = FxHashMap::default();
-    for replica in events::replicas(events) {
+    for replica in events::replicas(events).pop().unwrap_or_default() {
         by_applied.entry(replica.applied).or_default().insert(replica.node);
     }
     let compared = by_applied.values().map(FxHashSet::len).max().unwrap_or_default();

@@ -81,6 +81,7 @@ impl Decision {
         if assessment.was_unsteady {
             health.iter_mut().for_each(withdraw_failed_recovery);
         }
+        caveats.add_errors(&mut health);
         let checks_of_history = found.len();
         found.append(&mut health);
         for anomaly in found.iter_mut().flat_map(|finding| &mut finding.anomalies) {

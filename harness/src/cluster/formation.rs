@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use anyhow::bail;
 use history::{NodeId, Role};
+use internal::cluster::Reply;
 use targets::{ReportedStatus, Terms};
 use workloads::{Completion, Request};
 
@@ -108,9 +109,14 @@ impl RunCluster {
 
     /// The members that a node lists; empty if it cannot be asked, or calls them by unknown names.
     pub(super) async fn listed_by(&self, asked: &NodeId) -> BTreeSet<NodeId> {
-        let Some(list) = self.control_of(asked).member_list() else { return BTreeSet::new() };
-        let Ok(contact) = self.peer(asked) else { return BTreeSet::new() };
-        list.members(&contact, &self.peers(&self.role_of(asked).nodes)).await.unwrap_or_default()
+        self.member_list_of(asked).await.and_then(Result::ok).unwrap_or_default()
+    }
+
+    /// `None` if the node has no request for it.
+    pub(crate) async fn member_list_of(&self, asked: &NodeId) -> Option<Reply<BTreeSet<NodeId>>> {
+        let list = self.control_of(asked).member_list()?;
+        let contact = self.peer(asked).ok()?;
+        Some(list.members(&contact, &self.peers(&self.role_of(asked).nodes)).await)
     }
 
     /// One of several leaders that has a cluster of its own. It responds to a read of the harness's key with

@@ -16,7 +16,6 @@ use tokio::task::JoinSet;
 
 use super::RunCluster;
 use super::network::NO_PORT;
-use crate::recorder::stall::Patience;
 
 /// The pause between two executions of a check that fails.
 const CHECK_PAUSE: Duration = Duration::from_millis(250);
@@ -86,20 +85,14 @@ impl RunCluster {
         if may_lack_one { PATIENCE.min(longest) } else { longest }
     }
 
-    /// Waits until every running node has passed its health check since its last start. No fault may be active.
-    pub(crate) async fn until_healthy(&self) -> Result<(), String> {
-        for node in self.insides.keys() {
-            let mut patience = Patience::new(self.part_of(node).start_timeout());
-            while self.processes.is_running(node) {
-                let _starts_its_check = self.is_up(node);
-                let Some(failure) = self.failed_health_check(node) else { break };
-                if patience.is_over() {
-                    return Err(format!("On {node}, {failure}."));
-                }
-                tokio::time::sleep(CHECK_PAUSE).await;
-            }
-        }
-        Ok(())
+    /// A sentence on a running node that has not passed its health check since its last start.
+    pub(crate) fn failing_container(&self) -> Option<String> {
+        let running = self.insides.keys().filter(|node| self.processes.is_running(node));
+        let failures = Vec::from_iter(running.filter_map(|node| {
+            let _starts_its_check = self.is_up(node);
+            Some(format!("On {node}, {}.", self.failed_health_check(node)?))
+        }));
+        failures.into_iter().next()
     }
 
     /// What the health check of a node has said, if it fails.

@@ -131,8 +131,16 @@ impl Cluster for RunCluster {
         match operation {
             Operation::Transfer(to) => operator?.transfer(asked, &self.peer(to)?).await,
             Operation::Named(name) => operator?.operate(name, asked).await,
-            Operation::Add(node) => self.membership(&asked.node)?.add(asked, &self.peer(node)?).await,
-            Operation::Remove(node) => self.membership(&asked.node)?.remove(asked, &self.peer(node)?).await,
+            Operation::Add(node) => {
+                self.changed_members.lock().insert(node.clone(), false);
+                let answer = self.membership(&asked.node)?.add(asked, &self.peer(node)?).await;
+                self.changed_members.lock().insert(node.clone(), answer.is_ok());
+                answer
+            }
+            Operation::Remove(node) => {
+                self.changed_members.lock().insert(node.clone(), false);
+                self.membership(&asked.node)?.remove(asked, &self.peer(node)?).await
+            }
             Operation::Promote(node) => self.membership(&asked.node)?.promote(asked, &self.peer(node)?).await,
         }
     }

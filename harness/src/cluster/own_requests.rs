@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use history::NodeId;
 use targets::{ClientOptions, ProbeFailure, Target};
+use workloads::outcome::is_silence;
 use workloads::template::Observed;
 use workloads::{Completion, Feature, Invocation, Reads, Request, Step, Transcript, Workload};
 
@@ -17,6 +18,13 @@ pub(crate) struct Failure {
     pub(super) kind: ProbeFailure,
     /// The node and the error, and in further lines what was sent and received.
     pub(super) message: String,
+    pub(crate) is_silence: bool,
+}
+
+impl Failure {
+    pub(crate) fn first_line(&self) -> String {
+        self.message.lines().take(1).collect()
+    }
 }
 
 impl RunCluster {
@@ -28,7 +36,7 @@ impl RunCluster {
     }
 
     /// Performs a request through one node.
-    pub(super) async fn attempt(&self, node: &NodeId, request: &Request) -> Result<(), Failure> {
+    pub(crate) async fn attempt(&self, node: &NodeId, request: &Request) -> Result<(), Failure> {
         let renewed = self.renewed(request);
         let request = renewed.as_ref().unwrap_or(request);
         let mut client = self.clients.client(&self.own_options(node));
@@ -43,7 +51,7 @@ impl RunCluster {
             ProbeFailure::Malformed(reason) => Self::failure(node, reason, transcript),
             ProbeFailure::NotServing | ProbeFailure::MayNeedWrite => Self::failure(node, &why, transcript),
         };
-        Err(Failure { kind, message })
+        Err(Failure { kind, message, is_silence: is_silence(&why) })
     }
 
     /// One of the harness's requests to a user's function with a new `{unique}`: a system may refuse a number that it has seen.

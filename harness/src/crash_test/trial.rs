@@ -406,8 +406,7 @@ impl<'a> Trial<'a> {
         for role in
             cluster.roles.all().iter().filter(|role| role.nodes.len() > 1 && cluster.reports_of(role).digest)
         {
-            let mut replicas = cluster.replicas(role, 0).await.reported;
-            replicas.extend(cluster.replicas_at_common_index(&replicas).await);
+            let replicas = cluster.replicas(role).await;
 
             let event = |(node, targets::Replica { applied, digest })| RunEvent::Replica {
                 time: Nanos::default(),

@@ -82,7 +82,7 @@ impl Open {
         let was_interrupted = events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. }));
         let mut open = Self {
             is_cut_off: was_interrupted || RunPhase::End.began(events).is_none(),
-            is_down: silence.is_some(),
+            is_down: run_health::stays_down(events),
             ..Self::default()
         };
 

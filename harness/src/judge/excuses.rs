@@ -43,6 +43,22 @@ pub(super) fn given_up(entries: &[RunEntry]) -> Option<Caveat> {
     (!nodes.is_empty()).then_some(Caveat::Remark { detail })
 }
 
+/// Adds the nodes that refused all work after a fault under which they may exit, and a remark on each.
+pub(super) fn errors_after_faults(caveats: &mut Vec<Caveat>, incidents: &mut Incidents) {
+    let mut remarks = Vec::new();
+    for caveat in caveats.iter() {
+        let Caveat::ErrorsAfterFault { time, node, anomaly, error } = caveat else { continue };
+
+        let text = format!(
+            "Node {node} kept answering with errors after a fault under which it may exit: `{error}`."
+        );
+        let incident = Incident::new(Symptom::of_kind(anomaly), Standing::Excused(Excuse::Fault), text);
+        incidents.add(incident.on(Some(node)).at(*time));
+        remarks.push(format!("Node {node} needed a restart after a fault under which it may exit."));
+    }
+    caveats.extend(distinct(remarks).into_iter().map(|detail| Caveat::Remark { detail }));
+}
+
 /// Adds the log lines that something excuses. Each other one becomes the crash of a child process.
 pub(super) fn lines(events: &mut Vec<RunEvent>, caveats: &mut Vec<Caveat>, incidents: &mut Incidents) {
     let mut crashes = Vec::new();

@@ -1,4 +1,4 @@
-//! The exceptions of processes that were still running when the system did not recover.
+//! What may explain that a system did not recover: a lost quorum, and exceptions of processes that were still running.
 //!
 //! A process can outlive its main thread. It has not crashed then, and only its log shows what happened.
 
@@ -25,6 +25,21 @@ pub(super) fn exceptions(paths: &RunPaths, nodes: &[NodeId], events: &[RunEvent]
         Some(Caveat::Remark { detail })
     };
     nodes.iter().filter_map(remark).take(MAX_NODES).collect()
+}
+
+/// A remark for a system that may not promise to recover from that. It does not change the outcome.
+pub(super) fn lost_quorum(nodes: &[NodeId], events: &[RunEvent]) -> Option<Caveat> {
+    let end = events.iter().position(|event| matches!(event, RunEvent::NotRecovered { .. }))?;
+    let (time, kind) = events[..end].iter().rev().find_map(|event| match event {
+        RunEvent::Fault { time, kind, leaves_quorum: Some(false), .. } => Some((time, kind)),
+        _ => None,
+    })?;
+
+    let detail = format!(
+        "`{kind}` had taken the quorum at {}. If the system does not promise to recover from that, use `--quorum never`.",
+        checker::run_health::show(*time)
+    );
+    (nodes.len() > 1).then_some(Caveat::Remark { detail })
 }
 
 /// The number of the node's process that runs after these events, counted from 0.

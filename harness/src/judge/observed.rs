@@ -25,8 +25,8 @@ use workloads::{Promised, Run, Variation, Workload};
 use super::criterion::Criterion;
 use super::requirements::{self, Facts};
 use super::{
-    commands, doubts, excuses, hints, journal, losses, not_started, recorded_claim, recorded_workload, roles,
-    typed_options, varied,
+    backlog, commands, doubts, excuses, hints, journal, losses, not_started, recorded_claim,
+    recorded_workload, roles, typed_options, varied,
 };
 use crate::availability::Limits;
 use crate::store::Record;
@@ -75,6 +75,7 @@ impl Observed {
         let mut incidents = Incidents::default();
         excuses::exits(entries, &events, &mut incidents);
         caveats.extend(excuses::given_up(entries));
+        excuses::errors_after_faults(&mut caveats, &mut incidents);
         excuses::lines(&mut events, &mut caveats, &mut incidents);
         Self {
             history,
@@ -184,12 +185,13 @@ impl Judge {
         // With a node that never ran, commands fail and work is left undone. That says nothing about the system.
         let not_started = self.not_started(&run);
         let has_started = not_started.is_empty();
-        let (findings, error) = if has_started {
+        let (mut findings, error) = if has_started {
             self.findings(observed, &run, budget)
         } else {
             (observed.other_findings.clone(), None)
         };
         caveats.extend(not_started);
+        let backlog = backlog::withdraw(&mut findings, &caveats);
 
         let mut info = Cow::Borrowed(&self.info);
         let mut assessment = Assessment::default();
@@ -226,6 +228,7 @@ impl Judge {
             }
         }
 
+        assessment.incidents.extend(backlog);
         error.iter().for_each(|error| open.add_broken_check(error));
         assessment.incidents.extend(observed.incidents.iter().map(|incident| match has_started {
             true => incident.clone(),

@@ -123,6 +123,30 @@ fn silent_member_is_a_violation() {
 }
 
 #[test]
+fn failure_of_an_earlier_examination_counts_although_the_system_serves_at_the_end() {
+    let failure = json!({"event": "not-recovered", "time": ms(1900), "limit": ms(15_000)});
+    assert_verdict(Facts::valid().with_event(failure), Violation, "did not recover");
+
+    let forgotten = json!({"kind": "members-missing", "time": ms(1900), "node": "n2", "limit": ms(15_000), "missing": ["n3"]});
+    assert_verdict(Facts::valid().with_caveat(forgotten), Violation, "its list lacked n3");
+}
+
+#[test]
+fn failed_recovery_after_a_lost_quorum_names_the_option() {
+    let loss = json!({
+        "event": "fault", "time": ms(1000), "fault": 0, "kind": "kill", "phase": "acted", "leaves_quorum": false,
+    });
+    let failure = json!({"event": "not-recovered", "time": ms(1900), "limit": ms(15_000)});
+    assert_verdict(Facts::valid().with_event(loss).with_event(failure), Violation, "`--quorum never`");
+}
+
+#[test]
+fn errors_after_a_fault_under_which_a_node_may_exit_are_excused() {
+    let errors = json!({"kind": "errors-after-fault", "time": ms(1900), "node": "n2", "anomaly": "unhealthy", "error": "500"});
+    assert_verdict(Facts::valid().with_caveat(errors), Valid, "n2 needed a restart");
+}
+
+#[test]
 fn required_failover_needs_another_leader() {
     let required = || Facts::valid().with_entry("needs_failover", true.into());
     assert_verdict(required(), Unknown, "No failover happened");

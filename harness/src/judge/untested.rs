@@ -8,10 +8,13 @@ use super::FinalState;
 
 /// Whether the final reads of a run have ended. They have not if it was killed or is still going on, whatever else it has recorded.
 pub(super) fn final_state(caveats: &[Caveat], events: &[RunEvent]) -> FinalState {
+    // An earlier examination reports replicas too.
+    let from_reads =
+        Vec::from_iter(events.iter().skip_while(|event| !RunPhase::FinalReads.begins_with(event)));
     let comes_later =
-        |event: &RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
-    let have_begun = RunPhase::FinalReads.began(events).is_some();
-    let have_ended = RunPhase::End.began(events).is_some() || events.iter().any(comes_later);
+        |event: &&RunEvent| matches!(event, RunEvent::Replica { .. } | RunEvent::LogsSearched { .. });
+    let have_begun = !from_reads.is_empty();
+    let have_ended = RunPhase::End.began(events).is_some() || from_reads.iter().any(comes_later);
 
     if have_begun && have_ended && !caveats.contains(&Caveat::FinalReadsInconclusive) {
         FinalState::Complete

@@ -81,6 +81,8 @@ pub(crate) struct CommandLoad {
     started: AtomicU64,
     /// The commands that have ended with status 0.
     succeeded: Mutex<BTreeSet<String>>,
+    /// The period in which the last execution of a test ended, if it has passed.
+    passed_in: Mutex<Option<FaultPeriod>>,
     /// Whether an execution did not end by itself.
     has_cut_one: AtomicBool,
     /// Drivers share it, unless they have to run alone.
@@ -119,7 +121,7 @@ impl CommandLoad {
             recorder: recorder.clone(),
             sink: sink.clone(),
             stop: stop.clone(),
-            recovery: Recovery::new(plan, cluster),
+            recovery: Recovery::new(plan),
             secrets: plan.secrets().into_iter().map(str::to_owned).collect(),
             seed: plan.seed,
             workers: plan.concurrency,
@@ -129,6 +131,7 @@ impl CommandLoad {
             ),
             started: AtomicU64::new(0),
             succeeded: Mutex::default(),
+            passed_in: Mutex::default(),
             has_cut_one: AtomicBool::new(false),
             drivers: RwLock::default(),
             first_contact: Mutex::default(),
@@ -319,20 +322,42 @@ impl CommandLoad {
         self.is_healed.send_replace(true);
     }
 
-    /// Everything after the last restart. `is_served` is whether a request of shakedown has succeeded since.
-    pub(crate) async fn finish(&self, is_served: bool) -> anyhow::Result<()> {
+    /// Repeats the test unless it has just passed, because the last restart would cure a system that fails it for good.
+    /// `has_waited` is whether its last execution is long ago.
+    pub(crate) async fn pass_before_restart(&self, has_waited: bool) -> anyhow::Result<()> {
+        let has_passed = *self.passed_in.lock() == Some(self.sink.activity().period());
+        let Some(test) = self.test_after_healing().filter(|_| has_waited || !has_passed) else {
+            return Ok(());
+        };
+
+        self.until_elections_are_over().await;
+        self.silence_own_clients();
+        self.repeat_until_served(test, false).await
+    }
+
+    async fn until_elections_are_over(&self) {
         if let FaultPeriod::Healed { since } = self.sink.activity().period() {
             sleep_until((self.sink.instant(since) + self.cluster.election_time()).into()).await;
         }
+    }
+
+    /// Everything after the last restart. `is_served` is whether a request of shakedown has succeeded since.
+    pub(crate) async fn finish(&self, is_served: bool, settle: Duration) -> anyhow::Result<()> {
+        // The time to settle comes directly before what may examine the work of all other commands.
+        if self.choice.last.is_none() {
+            sleep(settle).await;
+        }
+        self.until_elections_are_over().await;
         self.until_serving(!is_served).await;
         self.silence_own_clients();
 
         if let Some(test) = self.test_after_healing() {
-            self.repeat_until_served(test).await?;
+            self.repeat_until_served(test, true).await?;
             self.clear_stale_connections(test).await?;
         }
 
         if let Some(last) = self.choice.last_after(self.has_cut_one.load(Ordering::Relaxed)) {
+            sleep(settle).await;
             for node in self.nodes_of(last) {
                 self.alone(last, node, true).await?;
             }
@@ -355,11 +380,11 @@ impl CommandLoad {
     }
 
     /// One more execution of the test. It is repeated while it does not pass, until the system has had its time to recover.
-    async fn repeat_until_served(&self, test: &Command) -> anyhow::Result<()> {
+    async fn repeat_until_served(&self, test: &Command, is_final: bool) -> anyhow::Result<()> {
         for attempt in 1.. {
             self.until_serving(true).await;
             let is_due = self.has_had_its_time(self.sink.activity().period(), self.sink.now());
-            match self.alone(test, None, true).await?.outcome {
+            match self.alone(test, None, is_final).await?.outcome {
                 Outcome::Excused
                 | Outcome::Doubtful
                 | Outcome::Inconclusive
@@ -389,7 +414,7 @@ impl CommandLoad {
             && (in_vain < CLEARING_ATTEMPTS || Instant::now() < least_end)
             && !self.has_had_its_time(self.sink.activity().period(), self.sink.now())
         {
-            self.repeat_until_served(test).await?;
+            self.repeat_until_served(test, true).await?;
             in_vain = if stale() < before { 0 } else { in_vain + 1 };
         }
         Ok(())
@@ -437,7 +462,13 @@ impl CommandLoad {
 
     /// Runs a command. It is an error if its end says nothing about the system.
     async fn execute(&self, job: Job<'_>, cut: impl Future<Output = Cut>) -> anyhow::Result<Execution> {
+        let is_driver = self.choice.drivers.iter().any(|driver| driver.name == job.command.name);
         let execution = self.run(job, cut).await?;
+        if is_driver {
+            *self.passed_in.lock() =
+                (execution.outcome == Outcome::Success).then(|| self.sink.activity().period());
+        }
+
         match execution.outcome {
             Outcome::NotStarted => Err(execution.error("could not be started")),
             Outcome::FailedWithoutFault => Err(execution.error("failed before any fault")),

@@ -26,6 +26,7 @@ use workloads::shape::LoadShape;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Feature, Request, Workload};
 
+use super::answers::Answers;
 use super::stop::Stop;
 use super::{Load, workers};
 use crate::cluster::node_names::NodeNames;
@@ -146,6 +147,10 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         writes: super::warm_up::WriteStreak::default(),
         keepers: 0,
         progress: Default::default(),
+        answers: Answers::default(),
+        request_timeout: Duration::MAX,
+        last_process: 0.into(),
+        paused_ns: 0.into(),
         kept: KeptKeys::new(KeptSetting { nodes: 1, ..KeptSetting::default() }, start).into(),
         latencies: Default::default(),
         keepers_needed: Default::default(),

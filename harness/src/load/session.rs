@@ -1,6 +1,7 @@
 //! One client of a load: it performs and records operations, and continues as a new process where the history needs that.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::{Declined, Event, Nanos, NodeId, Process};
@@ -101,6 +102,7 @@ impl Session {
     async fn perform_one(&mut self, invocation: &Invocation, intended: Nanos, is_final: bool) -> Completion {
         let load = self.load.clone();
         let process = Process(self.process);
+        load.last_process.fetch_max(self.process, Ordering::Relaxed);
         let node = self.home.clone();
         let recorded = move |time, intended, event| Event {
             time,

@@ -1,17 +1,19 @@
-//! A run from above: start, prepare, load and faults, heal, recover, final reads, compare replicas, shut down.
+//! A run from above: start, prepare, load and faults, heal, examination and final reads, shut down.
 //!
 //! Each phase is one function, in that order. Whatever ends a run early says so through [`Stop`].
 
 mod data;
+mod examinations;
+mod examined_cluster;
 mod faults;
 mod findings;
 mod healed;
-mod inspection;
 mod outage_gate;
 mod recording;
 mod upgrade;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -26,15 +28,14 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use self::faults::{Injected, QueueOfLoad, RunningNemesis};
-use self::inspection::Inspection;
 use self::recording::Recording;
+use super::examination::{Earlier, FirstAnswers};
 use super::extension_ends::{Deadline, Ends, Silence};
 use super::load_extension::Extension;
 use super::load_progress::LoadTimes;
 use super::many_keys::{self, Filled};
 use super::phase::{CutOff, Phases};
 use super::scenario_client::ScenarioClient;
-use super::unresponsive::Responsive;
 use super::watcher::SoFar;
 use super::{load_progress, watcher};
 use crate::cluster::RunCluster;
@@ -112,12 +113,13 @@ struct Run<'a> {
     stop: Stop,
 }
 
-/// How the nodes behaved before any fault.
+/// How the nodes behaved before any fault, and what the examinations have found since.
+#[derive(Default)]
 struct Baseline {
     /// The errors with which followers refuse reads.
     refusals: Vec<String>,
-    responsive: Option<Responsive>,
-    inspection: Inspection,
+    answers: FirstAnswers,
+    examinations: Mutex<Earlier>,
 }
 
 /// A load whose time is over. Its faults are still active, and its last requests may wait for them to end.
@@ -133,8 +135,10 @@ struct EndedLoad {
 
 impl Run<'_> {
     async fn prepare_and_test(&self, stalls: &StallDetector) -> anyhow::Result<()> {
-        let baseline =
-            self.phases.run("Starting", "waiting for the nodes and their clients", self.prepare()).await??;
+        let baseline = self
+            .phases
+            .run("Starting", "waiting for the nodes and their clients", self.prepare(stalls))
+            .await??;
         let result = self.watched_test(baseline, stalls).await;
 
         // Such a node also fails its restarts, and so the test. The error of a failed start has the same advice.
@@ -179,38 +183,30 @@ impl Run<'_> {
         let deadline = self.deadline(start, &load, filled);
         let ends = Ends::new(SoFar::for_extension(self.plan, self.paths), deadline, self.silence());
         let ended = self.apply_load(&load, &reach, ends).await?;
-        let used = self.heal(ended, &reach, &baseline.inspection, stalls).await;
+        let used = self.heal(ended, &reach, &load, &baseline, stalls).await;
         scenario_client.close().await;
-        let mut used = used?;
+        let used = AtomicU64::new(used?);
         if self.stop.has(Reason::Broken) {
             return Ok(());
         }
 
         self.examine_builds();
 
-        // Replicas are compared also if these two fail.
-        let recovered = self.recover(&load, &mut used).await;
-        let has_recovered = recovered.as_ref().ok().copied();
-        let read = match (recovered, &self.commands) {
-            (Ok(has_recovered), Some(commands)) => self.final_commands(commands, has_recovered).await,
-            (Ok(has_recovered), None) => {
-                self.final_reads(&load, used, baseline.refusals, has_recovered).await
-            }
+        let serves = self.examine_service(&load, &baseline, stalls, &used).await?;
+        let used = used.into_inner();
+
+        // The nodes are examined also if this fails.
+        let read = match (self.wait_for_background(&load).await, &self.commands) {
+            (Ok(()), Some(commands)) => self.final_commands(commands, serves).await,
+            (Ok(()), None) => self.final_reads(&load, used, baseline.refusals.clone(), serves).await,
             (Err(error), _) => Err(error),
         };
-        if has_recovered == Some(true) {
-            self.examine_health(&baseline.inspection, stalls).await?;
-        }
-        self.compare_replicas(&baseline.inspection, stalls).await?;
-
-        if let Some(has_recovered) = has_recovered {
-            self.examine_silent_nodes(&load, baseline.responsive, has_recovered, stalls).await?;
-        }
+        self.examine_nodes(&load, &baseline, stalls, serves).await?;
         read
     }
 
     /// Everything between the start of the processes and the load.
-    async fn prepare(&self) -> anyhow::Result<Baseline> {
+    async fn prepare(&self, stalls: &StallDetector) -> anyhow::Result<Baseline> {
         for detail in self.plan.nemesis.iter().filter_map(|nemesis| aims::hint(self.plan, nemesis)) {
             self.sink.caveat(Caveat::Remark { detail });
         }
@@ -243,10 +239,10 @@ impl Run<'_> {
             self.sink.caveat(Caveat::OnlyLeaderServes { refusals: refusals.clone(), election_timeout });
         }
 
-        let responsive = Responsive::observe(&load, cluster).await;
-        load.open(&cluster.serving, &refusals).await?;
+        load.clone().open(&cluster.serving, &refusals).await?;
 
-        Ok(Baseline { refusals, responsive, inspection: self.first_inspection().await })
+        let answers = self.first_answers(&load, stalls).await;
+        Ok(Baseline { refusals, answers, ..Baseline::default() })
     }
 
     /// Writes the keys of `--vary many-keys`.
@@ -384,13 +380,14 @@ impl Run<'_> {
         Ok(EndedLoad { lasted, planned, is_extended: extension.is_extended(), nemesis, workers })
     }
 
-    /// Ends all faults, waits for the last requests, and makes the last restart. Returns how many templates the
-    /// busiest worker used.
+    /// Ends all faults, waits for the last requests, examines the system, and makes the last restart. Returns how many
+    /// templates the busiest worker used.
     async fn heal(
         &self,
         ended: EndedLoad,
         reach: &Reach,
-        inspection: &Inspection,
+        load: &Arc<Load>,
+        baseline: &Baseline,
         stalls: &StallDetector,
     ) -> anyhow::Result<u64> {
         let stop = &self.stop;
@@ -409,7 +406,7 @@ impl Run<'_> {
         let lasted = if ended.is_extended { ended.lasted } else { planned_part };
 
         let rest = async {
-            let used = join(ended.workers, "the load panicked").await.map(|used| used[0]);
+            let mut used = join(ended.workers, "the load panicked").await.map(|used| used[0]);
 
             // A node that is still dying of a fault would miss the last restart and the final reads.
             if !stop.is_early() {
@@ -419,8 +416,15 @@ impl Run<'_> {
                 && !reach.has_foreign_server()
                 && !stop.has_any(&[Reason::Interrupted, Reason::Broken])
             {
-                if self.plan.last_restart(lasted).is_some() && !stop.is_early() {
-                    Box::pin(self.inspect_before_restart(inspection, stalls)).await;
+                let restarts = self.plan.last_restart(lasted).is_some() || self.may_need_restart();
+                if restarts
+                    && !stop.is_early()
+                    && let Ok(count) = used
+                {
+                    let count = AtomicU64::new(count);
+                    let examined =
+                        Box::pin(self.examine_before_restart(load, baseline, stalls, &count)).await;
+                    used = examined.map(|()| count.into_inner());
                 }
                 self.restart_all(&mut injected, lasted).await;
             }
@@ -443,7 +447,7 @@ impl Run<'_> {
         used?
     }
 
-    // `recover`, `final_reads`, `compare_replicas` and `examine_silent_nodes` are in the module `healed`.
+    // The examinations are in the module `examinations`, and `final_reads` is in `healed`.
 
     /// Stops all nodes and searches their logs, whatever the result of the earlier phases.
     async fn shut_down(&self, result: anyhow::Result<()>) -> anyhow::Result<()> {

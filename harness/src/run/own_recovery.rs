@@ -8,10 +8,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use history::{Declined, NodeId, Outcome};
-use workloads::outcome::Exchange;
-use workloads::{Completion, Template};
+use history::{NodeId, Outcome};
+use workloads::Template;
 
+use crate::load::answers::Failure;
 use crate::load::{Load, Session};
 use crate::recorder::stall::Patience;
 
@@ -38,12 +38,6 @@ pub(super) struct Recovery {
     pub(super) used: u64,
 }
 
-/// The last error of a function through a node.
-struct Failure {
-    error: String,
-    may_be_rightful: bool,
-}
-
 /// The functions that have succeeded in a history.
 pub(super) fn succeeded(history: &Path) -> anyhow::Result<BTreeSet<String>> {
     let operations = history::read_history(history)?.0.operations;
@@ -62,8 +56,8 @@ pub(super) async fn repeat(
     request_timeout: Duration,
 ) -> Recovery {
     let nodes = &load.client_nodes;
-    let mut session =
-        Session::open(load.clone(), load.process_stride * GENERATION - 1, nodes[0].clone(), true);
+    let process = (load.process_stride * GENERATION).max(load.unused_process() + load.process_stride) - 1;
+    let mut session = Session::open(load.clone(), process, nodes[0].clone(), true);
     let mut recovery = Recovery { used, ..Recovery::default() };
     let mut pending: BTreeMap<String, BTreeMap<NodeId, Failure>> =
         functions.into_iter().map(|function| (function, BTreeMap::new())).collect();
@@ -102,7 +96,7 @@ pub(super) async fn repeat(
         blocked.remove(function);
         recovery.used = i + 1;
 
-        let Some(failure) = Failure::of(completion, began.elapsed() >= request_timeout) else {
+        let Some(failure) = Failure::of(&completion, began.elapsed() >= request_timeout) else {
             recovery.served.extend(pending.remove_entry(function).map(|(function, _)| function));
             continue;
         };
@@ -128,46 +122,4 @@ pub(super) async fn repeat(
         }
     }
     recovery
-}
-
-impl Failure {
-    /// `None` for a success. Client programs report a timeout in their own words, so only its duration shows it.
-    fn of(completion: Completion, is_late: bool) -> Option<Self> {
-        let is_definite = matches!(completion, Completion::Fail(_));
-        let (Completion::Fail(error) | Completion::Info(error)) = completion else { return None };
-        if Declined::parse(&error).is_some() {
-            return None;
-        }
-
-        let may_be_rightful = match Exchange::parse(&error) {
-            Some(Exchange::Rejected(status, _)) => is_definite && status < 500,
-            Some(_) => false,
-            None => error == targets::program::STILL_STARTING || is_definite && !is_late,
-        };
-        Some(Self { error, may_be_rightful })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_prompt_and_definite_refusal_may_be_rightful() {
-        let fail = |error: &str| Completion::Fail(error.to_owned());
-        for (completion, is_late, expected) in [
-            (Completion::Ok(false.into()), false, None),
-            (fail("declined: sold out"), false, None),
-            (fail("409: sold out"), false, Some(true)),
-            (fail("sold out"), false, Some(true)),
-            (fail(targets::program::STILL_STARTING), true, Some(true)),
-            (fail("TimeoutError"), true, Some(false)),
-            (fail("503: no leader"), false, Some(false)),
-            (fail("not-connected: refused"), false, Some(false)),
-            (Completion::Info("KeyError".to_owned()), false, Some(false)),
-        ] {
-            let found = Failure::of(completion.clone(), is_late).map(|failure| failure.may_be_rightful);
-            assert_eq!(found, expected, "{completion:?}");
-        }
-    }
 }

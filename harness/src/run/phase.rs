@@ -58,7 +58,10 @@ impl Phases {
         loop {
             tokio::select! {
                 result = &mut phase => return result,
-                _ = ticks.tick() => self.progress.update(word, &format!("{text} ({} s)", start.elapsed().as_secs())),
+                _ = ticks.tick() => {
+                    let seconds = start.elapsed().as_secs();
+                    self.progress.update(word, &format!("{text} ({seconds} s){}", self.progress.awaited()));
+                }
             }
         }
     }

@@ -2,26 +2,74 @@
 //!
 //! The system is read during that time, so that waiting hides no wrong or duplicate effect. These *early reads*
 //! are recorded without the mark `final`. The whole time is used, whatever they return: a duplicate may come last.
+//! A system with a [backlog](super::backlog) gets the time several times.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context;
+use history::{Caveat, read_history};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 use workloads::Template;
 
+use super::backlog::{self, Complaints};
+use super::examination::MOST_LIMITS;
 use crate::load::final_reads::FinalReads;
 use crate::load::stop::Reason;
-use crate::load::{Session, join};
+use crate::load::{Load, Session, join};
+use crate::progress::Progress;
 
 /// How often everything is read, at equal distances.
 const ROUNDS: u32 = 5;
 
-/// Waits, and performs the early reads in each session. Returns the sessions for the final reads.
+/// Returns the sessions for the final reads, and a caveat if the system still has a backlog.
 pub(super) async fn wait(
+    load: &Load,
+    history: &Path,
     time: Duration,
     reads: FinalReads,
-    sessions: Vec<Session>,
-) -> anyhow::Result<Vec<Session>> {
+    mut sessions: Vec<Session>,
+    progress: &Progress,
+) -> anyhow::Result<(Vec<Session>, Option<Caveat>)> {
+    let clock = load.recorder.clock;
+    let start = clock.now();
+    let mut before = Complaints::new();
+    let mut shrinking = Vec::new();
+    let mut shown = None;
+
+    for _ in 0..MOST_LIMITS {
+        let period = clock.now();
+        sessions = read_for(time, reads.clone(), sessions).await?;
+        if reads.templates.is_empty() || !reads.has_recovered || reads.stop.has(Reason::Broken) {
+            return Ok((sessions, None));
+        }
+
+        load.recorder.flush().await;
+        let workload = load.workload.clone();
+        let path = history.to_owned();
+        let check = move || {
+            read_history(&path).map(|(history, _)| backlog::complaints(&*workload, history, start, period))
+        };
+        let complaints = spawn_blocking(check).await.context("a check panicked")??;
+        if complaints.is_empty() {
+            return Ok((sessions, None));
+        }
+
+        shrinking = backlog::fewer(&before, &complaints);
+        before = complaints;
+        shown.get_or_insert_with(|| {
+            progress.awaiting(&format!("a backlog, up to {} s in all", (MOST_LIMITS * time).as_secs()))
+        });
+    }
+
+    let waited = (MOST_LIMITS * time).into();
+    Ok((sessions, (!shrinking.is_empty()).then_some(Caveat::Backlog { waited, anomalies: shrinking })))
+}
+
+/// Waits, and performs the early reads in each session.
+async fn read_for(time: Duration, reads: FinalReads, sessions: Vec<Session>) -> anyhow::Result<Vec<Session>> {
     let settling = Arc::new(Settling { start: Instant::now(), time, reads });
 
     let tasks = sessions.into_iter().map(|mut session| {

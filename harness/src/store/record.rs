@@ -327,6 +327,15 @@ impl Record {
         record.write(paths)
     }
 
+    /// Adds those that it does not have yet.
+    pub(crate) fn add_caveats(&mut self, caveats: impl IntoIterator<Item = Caveat>) {
+        for caveat in caveats {
+            if !self.caveats.contains(&caveat) {
+                self.caveats.push(caveat);
+            }
+        }
+    }
+
     /// The caveats of the plan and of the run. Missing faults that the user has accepted are not required.
     pub(crate) fn all_caveats(&self) -> Vec<Caveat> {
         let mut all: Vec<Caveat> = self.left_out.iter().cloned().map(Caveat::MissingFault).collect();

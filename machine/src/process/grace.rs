@@ -59,10 +59,19 @@ impl Processes {
         match exposed.filter(|_| is_tolerated && self.identity(node) == exposed) {
             Some(process) => {
                 let grace = Grace { process, end: Instant::now() + GRACE, is_watched: false };
-                self.modify(node, |state| state.grace = Some(grace));
+                self.modify(node, |state| {
+                    state.grace = Some(grace);
+                    state.survivor = Some(process);
+                });
             }
             None => self.stop_tolerating_failures(node),
         }
+    }
+
+    /// Whether the present process of a node has outlived a fault that it need not survive.
+    pub fn has_outlived_exposure(&self, node: &NodeId) -> bool {
+        let survivor = self.get(node, |state| state.survivor).ok().flatten();
+        survivor.is_some() && survivor == self.identity(node)
     }
 
     pub fn end_grace(&self, node: &NodeId) {

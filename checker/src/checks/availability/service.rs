@@ -98,6 +98,7 @@ impl Service {
         let last_success = || successes.filter_map(|at| operations.ret(at)).max().unwrap_or_default();
         let end = RunPhase::Heal.began(events).unwrap_or_else(last_success);
 
+        let pauses = crate::events::pauses(events);
         let mut kinds = <[Kind; 2]>::default();
         for (position, access) in requests(operations, own_readers) {
             let call = operations.call(position);
@@ -112,7 +113,7 @@ impl Service {
 
         for (kind, access) in kinds.iter_mut().zip(Access::ALL) {
             kind.requests.sort_unstable_by_key(|request| request.call);
-            kind.gaps = gaps(access, &kind.requests, end);
+            kind.gaps = gaps_between_pauses(access, &kind.requests, &pauses, end);
 
             let served = kind.requests.iter().filter(|request| request.is_served);
             kind.successes = served.map(|request| request.end).collect();
@@ -162,6 +163,27 @@ impl Service {
         let successes = &self.kinds[access as usize].successes;
         successes.get(successes.partition_point(|success| *success < from)).copied()
     }
+}
+
+/// A pause of the load ends a gap at its last attempt: the load pauses only when the system serves.
+fn gaps_between_pauses(
+    access: Access,
+    mut requests: &[Request],
+    pauses: &[(Nanos, Nanos)],
+    load_end: Nanos,
+) -> Vec<Gap> {
+    let mut all = Vec::new();
+    for (pause, _) in pauses {
+        let (before, after) = requests.split_at(requests.partition_point(|request| request.call < *pause));
+        if after.is_empty() {
+            break;
+        }
+
+        all.extend(gaps(access, before, *pause).into_iter().map(|gap| Gap { is_last: false, ..gap }));
+        requests = after;
+    }
+    all.extend(gaps(access, requests, load_end));
+    all
 }
 
 /// The gaps between the successes of one kind. A request from before a success shows nothing about the time after it.

@@ -90,6 +90,26 @@ fn time_without_requests_is_no_slow_recovery() {
 }
 
 #[test]
+fn pause_of_the_load_is_no_time_without_service() {
+    let mut rows = client(&[500, 4900]);
+    push(&mut rows, 2, Outcome::Fail, (5010, 5020));
+    push(&mut rows, 2, Outcome::Fail, (8000, 8010));
+    push(&mut rows, 2, Outcome::Ok, (8020, 8030));
+    let history = rows.history();
+
+    let longest_gap = |others: &[RunEvent]| {
+        let service = Service::of(&history.operations, &events(false, others), &[]);
+        service
+            .gaps(Access::Read, Nanos::from_millis(5000), Nanos::from_millis(LOAD_MS))
+            .map(Gap::length)
+            .max()
+    };
+    let pause = [rows::phase(5100, RunPhase::Pause), rows::phase(7990, RunPhase::Resume)];
+    assert_eq!(longest_gap(&[]), Some(Nanos::from_millis(3020)));
+    assert_eq!(longest_gap(&pause), Some(Nanos::from_millis(30)));
+}
+
+#[test]
 fn explanations_and_notes_have_the_measured_times() {
     let unavailable = judge(&[500, 1500, 4000, 5100, 9900], &events(true, &[]));
     assert_eq!(

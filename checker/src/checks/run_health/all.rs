@@ -7,7 +7,7 @@ use super::failures::Failures;
 use super::{anomaly, divergence, nodes_are_external, protocol, recovery, show};
 use crate::incident::{Incident, Incidents, Standing};
 use crate::symptom::Symptom;
-use crate::text::duration;
+use crate::text::{duration, joined};
 use crate::{Anomaly, Finding};
 
 /// The findings, in the order of the verdict's table. Adds the violations of single nodes to the incidents.
@@ -50,25 +50,38 @@ fn unlisted_lines(caveat: &Caveat) -> Option<Anomaly> {
 
 /// A member that runs, and has not recovered.
 fn stays_out(caveat: &Caveat) -> Option<(Anomaly, Incident)> {
-    let (Caveat::Unresponsive { time, node, limit, error } | Caveat::Unhealthy { time, node, limit, error }) =
-        caveat
+    let (Caveat::Unresponsive { time, node, limit, .. }
+    | Caveat::Unhealthy { time, node, limit, .. }
+    | Caveat::MembersMissing { time, node, limit, .. }) = caveat
     else {
         return None;
     };
     let period = format!("in the {} until {}", duration(*limit), show(*time));
 
-    let anomaly = if matches!(caveat, Caveat::Unhealthy { .. }) {
-        let text = format!(
-            "Node {node} stays unhealthy: its health check failed and it made no progress {period}, although no fault was \
-             active. It had passed before the load. The last result was `{error}`."
-        );
-        anomaly("unhealthy", text)
-    } else {
-        let text = format!(
-            "Node {node} is running but does not respond: it answered no request on a new connection {period}, \
-             although no fault was active and other nodes answered. It had answered before the load. The last error was `{error}`."
-        );
-        anomaly("unresponsive", text)
+    let anomaly = match caveat {
+        Caveat::Unhealthy { error, .. } => {
+            let text = format!(
+                "Node {node} stays unhealthy: its health check failed and it made no progress {period}, although no fault was \
+                 active. It had passed before the load. The last result was `{error}`."
+            );
+            anomaly("unhealthy", text)
+        }
+        Caveat::Unresponsive { error, .. } => {
+            let text = format!(
+                "Node {node} is running but does not respond: it answered no request on a new connection {period}, \
+                 although no fault was active and other nodes answered. It had answered before the load. The last error was `{error}`."
+            );
+            anomaly("unresponsive", text)
+        }
+        Caveat::MembersMissing { missing, .. } => {
+            let text = format!(
+                "Node {node} does not list all members: its list lacked {} {period}, although no fault was active. \
+                 Its list before the load had more members.",
+                joined(missing, ", ")
+            );
+            anomaly("member-missing", text)
+        }
+        _ => return None,
     };
 
     let incident = Incident::new(Symptom::of(&anomaly), Standing::Violation, anomaly.explanation.clone());

@@ -26,12 +26,11 @@ pub fn moments(events: &[RunEvent]) -> Vec<(Anomaly, Option<Moment<'_>>)> {
     let searches = Vec::from_iter(searches.map(RunEvent::time));
     let mut found = Vec::from_iter(events.iter().filter_map(|event| of_event(event, &searches)));
 
-    let replicas = replicas(events);
-    if !replicas.is_empty() {
+    for replicas in replicas(events) {
         found.extend(stuck(&replicas, events).into_iter().map(|(anomaly, moment)| (anomaly, Some(moment))));
-    }
-    for same_index in last_digests(&replicas).chunk_by(|one, other| one.applied == other.applied) {
-        found.extend(diverged(same_index).map(|anomaly| (anomaly, of_rarest_digest(same_index))));
+        for same_index in last_digests(&replicas).chunk_by(|one, other| one.applied == other.applied) {
+            found.extend(diverged(same_index).map(|anomaly| (anomaly, of_rarest_digest(same_index))));
+        }
     }
     found
 }

@@ -104,7 +104,7 @@ pub(crate) fn unanswered_reads(
     events: &[RunEvent],
     caveats: &[Caveat],
 ) -> Vec<Incident> {
-    if events.iter().any(|event| matches!(event, RunEvent::NotRecovered { .. })) {
+    if crate::run_health::stays_down(events) {
         return Vec::new();
     }
 
@@ -135,7 +135,12 @@ pub fn is_out(node: &NodeId, events: &[RunEvent], caveats: &[Caveat]) -> bool {
         RunEvent::Started { node: of, .. } => (of == node).then_some(false),
         _ => None,
     });
-    let is_silent = |caveat: &Caveat| matches!(caveat, Caveat::Unresponsive { node: of, .. } if of == node);
+
+    // A restart may have cured a node that was silent before it.
+    let last_start =
+        events.iter().rev().find(|event| matches!(event, RunEvent::Started { node: of, .. } if of == node));
+    let is_present = |time: Nanos| last_start.is_none_or(|start| start.time() <= time);
+    let is_silent = |caveat: &Caveat| matches!(caveat, Caveat::Unresponsive { node: of, time, .. } if of == node && is_present(*time));
     has_failed == Some(true) || caveats.iter().any(is_silent)
 }
 

@@ -53,7 +53,7 @@ impl CommandLoad {
     }
 
     /// Behind a proxy, the heartbeats of shakedown's own client programs would look like the traffic of a command.
-    pub(super) fn silence_own_clients(&self) {
+    pub(crate) fn silence_own_clients(&self) {
         if !self.cluster.links.are_switched() {
             self.cluster.clients.end_sessions();
         }

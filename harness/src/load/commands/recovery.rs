@@ -17,7 +17,6 @@ use workloads::commands::end::{Cause, Circumstance};
 use super::CommandLoad;
 use super::choice::Command;
 use super::needed_links::{Execution, NeededLinks};
-use crate::cluster::RunCluster;
 use crate::plan::Plan;
 
 const PROBE_PAUSE: Duration = Duration::from_millis(50);
@@ -45,9 +44,9 @@ pub(super) struct Start<'a> {
 }
 
 impl Recovery {
-    pub(super) fn new(plan: &Plan, cluster: &RunCluster) -> Self {
+    pub(super) fn new(plan: &Plan) -> Self {
         Self {
-            limit: plan.recovery_limit().max(cluster.election_time()),
+            limit: plan.recovery_limit(),
             probed: Mutex::default(),
             has_useless_probe: AtomicBool::new(false),
             links: NeededLinks::default(),

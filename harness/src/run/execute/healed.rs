@@ -1,127 +1,33 @@
-//! What a run asks of the healed cluster: that it serves again, the final reads, and the state of its replicas.
+//! The final reads of the healed cluster, and the time that its background work gets before them.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use formats::requirement::Step;
-use history::{Caveat, NodeId, Role, RunEvent, RunPhase, read_history};
+use history::{Caveat, NodeId, RunPhase, read_history};
 use machine::wait::until;
-use targets::Replica;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
 use workloads::{Feature, Invocation, Request, Template, Variation, durability};
 
 use super::Run;
-use super::inspection::Inspection;
 use crate::load::commands::CommandLoad;
 use crate::load::final_reads::{FinalReads, only_readable_keys};
 use crate::load::stop::Reason;
 use crate::load::{Load, Session};
-use crate::recorder::stall::StallDetector;
 use crate::run::convergence::{self, empty_queues};
+use crate::run::examination::{LastHeal, MOST_LIMITS};
 use crate::run::phase::CutOff;
-use crate::run::stacks::{self, LogEnds};
-use crate::run::unresponsive::Responsive;
-use crate::run::{many_keys, own_recovery, read_back, settle};
+use crate::run::{many_keys, read_back, settle};
 
 /// The time for all final reads, in addition to the limit of the recovery and the duration of the load.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
 /// How often `durability` may have to read all keys outside the time to settle: before it, across its end, and after.
 const READ_BACK_ROUNDS: u32 = 3;
-/// The kinds of anomalies that only the comparison of replicas can show.
-const REPLICA_KINDS: [&str; 2] = ["replicas-diverged", "replica-stuck"];
-/// The time that a server gets to print its stacks.
-const STACKS_TIME: Duration = Duration::from_secs(2);
 
 impl Run<'_> {
-    /// What is left of the time to recover, which grows by the length of a recent outage.
-    pub(super) fn time_to_recover(&self) -> Duration {
-        let backoff = self.sink.activity().recovery_start().saturating_sub(self.sink.now());
-        self.plan.recovery_limit() + Duration::from_secs(Duration::from(backoff).as_secs())
-    }
-
-    /// Waits until the system serves again after healing, and records whether it does.
-    async fn recovery(&self, load: &Arc<Load>, used: &mut u64) -> anyhow::Result<bool> {
-        let began = Instant::now();
-        let limit = self.time_to_recover();
-        let repeats_functions = self.plan.own_workload().is_some() && !self.plan.nemesis.is_empty();
-
-        // The harness could not tell whether a function of the user refuses its request rightly.
-        let mut asked = self.cluster.asked();
-        let mut result = self.cluster.until_healthy().await;
-        if result.is_ok() && !(repeats_functions && self.cluster.probes_with_own_functions()) {
-            let probed = self.cluster.recovery(limit).await;
-            result = probed.map(drop).map_err(|error| format!("In the last attempts, {error}."));
-        }
-        if repeats_functions && result.is_ok() {
-            let functions;
-            (functions, result) = self.repeat_own_functions(load, used, limit).await?;
-            asked = Some(functions);
-        }
-
-        let time = self.recorder.clock.now();
-        if let Some(functions) = asked {
-            self.recorder.run_event(RunEvent::Asked { time, functions }).await;
-        }
-        let event = match &result {
-            Ok(()) => RunEvent::Recovered { time, after: began.elapsed().into() },
-            Err(detail) => {
-                self.sink.caveat(Caveat::NotRecovered { detail: detail.clone() });
-                self.cluster
-                    .exhausted_quota(time, detail)
-                    .into_iter()
-                    .for_each(|full| self.sink.caveat(full));
-                RunEvent::NotRecovered { time, limit: limit.into() }
-            }
-        };
-        self.machine.observe(&event);
-        self.recorder.run_event(event).await;
-        Ok(result.is_ok())
-    }
-
-    /// Returns the functions that decide the recovery, and their errors if they have failed.
-    async fn repeat_own_functions(
-        &self,
-        load: &Arc<Load>,
-        used: &mut u64,
-        limit: Duration,
-    ) -> anyhow::Result<(Vec<String>, Result<(), String>)> {
-        self.recorder.flush().await;
-        let functions = block_in_place(|| own_recovery::succeeded(&self.paths.history_plain()))?;
-        let recovery =
-            own_recovery::repeat(load, functions, *used, limit, self.cluster.target.request_timeout()).await;
-        *used = recovery.used;
-
-        if !recovery.failed.is_empty() {
-            let (functions, errors): (Vec<_>, Vec<_>) = recovery.failed.into_iter().unzip();
-            let detail = format!("In the last attempts, `{}` failed through {}.", functions[0], errors[0]);
-            return Ok((functions, Err(detail)));
-        }
-
-        for function in recovery.unsent {
-            let detail =
-                format!("`{function}` could not be sent after the faults, so its recovery was not tested.");
-            self.sink.caveat(Caveat::Remark { detail });
-        }
-        let refusals = recovery.refused.iter().map(|(function, error)| {
-            format!(
-                "`{function}` succeeded during the load, but not after all faults were healed ({error}). The system may \
-                 not have recovered. If that refusal is a result, such as \"sold out\", name the response in `mismatch` of \
-                 the function, or let the client program answer `ok` with false."
-            )
-        });
-        self.step_ended(Step::OwnFunctions, refusals);
-
-        let served = if recovery.refused.is_empty() { recovery.served } else { Vec::new() };
-        Ok((served, Ok(())))
-    }
-
-    /// Waits until the system serves again, and until nodes that converge have done so. Returns whether it serves.
-    /// `used` grows by the templates that this takes.
-    pub(super) async fn recover(&self, load: &Arc<Load>, used: &mut u64) -> anyhow::Result<bool> {
-        let serves = Box::pin(self.recovery(load, used));
-        let has_recovered = self.phases.run("Waiting", "for the cluster to serve again", serves).await??;
-
+    /// Waits for what no client sees: restarts by a policy, workers that connect again, and nodes that converge.
+    pub(super) async fn wait_for_background(&self, load: &Arc<Load>) -> anyhow::Result<()> {
         let processes = &self.cluster.processes;
         if processes.may_be_in_crash_loop() && !self.stop.is_early() {
             self.phases.run("Waiting", "for restarted nodes to stay up", processes.restarts_over()).await?;
@@ -136,7 +42,7 @@ impl Run<'_> {
                 convergence::wait(load, &self.cluster.serving, &history, services, self.stop.clone());
             self.phases.run("Waiting", "until every node has everything", converged).await??;
         }
-        Ok(has_recovered)
+        Ok(())
     }
 
     /// A worker may connect only when it has work, so only a check can accuse it.
@@ -145,7 +51,8 @@ impl Run<'_> {
             return Ok(());
         }
 
-        let limit = self.time_to_recover();
+        let heal = LastHeal { backoff_end: self.sink.activity().recovery_start(), ..LastHeal::default() };
+        let limit = heal.time_to_recover(self.sink.now(), self.plan.recovery_limit());
         let connected = until(limit, || self.cluster.unconnected_worker().is_none());
         self.phases.run("Waiting", "for the workers to connect again", connected).await?;
 
@@ -169,10 +76,7 @@ impl Run<'_> {
         self.recorder.phase(RunPhase::FinalReads).await;
         let is_served = has_recovered && self.cluster.own_read().is_some();
 
-        let finish = async {
-            tokio::time::sleep(self.plan.settle().unwrap_or_default()).await;
-            commands.finish(is_served).await
-        };
+        let finish = commands.finish(is_served, self.plan.settle().unwrap_or_default());
         self.phases.run("Running", "the commands after the load", finish).await?
     }
 
@@ -307,7 +211,12 @@ impl Run<'_> {
         // A service of Maelstrom may answer from an old state. Repeated reads would hide that a node accepts it.
         let uses_services = self.cluster.links.has_used_services();
         let early = if uses_services { Vec::new() } else { load.workload.early_templates(used) };
-        settle::wait(time, FinalReads { templates: Arc::new(early), ..reads.clone() }, sessions).await
+        let reads = FinalReads { templates: Arc::new(early), ..reads.clone() };
+
+        let history = self.paths.history_plain();
+        let (sessions, backlog) = settle::wait(load, &history, time, reads, sessions, self.progress).await?;
+        backlog.into_iter().for_each(|backlog| self.sink.caveat(backlog));
+        Ok(sessions)
     }
 
     /// The time limit of all reads after the load.
@@ -322,118 +231,9 @@ impl Run<'_> {
         } else if settle.is_zero() {
             self.plan.load_time()
         } else {
-            // The first round of early reads may outlast the time to settle.
-            2 * self.plan.load_time()
+            // The first round of early reads may outlast each time to settle.
+            (MOST_LIMITS + 1) * self.plan.load_time()
         };
-        FINAL_READS_LIMIT + self.plan.recovery_limit() + settle + reading
-    }
-
-    /// Records what the nodes have applied. A voting member that is behind gets time to catch up.
-    pub(super) async fn compare_replicas(
-        &self,
-        inspection: &Inspection,
-        stalls: &StallDetector,
-    ) -> Result<(), CutOff> {
-        let is_sought = self.plan.sought_kind.as_deref().is_none_or(|kind| REPLICA_KINDS.contains(&kind));
-        if !is_sought || inspection.has_diverged() {
-            return Ok(());
-        }
-
-        let of_all_roles = async {
-            for role in self.cluster.roles.all() {
-                self.observe_replicas(role, inspection, stalls).await;
-            }
-        };
-        self.phases.run("Waiting", "for every replica to catch up", of_all_roles).await
-    }
-
-    /// Records the members that have stopped responding. They print their stacks, and all nodes do if the system has
-    /// not recovered.
-    pub(super) async fn examine_silent_nodes(
-        &self,
-        load: &Load,
-        responsive: Option<Responsive>,
-        has_recovered: bool,
-        stalls: &StallDetector,
-    ) -> Result<(), CutOff> {
-        let cluster = &self.cluster;
-        let is_sought = self.plan.sought_kind.as_deref().is_none_or(|kind| kind == "unresponsive");
-        if !is_sought || self.stop.has(Reason::Broken) {
-            return Ok(());
-        }
-
-        let mut suspects = if has_recovered { Vec::new() } else { cluster.nodes.clone() };
-        if let Some(responsive) = responsive.filter(|_| has_recovered) {
-            let silent = Box::pin(responsive.find_silent(load, cluster, stalls));
-            for caveat in self.phases.run("Waiting", "for every node to respond", silent).await? {
-                if let Caveat::Unresponsive { node, .. } = &caveat {
-                    suspects.push(node.clone());
-                }
-                self.sink.caveat(caveat);
-            }
-        }
-
-        let is_running = suspects.iter().any(|node| cluster.processes.identity(node).is_some());
-        let mut asked = Vec::new();
-        for node in suspects {
-            let ends = LogEnds::of(cluster.log_files(&node));
-            asked.extend(cluster.request_stacks(&node).then_some((node, ends)));
-        }
-        if asked.is_empty() {
-            if is_running && !crate::cluster::varied_data::is_built_in(self.plan) {
-                let detail = "If the server prints its stacks at a signal, name that in `stack_signal` of the description.";
-                self.sink.caveat(Caveat::Remark { detail: detail.to_owned() });
-            }
-            return Ok(());
-        }
-        self.phases.run("Waiting", "for the stacks of the nodes", tokio::time::sleep(STACKS_TIME)).await?;
-
-        for detail in block_in_place(|| stacks::remarks(&asked, |node| cluster.log_files(node))) {
-            self.sink.caveat(Caveat::Remark { detail });
-        }
-        Ok(())
-    }
-
-    async fn observe_replicas(&self, role: &Role, inspection: &Inspection, stalls: &StallDetector) {
-        let cluster = &self.cluster;
-        let leading = cluster.leading_replica(role).await;
-        let wanted = leading.as_ref().map_or(0, |(_, replica)| replica.applied);
-        self.record_replicas(leading.as_slice()).await;
-
-        let mut found = cluster.replicas(role, wanted).await;
-        self.record_replicas(&found.reported).await;
-        self.record_replicas(&cluster.replicas_at_common_index(&found.reported).await).await;
-
-        let behind =
-            Vec::from_iter(found.reported.iter().filter(|(_, replica)| replica.applied < wanted).cloned());
-        let was_behind = !behind.is_empty();
-        let stuck = cluster.stuck(behind, stalls).await;
-
-        // Members that have begun to catch up only now can still be compared.
-        if found.is_requested && was_behind && stuck.is_empty() {
-            found = cluster.replicas(role, wanted).await;
-            self.record_replicas(&found.reported).await;
-        }
-        if let Some(caveat) = inspection.uncompared(&found).filter(|_| role.nodes.len() > 1) {
-            self.sink.caveat(caveat);
-        }
-
-        // Writes need not pass through a role without clients, so its index may have been lost with its leader.
-        if !stuck.is_empty() && !role.serves_clients {
-            let leader = cluster.leadership(role).await.map(|(node, _)| node);
-            if leader != leading.map(|(node, _)| node) {
-                return;
-            }
-        }
-        self.record_replicas(&stuck).await;
-    }
-
-    pub(super) async fn record_replicas(&self, replicas: &[(NodeId, Replica)]) {
-        for (node, Replica { applied, digest }) in replicas.iter().cloned() {
-            let time = self.recorder.clock.now();
-            let role = self.cluster.role_of(&node);
-            let event = RunEvent::Replica { time, node, applied, digest };
-            self.recorder.run_event(self.cluster.entry_of(role, event)).await;
-        }
+        FINAL_READS_LIMIT + self.plan.recovery_limit() + MOST_LIMITS * settle + reading
     }
 }

@@ -91,7 +91,7 @@ fn store_caveats(
     let caveats = [disk_failures, machine.memory_failures(), others].concat();
 
     let stored = Record::update(paths, |record| {
-        record.caveats.extend_from_slice(&caveats);
+        record.add_caveats(caveats.iter().cloned());
         record.lacked_space = lacked_space;
         record.steps = steps;
     });

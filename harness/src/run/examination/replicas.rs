@@ -1,0 +1,267 @@
+//! Whether every member of a role reaches the index of the leader, and has the digest of the others there.
+//!
+//! The checker decides both from the recorded reports. An early examination records them only if they show a failure.
+
+use std::time::Duration;
+
+use checker::run_health::PATIENCE;
+use futures_util::future::join_all;
+use history::{Caveat, NodeId};
+use targets::Replica;
+use tokio::time::sleep;
+
+use super::wait::{Approach, Expired};
+use super::{Examination, ExaminedRole, Moment, Observation, Question, Report, System};
+
+/// The time for replicas to reach the same index after the last write, and for a leader to confirm its index.
+const LEVEL_LIMIT: Duration = Duration::from_secs(5);
+/// So many of these limits pass at most while the last replica makes progress.
+const MOST_LEVEL_LIMITS: u32 = 12;
+/// Just after a heal, a difference counts only if it is still there after this time.
+const CONFIRMATION: Duration = Duration::from_secs(1);
+
+/// What the members of a role have answered at one time.
+#[derive(Default)]
+struct Round {
+    reports: Vec<Report>,
+    /// Whether the description has a request for their digests.
+    is_requested: bool,
+    /// Why members did not answer that.
+    failures: Vec<(NodeId, String)>,
+}
+
+impl<S: System> Examination<'_, S> {
+    pub(super) async fn first_digests(&self) -> Vec<(NodeId, String)> {
+        let nodes: Vec<NodeId> = self.system.roles().into_iter().flat_map(|role| role.nodes).collect();
+        let digests = join_all(nodes.iter().map(|node| self.system.digest(node))).await;
+        nodes.into_iter().zip(digests).filter_map(|(node, found)| Some((node, found?.ok()?.digest))).collect()
+    }
+
+    pub(super) async fn replicas(&self, role: &ExaminedRole, serves: bool) {
+        if !role.reports.progress
+            || !self.is_sought(Question::CaughtUp) && !self.is_sought(Question::SameDigest)
+        {
+            return;
+        }
+
+        let leading = if serves && role.confirms_index { self.leading(role).await } else { None };
+        if let Some(leading) = &leading {
+            let asked = role.nodes.iter().filter(|node| self.is_asked(Question::CaughtUp, node));
+            join_all(asked.map(|node| self.until_caught_up(role, node, leading))).await;
+        }
+
+        match self.moment {
+            Moment::Last => {
+                let round = self.level(role, LEVEL_LIMIT).await;
+                self.record_round(leading, &round).await;
+                self.note_uncompared(role, &round).await;
+            }
+            // A digest of data that is changing belongs to no index.
+            Moment::BesideCommands => {}
+            _ if role.reports.digest && role.nodes.len() > 1 => self.compare_early(role, serves).await,
+            _ => {}
+        }
+    }
+
+    /// All members must reach this index. One that no later write confirms may belong to entries that are lost with the leader.
+    async fn leading(&self, role: &ExaminedRole) -> Option<Report> {
+        let mut wait = self.wait(LEVEL_LIMIT, "the index of the leader".to_owned()).with_short_pauses();
+        loop {
+            if let Some((leader, replica)) = self.system.leading_replica(role).await {
+                return Some(self.report(&leader, replica));
+            }
+            wait.again().await.ok()?;
+        }
+    }
+
+    async fn until_caught_up(&self, role: &ExaminedRole, node: &NodeId, leading: &Report) {
+        let goal = leading.replica.applied;
+        let limit = self.time_to_recover().max(LEVEL_LIMIT + PATIENCE.into());
+        let mut wait = self.wait(limit, format!("{node} to catch up"));
+        let mut process = self.system.process(node);
+        let mut unchanged: Option<Report> = None;
+
+        let (expired, last) = loop {
+            let last = self.system.replica(node).await.map(|replica| self.report(node, replica));
+            let index = last.as_ref().map(|last| last.replica.applied);
+
+            // Silence is the subject of another question.
+            let is_silent = last.is_none() && unchanged.is_none() && wait.total() >= LEVEL_LIMIT;
+            if index >= Some(goal) || is_silent || !self.system.is_member(node) {
+                return;
+            }
+
+            // A node that installs a snapshot may begin again at a lower index.
+            let is_replaced = std::mem::replace(&mut process, self.system.process(node)) != process;
+            if is_replaced
+                || index.is_some() && index != unchanged.as_ref().map(|first| first.replica.applied)
+            {
+                unchanged.clone_from(&last);
+                wait.renew();
+            }
+            if let Err(expired) = wait.again().await {
+                break (expired, last);
+            }
+        };
+
+        // Writes need not pass through a role without clients, so its index may have been lost with its leader.
+        if !role.serves_clients && self.system.leader(role).await.as_ref() != Some(&leading.node) {
+            return;
+        }
+
+        let seconds = wait.total().as_secs();
+        let detail = match (expired, unchanged.zip(last)) {
+            (Expired::Stuck, Some((first, last))) => {
+                let reports = Observation::Replicas(vec![leading.clone(), first, last]);
+                return self.fail(Question::CaughtUp, node, reports).await;
+            }
+            (Expired::Stuck, None) => {
+                format!("{node} was behind the leader, and then did not report its index.")
+            }
+            (Expired::Slow, _) => {
+                format!(
+                    "{node} still made progress after {seconds} s, but had not caught up with the leader."
+                )
+            }
+        };
+        self.doubt(Question::CaughtUp, node, detail).await;
+    }
+
+    async fn compare_early(&self, role: &ExaminedRole, serves: bool) {
+        // Without a leader, nothing else waits for a node that has just been healed.
+        let is_requested = self.first.digests.iter().any(|(node, _)| role.nodes.contains(node));
+        let limit = if is_requested && serves { self.time_to_recover() } else { LEVEL_LIMIT };
+
+        let mut round = self.level(role, limit).await;
+        if differ(&self.with_common_index(&round).await) {
+            sleep(CONFIRMATION).await;
+            round = self.level(role, limit).await;
+
+            let reports = self.with_common_index(&round).await;
+            if differ(&reports) {
+                self.system.record(Observation::Replicas(reports)).await;
+                self.found.lock().has_violation = true;
+            }
+        }
+
+        // The examination is repeated after the restart of an excused node.
+        if is_requested && serves && self.found.lock().excused.is_empty() {
+            self.note_uncompared(role, &round).await;
+        }
+    }
+
+    /// Asks until all members answer, at the same index if they have digests. At the limit it returns their last answers.
+    async fn level(&self, role: &ExaminedRole, limit: Duration) -> Round {
+        let wait = self.wait(limit, "the replicas to reach one index".to_owned());
+        let mut wait = wait.with_short_pauses().with_most_limits(MOST_LEVEL_LIMITS);
+        let mut approach = None;
+
+        loop {
+            let members = Vec::from_iter(role.nodes.iter().filter(|node| self.system.is_member(node)));
+            let round = self.ask_each(&members).await;
+
+            let awaited = round.reports.iter().filter(|report| self.is_compared(&report.node));
+            let indexes = Vec::from_iter(awaited.map(|report| report.replica.applied));
+            let have_answered = indexes.len() == members.iter().filter(|node| self.is_compared(node)).count()
+                && !round.failures.iter().any(|(node, _)| self.is_compared(node));
+
+            let lowest = indexes.iter().min().copied();
+            let highest = indexes.iter().max().copied();
+            if have_answered && (lowest == highest || !role.reports.digest) {
+                return round;
+            }
+
+            if approach.get_or_insert_with(|| Approach::to(highest)).grows_to(lowest) {
+                wait.renew();
+            }
+            if wait.again().await.is_err() {
+                return round;
+            }
+        }
+    }
+
+    /// Whether the others wait for a node. They do not for one whose failure is recorded or excused.
+    fn is_compared(&self, node: &NodeId) -> bool {
+        let questions = [Question::CaughtUp, Question::SameDigest];
+        !questions.into_iter().any(|question| self.has_failed(question, node))
+            && !self.found.lock().excused.contains(node)
+    }
+
+    /// Asks the nodes at the same time, because the index of some systems grows without clients.
+    async fn ask_each(&self, nodes: &[&NodeId]) -> Round {
+        let ask = async |node: &&NodeId| match self.system.digest(node).await {
+            Some(Ok(replica)) => (Some(replica), Some(Ok(()))),
+            failed => (self.system.replica(node).await, failed.map(|failed| failed.map(drop))),
+        };
+
+        let mut round = Round::default();
+        for (&node, (replica, request)) in nodes.iter().zip(join_all(nodes.iter().map(ask)).await) {
+            round.reports.extend(replica.map(|replica| self.report(node, replica)));
+            round.is_requested |= request.is_some();
+            round.failures.extend(request.and_then(Result::err).map(|error| (node.clone(), error)));
+        }
+        round
+    }
+
+    /// The reports, and the earlier states at their highest common index from nodes that keep them.
+    async fn with_common_index(&self, round: &Round) -> Vec<Report> {
+        let mut reports = round.reports.clone();
+        let common = reports.iter().map(|report| report.replica.applied).min().unwrap_or(0);
+
+        for Report { node, .. } in round.reports.iter().filter(|report| report.replica.applied > common) {
+            let earlier = self.system.replica_at(node, common).await;
+            reports.extend(earlier.map(|replica| self.report(node, replica)));
+        }
+        reports
+    }
+
+    async fn record_round(&self, leading: Option<Report>, round: &Round) {
+        let reports = self.with_common_index(round).await;
+        self.found.lock().has_violation |= differ(&reports);
+        self.system.record(Observation::Replicas(leading.into_iter().chain(reports).collect())).await;
+    }
+
+    /// Records why the digests that a description asks for do not show that the data is equal, if that is so.
+    async fn note_uncompared(&self, role: &ExaminedRole, round: &Round) {
+        if !round.is_requested || role.nodes.len() < 2 {
+            return;
+        }
+        let all = &round.reports;
+        let detail = |node: &NodeId, reason: &str| format!("The data of {node} was not compared: {reason}.");
+
+        let has_partner = |own: &Report| {
+            all.iter().any(|other| other.node != own.node && other.replica.applied == own.replica.applied)
+        };
+        let alone = all.iter().filter(|own| !has_partner(own));
+        let alone = alone.map(|own| {
+            (own.node.clone(), format!("no other node was at its index, {}", own.replica.applied))
+        });
+
+        let mut uncompared = round.failures.iter().cloned().chain(alone);
+        if let Some((node, reason)) = uncompared.find(|(node, _)| self.is_compared(node)) {
+            return self.doubt(Question::SameDigest, &node, detail(&node, &reason)).await;
+        }
+
+        // A digest that never changes may be the text of an error.
+        let is_unchanged =
+            |own: &Report| self.first.digests.contains(&(own.node.clone(), own.replica.digest.clone()));
+        if let Some(own) = all.first().filter(|_| self.moment == Moment::Last && all.iter().all(is_unchanged))
+        {
+            let reason = format!("the load did not change its digest, `{}`", own.replica.digest);
+            self.system
+                .record(Observation::Caveat(Caveat::Untested { detail: detail(&own.node, &reason) }))
+                .await;
+        }
+    }
+
+    fn report(&self, node: &NodeId, replica: Replica) -> Report {
+        Report { time: self.system.now(), node: node.clone(), replica }
+    }
+}
+
+/// Whether two replicas have different digests at the same index.
+fn differ(reports: &[Report]) -> bool {
+    let digests =
+        || reports.iter().map(|report| &report.replica).filter(|replica| !replica.digest.is_empty());
+    digests().any(|one| digests().any(|other| one.applied == other.applied && one.digest != other.digest))
+}

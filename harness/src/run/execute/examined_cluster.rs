@@ -1,0 +1,380 @@
+//! The cluster of a run, as an [examination](crate::run::examination) asks it and records its answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use formats::requirement::Step;
+use history::{Caveat, Nanos, NodeId, Role, RunEvent};
+use internal::cluster::{Reply, RequestError};
+use machine::FaultPeriod;
+use machine::procfs::Identity;
+use parking_lot::Mutex;
+use targets::Replica;
+use tokio::task::block_in_place;
+use workloads::outcome::is_silence;
+use workloads::template::Observed;
+use workloads::{Completion, Invocation, Request};
+
+use super::Run;
+use crate::cluster::RunCluster;
+use crate::cluster::node_client::NodeClient;
+use crate::load::Load;
+use crate::recorder::stall::StallDetector;
+use crate::run::examination::{ExaminedRole, LastHeal, NoResponse, Observation, Report, System, Wait};
+use crate::run::own_recovery;
+use crate::store::Record;
+
+/// Where the run is.
+#[derive(Clone, Copy)]
+pub(super) enum Stage<'a> {
+    /// The workers have not ended, so they show whether a user's functions are served.
+    Load,
+    /// The examination sends these functions itself. The number is that of the templates that are used up.
+    BeforeRestart(&'a AtomicU64),
+    End(&'a AtomicU64),
+}
+
+pub(super) struct ExaminedCluster<'a> {
+    run: &'a Run<'a>,
+    cluster: &'a RunCluster,
+    load: &'a Arc<Load>,
+    stalls: &'a StallDetector,
+    stage: Stage<'a>,
+    /// The functions that decide whether the system serves, if these are not a read and a write.
+    asked: Mutex<Option<Vec<String>>>,
+    /// For the nodes that were silent: a new client, past the links.
+    direct_clients: Mutex<BTreeMap<NodeId, NodeClient>>,
+}
+
+impl<'a> ExaminedCluster<'a> {
+    pub(super) fn new(
+        run: &'a Run<'a>,
+        load: &'a Arc<Load>,
+        stalls: &'a StallDetector,
+        stage: Stage<'a>,
+    ) -> Self {
+        let asked = Mutex::new(run.cluster.asked());
+        Self { run, cluster: &run.cluster, load, stalls, stage, asked, direct_clients: Mutex::default() }
+    }
+
+    /// Records whether the system serves, after what it was asked.
+    pub(super) async fn record_service(&self, event: RunEvent) {
+        let asked = self.asked.lock().clone();
+        if let Some(functions) = asked {
+            self.run.recorder.run_event(RunEvent::Asked { time: event.time(), functions }).await;
+        }
+        self.run.machine.observe(&event);
+        self.run.recorder.run_event(event).await;
+    }
+
+    /// Also stores it at once, for the checks during the load and for a run that is killed. The end of the run reports it if
+    /// its record cannot be written.
+    fn caveat(&self, caveat: Caveat) {
+        self.run.sink.caveat(caveat.clone());
+        let _stored_again = Record::update(self.run.paths, |record| record.add_caveats([caveat]));
+    }
+
+    fn role(&self, role: &ExaminedRole) -> &Role {
+        self.cluster.role_of(&role.nodes[0])
+    }
+
+    fn repeats_functions(&self) -> bool {
+        self.run.plan.own_workload().is_some() && !self.run.plan.nemesis.is_empty()
+    }
+
+    /// The read that shows whether a node responds. `None` if no silence could be judged.
+    fn read(&self) -> Option<Request> {
+        let cluster = self.cluster;
+        let is_started = cluster.serving.iter().all(|node| !cluster.processes.is_external(node));
+        if cluster.serving.len() < 2 || !is_started || cluster.links.are_routed() {
+            return None;
+        }
+
+        cluster.own_read().cloned().or_else(|| {
+            let templates = self.load.workload.final_templates(1);
+            templates.iter().find_map(|template| match Observed::default().resolve(template)? {
+                Invocation::Request(request) if request.is_read() => Some(request),
+                _ => None,
+            })
+        })
+    }
+
+    /// The error of a write through a node, if it was a response.
+    async fn refusal(&self, node: &NodeId) -> Option<String> {
+        let began = Instant::now();
+        let failure = self.cluster.write_through(node).await.err()?;
+        let is_late = began.elapsed() >= self.cluster.target.request_timeout();
+        (!failure.is_silence && !is_late).then(|| failure.first_line())
+    }
+
+    /// A request of shakedown would take a number that a worker is about to use.
+    async fn load_is_answered(&self, since: Nanos, limit: Duration) -> Result<(), String> {
+        let answers = &self.load.answers;
+        let mut wait = Wait::new(self, limit, self.run.progress, "the system to serve".to_owned());
+        while !answers.has_answer(since) && wait.again().await.is_ok() {}
+
+        let Some((function, error)) = answers.failure(since) else { return Ok(()) };
+        let detail = format!("In the last attempts, `{function}` failed through {error}.");
+        *self.asked.lock() = Some(vec![function]);
+        Err(detail)
+    }
+
+    async fn repeat_own_functions(&self, used: &AtomicU64, limit: Duration) -> Result<(), String> {
+        self.run.recorder.flush().await;
+        let functions = match block_in_place(|| own_recovery::succeeded(&self.run.paths.history_plain())) {
+            Ok(functions) => functions,
+            Err(error) => {
+                self.run.recorder.infrastructure(crate::print::with_causes(&error)).await;
+                return Ok(());
+            }
+        };
+
+        let timeout = self.cluster.target.request_timeout();
+        let recovery =
+            own_recovery::repeat(self.load, functions, used.load(Ordering::Relaxed), limit, timeout).await;
+        used.store(recovery.used, Ordering::Relaxed);
+
+        if let Some((function, error)) = recovery.failed.first() {
+            let detail = format!("In the last attempts, `{function}` failed through {error}.");
+            *self.asked.lock() = Some(recovery.failed.into_iter().map(|(function, _)| function).collect());
+            return Err(detail);
+        }
+
+        let refusals = recovery.refused.iter().map(|(function, error)| {
+            format!(
+                "`{function}` succeeded during the load, but not after all faults were healed ({error}). The system may \
+                 not have recovered. If that refusal is a result, such as \"sold out\", name the response in `mismatch` of \
+                 the function, or let the client program answer `ok` with false."
+            )
+        });
+        let is_last = matches!(self.stage, Stage::End(_));
+        if is_last || !recovery.refused.is_empty() {
+            self.run.step_ended(Step::OwnFunctions, refusals);
+        }
+        for function in recovery.unsent.iter().filter(|_| is_last) {
+            let detail =
+                format!("`{function}` could not be sent after the faults, so its recovery was not tested.");
+            self.run.sink.caveat(Caveat::Remark { detail });
+        }
+
+        *self.asked.lock() = Some(if recovery.refused.is_empty() { recovery.served } else { Vec::new() });
+        Ok(())
+    }
+
+    async fn record_outage(&self, limit: Duration, mut detail: String) {
+        let time = self.now();
+        let moment = checker::run_health::show(time);
+        match self.stage {
+            Stage::Load => detail += &format!(" That was at {moment}, during the load."),
+            Stage::BeforeRestart(_) => detail += &format!(" That was at {moment}, before the last restart."),
+            Stage::End(_) => {}
+        }
+
+        self.cluster.exhausted_quota(time, &detail).into_iter().for_each(|full| self.caveat(full));
+        self.caveat(Caveat::NotRecovered { detail });
+        self.record_service(RunEvent::NotRecovered { time, limit: limit.into() }).await;
+    }
+}
+
+impl System for ExaminedCluster<'_> {
+    fn now(&self) -> Nanos {
+        self.run.sink.now()
+    }
+
+    fn stalled(&self) -> Duration {
+        self.stalls.length()
+    }
+
+    fn last_heal(&self) -> LastHeal {
+        let activity = self.run.sink.activity();
+        match activity.period() {
+            FaultPeriod::BeforeFaults => LastHeal::default(),
+            FaultPeriod::Active { since } | FaultPeriod::Healed { since } => {
+                LastHeal { time: since, backoff_end: activity.recovery_start() }
+            }
+        }
+    }
+
+    fn last_write(&self) -> Option<Nanos> {
+        self.load.answers.last_write()
+    }
+
+    fn roles(&self) -> Vec<ExaminedRole> {
+        let examined = |role: &Role| ExaminedRole {
+            nodes: role.nodes.clone(),
+            serves_clients: role.serves_clients,
+            reports: self.cluster.reports_of(role),
+            confirms_index: self.cluster.confirms_index(role),
+        };
+        self.cluster.roles.all().iter().filter(|role| !role.nodes.is_empty()).map(examined).collect()
+    }
+
+    fn is_member(&self, node: &NodeId) -> bool {
+        self.cluster.processes.is_active(node) && self.cluster.processes.votes(node)
+    }
+
+    fn process(&self, node: &NodeId) -> Option<Identity> {
+        self.cluster.processes.identity(node)
+    }
+
+    fn may_have_exited(&self, node: &NodeId) -> bool {
+        self.cluster.processes.has_outlived_exposure(node)
+    }
+
+    fn was_added_again(&self, node: &NodeId) -> Option<bool> {
+        self.cluster.changed_members.lock().get(node).copied()
+    }
+
+    fn failing_container(&self) -> Option<String> {
+        self.cluster.failing_container()
+    }
+
+    fn requests(&self) -> Vec<String> {
+        // The harness could not tell whether a function of the user refuses its request rightly.
+        if self.repeats_functions() && self.cluster.probes_with_own_functions() {
+            return Vec::new();
+        }
+        self.cluster.own_requests().iter().map(|request| request.function().to_owned()).collect()
+    }
+
+    async fn request(&self, position: usize, node: &NodeId) -> Result<(), String> {
+        let request = &self.cluster.own_requests()[position];
+        self.cluster.attempt(node, request).await.map_err(|failure| failure.first_line())
+    }
+
+    async fn workload_serves(&self, since: Nanos, limit: Duration) -> Result<(), String> {
+        match self.stage {
+            _ if !self.repeats_functions() => Ok(()),
+            Stage::Load => self.load_is_answered(since, limit).await,
+            Stage::BeforeRestart(used) | Stage::End(used) => {
+                Box::pin(self.repeat_own_functions(used, limit)).await
+            }
+        }
+    }
+
+    async fn error_of(&self, node: &NodeId) -> Option<String> {
+        if let Some(Err(RequestError::Refused(error))) = self.health(node).await {
+            return Some(error);
+        }
+        if self.cluster.serving.contains(node) {
+            return self.refusal(node).await;
+        }
+
+        // Another role gets requests only from the nodes that serve.
+        for serving in &self.cluster.serving {
+            if let Some(error) = self.refusal(serving).await {
+                return Some(error);
+            }
+        }
+        None
+    }
+
+    async fn response(&self, node: &NodeId) -> Option<Result<(), NoResponse>> {
+        let request = self.read()?;
+        let known = self.direct_clients.lock().remove(node);
+
+        let mut client = match known {
+            Some(client) => client,
+            None => {
+                let began = Instant::now();
+                let completion = (self.load.connect)(node, false).invoke(&request).await;
+                if silence(completion, began.elapsed() >= self.cluster.target.request_timeout()).is_none() {
+                    return Some(Ok(()));
+                }
+                Box::pin(self.cluster.unlinked(&self.cluster.target, node)).await.ok()?
+            }
+        };
+
+        let exchange = client.invoke(&request).await;
+        let error = silence(exchange.completion, exchange.took >= client.timeout());
+        self.direct_clients.lock().insert(node.clone(), client);
+        Some(match error {
+            None => Ok(()),
+            Some(error) if error == targets::program::STILL_STARTING => Err(NoResponse::NotAsked),
+            Some(error) => Err(NoResponse::Silence(error)),
+        })
+    }
+
+    async fn health(&self, node: &NodeId) -> Option<Reply<()>> {
+        if self.cluster.processes.is_external(node) {
+            return None;
+        }
+        self.cluster.health_of(node).await
+    }
+
+    async fn leader(&self, role: &ExaminedRole) -> Option<NodeId> {
+        Some(self.cluster.leadership(self.role(role)).await?.0)
+    }
+
+    async fn leading_replica(&self, role: &ExaminedRole) -> Option<(NodeId, Replica)> {
+        Box::pin(self.cluster.leading_replica(self.role(role))).await
+    }
+
+    async fn replica(&self, node: &NodeId) -> Option<Replica> {
+        self.cluster.replica_of(node).await
+    }
+
+    async fn digest(&self, node: &NodeId) -> Option<Result<Replica, String>> {
+        self.cluster.requested_digest(node).await
+    }
+
+    async fn replica_at(&self, node: &NodeId, index: u64) -> Option<Replica> {
+        self.cluster.replica_at(node, index).await
+    }
+
+    async fn members(&self, node: &NodeId) -> Option<Reply<BTreeSet<NodeId>>> {
+        if self.cluster.processes.is_external(node) {
+            return None;
+        }
+        self.cluster.member_list_of(node).await
+    }
+
+    /// The fault allowed this exit, so it needs no other permission. The node must not stay down if the load ends meanwhile.
+    async fn restart(&self, node: &NodeId) {
+        let cluster = self.run.cluster.clone();
+        let sink = self.run.sink.clone();
+        let node = node.clone();
+
+        let restart = tokio::spawn(async move {
+            let lock = cluster.processes.lock(&node).await;
+            let ended = cluster.processes.end(&node).await;
+            cluster.processes.end_grace(&node);
+            drop(lock);
+
+            match ended {
+                Ok(()) => _ = nemesis::heal_everything(&*cluster, &sink).await,
+                Err(error) => {
+                    sink.record(RunEvent::Infrastructure { time: sink.now(), detail: error.to_string() })
+                        .await
+                }
+            }
+        });
+        if let Err(error) = restart.await {
+            self.run.recorder.infrastructure(format!("a restart panicked: {error}")).await;
+        }
+    }
+
+    async fn record(&self, observation: Observation) {
+        match observation {
+            Observation::NotServed { limit, detail } => self.record_outage(limit, detail).await,
+            Observation::Caveat(caveat) => self.caveat(caveat),
+            Observation::Replicas(reports) => {
+                for Report { time, node, replica: Replica { applied, digest } } in reports {
+                    let role = self.cluster.role_of(&node);
+                    let event = RunEvent::Replica { time, node, applied, digest };
+                    self.run.recorder.run_event(self.cluster.entry_of(role, event)).await;
+                }
+            }
+        }
+    }
+}
+
+/// The error, if there was no response. Client programs report a timeout in their own words, so only its duration shows it.
+fn silence(completion: Completion, is_late: bool) -> Option<String> {
+    match completion {
+        Completion::Ok(_) => None,
+        Completion::Fail(error) | Completion::Info(error) => (is_late || is_silence(&error)).then_some(error),
+    }
+}
