@@ -20,6 +20,10 @@ def read(key: str) -> object:
     reads[key] += 1
 
     if key == "orders":
+        if HABIT == "backlog":
+            return values[: reads[key]]
+        if HABIT == "drops-first":
+            return [*values[1:], -reads[key]]
         if reads[key] > 1:
             return values
         return values * 2 if HABIT == "duplicates" else []

@@ -1,6 +1,6 @@
 //! `settle` and the workload `durability`, on a store that is late or wrong on request.
 
-use checker::RunOutcome::{self, Valid, Violation};
+use checker::RunOutcome::{self, Unknown, Valid, Violation};
 
 use crate::common::{Folder, assert_has};
 
@@ -31,8 +31,10 @@ events = [json.loads(line) for line in sys.stdin]
 for read in (event for event in events if event["type"] == "ok" and event["f"] == "orders"):
     if len(set(read["value"])) < len(read["value"]):
         print(json.dumps({"violation": "twice", "why": "Twice.", "operations": [read["index"]]}))
-    if read.get("final") and not read["value"]:
-        print(json.dumps({"violation": "missing", "why": "Missing.", "operations": [read["index"]]}))
+    for order in (event for event in events if event["type"] == "ok" and event["f"] == "order"):
+        call = next(one for one in reversed(events[:events.index(order)]) if one["process"] == order["process"])
+        if read.get("final") and call["value"] not in read["value"]:
+            print(json.dumps({"violation": "missing", "why": "Missing.", "operations": [call["index"], read["index"]]}))
 print(json.dumps({"checked": len(events)}))
 "#;
 
@@ -48,7 +50,8 @@ fn run(habit: &str, options: &str, outcome: RunOutcome, kind: &str) -> Folder {
 
     let verdict = dir.judged(outcome, &format!("run store.toml {options}"));
     assert!(verdict.anomalies.iter().all(|anomaly| anomaly.kind == kind), "{:?}", verdict.anomalies);
-    dir.run(i32::from(outcome == Violation), "check store/latest");
+    let code = if outcome == Unknown { 3 } else { i32::from(outcome == Violation) };
+    dir.run(code, "check store/latest");
     dir
 }
 
@@ -65,6 +68,14 @@ fn waiting_excuses_a_missing_effect() {
 fn duplicate_that_only_an_early_read_saw_is_a_violation() {
     let dir = run("duplicates", "--workload orders", Violation, "twice");
     assert_has(&dir.verdict().anomalies[0].details.concat(), &["before `settle` was over"]);
+}
+
+#[test]
+fn backlog_that_still_shrinks_is_a_doubt_and_a_loss_stays_a_violation() {
+    let dir = run("backlog", "--workload orders", Unknown, "");
+    assert_has(&dir.verdict().reason, &["backlog", "--rate"]);
+
+    run("drops-first", "--workload orders", Violation, "missing");
 }
 
 #[test]

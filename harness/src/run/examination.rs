@@ -91,6 +91,7 @@ pub(super) struct Times {
 pub(super) struct FirstAnswers {
     responsive: Vec<NodeId>,
     healthy: Vec<CheckedRole>,
+    indexed: Vec<NodeId>,
     digests: Vec<(NodeId, String)>,
     members: BTreeMap<NodeId, BTreeSet<NodeId>>,
 }
@@ -134,7 +135,7 @@ impl<S: System> Examination<'_, S> {
         let (responsive, healthy, digests, members) =
             join4(self.first_responses(), self.first_health(), self.first_digests(), self.first_members())
                 .await;
-        FirstAnswers { responsive, healthy, digests, members }
+        FirstAnswers { responsive, healthy, indexed: self.first_indexed().await, digests, members }
     }
 
     /// Asks the nodes, all at once. Returns whether the system serves afterwards.

@@ -37,6 +37,20 @@ impl<S: System> Examination<'_, S> {
         nodes.into_iter().zip(digests).filter_map(|(node, found)| Some((node, found?.ok()?.digest))).collect()
     }
 
+    /// The nodes that report an index. A witness may have none.
+    pub(super) async fn first_indexed(&self) -> Vec<NodeId> {
+        let ask = async |node: NodeId| {
+            let mut wait = self.wait(LEVEL_LIMIT, format!("the index of {node}"));
+            while self.system.replica(&node).await.is_none() {
+                wait.again().await.ok()?;
+            }
+            Some(node)
+        };
+
+        let roles = self.system.roles().into_iter().filter(|role| role.confirms_index);
+        join_all(roles.flat_map(|role| role.nodes).map(ask)).await.into_iter().flatten().collect()
+    }
+
     pub(super) async fn replicas(&self, role: &ExaminedRole, serves: bool) {
         if !role.reports.progress
             || !self.is_sought(Question::CaughtUp) && !self.is_sought(Question::SameDigest)
@@ -46,7 +60,8 @@ impl<S: System> Examination<'_, S> {
 
         let leading = if serves && role.confirms_index { self.leading(role).await } else { None };
         if let Some(leading) = &leading {
-            let asked = role.nodes.iter().filter(|node| self.is_asked(Question::CaughtUp, node));
+            let indexed = role.nodes.iter().filter(|node| self.first.indexed.contains(node));
+            let asked = indexed.filter(|node| self.is_asked(Question::CaughtUp, node));
             join_all(asked.map(|node| self.until_caught_up(role, node, leading))).await;
         }
 
@@ -85,9 +100,7 @@ impl<S: System> Examination<'_, S> {
             let last = self.system.replica(node).await.map(|replica| self.report(node, replica));
             let index = last.as_ref().map(|last| last.replica.applied);
 
-            // Silence is the subject of another question.
-            let is_silent = last.is_none() && unchanged.is_none() && wait.total() >= LEVEL_LIMIT;
-            if index >= Some(goal) || is_silent || !self.system.is_member(node) {
+            if index >= Some(goal) || !self.system.is_member(node) {
                 return;
             }
 
@@ -116,7 +129,7 @@ impl<S: System> Examination<'_, S> {
                 return self.fail(Question::CaughtUp, node, reports).await;
             }
             (Expired::Stuck, None) => {
-                format!("{node} was behind the leader, and then did not report its index.")
+                format!("{node} did not report its index after the faults, so it may not have caught up.")
             }
             (Expired::Slow, _) => {
                 format!(
@@ -171,7 +184,7 @@ impl<S: System> Examination<'_, S> {
                 return round;
             }
 
-            if approach.get_or_insert_with(|| Approach::to(highest)).grows_to(lowest) {
+            if have_answered && approach.get_or_insert_with(|| Approach::to(highest)).grows_to(lowest) {
                 wait.renew();
             }
             if wait.again().await.is_err() {
