@@ -1,6 +1,7 @@
 //! What a run asks each node of a described system: its health, a digest of its data, and what its log has.
 
 use checker::RunOutcome;
+use history::{Nanos, Operation, Outcome, RunPhase};
 
 use crate::common::{Folder, assert_has};
 use crate::recovery::store_with_index;
@@ -94,11 +95,23 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
-    fn node_that_does_not_become_healthy_again_is_a_violation() {
-        // The check of n3 passes only once.
-        let dir = asked("healthy = ['sh', '-c', 'test $0 != n3 || mkdir asked', '{name}']");
-        let verdict = dir.judged(RunOutcome::Violation, RUN);
-        assert_has(&verdict.anomalies[0].explanation, &["Node n3 stays unhealthy"]);
+    fn node_that_is_unhealthy_until_the_last_restart_is_a_violation_and_clients_write_again() {
+        let dir = asked("healthy = ['sh', 'healthy.sh', '{name}']");
+        let has_begun = |phase| format!("grep -q '\"name\":\"{phase}\"' store/*.partial/nemesis.jsonl");
+        dir.write(
+            "healthy.sh",
+            &format!("test $1 != n3 || ! {} || {}", has_begun("heal"), has_begun("final-reads")),
+        );
+
+        let run =
+            "run store.toml --workload register --faults kill --rate 100 --time-limit 3s --extend 0 --seed 1";
+        assert_eq!(dir.judged(RunOutcome::Violation, run).anomalies[0].kind, "unhealthy");
+        dir.run(1, "check store/latest");
+
+        let examined = RunPhase::Heal.began(&dir.events()).unwrap() + Nanos::from_millis(15_000);
+        let is_late_write =
+            |one: Operation| one.f != "read" && one.outcome == Outcome::Ok && one.call > examined;
+        assert!(dir.history().operations.iter().any(is_late_write));
     }
 
     #[test]

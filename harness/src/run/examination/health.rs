@@ -82,7 +82,8 @@ impl<S: System> Examination<'_, S> {
     async fn until_healthy(&self, role: &CheckedRole, node: &NodeId) {
         let mut wait = self.wait(self.time_to_recover(), format!("{node} to be healthy"));
         let mut process = self.system.process(node);
-        let mut approach = None;
+        let mut approach = Approach::to(None);
+        let mut unheard = Vec::from_iter(role.nodes());
         let mut last_error = None;
         let mut healthy_since = None;
 
@@ -101,12 +102,17 @@ impl<S: System> Examination<'_, S> {
             healthy_since = None;
             let error = error.after(last_error.take());
 
-            if approach.is_none() {
-                let indexes = join_all(role.nodes().map(|other| self.applied_by(other))).await;
-                approach = Some(Approach::to(indexes.into_iter().max().flatten()));
-            }
-            let index = self.applied_by(node).await;
-            let grows = approach.as_mut().is_some_and(|approach| approach.grows_to(index));
+            // The goal is the highest index that any node reports first. A silent node may have it.
+            let indexes = join_all(unheard.iter().map(|other| self.applied_by(other))).await;
+            approach.raise_goal(indexes.iter().copied().max().flatten());
+            unheard = unheard
+                .into_iter()
+                .zip(indexes)
+                .filter(|(_, index)| index.is_none())
+                .map(|(other, _)| other)
+                .collect();
+
+            let grows = approach.grows_to(self.applied_by(node).await);
             if std::mem::replace(&mut process, self.system.process(node)) != process || grows {
                 wait.renew();
             }

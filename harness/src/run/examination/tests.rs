@@ -124,7 +124,7 @@ async fn healthy_system_pays_a_few_round_trips() {
 
 #[tokio::test(start_paused = true)]
 async fn system_that_recovers_within_its_limits_is_never_accused() {
-    for seed in 0..SEEDS {
+    for seed in 0..2 * SEEDS {
         let rng = &mut Rng::of(seed, 0, 0);
         let nodes = std::array::from_fn(|at| {
             let mut time = || between(rng, Duration::ZERO, seconds(14)) * rng.below(2) as u32;

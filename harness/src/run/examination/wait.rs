@@ -139,6 +139,10 @@ impl Approach {
         Self { goal, reached: None }
     }
 
+    pub(super) fn raise_goal(&mut self, goal: Option<u64>) {
+        self.goal = self.goal.max(goal);
+    }
+
     pub(super) fn grows_to(&mut self, index: Option<u64>) -> bool {
         let index = index.min(self.goal);
         let grows = index > self.reached;
