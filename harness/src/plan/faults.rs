@@ -419,7 +419,8 @@ mod tests {
     fn operations_are_default_faults_unless_the_description_lists_its_faults() {
         for (faults, options, expected) in [
             ("", "", "kill,pause,operation:compact"),
-            ("", "--time-limit 5s", "kill,pause"),
+            ("election_timeout = '20s'", "", "kill,pause,operation:compact"),
+            ("", "--time-limit 4s", "kill,pause"),
             ("faults = ['kill']", "", "kill"),
             ("faults = ['operation:compact']", "--faults all", "operation:compact"),
         ] {

@@ -192,7 +192,7 @@ mod tests {
             faults = ['kill worker', 'term db']: term db 20s, nodes db1, 20.000 s
             faults = ['lost-reply']: 
             --faults kill: 
-            --time-limit 30s: Left out: the outage of 20 s, because it needs --time-limit 43s.
+            --time-limit 30s: Left out: the outage of 20 s, because it needs --time-limit 42s.
             --quorum never: Left out: the outage of 20 s, because of --quorum never.
             --quiet 2s/10s: Left out: the outage of 20 s, because the period of --quiet is too short.
         "#]].assert_eq(&cases.map(outage).concat());

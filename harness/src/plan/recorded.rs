@@ -425,8 +425,32 @@ mod tests {
 
     #[test]
     fn record_is_read_back_as_the_same_plan() {
-        let plan = crate::shrink::tests::plan();
+        let plan = crate::shrink::tests::plan().without_extension();
         assert_eq!(repeated(json!(plan.to_record())), plan);
+    }
+
+    #[test]
+    fn repeated_run_keeps_its_id_although_its_steps_had_other_times() {
+        let plan = plan_of("--workload=register --faults=kill,pause --seed=1").unwrap();
+        let mut record = plan.to_record();
+        record.info.schedule.truncate(3);
+
+        let again = repeated(json!(record));
+        assert_eq!((again.schedule_kind, again.schedule.len()), (ScheduleKind::Repeated, 3));
+        assert_eq!(again.id(&[]).unwrap(), plan.id(&[]).unwrap());
+        assert_ne!(again.without_extension().id(&[]).unwrap(), plan.id(&[]).unwrap());
+    }
+
+    #[test]
+    fn run_of_an_earlier_release_is_repeated_with_its_own_faults_and_the_scenarios_that_began() {
+        let mut record = plan_of("--seed=1").unwrap().to_record();
+        let first_case = record.info.schedule.iter().position(|fault| is_case(&fault.kind)).unwrap();
+        record.is_from_seed = false;
+        record.begun_cases = vec![first_case];
+
+        let again = repeated(json!(record));
+        let random = record.info.schedule.iter().filter(|fault| !is_case(&fault.kind)).count();
+        assert_eq!((again.schedule_kind, again.schedule.len()), (ScheduleKind::Listed, random + 1));
     }
 
     #[test]
@@ -454,6 +478,9 @@ mod tests {
         let old = RunInfo { extend_ms: None, ..plan.to_record().info };
 
         let options = Options { kept_keys: Some(0), ..plan.options.clone() };
-        assert_eq!(repeated(json!(old)), Plan { extend_ms: 0, options, ..plan });
+        assert_eq!(
+            repeated(json!(old)),
+            Plan { extend_ms: 0, options, schedule_kind: ScheduleKind::Listed, ..plan }
+        );
     }
 }

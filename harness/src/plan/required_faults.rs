@@ -230,11 +230,13 @@ mod tests {
         let listed = format!("faults = {:?}", Vec::from_iter(MANY.split(',')));
         let typed = format!("--faults {MANY}");
         for (keys, options, is_longer, rotates) in [
-            (&*listed, "", true, false),
-            (&format!("extra_{listed}"), "", true, false),
+            (&*listed, "--situations 0", true, false),
+            (&format!("extra_{listed}"), "--situations 0", true, false),
+            // These loads are extended for their scenarios, and so also for every kind.
+            (&listed, "", false, false),
+            ("", "--faults all --situations 0", false, true),
             (&format!("options = ['--faults', '{MANY}']"), "", true, false),
             (&listed, "--time-limit 30s", false, true),
-            ("", "--faults all", false, true),
             ("", &typed, true, false),
             ("", &format!("{typed} --time-limit 30s"), false, false),
         ] {

@@ -336,7 +336,8 @@ mod tests {
         ] {
             let plan = slow_plan(keys, options);
             assert_eq!((plan.min_cases(), plan.extension().as_secs()), expected, "{keys} {options}");
-            assert_eq!((plan.has_cases(), plan.no_case_warning()), (expected.0 > 0, None), "{options}");
+            assert!(plan.has_cases() || expected.0 == 0, "{options}");
+            assert_eq!(plan.no_case_warning(), None, "{options}");
         }
     }
 

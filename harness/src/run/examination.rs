@@ -3,7 +3,7 @@
 //!
 //! It runs between the steps of the nemesis, before the last restart and after it. Each time it records what it finds, so that
 //! no restart cures a failure unseen. It asks only through [`System`], and every question waits by the one rule of [`Wait`].
-//! `docs/design/examination.md` has the reasons.
+//! `docs/design/time.md` has the reasons.
 
 mod health;
 mod members;

@@ -21,7 +21,7 @@ use formats::requirement::{Step, StepEnd};
 use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
 use machine::EventSink;
-use nemesis::queue::{Examined, Status};
+use nemesis::queue::Status;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -182,7 +182,7 @@ impl Run<'_> {
 
         let deadline = self.deadline(start, &load, filled);
         let ends = Ends::new(SoFar::for_extension(self.plan, self.paths), deadline, self.silence());
-        let ended = self.apply_load(&load, &reach, ends).await?;
+        let ended = self.apply_load(&load, &reach, ends, &baseline, stalls).await?;
         let used = self.heal(ended, &reach, &load, &baseline, stalls).await;
         scenario_client.close().await;
         let used = AtomicU64::new(used?);
@@ -299,6 +299,8 @@ impl Run<'_> {
         load: &Arc<Load>,
         reach: &Arc<Reach>,
         ends: Ends<'_>,
+        baseline: &Baseline,
+        stalls: &StallDetector,
     ) -> anyhow::Result<EndedLoad> {
         let Self { plan, paths, progress, recorder, stop, .. } = self;
 
@@ -357,16 +359,16 @@ impl Run<'_> {
         let of_load = QueueOfLoad { queue, begin, delay, lack: extension.lack(), status, questions };
         let nemesis = self.start_nemesis(&plan, load, of_load);
 
-        let answer = async {
-            while let Some((_after, answer)) = asked.recv().await {
-                _ = answer.send(Examined { serves: true, needs_restart: false });
+        let examinations = async {
+            while let Some((after, answer)) = asked.recv().await {
+                _ = answer.send(self.examine_between_steps(load, baseline, stalls, after).await);
             }
             std::future::pending().await
         };
         tokio::select! {
             () = extension.over(ends) => stop.request(Reason::LoadComplete),
             () = stop.load_over() => {}
-            () = answer => {}
+            () = Box::pin(examinations) => {}
         }
         let lasted = begin.elapsed();
         shown.abort();

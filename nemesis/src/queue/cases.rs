@@ -101,7 +101,7 @@ impl Cases {
         let start = times.start_for(earliest, expected);
 
         let has_window = times.window().is_none_or(|window| window >= self.usual_time(unit));
-        let has_time = self.share() > 0.0 && start + expected <= times.end;
+        let has_time = expected <= self.share() * times.end && start + expected <= times.end;
         let is_wanted = has_window && (has_time || self.is_due());
         let Some(walk) = self.walk.as_mut().filter(|_| is_wanted) else { return Ok(None) };
         if start > now + ROUNDING {

@@ -31,8 +31,9 @@ const SUCCESSOR_SHARE: u32 = 3;
 /// The occasion of an examination.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum After {
-    /// No client has been served since a step was healed.
+    /// No client has been served since a step was healed. The only question is whether the system serves.
     Faults,
+    /// A generated scenario has ended. The load pauses, and the nodes are asked too.
     Scenario,
 }
 

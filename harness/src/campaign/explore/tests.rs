@@ -228,7 +228,8 @@ fn short_night_has_a_default_run_that_fits_and_few_crash_tests() {
     let block = format!("target = '{}'\noptions.net = 'links'", file.display());
 
     let whole = night(&block, None, Length::Rounds(1));
-    assert!(whole.runs[0].time_limit_ms > 120_000);
+    let default_run = Arguments::parse(&whole.runs[0].arguments).unwrap().plan().unwrap();
+    assert!(default_run.expected_load_time() > Duration::from_mins(2));
 
     let budget = Duration::from_mins(2);
     let plan = night(&block, None, Length::Budget(budget, 2));

@@ -95,7 +95,8 @@ fn plan(merged: Merged) -> anyhow::Result<Plan> {
     let open = Open {
         faults: origin == Origin::Defaults,
         time_limit: has_open_time,
-        time_for_faults: has_open_time && are_named,
+        // An exploration limits the extension to what its budget has left, and the load must not make up for that.
+        time_for_faults: has_open_time && are_named && !(is_explored && all.extend.is_some()),
         extension: all.extend.is_none(),
     };
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use history::{Caveat, NodeId, RunEvent, RunPhase};
+use nemesis::queue::{After, Examined};
 use parking_lot::Mutex;
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep};
@@ -25,25 +26,6 @@ const PROMPT: Duration = Duration::from_millis(50);
 const PROMPT_FOR_COMMANDS: Duration = Duration::from_secs(1);
 /// The time that a server gets to print its stacks.
 const STACKS_TIME: Duration = Duration::from_secs(2);
-
-/// What has ended before an examination during the load.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum After {
-    /// Ordinary faults, and no write has succeeded since. The only question is whether the system serves.
-    Faults,
-    /// A generated scenario. The load pauses, and the nodes are asked too.
-    Scenario,
-}
-
-/// The result of an examination during the load.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Examined {
-    /// False also if the load has ended first.
-    pub(super) serves: bool,
-    pub(super) has_violation: bool,
-    /// Whether the caller has to restart all nodes before its next step. Never set in a run that has no last restart.
-    pub(super) needs_restart: bool,
-}
 
 impl Run<'_> {
     fn examination<'a>(
@@ -117,11 +99,7 @@ impl Run<'_> {
 
         let is_stuck = serves == Some(false) || found.has_stuck_node;
         let may_restart = self.plan.last_restart(Duration::ZERO).is_some() && !self.stop.is_load_over();
-        Examined {
-            serves: serves == Some(true),
-            has_violation: found.has_violation,
-            needs_restart: is_stuck && may_restart,
-        }
+        Examined { serves: serves == Some(true), needs_restart: is_stuck && may_restart }
     }
 
     /// If this is dropped, the next phase ends the pause in the record.
