@@ -91,6 +91,7 @@ pub(super) struct Times {
 pub(super) struct FirstAnswers {
     responsive: Vec<NodeId>,
     healthy: Vec<CheckedRole>,
+    leaders: Vec<NodeId>,
     indexed: Vec<NodeId>,
     digests: Vec<(NodeId, String)>,
     members: BTreeMap<NodeId, BTreeSet<NodeId>>,
@@ -132,10 +133,14 @@ pub(super) struct Examination<'a, S> {
 impl<S: System> Examination<'_, S> {
     /// Asks every node before the load.
     pub(super) async fn first_answers(&self) -> FirstAnswers {
+        // This writes, so it comes before the digests.
+        let leaders = self.first_leaders().await;
+        let indexed = self.first_indexed().await;
+
         let (responsive, healthy, digests, members) =
             join4(self.first_responses(), self.first_health(), self.first_digests(), self.first_members())
                 .await;
-        FirstAnswers { responsive, healthy, indexed: self.first_indexed().await, digests, members }
+        FirstAnswers { responsive, healthy, leaders, indexed, digests, members }
     }
 
     /// Asks the nodes, all at once. Returns whether the system serves afterwards.

@@ -37,6 +37,13 @@ impl<S: System> Examination<'_, S> {
         nodes.into_iter().zip(digests).filter_map(|(node, found)| Some((node, found?.ok()?.digest))).collect()
     }
 
+    /// The leaders that confirm their index.
+    pub(super) async fn first_leaders(&self) -> Vec<NodeId> {
+        let roles = Vec::from_iter(self.system.roles().into_iter().filter(|role| role.confirms_index));
+        let reports = join_all(roles.iter().map(|role| self.leading(role, LEVEL_LIMIT))).await;
+        reports.into_iter().flatten().map(|report| report.node).collect()
+    }
+
     /// The nodes that report an index. A witness may have none.
     pub(super) async fn first_indexed(&self) -> Vec<NodeId> {
         let ask = async |node: NodeId| {
@@ -58,7 +65,15 @@ impl<S: System> Examination<'_, S> {
             return;
         }
 
-        let leading = if serves && role.confirms_index { self.leading(role).await } else { None };
+        // A leader that has never confirmed its index would cost each examination the whole limit.
+        let leading = match self.moment {
+            _ if !serves || !role.confirms_index => None,
+            _ if self.first.leaders.iter().any(|leader| role.nodes.contains(leader)) => {
+                self.leading(role, self.time_to_recover()).await
+            }
+            Moment::Last => self.leading(role, LEVEL_LIMIT).await,
+            _ => None,
+        };
         if let Some(leading) = &leading {
             let indexed = role.nodes.iter().filter(|node| self.first.indexed.contains(node));
             let asked = indexed.filter(|node| self.is_asked(Question::CaughtUp, node));
@@ -79,8 +94,8 @@ impl<S: System> Examination<'_, S> {
     }
 
     /// All members must reach this index. One that no later write confirms may belong to entries that are lost with the leader.
-    async fn leading(&self, role: &ExaminedRole) -> Option<Report> {
-        let mut wait = self.wait(LEVEL_LIMIT, "the index of the leader".to_owned()).with_short_pauses();
+    async fn leading(&self, role: &ExaminedRole, limit: Duration) -> Option<Report> {
+        let mut wait = self.wait(limit, "the index of the leader".to_owned()).with_short_pauses();
         loop {
             if let Some((leader, replica)) = self.system.leading_replica(role).await {
                 return Some(self.report(&leader, replica));
