@@ -341,7 +341,10 @@ impl Plan {
 
     /// Rejects timing options that leave no room for a fault, whatever the seed.
     fn every_nemesis_fits(&self, setting: &Setting) -> anyhow::Result<()> {
-        let names: Vec<String> = self.drawn_faults().iter().map(Nemesis::to_string).collect();
+        // The queue shortens any other fault, and the load is extended for one that has not occurred.
+        let is_rigid = |fault: &&Nemesis| !setting.timing.is_free() || fault.length().is_some();
+        let names: Vec<String> =
+            self.drawn_faults().iter().filter(is_rigid).map(Nemesis::to_string).collect();
         let fits = |schedule: &[ScheduledFault]| {
             names.iter().all(|name| schedule.iter().any(|fault| fault.kind == *name))
         };

@@ -356,7 +356,8 @@ impl Run<'_> {
 
         let (queue, delay) = plan.queue(delay)?;
         let (questions, mut asked) = mpsc::channel(1);
-        let of_load = QueueOfLoad { queue, begin, delay, lack: extension.lack(), status, questions };
+        let restart = plan.last_restart(Duration::ZERO).filter(|_| !reach.has_foreign_server());
+        let of_load = QueueOfLoad { queue, begin, delay, restart, lack: extension.lack(), status, questions };
         let nemesis = self.start_nemesis(&plan, load, of_load);
 
         let examinations = async {

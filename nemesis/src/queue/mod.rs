@@ -124,6 +124,7 @@ pub struct Queue {
 /// What the queue remembers of the step that has begun last.
 struct Present {
     start: f64,
+    length: f64,
     gap: f64,
     is_case: bool,
     is_script: bool,
@@ -190,10 +191,13 @@ impl Queue {
         // Times that the user has set do not drift with the delays of the caller.
         let start = if self.is_sequential { now } else { self.next_start };
         let need = self.need_at(start);
+        if let Some(last) = self.present.take().filter(|last| self.is_sequential && !last.is_script) {
+            self.random.note_overrun(start - last.start - last.length - last.gap);
+        }
+
         match self.choose(start, lack) {
             Ok(step) => Next::Step(self.begin(step, start, need)),
             Err(later) => {
-                self.present = None;
                 self.next_start = later;
                 Next::Wait(Duration::from_secs_f64(later))
             }
@@ -246,7 +250,14 @@ impl Queue {
 
         self.next_start = start + step.until_next;
         self.busy_until = self.busy_until.max(start + step.length);
-        self.present = Some(Present { start, gap: step.gap(), is_case, is_script: step.is_script, need });
+        self.present = Some(Present {
+            start,
+            length: step.length,
+            gap: step.gap(),
+            is_case,
+            is_script: step.is_script,
+            need,
+        });
 
         let window_end = self.times.window_end(start).filter(|_| is_case);
         Step {

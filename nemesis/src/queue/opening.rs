@@ -10,6 +10,9 @@ use super::random::RandomSteps;
 use super::rounds::{Placed, Rounds};
 use super::times::Times;
 
+/// A step of a dependent role that is never left out takes at most this part of the load, so that a short one has other faults too.
+const CERTAIN_STEP_SHARE: f64 = 0.1;
+
 pub(super) struct Opening {
     upgrade: Option<DraftedStep>,
     /// Each with the part of the load after which it is left out.
@@ -67,7 +70,10 @@ impl Opening {
         }
 
         while let Some((step, until)) = self.of_dependents.front_mut() {
-            if now < *until * times.end && times.fit_into_window(step) {
+            if until.is_infinite() && times.may_shorten {
+                step.multiply((times.end * CERTAIN_STEP_SHARE / step.until_next).min(1.0));
+            }
+            if now + step.length < *until * times.end && times.fit_into_window(step) {
                 times.admit(now, step)?;
                 return Ok(self.of_dependents.pop_front().map(|(step, _)| step));
             }

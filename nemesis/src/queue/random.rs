@@ -44,6 +44,8 @@ pub(super) struct RandomSteps {
     verified_faults: usize,
     /// How long the last scenario of the user took.
     script_time: f64,
+    /// How much longer than planned the steps have taken until the next one could begin: the sum, and their number.
+    overrun: (f64, u32),
     /// By how much the time before the generated scenarios is too short for every kind; `None` until that time begins.
     pub(super) lacking_time: Option<f64>,
     /// Whether that time is over.
@@ -79,6 +81,7 @@ impl RandomSteps {
             begun_faults: 0,
             verified_faults: 0,
             script_time: 0.0,
+            overrun: (0.0, 0),
             lacking_time: None,
             has_yielded: false,
             turns: 0,
@@ -102,6 +105,12 @@ impl RandomSteps {
     pub(super) fn end(&mut self, verified: usize, script_time: Option<f64>) {
         self.verified_faults += verified;
         self.script_time = script_time.unwrap_or(self.script_time);
+    }
+
+    /// Notes how much longer than planned a step has taken, mostly because the system had to recover.
+    pub(super) fn note_overrun(&mut self, time: f64) {
+        self.overrun.0 += time.max(0.0);
+        self.overrun.1 += 1;
     }
 
     pub(super) fn need(&self, now: f64, times: &Times) -> Option<String> {
@@ -133,7 +142,8 @@ impl RandomSteps {
     fn times_of(&self, step: &DraftedStep, scale: f64, haste: f64) -> (f64, f64) {
         let factor = step.factor(scale, haste);
         let length = if step.is_script { self.script_time } else { step.length * factor };
-        (length, length + step.gap() * factor)
+        let overrun = self.overrun.0 / f64::from(self.overrun.1.max(1));
+        (length, length + step.gap() * factor + overrun)
     }
 
     /// The least time for the kinds that have not occurred, apart from those that `step` has.

@@ -10,6 +10,8 @@ use crate::setting::Visit;
 use crate::terms::aim::tests::stack;
 
 const DEFAULTS: &str = "kill,pause,partition,lost-reply";
+/// What a default run adds for the kills and pauses of `api` and `worker`.
+const OPENING_SECONDS: u64 = 30;
 
 fn setting(seed: u64, seconds: u64) -> Setting {
     let offers = |name: &str| (name.to_owned(), Offers { has_leader: name == "db", ..Offers::default() });
@@ -32,7 +34,7 @@ fn every_role_and_link_is_visited_also_if_the_description_does_not_suggest_the_l
     for seed in 0..200 {
         let mut roles = BTreeSet::new();
         let mut links = BTreeSet::new();
-        for fault in planned(DEFAULTS, &setting(seed, 40)) {
+        for fault in planned(DEFAULTS, &setting(seed, 40 + OPENING_SECONDS)) {
             match Visit::split(&fault.selector).1.unwrap() {
                 Visit::Role(name) => roles.extend((fault.kind != "partition").then_some(name)),
                 Visit::BusyLink(number) => links.extend((fault.kind == "partition").then_some(number % 6)),

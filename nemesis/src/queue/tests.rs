@@ -77,10 +77,10 @@ fn every_kind_occurs_twice_in_forty_election_timeouts() {
 }
 
 #[test]
-fn fast_system_gets_about_one_fault_every_two_seconds() {
+fn fast_system_gets_about_one_fault_a_second() {
     let total: usize = (0..300).map(|seed| plan(&THREE, seed, LOAD, USUAL, 3).len()).sum();
     let mean = total as f64 / 300.0;
-    assert!((8.0..20.0).contains(&mean), "{mean} faults in 20 s");
+    assert!((15.0..25.0).contains(&mean), "{mean} faults in 20 s");
 }
 
 #[test]

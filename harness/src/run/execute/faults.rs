@@ -38,6 +38,8 @@ pub(super) struct QueueOfLoad {
     /// The start of the load, and how much later the times of the queue begin.
     pub(super) begin: Instant,
     pub(super) delay: Duration,
+    /// Restarts the nodes of a system that does not serve; `None` if the run may not do that.
+    pub(super) restart: Option<ScheduledFault>,
     pub(super) lack: watch::Receiver<Option<Lack>>,
     pub(super) status: watch::Sender<Status>,
     pub(super) questions: mpsc::Sender<Question>,
@@ -90,11 +92,11 @@ impl Examiner for QuestionsToRun {
 
 impl Run<'_> {
     pub(super) fn start_nemesis(&self, plan: &Plan, load: &Load, of_load: QueueOfLoad) -> RunningNemesis {
-        let QueueOfLoad { mut queue, begin, delay, lack, status, questions } = of_load;
+        let QueueOfLoad { mut queue, begin, delay, restart, lack, status, questions } = of_load;
         let (heal, stop) = watch::channel(false);
 
         let system = self.live_system(plan, load, stop.clone(), questions);
-        let driver = Driver { begin, delay, stop, lack, status, restart: plan.last_restart(Duration::ZERO) };
+        let driver = Driver { begin, delay, stop, lack, status, restart };
         let planned_end = plan.load_time();
 
         let task = tokio::spawn(async move {
