@@ -42,7 +42,7 @@ mod writers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -143,6 +143,7 @@ pub(crate) struct RunCluster {
     writers: Writers,
     /// The members that the run has tried to change, and whether its last request has added them.
     pub(crate) changed_members: Mutex<BTreeMap<NodeId, bool>>,
+    delay_halvings: AtomicU32,
     upgrade: Option<UpgradePasses>,
     /// Set when the jobs of the new build have succeeded.
     new_jobs: tokio::sync::OnceCell<()>,
@@ -265,6 +266,7 @@ impl RunCluster {
             leader_lines: Mutex::default(),
             writers: Writers::default(),
             changed_members: Mutex::default(),
+            delay_halvings: AtomicU32::new(0),
             own_requests: own_requests(plan),
             attempts: AtomicU64::new(0),
             paths: paths.clone(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -167,13 +168,14 @@ impl Cluster for RunCluster {
         }
 
         // The workload has nothing for this step. So the node only has to serve, and the workers get time to use it.
+        // One that waits for an earlier request is free again after its timeout.
         let wanted = self.own_requests.iter().filter(|request| step != KeyStep::Read || request.is_read());
         let requests = Vec::from_iter(wanted);
         for request in &requests {
             let served = self.attempt(node, request).await;
             served.map_err(|failure| failure.message.lines().take(1).collect::<String>())?;
         }
-        tokio::time::sleep(self.election_timeout() / 2).await;
+        tokio::time::sleep((self.election_timeout() / 2).min(self.request_timeout())).await;
         Ok(requests.len())
     }
 
@@ -212,6 +214,18 @@ impl Cluster for RunCluster {
             Some(address) => self.probe_of(node).is_intact(*address).await,
             None => false,
         }
+    }
+
+    async fn applied(&self, node: &NodeId) -> Option<u64> {
+        Some(self.probe_of(node).replica(*self.direct.get(node)?).await?.applied)
+    }
+
+    async fn is_healthy(&self, node: &NodeId) -> bool {
+        self.health_of(node).await.is_none_or(|health| health.is_ok())
+    }
+
+    fn delay_halvings(&self) -> Option<&AtomicU32> {
+        Some(&self.delay_halvings)
     }
 
     fn offers_membership(&self) -> bool {

@@ -146,6 +146,17 @@ impl RunCluster {
         node: &NodeId,
         endpoints: &BTreeMap<NodeId, SocketAddr>,
     ) -> anyhow::Result<NodeClient> {
+        let clients = self.prepared_clients(target, node, endpoints).await?;
+        Ok(self.client_among(clients, target, node, endpoints[node]))
+    }
+
+    /// Starts the client program of a node, if the target has one.
+    pub(super) async fn prepared_clients(
+        &self,
+        target: &Arc<dyn Target>,
+        node: &NodeId,
+        endpoints: &BTreeMap<NodeId, SocketAddr>,
+    ) -> anyhow::Result<Arc<dyn Clients>> {
         let advertised = self.launches[node].cluster.clone();
         let clients = target.clients(&Routes {
             endpoints: endpoints.clone(),
@@ -155,15 +166,19 @@ impl RunCluster {
             containers: self.insides.clone(),
         });
         clients.prepare(node, 1).await.map_err(anyhow::Error::msg)?;
+        Ok(clients)
+    }
 
-        let endpoints = BTreeMap::from([(node.clone(), endpoints[node])]);
+    /// One more of these clients. They share a program that can serve several at once.
+    pub(super) fn client_among(
+        &self,
+        clients: Arc<dyn Clients>,
+        target: &Arc<dyn Target>,
+        node: &NodeId,
+        address: SocketAddr,
+    ) -> NodeClient {
+        let endpoints = BTreeMap::from([(node.clone(), address)]);
         let options = ClientOptions { endpoints, follow_hints: false, ..self.own_options(node) };
-        Ok(NodeClient {
-            target: target.clone(),
-            options,
-            clients,
-            client: None,
-            node_names: self.node_names(),
-        })
+        NodeClient { target: target.clone(), options, clients, client: None, node_names: self.node_names() }
     }
 }

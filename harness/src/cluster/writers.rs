@@ -12,7 +12,8 @@ use futures_util::stream::FuturesUnordered;
 use history::NodeId;
 use nemesis::LeaderSource;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use targets::Clients;
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use workloads::Request;
 
 use super::RunCluster;
@@ -31,6 +32,8 @@ pub(super) struct Writers {
 }
 
 struct Pool {
+    /// Shared, because a client program can take seconds to start.
+    clients: OnceCell<Arc<dyn Clients>>,
     idle: Mutex<Vec<NodeClient>>,
     permits: Arc<Semaphore>,
 }
@@ -105,16 +108,22 @@ impl RunCluster {
     }
 
     async fn writer(&self, node: &NodeId) -> Option<Writer> {
-        let empty =
-            || Arc::new(Pool { idle: Mutex::default(), permits: Semaphore::new(MOST_CLIENTS).into() });
+        let empty = || {
+            Arc::new(Pool {
+                clients: OnceCell::new(),
+                idle: Mutex::default(),
+                permits: Semaphore::new(MOST_CLIENTS).into(),
+            })
+        };
         let pool = self.writers.pools.lock().entry(node.clone()).or_insert_with(empty).clone();
         let permit = pool.permits.clone().acquire_owned().await.ok()?;
 
+        let prepare = || self.prepared_clients(&self.target, node, &self.direct);
+        let clients = pool.clients.get_or_try_init(prepare).await.ok()?.clone();
+
         let idle = pool.idle.lock().pop();
-        let client = match idle {
-            Some(client) => client,
-            None => self.unlinked(&self.target, node).await.ok()?,
-        };
+        let client =
+            idle.unwrap_or_else(|| self.client_among(clients, &self.target, node, self.direct[node]));
         Some(Writer { client, pool, permit })
     }
 }

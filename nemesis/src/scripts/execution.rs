@@ -1,6 +1,7 @@
 //! Performs the steps of a script on a cluster, verifies each, and undoes them.
 
 mod leadership;
+mod limits;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -12,9 +13,10 @@ use machine::links::{CLIENTS, Endpoint, FaultId, Link, Rule};
 use machine::operations::PausedClients;
 use machine::process::Disturbance;
 use machine::procfs::Identity;
-use machine::wait::POLL_INTERVAL;
 use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
 
+use super::pace::Pace;
 use super::places::nodes_named;
 use super::script::{Line, LinkChange, MemberChange, ProcessChange, Span, Step, Ways, event_limit};
 use crate::faults::fault::FaultError::{self, NotApplicable};
@@ -49,6 +51,8 @@ pub(super) struct State {
     pub(super) touched: Touched,
     /// The changed links that are not healed yet.
     links: BTreeSet<Link>,
+    /// Those of them whose delays may be halved.
+    short_delays: BTreeMap<Link, Duration>,
     nodes: HashMap<NodeId, ChangedNode>,
     /// Holds the event of the last wait until the next change.
     held: Option<Trap>,
@@ -88,15 +92,28 @@ impl State {
 
 /// A script on its cluster, with the time that is left for it.
 pub(super) struct Execution<'a> {
-    pub(super) id: FaultId,
-    pub(super) state: &'a mut State,
-    pub(super) cluster: &'a dyn Cluster,
-    pub(super) activity: &'a Activity,
+    id: FaultId,
+    state: &'a mut State,
+    cluster: &'a dyn Cluster,
+    activity: &'a Activity,
+    pace: Pace,
+    /// The end of the step's own limit, if it has one.
+    deadline: Option<Instant>,
 }
 
-impl Execution<'_> {
+impl<'a> Execution<'a> {
+    pub(super) fn new(
+        id: FaultId,
+        state: &'a mut State,
+        cluster: &'a dyn Cluster,
+        activity: &'a Activity,
+        pace: Pace,
+    ) -> Self {
+        Self { id, state, cluster, activity, pace, deadline: None }
+    }
+
     /// Performs a step. An event that a script has waited for is held until the next change is made.
-    pub(super) async fn perform(&mut self, line: &Line) -> Observed {
+    async fn perform_once(&mut self, line: &Line) -> Observed {
         let step = &line.step;
         let roles = self.cluster.roles();
         let role = line.role(&roles).ok_or_else(|| NotApplicable("there is no such role".into()))?;
@@ -131,7 +148,7 @@ impl Execution<'_> {
     fn interruption(&self, line: &Line, node: &NodeId) -> String {
         let verb = line.text.split(' ').next().unwrap_or_default();
         match &line.step {
-            Step::Inject(fault, _) => fault.to_string(),
+            Step::Inject(fault, _) | Step::TryOperation(fault, _) => fault.to_string(),
             Step::Process(_, names) if !self.nodes(names).contains(node) => format!("{verb} of a peer"),
             _ => verb.to_owned(),
         }
@@ -161,6 +178,7 @@ impl Execution<'_> {
             Step::Elect(name) => self.elect(self.only(name)?).await,
             Step::Transfer(name) => self.transfer(self.only(name)?).await,
             Step::Inject(fault, names) => self.inject(fault, self.nodes(names)).await,
+            Step::TryOperation(operation, names) => self.try_operation(operation, self.nodes(names)).await,
             Step::Keys { step, at, only_tried: true } => self.try_keys(*step, self.only(&at[0])?).await,
             Step::Keys { step, at, .. } => self.use_keys(*step, at).await,
             Step::Fill { writes, limit } => {
@@ -184,7 +202,7 @@ impl Execution<'_> {
     }
 
     fn length(&mut self, span: Span) -> Duration {
-        span.length(self.cluster.election_timeout(), self.state.rng.fraction())
+        self.pace.sleep(span, self.state.rng.fraction())
     }
 
     async fn wait_uncommitted(&self, node: NodeId) -> Observed {
@@ -228,9 +246,14 @@ impl Execution<'_> {
         trap.only_on(node.clone());
         trap.aim(Powerless::These(vec![node.clone()]), self.cluster.processes());
 
+        let mut limit = event_limit(self.cluster.election_timeout(), false);
+        if self.pace.is_generated {
+            limit = limit.min(self.limit().max(event_limit(self.pace.short_unit, false)));
+        }
+
         tokio::select! {
             () = trap.holds() => {}
-            slept = self.sleep(event_limit(self.cluster.election_timeout(), false)) => slept?,
+            slept = self.sleep(limit) => slept?,
             slept = self.until_quiet(&trap, &node), if only_tried => slept?,
         }
         let Some(place) = trap.lower() else {
@@ -243,7 +266,7 @@ impl Execution<'_> {
 
     /// Waits until a node has started, and has then had no event for a while.
     async fn until_quiet(&self, trap: &Trap, node: &NodeId) -> Result<(), FaultError> {
-        let pause = event_limit(self.cluster.election_timeout(), true);
+        let pause = event_limit(self.pace.short_unit, true);
 
         // A node that does not start fails a later step.
         let _started = self.cluster.wait_ready(node, pause).await;
@@ -287,6 +310,7 @@ impl Execution<'_> {
         }
 
         let mut impose = |rule| {
+            self.state.short_delays.retain(|link, _| !over.contains(link));
             over.iter().for_each(|link| links.impose(self.id, link, rule));
             self.state.links.extend(over.clone());
         };
@@ -296,9 +320,12 @@ impl Execution<'_> {
                 Ok(format!("{} probes were stopped", link_probes::none_passes(links, &over).await?))
             }
             LinkChange::Slow(span) => {
-                let delay = span.length(self.cluster.election_timeout(), self.state.rng.fraction());
+                let delay = self.pace.delay(span, self.state.rng.fraction());
                 let delay = delay.min(link_probes::LONGEST_DELAY);
                 impose(Rule::late(delay, Duration::ZERO));
+                if self.pace.may_halve(span) {
+                    self.state.short_delays.extend(over.iter().map(|link| (link.clone(), delay)));
+                }
                 Ok(link_probes::take_at_least(links, &over, Timed::Probe, delay).await?.to_string())
             }
             LinkChange::LoseReplies => {
@@ -439,6 +466,7 @@ impl Execution<'_> {
 
     async fn heal_links(&mut self) -> Observed {
         self.cluster.links().lift(self.id);
+        self.state.short_delays.clear();
         let links = Vec::from_iter(std::mem::take(&mut self.state.links));
         Ok(format!("{} probes passed", link_probes::all_pass(self.cluster.links(), &links).await?))
     }
@@ -558,15 +586,6 @@ impl Execution<'_> {
                 None => self.wait(&format!("another fault has locked {node}")).await?,
             }
         }
-    }
-
-    async fn sleep(&self, length: Duration) -> Result<(), FaultError> {
-        require(self.activity.lasts(length).await, "the time was over")
-    }
-
-    /// Waits for the next poll; an error with the reason for it when the time is over.
-    async fn wait(&self, reason: &str) -> Result<(), FaultError> {
-        require(self.activity.lasts(POLL_INTERVAL).await, &format!("{reason}, and the time was over"))
     }
 }
 

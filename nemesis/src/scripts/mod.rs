@@ -9,6 +9,7 @@
 //! without any completed scenario is `unknown`. A step that cannot be verified is a failure, as for any fault.
 
 mod execution;
+mod pace;
 mod places;
 mod script;
 mod syntax;
@@ -31,6 +32,7 @@ use crate::terms::quorum::{is_undisturbed, minority, reaches_majority};
 use crate::terms::skip::Skip;
 use crate::{Cluster, Kind, Nemesis};
 use execution::{Execution, State};
+use pace::Pace;
 use script::{Line, LinkChange, Step};
 
 pub(crate) use places::may_have_one_writer;
@@ -179,6 +181,7 @@ struct Scenario {
     id: FaultId,
     script: Script,
     state: State,
+    is_generated: bool,
     /// The number of completed steps.
     done: usize,
     /// Why the rest was not done.
@@ -209,14 +212,19 @@ impl Fault for Scenario {
             false => script.harms(nodes.len()) + absent.count() <= minority(nodes.len()),
         };
 
+        let is_generated = is_case(&format!("{}:{name}", request.kind));
         let mut state = State::new(request.seed, script.named_nodes(&roles));
-        state.names_hosts = script.places.is_empty() || is_case(&format!("{}:{name}", request.kind));
+        state.names_hosts = script.places.is_empty() || is_generated;
 
-        let mut fault = Self { id: request.id, script, state, done: 0, halted: None };
+        let mut fault = Self { id: request.id, script, state, is_generated, done: 0, halted: None };
         let opening = opening(cluster);
         while !fault.next().step.changes() {
             let done = fault.step(cluster, &opening).await;
             done.map_err(|error| Skip(format!("`{}`: {error}", fault.next().text)))?;
+        }
+        if is_generated {
+            let pace = Pace::of(cluster, is_generated);
+            Execution::new(fault.id, &mut fault.state, cluster, &opening, pace).wait_for_followers().await?;
         }
 
         let choice = FaultScope::Scenario { names: fault.state.names.clone() };
@@ -276,7 +284,8 @@ impl Fault for Scenario {
     }
 
     async fn heal(&mut self, cluster: &dyn Cluster) -> Result<String, FaultError> {
-        Execution { id: self.id, state: &mut self.state, cluster, activity: &opening(cluster) }.heal().await
+        let pace = Pace::of(cluster, self.is_generated);
+        Execution::new(self.id, &mut self.state, cluster, &opening(cluster), pace).heal().await
     }
 }
 
@@ -294,7 +303,8 @@ impl Scenario {
     async fn step(&mut self, cluster: &dyn Cluster, activity: &Activity) -> Result<String, FaultError> {
         let line @ Line { step, text, .. } = &self.script.steps[self.done];
         let begin = Instant::now();
-        let seen = Execution { id: self.id, state: &mut self.state, cluster, activity }.perform(line).await?;
+        let pace = Pace::of(cluster, self.is_generated);
+        let seen = Execution::new(self.id, &mut self.state, cluster, activity, pace).perform(line).await?;
         activity.extend(step.overrun(begin.elapsed()));
         self.done += 1;
         Ok(format!("{text}: {seen}"))

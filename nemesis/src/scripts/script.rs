@@ -24,6 +24,7 @@
 //! try remove F at M · try add F at M     one request to M, whatever its result is
 //! elect F · transfer to F        makes F the leader, by cutting links or by a request
 //! inject clock at L              also `slow-disk`, `disk-error` and `operation:NAME`; until `heal`
+//! try inject operation:NAME at L runs the operation once, and goes on if it fails
 //! write keys · change keys at M  a client of the script creates keys, and changes them in every way
 //! ask F · try ask F              it asks F about them with every kind of operation
 //! read keys at L · try read keys at L    it only reads them
@@ -120,6 +121,8 @@ pub(crate) enum Step {
     Elect(String),
     Transfer(String),
     Inject(Nemesis, Vec<String>),
+    /// A maintenance operation that may fail.
+    TryOperation(Nemesis, Vec<String>),
     /// Operations through the first of these nodes that serves them; without names, through any node.
     Keys {
         step: KeyStep,
@@ -271,7 +274,9 @@ impl Script {
             Step::PauseClients => units(REQUESTS),
             Step::Members(_) => units(MEMBERS),
             Step::Elect(_) => 2.0 * (WAIT_UNITS + units(CHANGE)),
-            Step::Transfer(_) | Step::Inject(..) | Step::Keys { .. } => WAIT_UNITS + units(REQUESTS),
+            Step::Transfer(_) | Step::Inject(..) | Step::TryOperation(..) | Step::Keys { .. } => {
+                WAIT_UNITS + units(REQUESTS)
+            }
             Step::Sleep(span) | Step::Fill { limit: span, .. } => units(span.length(unit, 1.0)),
             // The verification takes as long as the delay of the link.
             Step::Links(LinkChange::Slow(span), _) => units(CHANGE + span.length(unit, 1.0)),
@@ -329,7 +334,7 @@ impl Step {
                 vec![name]
             }
             Self::Elect(name) | Self::Transfer(name) | Self::WaitEventOn { node: name, .. } => vec![name],
-            Self::Keys { at, .. } | Self::Inject(_, at) => at.iter().collect(),
+            Self::Keys { at, .. } | Self::Inject(_, at) | Self::TryOperation(_, at) => at.iter().collect(),
             Self::Links(_, ways) => ways.from.iter().chain(&ways.to).collect(),
             Self::Isolate(names) | Self::Process(_, names) => names.iter().collect(),
             Self::Members(change) => change.at.iter().chain([&change.node]).collect(),
@@ -353,9 +358,11 @@ impl Step {
     /// serves and elects.
     pub(crate) fn overrun(&self, took: Duration) -> Duration {
         match self {
-            Self::Process(..) | Self::Inject(..) | Self::Heal | Self::HealInjected => {
-                took.saturating_sub(START)
-            }
+            Self::Process(..)
+            | Self::Inject(..)
+            | Self::TryOperation(..)
+            | Self::Heal
+            | Self::HealInjected => took.saturating_sub(START),
             Self::Keys { .. } | Self::PauseClients | Self::Elect(_) => took.saturating_sub(REQUESTS),
             Self::Members(_) => took.saturating_sub(MEMBERS),
             Self::WaitEventOn { only_tried: true, .. } => took.saturating_sub(LEAST_WAIT),
@@ -367,7 +374,8 @@ impl Step {
     pub(crate) fn changes(&self) -> bool {
         self.changes_links()
             || *self == Self::PauseClients
-            || matches!(self, Self::Process(..) | Self::Members(_) | Self::Transfer(_) | Self::Inject(..))
+            || matches!(self, Self::Process(..) | Self::Members(_) | Self::Transfer(_))
+            || matches!(self, Self::Inject(..) | Self::TryOperation(..))
     }
 
     pub(crate) fn changes_links(&self) -> bool {
@@ -436,10 +444,10 @@ mod tests {
             heal R -> B; heal links; reset L <-> R; start L; isolate B; pause B; resume B; term B; sleep 1.5s
             write keys; change keys at M; elect A; transfer to B; inject clock at A; ask A B; try ask L
             pause clients; read keys at A; try read keys at L; resume clients; write 20 times within 2 units
-            inject disk-error at A B; heal injected
+            inject disk-error at A B; try inject operation:compact at A; heal injected
             remove B; add B; remove B at M; add B at M; try remove A at M; try add A at M; heal";
         let script = parse(text).unwrap();
-        assert_eq!((script.nodes_needed, script.steps.len()), (5, 44));
+        assert_eq!((script.nodes_needed, script.steps.len()), (5, 45));
         assert!(script.has(Step::needs_disks));
         assert_eq!(parse(&script.one_line()).unwrap(), script);
     }
@@ -463,6 +471,7 @@ mod tests {
             "wait leader as L; try kill L at L",
             "wait leader as L; remove L at M",
             "inject kill at n1",
+            "try inject clock at n1",
             "change n1",
             "write 0 times within 1s",
             "read keys",

@@ -21,7 +21,7 @@ const A_PICK: Expected =
 const A_WAY: Expected = "`L -> R` or `L <-> R`, with one or more names, or `clients`, on both sides";
 const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`";
 const A_TRY: Expected = "`try remove F at M`, `try add F at M`, `try start F`, `try reset L -> R`, \
-     `try change keys at L`, `try read keys at L` or `try ask F`";
+     `try change keys at L`, `try read keys at L`, `try ask F` or `try inject operation:NAME at L`";
 const A_KEY_STEP: Expected = "`write keys`, `write keys at L`, `change keys` or `change keys at L`";
 const A_FILL: Expected = "`write 1000 times within 3s`, with at least one write";
 const AN_INJECTION: Expected =
@@ -109,6 +109,10 @@ pub(super) fn step(words: &[&str]) -> Result<Step, Expected> {
             Step::Keys { step: KeyStep::Read, at: vec![operand(node)?], only_tried: true }
         }
         ["try", "ask", node] => Step::Keys { step: KeyStep::Ask, at: vec![operand(node)?], only_tried: true },
+        ["try", "inject", fault, "at", nodes @ ..] => {
+            let operation = injected(fault).ok().filter(|fault| fault.kind() == Kind::Operation);
+            Step::TryOperation(operation.ok_or(A_TRY)?, operands(nodes)?)
+        }
         ["try", "reset", ends @ ..] => Step::Links(LinkChange::TryReset, ways(ends)?),
         ["try", "start", nodes @ ..] => Step::Process(ProcessChange::TryStart, operands(nodes)?),
         ["try", words @ ..] => Step::Members(member_change(words, true).map_err(|_| A_TRY)?),

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -200,6 +201,21 @@ pub trait Cluster: Send + Sync + 'static {
     /// Whether a node has everything that it acknowledged, as far as it can be asked. After disk corruption other nodes
     /// may have to restore it.
     async fn is_whole(&self, node: &NodeId) -> bool;
+
+    /// The index up to which a node has applied the log; `None` if it does not report one, or does not answer.
+    async fn applied(&self, _node: &NodeId) -> Option<u64> {
+        None
+    }
+
+    /// Whether a node passes its health check, or has none.
+    async fn is_healthy(&self, _node: &NodeId) -> bool {
+        true
+    }
+
+    /// Counts how often the generated scenarios of this run have halved their delays.
+    fn delay_halvings(&self) -> Option<&AtomicU32> {
+        None
+    }
 
     fn offers_membership(&self) -> bool;
 

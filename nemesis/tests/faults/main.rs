@@ -7,6 +7,7 @@ mod custom;
 mod disks;
 mod doctor;
 mod effects;
+mod events;
 mod limits;
 mod lines;
 mod links;
@@ -17,6 +18,7 @@ mod processes;
 mod rules;
 mod scenarios;
 mod scene;
+mod steps;
 mod triggers;
 
 use std::io::{Read, Write};

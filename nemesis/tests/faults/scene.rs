@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -16,12 +17,12 @@ use nemesis::queue::{Demands, Queue, Setting, Timing};
 use nemesis::runner::{Part, Rules, Summary, run};
 use nemesis::scripts::Scripts;
 use nemesis::{Cluster, CustomFault, Kind, Nemesis, NodeStatus, Operation, RequestError};
-use regex_lite::Regex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
 use crate::common::cluster::{TestHost, has_disks, has_switch, role_arguments};
 use crate::common::{LIMIT, eventually, holds, n, own_address, within};
+pub(crate) use crate::events::*;
 pub(crate) use crate::rules::{KEEP_QUORUM, ON_TIME};
 use crate::{MESSAGE, PREAMBLE, READ};
 
@@ -46,6 +47,7 @@ pub(crate) struct FakeCluster {
     pub(crate) directory: PathBuf,
     /// Requests for the leader wait for this lock.
     pub(crate) election: tokio::sync::Mutex<()>,
+    pub(crate) delay_halvings: AtomicU32,
     behaviour: Mutex<Behaviour>,
 }
 
@@ -56,6 +58,11 @@ pub(crate) struct Behaviour {
     pub(crate) upgrade: Option<nemesis::UpgradePasses>,
     /// The reported status of every node.
     pub(crate) status: Option<NodeStatus>,
+    /// The nodes that say that they lead, if not all have the same status.
+    pub(crate) claimants: Option<Vec<NodeId>>,
+    pub(crate) applied: BTreeMap<NodeId, u64>,
+    /// The time of the next write; `None` if writes are refused. Later ones take no time.
+    pub(crate) next_write: Option<Duration>,
     /// The members; `None` for a system without changes of members.
     pub(crate) members: Option<BTreeSet<NodeId>>,
     /// Whether it confirms removals without making them.
@@ -247,8 +254,29 @@ impl Cluster for FakeCluster {
         self.system().leader.clone()
     }
 
-    async fn status(&self, _node: &NodeId) -> Option<NodeStatus> {
-        self.system().status
+    async fn status(&self, node: &NodeId) -> Option<NodeStatus> {
+        let system = self.system();
+        let claim =
+            |claimants: &Vec<NodeId>| NodeStatus { leads: claimants.contains(node), uncommitted: None };
+        system.claimants.as_ref().map(claim).or(system.status)
+    }
+
+    async fn applied(&self, node: &NodeId) -> Option<u64> {
+        self.system().applied.get(node).copied()
+    }
+
+    async fn accepts_write(&self, _node: &NodeId) -> bool {
+        let Some(time) = self.system().next_write.as_mut().map(std::mem::take) else { return false };
+        tokio::time::sleep(time).await;
+        true
+    }
+
+    fn can_overwrite(&self) -> bool {
+        true
+    }
+
+    fn delay_halvings(&self) -> Option<&AtomicU32> {
+        Some(&self.delay_halvings)
     }
 
     async fn wait_ready(&self, node: &NodeId, _limit: Duration) -> Result<(), String> {
@@ -366,6 +394,7 @@ impl Scene {
             upstreams,
             directory: host.directory.path().to_owned(),
             election: tokio::sync::Mutex::default(),
+            delay_halvings: AtomicU32::new(0),
             behaviour: Mutex::new(Behaviour { leader: Some(n(1)), members, ..Behaviour::default() }),
         };
         Self { host, cluster: Arc::new(cluster), stop: watch::Sender::new(false) }
@@ -516,73 +545,3 @@ pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing)
 pub(crate) fn scenario(script: &str, duration: Duration) -> ScheduledFault {
     fault(Duration::ZERO, duration, "scenario:a", script)
 }
-
-/// The phases of faults with their details, and all other events but starts and exits of processes.
-pub(crate) fn record(events: &[RunEvent]) -> String {
-    let line = |event: &RunEvent| match event {
-        RunEvent::Fault { phase, detail, .. } => Some(format!("  {phase:?} {detail:?}\n")),
-        RunEvent::Started { .. } | RunEvent::Exited { .. } => None,
-        other => Some(format!("  {other:?}\n")),
-    };
-    masked(&events.iter().filter_map(line).collect::<String>())
-}
-
-/// A text without pids, numbers of tasks and connections, and measured times.
-pub(crate) fn masked(text: &str) -> String {
-    let varying = r"pid [^)]+|\d+ (task|connection)s?|off by [^)]+|took [\d.]+\w+ to [\d.]+\w+";
-    Regex::new(varying).unwrap().replace_all(text, "…").into_owned()
-}
-
-/// The recorded details of all faults in a phase.
-pub(crate) fn details(events: &[RunEvent], of: FaultPhase) -> Vec<String> {
-    let detail = |event: &RunEvent| match event {
-        RunEvent::Fault { phase, detail, .. } if *phase == of => Some(detail.clone()),
-        _ => None,
-    };
-    events.iter().filter_map(detail).collect()
-}
-
-/// How often the faults of a kind have recorded a phase.
-pub(crate) fn count(events: &[RunEvent], of: Kind, wanted: FaultPhase) -> usize {
-    let counts = |event: &&RunEvent| match event {
-        RunEvent::Fault { kind, phase, .. } => *phase == wanted && Kind::find(kind) == Some(of),
-        _ => false,
-    };
-    events.iter().filter(counts).count()
-}
-
-/// The exits of processes in order: the node, the exit status, and whether it was expected.
-pub(crate) fn exits(events: &[RunEvent]) -> Vec<(&str, &str, bool)> {
-    let exit = |event| match event {
-        &RunEvent::Exited { ref node, ref status, licensed, .. } => Some((&*node.0, &**status, licensed)),
-        _ => None,
-    };
-    events.iter().filter_map(exit).collect()
-}
-
-/// The phases of a fault, in order, without repeated effects.
-pub(crate) fn phases(events: &[RunEvent], index: u32) -> Vec<FaultPhase> {
-    let of_fault = |event: &RunEvent| match event {
-        RunEvent::Fault { fault, phase, .. } if *fault == index => Some(*phase),
-        _ => None,
-    };
-    let mut phases: Vec<FaultPhase> = events.iter().filter_map(of_fault).collect();
-    phases.dedup();
-    phases
-}
-
-pub(crate) fn first_failure(events: &[RunEvent]) -> Option<&RunEvent> {
-    events.iter().find(|event| {
-        matches!(
-            event,
-            RunEvent::Infrastructure { .. }
-                | RunEvent::Bypass { .. }
-                | RunEvent::RestartFailed { .. }
-                | RunEvent::Exited { licensed: false, .. }
-                | RunEvent::Fault { phase: Failed, .. }
-        )
-    })
-}
-
-/// The expected phases of a successful fault.
-pub(crate) const WHOLE_LIFE: [FaultPhase; 5] = [Injected, Verified, Effect, Healing, Healed];

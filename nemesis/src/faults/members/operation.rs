@@ -7,6 +7,8 @@
 //!
 //! The node is not locked: a server must survive that it is killed, or that its disk fails, during its maintenance.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use history::NodeId;
 use machine::SeededRng;
@@ -54,6 +56,11 @@ pub(crate) const OPERATION: Description = Description {
 
 /// How long the system may refuse, in election timeouts. No other fault starts meanwhile.
 const PATIENCE_UNITS: u32 = 15;
+/// Its limit for maintenance, which a node may refuse as long as it is a follower.
+const MAINTENANCE_PATIENCE: Duration = Duration::from_secs(15);
+
+/// The variant of an operation that is not repeated.
+pub(crate) const ONCE: &str = "once";
 
 /// Whether the name of an operation is the path of a program.
 pub(crate) fn is_program(name: &str) -> bool {
@@ -65,8 +72,8 @@ struct Operate {
     operation: Operation,
     /// Set if the operation is a program of the user.
     command: Option<Command>,
-    /// Whether an event is held until it is done.
-    is_at_event: bool,
+    /// Whether it has only one attempt, as it has while an event is held.
+    is_once: bool,
     /// Chooses another next leader when the first one leads already.
     rng: SeededRng,
     /// A description of what it did.
@@ -89,13 +96,13 @@ impl Fault for Operate {
             Some(file) => Some(Command::new(file, nodes, request, cluster).await),
             None => None,
         };
-        let is_at_event = request.event.is_some();
-        Ok((scope, Box::new(Self { node, operation, command, is_at_event, rng, done: None })))
+        let is_once = request.event.is_some() || request.variant == ONCE;
+        Ok((scope, Box::new(Self { node, operation, command, is_once, rng, done: None })))
     }
 
     /// A later attempt would miss the event.
     async fn inject(&mut self, cluster: &dyn Cluster) -> Result<(), FaultError> {
-        if self.is_at_event {
+        if self.is_once {
             self.done = Some(self.ask(cluster).await.map_err(FaultError::NotApplicable)?);
         }
         Ok(())
@@ -106,7 +113,12 @@ impl Fault for Operate {
             return Ok(done.clone());
         }
 
-        let deadline = Deadline::after(cluster.election_timeout() * PATIENCE_UNITS);
+        let mut patience = cluster.election_timeout() * PATIENCE_UNITS;
+        if matches!(self.operation, Operation::Named(_)) {
+            patience = patience.min(MAINTENANCE_PATIENCE);
+        }
+
+        let deadline = Deadline::after(patience);
         loop {
             match self.ask(cluster).await {
                 Ok(done) => return Ok(self.done.insert(done).clone()),

@@ -9,19 +9,21 @@ use std::time::Duration;
 use futures_util::future::select_ok;
 use history::{NodeId, Role};
 use machine::links::Link;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use super::{Execution, LinkChange, Observed, require};
+use super::{Execution, LinkChange, Observed, TRY_SHARE, require};
 use crate::faults::fault::FaultError::NotApplicable;
 use crate::faults::network::{grudges, sides};
 use crate::terms::cluster::operate;
 use crate::terms::quorum::{members_beside, reaches_majority};
 use crate::{FaultError, LeaderSource, Operation};
 
-/// The time for the election of a candidate, in election timeouts. After that its log is taken to be too old.
+/// The time in which a transfer may take effect without a response, in election timeouts.
 const ELECTION_UNITS: f64 = 3.5;
-/// The time in which it catches up with a leader, in election timeouts.
+/// The time in which a node that reports no index catches up with a leader, in election timeouts.
 const CATCH_UP_UNITS: f64 = 0.25;
+/// In a cluster of up to so many members, the leader and the candidate are a majority.
+const LARGEST_WITH_MAJORITY_OF_TWO: usize = 3;
 /// A new leader that lasts so many election timeouts is not replaced unless a step changes something.
 const SETTLED_UNITS: u32 = 2;
 
@@ -39,7 +41,7 @@ impl Execution<'_> {
     /// Gives up when another node has won the election.
     pub(super) async fn wait_leads(&mut self, node: NodeId) -> Observed {
         let former = self.state.leaders.get(&self.role_of(&node)?.name);
-        let winner = self.winner(&node, former, self.cluster.election_timeout() * SETTLED_UNITS).await?;
+        let winner = self.winner(&node, former, self.pace.unit * SETTLED_UNITS).await?;
 
         require(winner == node, &format!("{winner} was elected instead of {node}"))?;
         Ok(self.remember_leader(&node))
@@ -48,38 +50,140 @@ impl Execution<'_> {
     /// Lets all other nodes reach only the candidate, so that it gets the newest log and is the only way to a majority.
     /// Then cuts the leader off. The links stay cut: a returning node may start another election.
     pub(super) async fn elect(&mut self, candidate: NodeId) -> Observed {
-        let unit = self.cluster.election_timeout();
-        let mut others = members_beside(self.cluster, &candidate);
-        others.retain(|node| *node != candidate);
-        let between_others: BTreeSet<Link> =
-            others.iter().flat_map(|node| grudges::isolate(node, &others)).collect();
-
-        let mut patience = 1.0;
-        loop {
-            let leader = self.confirmed_leader(&candidate).await?;
-            if leader == candidate {
-                return Ok(self.remember_leader(&candidate));
-            }
-            self.sleep(unit.mul_f64(CATCH_UP_UNITS * patience)).await?;
-
-            let of_leader = self.deposing(&leader, &candidate)?;
-            let cut_before = self.state.links.clone();
-            self.change_links(LinkChange::Cut, between_others.clone()).await?;
-            let seen = self.change_links(LinkChange::Cut, of_leader).await?;
-
-            // The availability check has to know of the cut before the election ends.
-            self.activity.record(None, format!("only {candidate} reaches other nodes: {seen}")).await;
-
-            // With equal logs another node can win by the vote of the candidate. The next attempt then begins at once.
-            let election = self.winner(&candidate, Some(&leader), Duration::ZERO);
-            match timeout(unit.mul_f64(ELECTION_UNITS * patience), election).await {
-                Ok(Ok(winner)) if winner == candidate => return Ok(self.remember_leader(&candidate)),
-                Ok(other) => drop(other?),
-                // The system may be slower than its election timeout says.
-                Err(_) => patience *= 2.0,
-            }
+        let cut_before = self.state.links.clone();
+        let mut winner = self.hold_election(&candidate).await?;
+        if winner.as_ref() != Some(&candidate) {
             self.change_links(LinkChange::Heal, &self.state.links - &cut_before).await?;
+            winner = self.hold_election(&candidate).await?;
         }
+
+        match winner {
+            Some(winner) if winner == candidate => Ok(self.remember_leader(&candidate)),
+            Some(winner) => {
+                Err(NotApplicable(format!("{winner} won the second election instead of {candidate}")))
+            }
+            None => Err(self.given_up("the second election had no winner")),
+        }
+    }
+
+    /// Returns the winner, if there is one within the limit.
+    async fn hold_election(&mut self, candidate: &NodeId) -> Result<Option<NodeId>, FaultError> {
+        self.renew_limit();
+        let leader = self.confirmed_leader(candidate).await?;
+        if leader == *candidate {
+            return Ok(Some(leader));
+        }
+        self.catch_up(candidate, &leader).await?;
+
+        let mut others = members_beside(self.cluster, candidate);
+        others.retain(|node| node != candidate);
+        let between_others = others.iter().flat_map(|node| grudges::isolate(node, &others)).collect();
+        self.change_links(LinkChange::Cut, between_others).await?;
+        self.write_past_others(&leader).await?;
+        let seen = self.change_links(LinkChange::Cut, self.deposing(&leader, candidate)?).await?;
+
+        // The availability check has to know of the cut before the election ends.
+        self.activity.record(None, format!("only {candidate} reaches other nodes: {seen}")).await;
+
+        self.renew_limit();
+        match self.winner(candidate, Some(&leader), Duration::ZERO).await {
+            Err(_) if self.is_late() => Ok(None),
+            winner => winner.map(Some),
+        }
+    }
+
+    /// Waits until a node follows the leader, and has applied what that has now. A node that is behind cannot win, and a
+    /// former leader that has not heard of its successor would seem to have won.
+    async fn catch_up(&mut self, node: &NodeId, leader: &NodeId) -> Result<(), FaultError> {
+        if Link::both(leader.clone(), node).iter().any(|link| self.state.links.contains(link)) {
+            return Ok(());
+        }
+
+        // A follower may learn of a commit, or of a new term, only with the next write.
+        let goal = self.cluster.applied(leader).await;
+        self.write_at(leader).await;
+
+        self.renew_limit();
+        let Some(goal) = goal else { return self.catch_up_without_index(node).await };
+        let mut highest = None;
+        loop {
+            let applied = self.cluster.applied(node).await;
+            if applied >= Some(goal) && !self.claims_to_lead(node).await {
+                return Ok(());
+            }
+            // The node may also have won an election by itself.
+            if self.cluster.leader_of(&self.role_of(node)?.name).await.as_ref() == Some(node) {
+                return Ok(());
+            }
+
+            if applied > highest && applied < Some(goal) {
+                highest = applied;
+                self.renew_limit();
+            }
+            self.back_off(&format!("{node} has not caught up with {leader}")).await?;
+        }
+    }
+
+    /// Waits until the followers of the script's leader have what that has now. With one that is still recovering from an
+    /// earlier fault, the first cut may leave no majority that can commit.
+    pub(in crate::scripts) async fn wait_for_followers(&mut self) -> Result<(), FaultError> {
+        let Some(leader) = self.state.leaders.values().next().cloned() else { return Ok(()) };
+        let Some(goal) = self.cluster.applied(&leader).await else { return Ok(()) };
+
+        self.activity.extend(self.limit());
+        self.renew_limit();
+        for node in members_beside(self.cluster, &leader) {
+            while !self.has_reached(&node, goal).await {
+                self.back_off(&format!("{node} has not caught up with {leader}")).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A node without an index may be copying its data, or may have none to keep.
+    async fn has_reached(&self, node: &NodeId, goal: u64) -> bool {
+        match self.cluster.applied(node).await {
+            Some(applied) => applied >= goal,
+            None => self.cluster.is_healthy(node).await,
+        }
+    }
+
+    async fn catch_up_without_index(&self, node: &NodeId) -> Result<(), FaultError> {
+        // A health check may need more than this node, so the election is tried in any case.
+        while !self.is_late() && (!self.cluster.is_healthy(node).await || self.claims_to_lead(node).await) {
+            self.sleep(self.pace.short_unit.mul_f64(CATCH_UP_UNITS)).await?;
+        }
+        self.sleep(self.pace.unit.mul_f64(CATCH_UP_UNITS)).await
+    }
+
+    async fn claims_to_lead(&self, node: &NodeId) -> bool {
+        self.cluster.status(node).await.is_some_and(|status| status.leads)
+    }
+
+    /// Gives the candidate a write that the others lack. With equal logs, one of them could win by its vote.
+    async fn write_past_others(&self, leader: &NodeId) -> Result<(), FaultError> {
+        // Without a majority the write reaches the candidate, but is never acknowledged.
+        let can_commit = members_beside(self.cluster, leader).len() <= LARGEST_WITH_MAJORITY_OF_TWO;
+        if !can_commit || !self.cluster.can_overwrite() {
+            _ = timeout(self.pace.short_unit / TRY_SHARE, self.write_at(leader)).await;
+            return Ok(());
+        }
+
+        let begin = Instant::now();
+        while begin.elapsed() < self.pace.unit && !self.write_at(leader).await {
+            self.sleep(self.pace.short_unit / TRY_SHARE).await?;
+        }
+
+        // A leader that first had to make the candidate its synchronous replica also needs time to record that.
+        self.sleep(begin.elapsed().min(self.pace.unit.mul_f64(CATCH_UP_UNITS))).await
+    }
+
+    /// Whether a write was acknowledged. A node that serves no clients gets it through one that does.
+    async fn write_at(&self, node: &NodeId) -> bool {
+        let Some(asked) = self.nodes_to_ask(vec![node.clone()]).await.into_iter().next() else {
+            return false;
+        };
+        self.cluster.accepts_write(&asked).await
     }
 
     /// The links of a leader with the candidate, and with the coordinators that do not share its host.
@@ -95,6 +199,15 @@ impl Execution<'_> {
     }
 
     pub(super) async fn transfer(&mut self, successor: NodeId) -> Observed {
+        // A user's script may hand over to a node that lags on purpose. A generated one slows its links for that.
+        if self.pace.is_generated {
+            let leader = self.confirmed_leader(&successor).await?;
+            if leader != successor {
+                self.catch_up(&successor, &leader).await?;
+            }
+            self.renew_limit();
+        }
+
         loop {
             let leader = self.confirmed_leader(&successor).await?;
             if leader == successor {
@@ -108,10 +221,15 @@ impl Execution<'_> {
                 Ok(true) = self.leads_within(&successor, ELECTION_UNITS) => Ok(String::new()),
             };
             match response {
-                Ok(_) if self.leads_within(&successor, 1.0).await? => {
-                    return Ok(self.remember_leader(&successor));
+                // The system may choose another successor, which is then asked in turn.
+                Ok(_) => {
+                    match timeout(self.pace.unit, self.winner(&successor, Some(&leader), Duration::ZERO))
+                        .await
+                    {
+                        Ok(Ok(winner)) if winner == successor => return Ok(self.remember_leader(&successor)),
+                        _ => self.wait(&format!("{successor} does not lead")).await?,
+                    }
                 }
-                Ok(_) => {}
                 Err(error) => self.back_off(&error.to_string()).await?,
             }
         }
@@ -183,7 +301,7 @@ impl Execution<'_> {
                     .into_iter()
                     .map(|node| Box::pin(async move { self.until_leads(node).await.map(|()| node.clone()) }));
                 let found = select_ok(waits).await.map(|(leader, _)| leader);
-                let leader = found.map_err(|_| NotApplicable(format!("{missing}, and the time was over")))?;
+                let leader = found.map_err(|_| self.given_up(missing))?;
 
                 // Followers that forward writes accept them too. That shows best before the script has cut any off.
                 let is_first = !self.state.leaders.contains_key(&role.name);
