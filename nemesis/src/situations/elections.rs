@@ -88,7 +88,7 @@ fn rivals(means: &Means) -> Cases {
         &[format!("{opening}; {idle}; cut {far} <-> {other}")],
         &delays(&format!("L <-> {far} {other}")),
         &abdications,
-        &[format!("{busy}; sleep 4 units; heal links; change keys; ask {far} V {near}")],
+        &[format!("{busy}; sleep 4 units; operate at L V; heal links; change keys; ask {far} V {near}")],
     ]))
 }
 
@@ -105,7 +105,9 @@ fn late_votes(means: &Means) -> Cases {
 
     // V forms a majority with the other side, whose writes F must not undo.
     let succession = format!("cut {far} -> V; heal {near} <-> V; resume clients; change keys at V {near}");
-    let exposure = format!("heal V -> {far}; sleep 0.25 units; try ask F; heal links; ask {far} V {near}");
+    let exposure = format!(
+        "heal V -> {far}; sleep 0.25 units; try ask F; operate at F V; heal links; ask {far} V {near}"
+    );
     Ok(product(&[&[idle], &delays, &[succession], &[exposure]]))
 }
 
@@ -127,7 +129,7 @@ fn moved_majority(means: &Means) -> Cases {
         moves.push(leave);
     }
 
-    let back = format!("heal {near} <-> V; ask {near} V; heal links");
+    let back = format!("heal {near} <-> V; ask {near} V; operate at V F; heal links");
     Ok(product(&[&[split], &moments, &moves, &[back]]))
 }
 
@@ -161,7 +163,7 @@ fn deposed_leader(means: &Means) -> Cases {
     if means.has(Kind::Clock) {
         cases.push(format!("isolate L; inject clock at L; {succession}"));
     }
-    Ok(product(&[&[opening], &cases, &["sleep 0.25 units; heal links".to_owned()]]))
+    Ok(product(&[&[opening], &cases, &["sleep 0.25 units; operate at L N; heal links".to_owned()]]))
 }
 
 fn slow_takeover(means: &Means) -> Cases {
@@ -176,7 +178,7 @@ fn slow_takeover(means: &Means) -> Cases {
 
     let takeover =
         format!("slow L -> V by 0.15 units; change keys at L; isolate {near}; wait new leader as N");
-    let exposure = format!("try ask N; sleep 1 unit; heal; ask N V {far} {near}");
+    let exposure = format!("try ask N; sleep 1 unit; operate at N L; heal; ask N V {far} {near}");
     Ok(product(&[&[opening], &lags, &delays(&format!("V <-> {far}")), &[takeover], &[exposure]]))
 }
 
@@ -191,9 +193,9 @@ fn uncommitted_tail(means: &Means) -> Cases {
 
     // A busy successor gets so far ahead that the old leader may need a snapshot.
     let lost = means.lose_held(near, &format!("{far} V"));
-    let compaction = means.operations("N").join("; ");
-    let busy =
-        format!("wait new leader as N; change keys at N; try ask L; sleep 1s; {compaction}; {lost}; heal");
+    let compaction = means.tried_operations("N").join("; ");
+    let succession = "wait new leader as N; change keys at N; try ask L; sleep 1s";
+    let busy = format!("{succession}; {compaction}; operate at L; {lost}; heal");
     let exposures = means.exposures_around_restart("L", &sides);
     Ok(product(&[from_ref(opening), &cuts, &[busy], &[exposures]]))
 }
@@ -209,7 +211,7 @@ fn stale_candidate(means: &Means) -> Cases {
 
     // Busy successors would write over the whole tail of L, which repairs what L does wrong with it.
     let (idle, _) = means.idleness(&sides);
-    let succession = format!("{opening}; cut {near} <-> {far} V; {idle}; wait new leader as N");
+    let succession = format!("{opening}; cut {near} <-> {far} V; {idle}; wait new leader as N; operate at L");
     let lost = means.lose_held(near, &format!("{far} V"));
     let election = format!("{lost}; heal {near} <-> {far} V; sleep 2.5 units");
     let exposure = format!("start {near} N; heal links; {}", means.exposure("L", &sides));
@@ -236,7 +238,7 @@ fn unknown_outcome(means: &Means) -> Cases {
         Some(promotion) => format!("{idle}; heal {near} <-> {far} V; {promotion}; {busy}; ask L"),
         None => format!("heal links; {}", means.exposure("L", &sides)),
     };
-    let comparison = [format!("wait new leader as N; ask N; {exposure}")];
+    let comparison = [format!("wait new leader as N; ask N; operate at L; {exposure}")];
     let mut cases = product(&[from_ref(opening), &writes, &comparison]);
 
     // A restart must not take a write for committed because it is in the log.

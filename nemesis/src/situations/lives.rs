@@ -26,8 +26,8 @@ pub(super) const LATE_RESTART: Situation = Situation {
 
 pub(super) const FAILED_WRITES: Situation = Situation {
     name: "failed-writes",
-    summary: "the disks of a majority fail during writes, and these nodes restart and have to serve",
-    needs: "`disk-error`, and `kill` or `power`; 3 to 10 nodes",
+    summary: "the disks of a majority fail during writes or maintenance, and these nodes have to serve",
+    needs: "`disk-error`, and `kill` or `power`; one node, or 3 to 10",
     scripts: failed_writes,
 };
 
@@ -75,12 +75,15 @@ fn behind(means: &Means) -> Cases {
 
     // The sleep before the change lets the first request to F get stuck, so that the change is not among those that a
     // link holds. No system says how many writes it keeps in its log, so there are several lengths.
-    let compaction = means.operations("L").join("; ");
-    let away = |length: &str| format!("sleep 0.5 units; change keys; {length}; {compaction}");
+    let compaction = means.tried_operations("L").join("; ");
+    let away = |length: &str| format!("sleep 0.4 units; change keys; {length}; {compaction}");
 
     let exposures = means.exposures_around_restart("F", &sides);
     let cases = absences.into_iter().enumerate().flat_map(|(position, (leave, comeback))| {
-        let mut missed = vec!["change keys".to_owned(), away("sleep 600ms"), away(ABSENCE)];
+        // After few writes the leader keeps its log, so that F catches up without a snapshot.
+        let maintained = if leave.starts_with("isolate") { "F" } else { "V" };
+        let mut missed =
+            vec![format!("change keys; operate at {maintained}"), away("sleep 600ms"), away(ABSENCE)];
         missed.extend((position == 0).then(|| away(LONG_ABSENCE)));
         product(&[from_ref(&sides.opening), &[leave], &missed, &[comeback], from_ref(&exposures)])
     });
@@ -104,7 +107,7 @@ fn late_restart(means: &Means) -> Cases {
             ),
             false => format!("start {early} V"),
         };
-        let first = format!("{start}; change keys");
+        let first = format!("{start}; change keys; operate at V");
         let stops = [means.crashes(early).pop(), means.crashes(&format!("{early} V")).pop()];
         sequels.extend(
             stops.iter().flatten().map(|stop| format!("{first}; {stop}; start {late} V; ask {late} V")),
@@ -114,22 +117,32 @@ fn late_restart(means: &Means) -> Cases {
 }
 
 fn failed_writes(means: &Means) -> Cases {
-    let Sides { opening, near, far } = means.sides()?;
+    // The other nodes must not get a copy.
+    let (opening, majority, absence) = if means.nodes() == 1 {
+        (means.opening().to_owned(), "L".to_owned(), String::new())
+    } else {
+        let Sides { opening, near, far } = means.sides()?;
+        (opening, format!("{near} V"), means.with(Kind::Partition, &format!("cut {near} V <-> {far}")))
+    };
     means.need(Kind::DiskError)?;
-    let majority = format!("{near} V");
     let restart = means.restart(&majority).ok_or(Obstacle::Fault(Kind::Kill))?;
 
-    // The other nodes must not get a copy. Clients wait until all disks fail, because the first error may end a node.
-    let absence = means.with(Kind::Partition, &format!("cut {majority} <-> {far}"));
-    let errors = format!("pause clients; {absence}; inject disk-error at {majority}; resume clients");
+    // Clients wait until all disks fail, because the first error may end a node.
+    let errors = format!("{opening}; pause clients; {absence}; inject disk-error at {majority}");
+    let writes = "resume clients; try change keys at L; sleep 0.5 units; heal injected";
 
     // A node that ignores the errors may leave a gap in its log, which only later entries make visible.
-    let sequels = [String::new(), format!("ask {majority}")];
-    Ok(product(&[
-        &[format!("{opening}; {errors}; try change keys at L; sleep 0.5 units; heal injected")],
-        &sequels,
-        &[format!("{restart}; ask {majority}; heal links")],
-    ]))
+    let ask = format!("ask {majority}");
+    let mut failures = vec![writes.to_owned(), format!("{writes}; {ask}")];
+
+    // An operation that fails may keep a lock, which the restart would release.
+    for operation in means.tried_operations("L") {
+        failures.push(format!("{operation}; heal injected; resume clients; {ask}"));
+        failures.push(format!("{operation}; {writes}; {ask}"));
+    }
+
+    let comeback = if absence.is_empty() { "" } else { "heal links" };
+    Ok(product(&[&[errors], &failures, &[format!("{restart}; {ask}; {comeback}")]]))
 }
 
 fn maintenance(means: &Means) -> Cases {
@@ -138,21 +151,24 @@ fn maintenance(means: &Means) -> Cases {
         return Err(Obstacle::Fault(Kind::Operation));
     }
 
-    // The changes are in the result of the operation, or are the first ones after it.
-    let orders = |operation| [format!("change keys; {operation}"), format!("{operation}; change keys")];
-    let steps = Vec::from_iter(operations.iter().flat_map(orders));
-
     let mut restarts = Vec::from_iter(means.crashes("L").iter().map(|crash| format!("{crash}; start L")));
     restarts.extend(means.has(Kind::Term).then(|| "term L; start L".to_owned()));
     if restarts.is_empty() {
         return Err(Obstacle::Fault(Kind::Kill));
     }
 
+    let ask = if means.nodes() == 1 { "ask L" } else { "ask L V" };
     let (opening, exposure) = match means.sides() {
         Ok(sides) => (sides.opening.clone(), means.exposure("L", &sides)),
-        Err(_) if means.nodes() == 1 => (means.opening().to_owned(), "ask L".to_owned()),
-        Err(_) => (format!("{}; others as V", means.opening()), "ask L V".to_owned()),
+        Err(_) if means.nodes() == 1 => (means.opening().to_owned(), ask.to_owned()),
+        Err(_) => (format!("{}; others as V", means.opening()), ask.to_owned()),
     };
+
+    // The changes are in the result of the operation, or are the first ones after it. What the operation has done to
+    // the memory of the node shows only before the restart.
+    let orders =
+        |operation| [format!("change keys; {operation}"), format!("{operation}; change keys; {ask}")];
+    let steps = Vec::from_iter(operations.iter().flat_map(orders));
     Ok(product(&[&[opening], &steps, &restarts, &[exposure]]))
 }
 
@@ -167,7 +183,7 @@ fn handover(means: &Means) -> Cases {
         format!("slow {rest} -> L by 0.4 units; transfer to F"),
         format!("slow {rest} -> L by 0.6 units; transfer to F"),
     ];
-    let sequel = "change keys at F; try ask L; heal links; transfer to L; ask L";
+    let sequel = "change keys at F; try ask L; operate at L F; heal links; transfer to L; ask L";
     Ok(product(&[&[opening], &handovers, &[sequel.to_owned()]]))
 }
 
@@ -180,16 +196,22 @@ fn member_replaced(means: &Means) -> Cases {
         let removal = format!("{}; remove {node}; change keys; try ask {node}", sides.opening);
 
         // After a compaction the new member may need a snapshot.
-        let compaction = means.operations(other).join("; ");
+        let compaction = means.tried_operations(other).join("; ");
         let exposures = means.exposures_around_restart(node, &sides);
         cases.push(format!("{removal}; {compaction}; add {node}; {exposures}"));
+    }
+
+    // A follower restarts from the result of an operation that is older than the last change of the members.
+    if let Some(restart) = means.restart("V") {
+        let removal = format!("{}; remove F; change keys", sides.opening);
+        let sequel = format!("add F; change keys; {restart}; ask V {} {}", sides.far, sides.near);
+        cases.extend(product(&[&[removal], &means.tried_operations("V"), &[sequel]]));
     }
 
     // An isolated new member must not serve its empty state. The first node has often bootstrapped the cluster, and
     // is configured differently.
     if means.has(Kind::Partition) {
-        let alone =
-            "remove F; change keys; isolate F; try start F; sleep 3 units; try ask F; heal links; add F";
+        let alone = "remove F; change keys; isolate F; try start F; sleep 3 units; try ask F; operate at V; heal links; add F";
         let promotion = means.promotion("F").unwrap_or_default();
         let case = |node| format!("write keys; pick {node} as F; others as V; {alone}; {promotion}; ask F V");
         cases.extend(means.role.nodes.iter().take(2).map(case));
@@ -201,7 +223,8 @@ fn member_change_cut(means: &Means) -> Cases {
     means.need(Kind::Membership)?;
     let Sides { opening, near, far } = means.sides_of_election()?;
     let each = |step: &dyn Fn(&str) -> String| Vec::from_iter(far.split(' ').map(step)).join("; ");
-    let succession = "wait new leader as N; ask N; change keys at N; try ask L; sleep 1 unit; heal links";
+    let succession =
+        "wait new leader as N; ask N; change keys at N; try ask L; sleep 1 unit; operate at L N; heal links";
 
     // Without the far side, the near one would be a majority.
     let removals = each(&|node| format!("try remove {node} at L"));

@@ -11,6 +11,10 @@ use crate::{Kind, Nemesis};
 /// A script has at most 12 names, and cases give one to nearly every node.
 const MOST_NODES: usize = 10;
 
+/// Begins a place in a script at which its fault is active and no moment matters: `operate at L N`. It is not a step of
+/// the language: [`Means::with_operations`] replaces it.
+const OPERATE_AT: &str = "operate at ";
+
 pub(super) struct Means<'a> {
     faults: Vec<&'a Nemesis>,
     setting: &'a Setting,
@@ -143,6 +147,25 @@ impl<'a> Means<'a> {
         let operations = self.faults.iter().filter(|fault| fault.kind() == Kind::Operation);
         let names = operations.filter_map(|fault| fault.argument()).filter(|name| is_one_word(name));
         internal::lists::distinct(names.map(|name| format!("inject {}:{name} at {node}", Kind::Operation)))
+    }
+
+    /// The same during a fault, which may make them fail.
+    pub(super) fn tried_operations(&self, node: &str) -> Vec<String> {
+        self.operations(node).iter().map(|step| format!("try {step}")).collect()
+    }
+
+    /// Puts one operation at one of its nodes in the place of each `operate at`, or nothing if the run has none. The
+    /// scripts take turns, because a case for each choice would make the cycle several times as long.
+    pub(super) fn with_operations(&self, scripts: &[String]) -> Vec<String> {
+        let replaced = |step: &str, turn: usize| {
+            let Some(nodes) = step.trim().strip_prefix(OPERATE_AT) else { return step.to_owned() };
+            let choices = Vec::from_iter(nodes.split(' ').flat_map(|node| self.tried_operations(node)));
+            choices.iter().cycle().nth(turn).map(|choice| format!(" {choice}")).unwrap_or_default()
+        };
+        let in_script = |(turn, script): (usize, &String)| {
+            Vec::from_iter(script.split(';').map(|step| replaced(step, turn))).join(";")
+        };
+        scripts.iter().enumerate().map(in_script).collect()
     }
 
     /// The steps that keep all clients away, and that let them return.

@@ -2,7 +2,8 @@
 //!
 //! Random faults often heal before a wrong step does harm. A bug needs a *situation*, and then its *exposure*: the
 //! affected node leads or is needed for the majority, and is asked about the affected data. Each situation is a function
-//! that prints scenarios, its *cases*: one for each combination of its choices.
+//! that prints scenarios, its *cases*: one for each combination of its choices. If the run has maintenance operations, a
+//! case runs one while its fault is active.
 //!
 //! Guarantees: the family is a pure function of the faults and the setting of a run, without its seed. Cases use only
 //! what these faults do, and obey the quorum option. Nothing here knows a system or a bug.
@@ -147,7 +148,10 @@ impl Situation {
     }
 
     fn cases_in(&self, role: &Role, faults: &[Nemesis], setting: &Setting) -> Cases {
-        let scripts = |has_leader| (self.scripts)(&Means::of(faults, setting, role, has_leader));
+        let scripts = |has_leader| {
+            let means = Means::of(faults, setting, role, has_leader);
+            (self.scripts)(&means).map(|scripts| means.with_operations(&scripts))
+        };
         let texts = match setting.reports_leader(role) {
             false if may_have_one_writer(role) && setting.elects(role) => {
                 [scripts(true)?, scripts(false).unwrap_or_default()].concat()
@@ -176,19 +180,21 @@ impl Situation {
 }
 
 /// In a script that waits for a new leader, the roles that may choose it share the links of `V`, which is opposite the old one.
-/// Colocated nodes stay with their hosts.
+/// Colocated nodes stay with their hosts. If `F` has to win, it keeps these roles, and only the old leader loses them.
 fn with_coordinators(script: String, role: &Role, setting: &Setting) -> String {
     let mut coordinators = crate::faults::network::sides::coordinators(role, &setting.roles);
     coordinators.retain(|other| !setting.offers.get(&other.name).is_some_and(|offers| offers.is_colocated));
-    if !script.contains("wait new leader") || coordinators.is_empty() {
+    let awaits_any = script.contains("wait new leader");
+    if !awaits_any && !script.contains("wait F leads") || coordinators.is_empty() {
         return script;
     }
 
     let side = String::from_iter(coordinators.iter().map(|other| format!(" {}", other.name)));
     let widened = |step: &str| {
         let is_between_nodes = step.contains("->") && !step.contains(CLIENTS);
-        let word =
-            |word| if is_between_nodes && word == "V" { format!("V{side}") } else { String::from(word) };
+        let is_of_old_leader = step.contains("<->") && matches!(step.split_whitespace().nth(1), Some("L"));
+        let is_shared = is_between_nodes && (awaits_any || is_of_old_leader);
+        let word = |word| if is_shared && word == "V" { format!("V{side}") } else { String::from(word) };
         Vec::from_iter(step.split(' ').map(word)).join(" ")
     };
     Vec::from_iter(script.split(';').map(widened)).join(";")

@@ -115,7 +115,7 @@ fn second_hand(means: &Means) -> Cases {
     let absence = format!("pause clients; {stop} {far}; change keys; start F; sleep 1 unit");
     let lead =
         if means.is_odd() { format!("{stop} V; change keys at {near} F") } else { format!("{stop} V") };
-    let succession = format!("{stop} {near}; start {behind}; ask {behind} F");
+    let succession = format!("{stop} {near}; start {behind}; ask {behind} F; operate at F");
 
     Ok(vec![format!("{opening}; {absence}; {lead}; {succession}; start {near}; resume clients")])
 }
@@ -145,8 +145,8 @@ impl<'a> Scene<'a> {
     fn catch_up(&self) -> Recovery {
         let means = self.means;
         let writes = if means.is_asked_for_steps() { PATIENT_ABSENCE } else { ABSENCE };
-        let absence = format!("isolate F; sleep 0.5 units; change keys; {writes}");
-        let compaction = means.operations("L").join("; ");
+        let absence = format!("isolate F; sleep 0.4 units; change keys; {writes}");
+        let compaction = means.tried_operations("L").join("; ");
         let lost = means.lose_held("F", "L");
 
         Recovery {
@@ -165,7 +165,7 @@ impl<'a> Scene<'a> {
     /// replace the log.
     fn repair(&self) -> Recovery {
         let Sides { near, far, .. } = &self.sides;
-        let tail = format!("cut {near} <-> {far} V; try change keys at L; pause clients");
+        let tail = format!("cut {near} <-> {far} V; try change keys at L; pause clients; operate at L");
         let succession = "wait new leader as N; change keys at N; write 32 times within 1s";
         let exposure = self.means.exposure("L", &self.sides);
 
@@ -194,7 +194,7 @@ impl<'a> Scene<'a> {
             resumption: "try start F",
             // Every start repeats its steps, and a kill keeps the half-done ones.
             crashes: in_a_row(self.stop, self.crash),
-            exposure: format!("heal F <-> {behind}; start F; ask F {behind}; heal links"),
+            exposure: format!("heal F <-> {behind}; start F; ask F {behind}; operate at F; heal links"),
         }
     }
 
@@ -213,7 +213,7 @@ impl<'a> Scene<'a> {
             steps: STEPS,
             resumption: "try start F",
             crashes: Vec::new(),
-            exposure: format!("{stop} {near}; start F {behind}; ask F {behind}; start {near}"),
+            exposure: format!("{stop} {near}; start F {behind}; ask F {behind}; operate at F; start {near}"),
         }
     }
 
@@ -223,7 +223,7 @@ impl<'a> Scene<'a> {
         let loss = format!("{} {source}; try start {source}", self.stop);
         let sequel = self.sequel(recovery);
 
-        let all = [loss].into_iter().chain(self.means.operations(recovery.node));
+        let all = [loss].into_iter().chain(self.means.tried_operations(recovery.node));
         all.map(|interruption| format!("{interruption}; {sequel}")).collect()
     }
 
@@ -255,6 +255,6 @@ fn votes(Sides { near, far, .. }: &Sides, crash: Kind) -> [String; 2] {
     let other = near.replacen('L', "V", 1);
     let election = format!("pause clients; cut L {far} <-> {other}; {crash} L; try start L");
     let rival = format!("{crash} L; cut {far} -> L; heal L <-> {other}; try start L");
-    let exposure = format!("resume clients; ask {other} L; heal links");
+    let exposure = format!("resume clients; ask {other} L; operate at L; heal links");
     ["answer", "answer:2"].map(|event| format!("{election}; wait {event} on L; {rival}; {exposure}"))
 }

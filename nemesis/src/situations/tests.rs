@@ -45,7 +45,12 @@ fn every_case_writes_keys_and_asks_about_them_in_clusters_of_any_size() {
     for nodes in 1..=16 {
         let cases = cycle(&faults(EVERY), &setting(nodes));
         let names = BTreeSet::from_iter(cases.iter().map(|(name, _)| name));
-        assert_eq!(names.len(), if (3..=10).contains(&nodes) { ALL.len() } else { 1 }, "{nodes} nodes");
+        let kinds = match nodes {
+            1 => 2,
+            3..=10 => ALL.len(),
+            _ => 1,
+        };
+        assert_eq!(names.len(), kinds, "{nodes} nodes");
 
         for (name, script) in cases {
             assert!(script.starts_with("write keys") && has_word(&script, "ask read"), "{script}");
@@ -72,6 +77,38 @@ fn cases_use_only_the_faults_of_the_run() {
 }
 
 #[test]
+fn cases_with_a_fault_try_an_operation() {
+    for situation in ALL.iter().filter(|situation| situation.name != lives::MAINTENANCE.name) {
+        let cases = situation.cases(&faults(EVERY), &setting(3)).unwrap();
+        let without = cases.iter().filter(|case| !case.contains("try inject operation:x")).count();
+
+        // The first error of a disk may end its node, so the writes also have to meet it first.
+        let expected = if situation.name == lives::FAILED_WRITES.name { 2 } else { 0 };
+        assert_eq!(without, expected, "{}: {cases:#?}", situation.name);
+    }
+}
+
+#[test]
+fn cases_take_turns_with_the_operations_and_their_nodes() {
+    let cases =
+        elections::DEPOSED_LEADER.cases(&faults("partition,operation:x,operation:y"), &setting(5)).unwrap();
+    for choice in ["x at L", "y at L", "x at N", "y at N"] {
+        let steps = format!("try inject operation:{choice}; heal links");
+        assert!(cases.iter().any(|case| case.ends_with(&steps)), "{choice}: {cases:#?}");
+    }
+}
+
+#[test]
+fn single_node_is_asked_between_an_operation_on_a_failing_disk_and_its_restart() {
+    let cases = cycle(&faults("kill,pause,operation:x,disk-error"), &setting(1));
+    let is_such = |(_, script): &&(&str, String)| {
+        script.contains("inject disk-error at L; try inject operation:x at L;")
+            && script.ends_with("ask L; kill L; start L; ask L")
+    };
+    assert_eq!((cases.iter().filter(is_such).count(), cases.len()), (2, 6));
+}
+
+#[test]
 fn only_runs_that_have_power_or_ask_for_steps_wait_for_file_operations() {
     let waits = |names, shows_steps| {
         let cases = cycle(&faults(names), &Setting { shows_steps, ..setting(3) });
@@ -86,7 +123,7 @@ fn only_runs_that_have_power_or_ask_for_steps_wait_for_file_operations() {
 fn each_step_of_a_catch_up_meets_each_interruption() {
     let cases = RECOVERY_STEP.cases(&faults("kill,partition,operation:x"), &setting(3)).unwrap();
     for step in 1..=10 {
-        for interruption in ["kill F", "kill L", "inject operation:x at F"] {
+        for interruption in ["kill F", "kill L", "try inject operation:x at F"] {
             let pair = format!("wait bulk on F; try wait unusual:{step} on F; {interruption};");
             assert_eq!(cases.iter().filter(|case| case.contains(&pair)).count(), 1, "{pair}");
         }
@@ -110,6 +147,12 @@ fn coordinator_is_opposite_the_old_leader_unless_it_is_colocated() {
             .all(|case| case.contains("cut L <-> F V coord;") && case.contains("heal L <-> F V coord;"))
     };
     assert_eq!([false, true].map(names_it), [true, false]);
+
+    // F can only win while it reaches the coordinator.
+    for case in elections::MOVED_MAJORITY.cases(&faults(EVERY), &Setting { roles, ..setting(3) }).unwrap() {
+        let steps = Vec::from_iter(case.split("; ").filter(|step| step.contains("coord")));
+        assert_eq!(steps, ["cut L <-> F V coord", "heal L <-> V coord"]);
+    }
 }
 
 #[test]
