@@ -73,6 +73,22 @@ fn load_begins_with_kills_and_pauses_of_dependent_roles_and_restarts_none_later(
 }
 
 #[test]
+fn no_generated_scenario_restarts_a_dependent_role() {
+    let mut setting = setting(1, 60);
+    let roles = setting.roles.all().iter().cloned().map(|mut role| {
+        role.nodes.truncate(1);
+        role
+    });
+    setting.roles = history::Roles::new(roles.collect());
+    assert!(setting.roles.is_dependent(crate::situations::role(&setting)));
+
+    let nemeses = ["kill", "pause", "operation:flush"].map(|name| name.parse().unwrap());
+    let mut cases =
+        crate::situations::ALL.iter().flat_map(|kind| kind.cases(&nemeses, &setting).unwrap_or_default());
+    assert_eq!(cases.find(|case| case.contains("kill")), None);
+}
+
+#[test]
 fn spared_role_is_left_alone_and_a_missed_one_is_named() {
     let nemeses = [Kind::Kill.into()];
     let paused = [("worker".to_owned(), [("pause".to_owned(), 2)].into())];

@@ -33,10 +33,10 @@ use crate::terms::skip::Skip;
 use crate::{Cluster, Kind, Nemesis};
 use execution::{Execution, State};
 use pace::Pace;
-use script::{Line, LinkChange, Step};
+use script::{Line, LinkChange};
 
 pub(crate) use places::may_have_one_writer;
-pub(crate) use script::Script;
+pub(crate) use script::{Script, Step};
 
 /// The time limit of the steps before the first change, in election timeouts: an election, and some time to observe it.
 const OPENING_UNITS: u32 = 10;

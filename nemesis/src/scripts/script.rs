@@ -378,6 +378,10 @@ impl Step {
             || matches!(self, Self::Inject(..) | Self::TryOperation(..))
     }
 
+    pub(crate) fn ends_processes(&self) -> bool {
+        matches!(self, Self::Process(ProcessChange::Kill | ProcessChange::Power | ProcessChange::Term, _))
+    }
+
     pub(crate) fn changes_links(&self) -> bool {
         matches!(self, Self::Links(..) | Self::Isolate(_) | Self::Elect(_))
     }

@@ -24,7 +24,7 @@ use history::{Role, ScheduledFault};
 use machine::links::CLIENTS;
 
 use self::means::Means;
-use crate::scripts::{Script, may_have_one_writer};
+use crate::scripts::{Script, Step, may_have_one_writer};
 use crate::setting::Setting;
 use crate::terms::quorum::minority;
 use crate::terms::timing::Quorum;
@@ -164,6 +164,14 @@ impl Situation {
         let parse =
             |text: &String| Script::parse(self.name, text).expect("invariant: cases are valid scripts");
         let mut scripts: Vec<Script> = texts.iter().map(parse).collect();
+
+        // A restart would cure what the faults so far have done to a role that only uses others.
+        if setting.roles.is_dependent(role) {
+            scripts.retain(|script| !script.has(Step::ends_processes));
+            if scripts.is_empty() {
+                return Err(Obstacle::Role);
+            }
+        }
 
         let nodes = role.nodes.len();
         let breaks_quorum = |script: &Script| script.harms(nodes) > minority(nodes);
