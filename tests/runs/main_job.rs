@@ -70,13 +70,15 @@ fn rerun_repeats_templates_and_schedule(dir: &Folder) {
     let (second, b) = (dir.info(), appends(&dir.history()));
     assert_ne!(run_dir, dir.latest().dir);
     assert_eq!(first.plan_id, second.plan_id);
-    // On a busy machine either run may be extended, with faults of its own.
-    let [first, second] = [first, second].map(|RunInfo { mut schedule, time_limit_ms, .. }| {
-        schedule.retain(|fault| fault.at < Nanos::from_millis(time_limit_ms));
-        schedule
-    });
-    assert!(!first.is_empty());
-    assert_eq!(first, second);
+    // The system decides the times, and on a busy machine the second run may be extended, with faults of its own.
+    let choices = |info: &RunInfo| {
+        let of_load =
+            info.schedule.iter().filter(|fault| fault.at < Nanos::from_millis(info.load_ms.unwrap()));
+        BTreeSet::from_iter(of_load.map(|fault| (fault.kind.clone(), fault.selector.clone(), fault.seed)))
+    };
+    assert!(choices(&first).len() > 3);
+    let planned = RunInfo { load_ms: Some(first.time_limit_ms), ..first.clone() };
+    assert!(choices(&planned).is_subset(&choices(&second)), "{:#?} {:#?}", first.schedule, second.schedule);
     // A worker that falls behind skips templates, so each run lacks some of the other's.
     let both: Vec<&i64> = a.keys().filter(|element| b.contains_key(element)).collect();
     assert!(both.len() > 10, "{} of {} and {}", both.len(), a.len(), b.len());

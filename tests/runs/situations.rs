@@ -1,7 +1,7 @@
 //! Generated scenarios, and the steps that they are made of.
 
 use checker::RunOutcome;
-use history::{FaultPhase, RunEvent, ScheduledFault};
+use history::{FaultPhase, RunEvent};
 use internal::situations::is_case;
 use serde_json::Value;
 
@@ -17,8 +17,10 @@ fn steps(dir: &Folder) -> String {
     dir.events().into_iter().filter_map(detail).collect()
 }
 
-fn cases(dir: &Folder) -> Vec<ScheduledFault> {
-    dir.info().schedule.into_iter().filter(|fault| is_case(&fault.kind)).collect()
+/// The scripts of the generated scenarios, with their seeds.
+fn cases(dir: &Folder) -> Vec<(String, u64)> {
+    let cases = dir.info().schedule.into_iter().filter(|fault| is_case(&fault.kind));
+    cases.map(|case| (case.selector, case.seed)).collect()
 }
 
 #[test]

@@ -73,7 +73,8 @@ impl Opening {
             if until.is_infinite() && times.may_shorten {
                 step.multiply((times.end * CERTAIN_STEP_SHARE / step.until_next).min(1.0));
             }
-            if now + step.length < *until * times.end && times.fit_into_window(step) {
+            let latest = if step.has_length { times.kinds_end() } else { *until * times.end };
+            if now + step.length < latest && times.fit_into_window(step) {
                 times.admit(now, step)?;
                 return Ok(self.of_dependents.pop_front().map(|(step, _)| step));
             }

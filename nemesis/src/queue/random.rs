@@ -227,7 +227,11 @@ impl RandomSteps {
             let mut factor = step.factor(scale, haste);
             if needed > left + ROUNDING {
                 // A composition may take the place of its kinds, but not the time of the others.
-                let own = if step.priority == Priority::Kind { least_length } else { needed };
+                let own = match step.priority {
+                    Priority::Kind if times.has_open_end && !step.has_length => 0.0,
+                    Priority::Kind => least_length,
+                    _ => needed,
+                };
                 let is_owed = (adds_kind || self.lacks_faults()) && own <= room;
                 let must_begin = is_typed && !step.has_length || is_first && step.priority == Priority::Kind;
                 if !is_owed && !must_begin {
@@ -240,7 +244,7 @@ impl RandomSteps {
 
                 // Typed faults all have to occur, even if the system may miss them.
                 let wanted = if is_typed { needed } else { least_length };
-                if room > 0.0 && wanted > room && !step.is_script {
+                if must_begin && room > 0.0 && wanted > room && !step.is_script {
                     factor *= (room / wanted).max(LEAST_SQUEEZE);
                 }
             }
@@ -360,7 +364,8 @@ impl RandomSteps {
         if self.restarts.is_empty() {
             self.draw_round();
         }
-        self.restarts.retain_mut(|step| times.fit_into_window(step));
+        self.restarts
+            .retain_mut(|step| times.fit_into_window(step) && now + step.length <= times.random_end());
 
         let Some(step) = self.restarts.front() else { return Ok(None) };
         times.admit(now, step)?;

@@ -80,6 +80,7 @@ fn no_generated_scenario_restarts_a_dependent_role() {
         role
     });
     setting.roles = history::Roles::new(roles.collect());
+    setting.offers.clear();
     assert!(setting.roles.is_dependent(crate::situations::role(&setting)));
 
     let nemeses = ["kill", "pause", "operation:flush"].map(|name| name.parse().unwrap());

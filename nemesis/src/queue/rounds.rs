@@ -141,8 +141,8 @@ impl Rounds {
         drawn
     }
 
-    /// Turns the step of a measured kind into one that takes the leader away, and moves it to the front.
-    fn begin_with_failover(&mut self, ranked: &mut [(Priority, Placed)]) {
+    /// Lets a step that takes the leader away come first, and stand for one of the measured kinds.
+    fn begin_with_failover(&mut self, ranked: &mut Vec<(Priority, Placed)>) {
         self.draft.enter(self.leader_place.clone(), &self.setting);
 
         let probe = |(priority, (step, _)): &(Priority, Placed)| {
@@ -157,8 +157,13 @@ impl Rounds {
             return;
         };
 
-        ranked[at].1 = (probe, self.leader_place.clone());
-        ranked[..=at].rotate_right(1);
+        // The step may also be the only one for another place.
+        if ranked[at].1.1 == self.leader_place {
+            ranked.remove(at);
+        } else {
+            ranked[at].0 = Priority::Place;
+        }
+        ranked.insert(0, (Priority::Kind, (probe, self.leader_place.clone())));
     }
 
     /// Gives the steps of the first round a priority by what they add to the others.

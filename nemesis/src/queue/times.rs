@@ -33,8 +33,8 @@ pub(super) struct Times {
     pub(super) waits_for_kinds: bool,
     tail: f64,
     case_share: f64,
-    /// Whether the load may be extended for the kinds that shakedown chose, and whether the user typed them instead.
-    has_open_end: bool,
+    /// Whether the load waits for generated scenarios, and so may be extended for the kinds that shakedown chose.
+    pub(super) has_open_end: bool,
     has_typed_kinds: bool,
     quiet: Option<Quiet>,
 }
