@@ -4,14 +4,17 @@ It counts reads instead of seconds, so that tests do not depend on the speed of 
 """
 
 import json
+import signal
 import sys
 from collections import Counter
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ThreadingTCPServer
+from threading import Event
 
 IP, INDEX, FOLDER, HABIT = sys.argv[1:]
 reads: Counter[str] = Counter()
+was_paused = Event()
 
 
 def read(key: str) -> object:
@@ -46,6 +49,8 @@ class Handler(BaseHTTPRequestHandler):
         key, _, value = self.path[1:].partition("=")
         if HABIT.startswith("leader") and INDEX != "1":
             self.respond(421, "not the leader")
+        elif HABIT == "refuses-after-a-pause" and was_paused.is_set():
+            self.respond(421, "waiting for a lock")
         elif value:
             with Path(FOLDER, key).open("a") as file:
                 file.write(f"{value}\n")
@@ -62,5 +67,6 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
+signal.signal(signal.SIGCONT, lambda *_: was_paused.set())
 ThreadingTCPServer.allow_reuse_address = True
 ThreadingTCPServer((IP, 8001), Handler).serve_forever()

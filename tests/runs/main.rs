@@ -31,6 +31,7 @@ mod orphans;
 mod own_workload;
 mod postgres;
 mod promises;
+mod queue;
 mod reach;
 mod recovery;
 mod requirements;

@@ -16,7 +16,7 @@ use machine::procfs::{Identity, TaskCount};
 use nemesis::queue::{Demands, Queue, Setting, Timing};
 use nemesis::runner::{Part, Rules, Summary, run};
 use nemesis::scripts::Scripts;
-use nemesis::{Cluster, CustomFault, Kind, Nemesis, NodeStatus, Operation, RequestError};
+use nemesis::{Cluster, CustomFault, Nemesis, NodeStatus, Operation, RequestError};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 

@@ -1,0 +1,74 @@
+//! The queue of steps in real runs. Its rules are tested against models, in `nemesis`.
+
+use checker::RunOutcome;
+use history::{FaultPhase, RunEvent, RunPhase};
+
+use crate::common::{Folder, assert_has};
+
+const DESCRIPTION: &str = r#"
+name = "lagging"
+port = 8001
+options = ["--workload=durability", "--rate=60", "--seed=1"]
+election_timeout = "200ms"
+nodes = 1
+
+[client.http]
+read  = { send = "GET /{key}", absent = 404, fail = 421 }
+write = { send = "GET /{key}={value}", fail = 421 }
+"#;
+
+fn store(habit: &str) -> Folder {
+    let dir = Folder::in_memory();
+    let command =
+        format!("command = ['python3', 'lagging.py', '{{ip}}', '{{index}}', '{{here}}', '{habit}']");
+    dir.write("store.toml", &(command + DESCRIPTION));
+    dir.write("lagging.py", include_str!("../clients/lagging.py"));
+    dir
+}
+
+#[test]
+fn first_line_and_dry_run_say_when_the_run_ends() {
+    let dir = store("correct");
+    let run = "run store.toml --faults pause --time-limit 2s --extend 58s";
+    let ends = "the load lasts at most 60 s, and the run about 8 s";
+
+    assert_has(&dir.run(0, &format!("{run} --dry-run")), &[ends]);
+    let said = dir.run(0, run);
+    assert_has(said.lines().find(|line| line.contains("Starting")).unwrap(), &[ends]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn hang_is_a_violation_before_a_restart_cures_it_and_the_run_goes_on() {
+        let dir = store("refuses-after-a-pause");
+        let verdict =
+            dir.judged(RunOutcome::Violation, "run store.toml --faults kill,pause --time-limit 40s");
+        assert_eq!(verdict.anomalies[0].kind, "not-recovered");
+
+        let events = dir.events();
+        let failure = events.iter().position(|event| matches!(event, RunEvent::NotRecovered { .. })).unwrap();
+        let kinds = |events: &[RunEvent]| {
+            Vec::from_iter(events.iter().filter_map(|event| match event {
+                RunEvent::Fault { kind, phase: FaultPhase::Injected, .. } => Some(kind.clone()),
+                _ => None,
+            }))
+        };
+        let end = events.iter().position(|event| RunPhase::Heal.begins_with(event)).unwrap();
+
+        assert_eq!(kinds(&events[..failure]).last().unwrap(), "pause");
+        assert!(matches!(&kinds(&events[failure..end])[..], [restart, _, ..] if restart == "kill"));
+        dir.run(1, "check store/latest");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn load_is_not_extended_while_nothing_is_served() {
+        let dir = store("refuses-after-a-pause");
+        let run = "run store.toml --faults pause --nemesis-interval fixed:1s --time-limit 2s --extend 1h";
+
+        assert_has(&dir.run(1, run), &["because no client is served"]);
+    }
+}
