@@ -2,7 +2,7 @@
 //! up, has the digest of the others, and lists its members.
 //!
 //! It runs between the steps of the nemesis, before the last restart and after it. Each time it records what it finds, so that
-//! no restart cures a failure unseen. It asks only through [`System`], and every question waits by the one rule of [`Wait`].
+//! no restart cures a failure unseen. It asks only through [`ExaminedSystem`], and every question waits by the one rule of [`Wait`].
 //! `docs/design/time.md` has the reasons.
 
 mod health;
@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 
 use self::health::CheckedRole;
 use self::service::{NOT_RECOVERED, Outage};
-pub(super) use self::system::{ExaminedRole, LastHeal, NoResponse, Observation, Report, System};
+pub(super) use self::system::{ExaminedRole, ExaminedSystem, LastHeal, NoResponse, Observation, Report};
 pub(super) use self::wait::{MOST_LIMITS, Wait};
 use crate::progress::Progress;
 
@@ -130,7 +130,7 @@ pub(super) struct Examination<'a, S> {
     pub(super) found: Mutex<Found>,
 }
 
-impl<S: System> Examination<'_, S> {
+impl<S: ExaminedSystem> Examination<'_, S> {
     /// Asks every node before the load.
     pub(super) async fn first_answers(&self) -> FirstAnswers {
         // This writes, so it comes before the digests.

@@ -46,7 +46,7 @@ pub struct Examined {
 
 /// What a queue is driven against: a cluster under load, or a model of one.
 #[async_trait]
-pub trait System: Send + Sync {
+pub trait DrivenSystem: Send + Sync {
     /// Resolves when this step may begin.
     async fn moment_for(&self, faults: &[ScheduledFault]);
 
@@ -96,7 +96,7 @@ pub struct Driver {
 }
 
 /// Takes steps until the load is over. Returns their faults, with the times since the start of the load at which they were due.
-pub async fn drive(queue: &mut Queue, system: &dyn System, driver: Driver) -> Vec<ScheduledFault> {
+pub async fn drive(queue: &mut Queue, system: &dyn DrivenSystem, driver: Driver) -> Vec<ScheduledFault> {
     let mut drive = Drive { queue, system, driver, schedule: Vec::new(), step_start: None };
     while drive.take_step().await.is_some() {}
     drive.schedule
@@ -104,7 +104,7 @@ pub async fn drive(queue: &mut Queue, system: &dyn System, driver: Driver) -> Ve
 
 struct Drive<'a> {
     queue: &'a mut Queue,
-    system: &'a dyn System,
+    system: &'a dyn DrivenSystem,
     driver: Driver,
     schedule: Vec<ScheduledFault>,
     /// The start of the last step.

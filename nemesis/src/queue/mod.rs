@@ -53,7 +53,7 @@ use crate::runner::Outcome;
 pub use crate::setting::{CaseQuota, Offers, Setting};
 pub use crate::terms::timing::{Interval, Quiet, Quorum, Timing};
 pub use dependents::{dependents_time, missed_dependents, restarts_dependent};
-pub use driver::{After, Driver, Examined, Examiner, Gate, LiveSystem, Status, System, drive};
+pub use driver::{After, DrivenSystem, Driver, Examined, Examiner, Gate, LiveSystem, Status, drive};
 pub use forecast::Forecast;
 pub use recorded::resolved;
 pub use required::{Obstacle, RequiredFault, Victim, required_time, unplaced};

@@ -83,7 +83,7 @@ impl Model {
 }
 
 #[async_trait]
-impl System for Model {
+impl DrivenSystem for Model {
     async fn moment_for(&self, _: &[ScheduledFault]) {}
 
     fn can_play(&self, _: &ScheduledFault) -> bool {

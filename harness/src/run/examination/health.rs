@@ -11,7 +11,7 @@ use internal::text::shortened;
 use tokio::time::Instant;
 
 use super::wait::{Approach, Expired};
-use super::{Examination, LastHeal, Moment, Observation, Question, System};
+use super::{Examination, ExaminedSystem, LastHeal, Moment, Observation, Question};
 
 /// How long health has to last after a failure.
 const LASTING: Duration = Duration::from_secs(3);
@@ -30,7 +30,7 @@ impl CheckedRole {
     }
 }
 
-impl<S: System> Examination<'_, S> {
+impl<S: ExaminedSystem> Examination<'_, S> {
     /// A check may pass on some nodes only, such as the leader. One that passes on no node of its role tests nothing.
     pub(super) async fn first_health(&self) -> Vec<CheckedRole> {
         let result = async |node: &NodeId| {

@@ -7,11 +7,11 @@ use history::{Caveat, NodeId};
 use internal::text::shortened;
 
 use super::wait::Expired;
-use super::{Examination, Observation, Question, System};
+use super::{Examination, ExaminedSystem, Observation, Question};
 
 const SHOWN_CHARS: usize = 300;
 
-impl<S: System> Examination<'_, S> {
+impl<S: ExaminedSystem> Examination<'_, S> {
     pub(super) async fn first_members(&self) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
         let nodes: Vec<NodeId> = self.system.roles().into_iter().flat_map(|role| role.nodes).collect();
         let lists = join_all(nodes.iter().map(|node| self.system.members(node))).await;

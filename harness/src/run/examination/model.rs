@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use targets::{Replica, StatusFields};
 use tokio::time::{Instant, sleep};
 
-use super::{ExaminedRole, LastHeal, NoResponse, Observation, System};
+use super::{ExaminedRole, ExaminedSystem, LastHeal, NoResponse, Observation};
 
 pub(super) const NEVER: Duration = Duration::MAX;
 pub(super) const LEADER_INDEX: u64 = 1000;
@@ -107,7 +107,7 @@ fn position(node: &NodeId) -> usize {
     all_nodes().iter().position(|known| known == node).unwrap()
 }
 
-impl System for Model {
+impl ExaminedSystem for Model {
     fn now(&self) -> Nanos {
         self.began.elapsed().into()
     }

@@ -11,7 +11,7 @@ use targets::Replica;
 use tokio::time::sleep;
 
 use super::wait::{Approach, Expired};
-use super::{Examination, ExaminedRole, Moment, Observation, Question, Report, System};
+use super::{Examination, ExaminedRole, ExaminedSystem, Moment, Observation, Question, Report};
 
 /// The time for replicas to reach the same index after the last write, and for a leader to confirm its index.
 const LEVEL_LIMIT: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ struct Round {
     failures: Vec<(NodeId, String)>,
 }
 
-impl<S: System> Examination<'_, S> {
+impl<S: ExaminedSystem> Examination<'_, S> {
     pub(super) async fn first_digests(&self) -> Vec<(NodeId, String)> {
         let nodes: Vec<NodeId> = self.system.roles().into_iter().flat_map(|role| role.nodes).collect();
         let digests = join_all(nodes.iter().map(|node| self.system.digest(node))).await;

@@ -8,9 +8,9 @@ use futures_util::future::join_all;
 use history::{Caveat, NodeId};
 
 use super::wait::Expired;
-use super::{Examination, NoResponse, Observation, Question, System};
+use super::{Examination, ExaminedSystem, NoResponse, Observation, Question};
 
-impl<S: System> Examination<'_, S> {
+impl<S: ExaminedSystem> Examination<'_, S> {
     pub(super) async fn first_responses(&self) -> Vec<NodeId> {
         let serving = self.system.roles().into_iter().filter(|role| role.serves_clients);
         let responsive = self.responding(serving.flat_map(|role| role.nodes).collect()).await;

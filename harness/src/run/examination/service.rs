@@ -6,7 +6,7 @@ use std::time::Duration;
 use history::{Nanos, NodeId};
 use targets::NODE_LIMIT;
 
-use super::{Examination, LastHeal, Moment, Observation, System};
+use super::{Examination, ExaminedSystem, LastHeal, Moment, Observation};
 
 pub(super) const NOT_RECOVERED: &str = "not-recovered";
 
@@ -20,7 +20,7 @@ pub(super) struct Outage {
     is_recorded: bool,
 }
 
-impl<S: System> Examination<'_, S> {
+impl<S: ExaminedSystem> Examination<'_, S> {
     /// Waits until the system serves, and returns how long that took. Records it if it does not.
     pub(in crate::run) async fn serves(&self) -> Option<Duration> {
         let began = self.system.now();

@@ -10,7 +10,7 @@ use internal::cluster::Reply;
 use machine::procfs::Identity;
 use targets::{Replica, StatusFields};
 
-pub(in crate::run) trait System {
+pub(in crate::run) trait ExaminedSystem {
     fn now(&self) -> Nanos;
 
     /// The length of all stalls of the test machine so far.
@@ -82,7 +82,7 @@ pub(in crate::run) struct ExaminedRole {
     pub(in crate::run) nodes: Vec<NodeId>,
     pub(in crate::run) serves_clients: bool,
     pub(in crate::run) reports: StatusFields,
-    /// Whether [`System::leading_replica`] can succeed.
+    /// Whether [`ExaminedSystem::leading_replica`] can succeed.
     pub(in crate::run) confirms_index: bool,
 }
 

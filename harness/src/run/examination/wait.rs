@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::System;
+use super::ExaminedSystem;
 use crate::progress::{Awaited, Progress};
 
 /// A question lasts at most so many limits, unless it says otherwise.
@@ -43,7 +43,7 @@ pub(in crate::run) struct Wait<'a, S> {
     shown: Option<Awaited>,
 }
 
-impl<'a, S: System> Wait<'a, S> {
+impl<'a, S: ExaminedSystem> Wait<'a, S> {
     /// `what` follows "waiting for" in the progress line, from the first failed attempt on.
     pub(in crate::run) fn new(system: &'a S, limit: Duration, progress: &'a Progress, what: String) -> Self {
         Self {

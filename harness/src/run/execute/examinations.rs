@@ -15,7 +15,7 @@ use super::{Baseline, Run};
 use crate::load::Load;
 use crate::load::stop::Reason;
 use crate::recorder::stall::StallDetector;
-use crate::run::examination::{self, Examination, FirstAnswers, Moment, System, Times};
+use crate::run::examination::{self, Examination, ExaminedSystem, FirstAnswers, Moment, Times};
 use crate::run::phase::CutOff;
 use crate::run::stacks::{self, LogEnds};
 use crate::run::watcher::SoFar;

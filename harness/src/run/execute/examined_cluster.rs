@@ -22,7 +22,9 @@ use crate::cluster::RunCluster;
 use crate::cluster::node_client::NodeClient;
 use crate::load::Load;
 use crate::recorder::stall::StallDetector;
-use crate::run::examination::{ExaminedRole, LastHeal, NoResponse, Observation, Report, System, Wait};
+use crate::run::examination::{
+    ExaminedRole, ExaminedSystem, LastHeal, NoResponse, Observation, Report, Wait,
+};
 use crate::run::own_recovery;
 use crate::store::Record;
 
@@ -178,7 +180,7 @@ impl<'a> ExaminedCluster<'a> {
     }
 }
 
-impl System for ExaminedCluster<'_> {
+impl ExaminedSystem for ExaminedCluster<'_> {
     fn now(&self) -> Nanos {
         self.run.sink.now()
     }

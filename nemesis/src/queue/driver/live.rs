@@ -8,7 +8,7 @@ use history::ScheduledFault;
 use machine::Answer;
 use tokio::time::{Instant, sleep};
 
-use super::{After, Examined, System};
+use super::{After, DrivenSystem, Examined};
 use crate::runner::{Injector, Outcome, Served};
 use crate::situations::lacks_leader;
 
@@ -39,7 +39,7 @@ pub struct LiveSystem {
 }
 
 #[async_trait]
-impl System for LiveSystem {
+impl DrivenSystem for LiveSystem {
     async fn moment_for(&self, faults: &[ScheduledFault]) {
         if let Some(mut suspension) = self.injector.suspension() {
             _ = suspension.wait_for(|is_suspended| !is_suspended).await;
