@@ -7,6 +7,7 @@ import json
 import signal
 import sys
 from collections import Counter
+from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ThreadingTCPServer
@@ -51,6 +52,10 @@ class Handler(BaseHTTPRequestHandler):
             self.respond(421, "not the leader")
         elif HABIT == "refuses-after-a-pause" and was_paused.is_set():
             self.respond(421, "waiting for a lock")
+        elif HABIT == "silent-after-a-pause" and was_paused.is_set():
+            Event().wait()
+        elif HABIT == "proxy":
+            self.forward()
         elif value:
             with Path(FOLDER, key).open("a") as file:
                 file.write(f"{value}\n")
@@ -58,6 +63,18 @@ class Handler(BaseHTTPRequestHandler):
         else:
             result = read(key)
             self.respond(404 if result is None else 200, result)
+
+    def forward(self) -> None:
+        """Asks the store whose address stands in place of the folder."""
+        store = HTTPConnection(FOLDER, 8001, timeout=0.3)
+        try:
+            store.request("GET", self.path)
+            response = store.getresponse()
+            self.respond(response.status, json.load(response))
+        except OSError:
+            self.respond(504, "the store did not answer")
+        finally:
+            store.close()
 
     def respond(self, status: int, result: object) -> None:
         body = json.dumps(result).encode()

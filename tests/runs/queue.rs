@@ -1,9 +1,9 @@
 //! The queue of steps in real runs. Its rules are tested against models, in `nemesis`.
 
 use checker::RunOutcome;
-use history::{FaultPhase, RunEvent, RunPhase};
+use history::{FaultPhase, Nanos, RunEvent, RunPhase, ScheduledFault};
 
-use crate::common::{Folder, assert_has};
+use crate::common::{Folder, assert_has, has};
 
 const DESCRIPTION: &str = r#"
 name = "lagging"
@@ -61,6 +61,52 @@ mod long {
         assert_eq!(kinds(&events[..failure]).last().unwrap(), "pause");
         assert!(matches!(&kinds(&events[failure..end])[..], [restart, _, ..] if restart == "kill"));
         dir.run(1, "check store/latest");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn errors_are_not_excused_by_a_fault_that_the_node_has_got_over() {
+        if !has("disks (FUSE)") {
+            return;
+        }
+
+        let dir = store("refuses-after-a-pause");
+        dir.write("store.toml", &dir.read("store.toml").replace("{here}", "{data}"));
+        let fault = |at_ms, kind: &str| ScheduledFault {
+            at: Nanos::from_millis(at_ms),
+            duration: Nanos::from_millis(300),
+            kind: kind.to_owned(),
+            selector: "one".to_owned(),
+            seed: 1,
+        };
+
+        // This run only leaves a record with these kinds of faults, whatever its verdict is.
+        dir.output("run store.toml --faults disk-full,pause --time-limit 1ms --extend 0");
+        dir.rerun_with(1, 4000, &[fault(500, "disk-full"), fault(2500, "pause")]);
+        assert_eq!(dir.verdict().anomalies[0].kind, "not-recovered");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn silence_is_not_excused_because_another_role_turns_it_into_an_error() {
+        if !has("disks (FUSE)") {
+            return;
+        }
+
+        let dir = store("correct");
+        let roles = "
+            role.db.command = ['python3', 'lagging.py', '{ip}', '1', '{data}', 'silent-after-a-pause']
+            role.api.command = ['python3', 'lagging.py', '{ip}', '1', '{db.ip}', 'proxy']
+            role.api.after = ['db']";
+        dir.write("store.toml", &(roles.to_owned() + DESCRIPTION));
+
+        // The pause comes at once, so the excuse of the full disk still holds.
+        let script = "inject disk-full at db1; pause db1; resume db1; heal injected";
+        dir.write("both.scenario", script);
+        let verdict = dir
+            .judged(RunOutcome::Violation, "run store.toml --faults scenario:both.scenario --time-limit 3s");
+        assert_eq!(verdict.anomalies[0].kind, "not-recovered");
+        assert!(!verdict.reason.contains("needed a restart"), "{}", verdict.reason);
     }
 
     #[test]

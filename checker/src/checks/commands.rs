@@ -125,9 +125,17 @@ fn course(
     faults: &Faults,
     cut_off: Option<Nanos>,
 ) -> Option<String> {
-    if let later @ 1.. = successes.iter().filter(|(start, _)| *start >= end(failed)).count() {
-        let guess = if faults.during(failed).next().is_none() { ", so the test may be flaky" } else { "" };
-        return Some(format!("{} passed{guess}.", count(later, "later execution")));
+    let later =
+        Vec::from_iter(successes.iter().map(|(start, _)| *start).filter(|start| *start >= end(failed)));
+    if let Some(first) = later.iter().min() {
+        // A restart may have cured the system.
+        let is_between = |window: &&Window| (end(failed)..=*first).contains(&window.from);
+        let guess = match faults.windows.iter().find(is_between) {
+            Some(window) => format!(", but only after {}", faults.listed(&[window])),
+            None if faults.during(failed).next().is_none() => ", so the test may be flaky".to_owned(),
+            None => String::new(),
+        };
+        return Some(format!("{} passed{guess}.", count(later.len(), "later execution")));
     }
 
     let last_success = successes.iter().map(|(_, end)| *end).max();

@@ -57,7 +57,10 @@ pub fn recovery(events: &[RunEvent]) -> Finding {
                 let unknown = "; the nodes report no index, so it is unknown whether all of them caught up";
                 let unknown = if reports_no_progress(events) { unknown } else { "" };
                 let (asked, after) = (asked(events, "answered"), after.as_millis_f64());
-                (is_reached, remark) = (true, Some(format!("{asked} {after:.0} ms after healing{unknown}")));
+
+                // After an earlier failure, that answer came only from restarted nodes.
+                let answer = format!("{asked} {after:.0} ms after healing{unknown}");
+                (is_reached, remark) = (true, anomalies.is_empty().then_some(answer));
             }
             RunEvent::NotRecovered { time, limit } => {
                 (is_reached, remark) = (true, None);

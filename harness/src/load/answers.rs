@@ -1,5 +1,7 @@
 //! What the writes of a load show about a system: when one last succeeded, and whether they get answers at all.
 
+use std::collections::BTreeMap;
+
 use history::{Declined, Nanos, NodeId};
 use parking_lot::Mutex;
 use workloads::Completion;
@@ -10,8 +12,8 @@ pub(crate) struct Answers(Mutex<Last>);
 
 #[derive(Default)]
 struct Last {
-    /// The end of the last success.
-    success: Option<Nanos>,
+    /// The end of the last success through each node.
+    successes: BTreeMap<NodeId, Nanos>,
     /// The end of the last write that succeeded, or whose refusal may be a result.
     answer: Option<Nanos>,
     /// The start of the last other write, its function, and its node with the error.
@@ -40,13 +42,21 @@ impl Answers {
             }
             None => last.answer = Some(write.ended),
         }
-        if completion.is_ok() {
-            last.success = Some(write.ended);
+        if !completion.is_ok() {
+            return;
+        }
+        match last.successes.get_mut(write.node) {
+            Some(time) => *time = write.ended,
+            None => _ = last.successes.insert(write.node.clone(), write.ended),
         }
     }
 
     pub(crate) fn last_write(&self) -> Option<Nanos> {
-        self.0.lock().success
+        self.0.lock().successes.values().max().copied()
+    }
+
+    pub(crate) fn last_write_through(&self, node: &NodeId) -> Option<Nanos> {
+        self.0.lock().successes.get(node).copied()
     }
 
     pub(crate) fn has_answer(&self, since: Nanos) -> bool {

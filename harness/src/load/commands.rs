@@ -83,6 +83,7 @@ pub(crate) struct CommandLoad {
     succeeded: Mutex<BTreeSet<String>>,
     /// The period in which the last execution of a test ended, if it has passed.
     passed_in: Mutex<Option<FaultPeriod>>,
+    last_pass: Mutex<Option<history::Nanos>>,
     /// Whether an execution did not end by itself.
     has_cut_one: AtomicBool,
     /// Drivers share it, unless they have to run alone.
@@ -132,6 +133,7 @@ impl CommandLoad {
             started: AtomicU64::new(0),
             succeeded: Mutex::default(),
             passed_in: Mutex::default(),
+            last_pass: Mutex::default(),
             has_cut_one: AtomicBool::new(false),
             drivers: RwLock::default(),
             first_contact: Mutex::default(),
@@ -335,6 +337,11 @@ impl CommandLoad {
         self.repeat_until_served(test, false).await
     }
 
+    /// The end of the last execution of a test that has passed.
+    pub(crate) fn last_pass(&self) -> Option<history::Nanos> {
+        *self.last_pass.lock()
+    }
+
     async fn until_elections_are_over(&self) {
         if let FaultPeriod::Healed { since } = self.sink.activity().period() {
             sleep_until((self.sink.instant(since) + self.cluster.election_time()).into()).await;
@@ -465,8 +472,11 @@ impl CommandLoad {
         let is_driver = self.choice.drivers.iter().any(|driver| driver.name == job.command.name);
         let execution = self.run(job, cut).await?;
         if is_driver {
-            *self.passed_in.lock() =
-                (execution.outcome == Outcome::Success).then(|| self.sink.activity().period());
+            let has_passed = execution.outcome == Outcome::Success;
+            *self.passed_in.lock() = has_passed.then(|| self.sink.activity().period());
+            if has_passed {
+                *self.last_pass.lock() = Some(self.sink.now());
+            }
         }
 
         match execution.outcome {

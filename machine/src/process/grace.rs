@@ -4,6 +4,7 @@
 //! connections for it meanwhile. So its failures stay tolerated for [`GRACE`] after the heal, and the node is
 //! restarted if it exits. Other faults go on. Nothing is tolerated of the next process of the node.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use history::NodeId;
@@ -61,17 +62,17 @@ impl Processes {
                 let grace = Grace { process, end: Instant::now() + GRACE, is_watched: false };
                 self.modify(node, |state| {
                     state.grace = Some(grace);
-                    state.survivor = Some(process);
+                    state.survivor = Some((process, std::time::Instant::now()));
                 });
             }
             None => self.stop_tolerating_failures(node),
         }
     }
 
-    /// Whether the present process of a node has outlived a fault that it need not survive.
-    pub fn has_outlived_exposure(&self, node: &NodeId) -> bool {
-        let survivor = self.get(node, |state| state.survivor).ok().flatten();
-        survivor.is_some() && survivor == self.identity(node)
+    /// If the present process of a node has outlived a fault that it need not survive: from the heal to the end of its grace period.
+    pub fn outlived_exposure(&self, node: &NodeId) -> Option<Range<std::time::Instant>> {
+        let (survivor, healed) = self.get(node, |state| state.survivor).ok()??;
+        (Some(survivor) == self.identity(node)).then(|| healed..healed + GRACE)
     }
 
     pub fn end_grace(&self, node: &NodeId) {

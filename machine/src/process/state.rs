@@ -73,8 +73,8 @@ pub(super) struct NodeState {
     pub(super) server_address: Option<SocketAddr>,
     /// Those processes, when the last fault began that they need not survive.
     pub(super) exposed_servers: Vec<Identity>,
-    /// The last process that has outlived such a fault.
-    pub(super) survivor: Option<Identity>,
+    /// The last process that has outlived such a fault, and the heal of that fault.
+    pub(super) survivor: Option<(Identity, std::time::Instant)>,
     pub(super) grace: Option<Grace>,
     /// Set if it has that restart policy.
     pub(super) on_failure: Option<OnFailure>,

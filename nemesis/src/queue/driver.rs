@@ -33,6 +33,8 @@ const SUCCESSOR_SHARE: u32 = 3;
 pub enum After {
     /// No client has been served since a step was healed. The only question is whether the system serves.
     Faults,
+    /// Clients are served again, and the next step restarts nodes. That would cure one that hangs, so the nodes are asked first.
+    Recovery,
     /// A generated scenario has ended. The load pauses, and the nodes are asked too.
     Scenario,
 }
@@ -97,7 +99,8 @@ pub struct Driver {
 
 /// Takes steps until the load is over. Returns their faults, with the times since the start of the load at which they were due.
 pub async fn drive(queue: &mut Queue, system: &dyn DrivenSystem, driver: Driver) -> Vec<ScheduledFault> {
-    let mut drive = Drive { queue, system, driver, schedule: Vec::new(), step_start: None };
+    let mut drive =
+        Drive { queue, system, driver, schedule: Vec::new(), step_start: None, is_examined: true };
     while drive.take_step().await.is_some() {}
     drive.schedule
 }
@@ -109,6 +112,8 @@ struct Drive<'a> {
     schedule: Vec<ScheduledFault>,
     /// The start of the last step.
     step_start: Option<Instant>,
+    /// Whether the nodes were examined after that step.
+    is_examined: bool,
 }
 
 /// Methods that return an `Option` give `None` when the load is over.
@@ -155,7 +160,7 @@ impl Drive<'_> {
         }
 
         let is_awaited = self.queue.waits_for(&step);
-        if is_awaited && self.unless_stopped(self.system.moment_for(&step.faults)).await.is_none() {
+        if is_awaited && self.until_ready_for(&step).await.is_none() {
             if step.is_case() {
                 self.queue.withdraw_case();
             }
@@ -169,7 +174,15 @@ impl Drive<'_> {
         self.queue.delayed_until(self.now());
         let (outcome, failover) = self.play(&step).await;
         self.queue.ended(self.now(), outcome, failover);
-        self.recover(step.is_case()).await
+        self.is_examined = step.is_case();
+        self.recover(step.is_case().then_some(After::Scenario)).await
+    }
+
+    async fn until_ready_for(&mut self, step: &Step) -> Option<()> {
+        if self.queue.is_sequential && !self.is_examined && step.restarts_nodes() {
+            self.recover(Some(After::Recovery)).await?;
+        }
+        self.unless_stopped(self.system.moment_for(&step.faults)).await
     }
 
     fn begin(&mut self, step: &Step) {
@@ -225,13 +238,12 @@ impl Drive<'_> {
         (outcome, failover)
     }
 
-    /// Waits until the system serves again.
-    async fn recover(&mut self, was_scenario: bool) -> Option<()> {
+    /// Waits until the system serves again. With an occasion it is examined in any case.
+    async fn recover(&mut self, mut occasion: Option<After>) -> Option<()> {
         let unit = self.queue.failovers.unit();
         let silence = (unit * SILENCE_UNITS).max(LEAST_SILENCE);
         let system = self.system;
 
-        let mut occasion = was_scenario.then_some(After::Scenario);
         let mut may_restart = true;
         loop {
             let mut served = pin!(system.serves());
@@ -249,6 +261,8 @@ impl Drive<'_> {
                 let now = Some(Instant::now());
                 self.driver.status.send_replace(Status { need: None, unexplained_before: now });
                 self.unless_stopped(served).await?;
+            } else if after == After::Recovery {
+                return Some(());
             }
             break;
         }

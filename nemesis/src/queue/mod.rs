@@ -47,8 +47,8 @@ use self::random::RandomSteps;
 use self::recorded::RecordedSteps;
 use self::rounds::Rounds;
 use self::times::Times;
-use crate::Nemesis;
 use crate::runner::Outcome;
+use crate::{Kind, Nemesis};
 
 pub use crate::setting::{CaseQuota, Offers, Setting};
 pub use crate::terms::timing::{Interval, Quiet, Quorum, Timing};
@@ -325,6 +325,12 @@ impl Queue {
 }
 
 impl Step {
+    /// Whether it may give a node a new process.
+    fn restarts_nodes(&self) -> bool {
+        let mut kinds = self.faults.iter().filter_map(|fault| Kind::find(&fault.kind));
+        kinds.any(|kind| kind.restarts_nodes() || kind == Kind::Scenario)
+    }
+
     fn is_case(&self) -> bool {
         self.faults.iter().any(|fault| internal::situations::is_case(&fault.kind))
     }

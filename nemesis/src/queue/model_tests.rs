@@ -36,6 +36,8 @@ struct Behaviour {
     /// It serves only in the last second of each period of this length.
     flaps: Option<Duration>,
     completes_scenarios: bool,
+    /// One node hangs from the heal of this step on, until it is killed. The others go on serving.
+    node_hangs_at: Option<usize>,
 }
 
 const FAST: Behaviour = Behaviour {
@@ -45,6 +47,7 @@ const FAST: Behaviour = Behaviour {
     hangs_at: None,
     flaps: None,
     completes_scenarios: true,
+    node_hangs_at: None,
 };
 const SLOW: Behaviour =
     Behaviour { election_timeout: seconds(20), failover: seconds(25), lag: seconds(8), ..FAST };
@@ -56,6 +59,8 @@ struct State {
     heals: usize,
     serves_from: Option<Instant>,
     is_hung: bool,
+    has_hung_node: bool,
+    was_hung_node_seen: bool,
     /// The faults that began while the cluster did not serve, and no other fault was active.
     begun_unserved: Vec<ScheduledFault>,
     /// Each with whether the cluster was hung.
@@ -97,6 +102,7 @@ impl DrivenSystem for Model {
             state.begun_unserved.push(fault.clone());
         }
         state.is_hung &= fault.kind != Kind::Kill.name();
+        state.has_hung_node &= fault.kind != Kind::Kill.name() && !is_case(&fault.kind);
 
         let is_script = is_case(&fault.kind);
         let length = if is_script { self.behaviour.failover * 2 } else { fault.duration.into() };
@@ -115,6 +121,7 @@ impl DrivenSystem for Model {
         let healed = std::mem::take(&mut state.active);
         state.heals += 1;
         state.is_hung |= self.behaviour.hangs_at == Some(state.heals);
+        state.has_hung_node |= self.behaviour.node_hangs_at == Some(state.heals);
         state.serves_from = Some(Instant::now() + self.behaviour.lag);
 
         let has_script = healed.iter().any(|(.., is_script)| *is_script);
@@ -144,7 +151,10 @@ impl DrivenSystem for Model {
         let mut state = self.state.lock();
         let is_hung = state.is_hung;
         state.examinations.push((after, is_hung));
-        Examined { serves, needs_restart: !serves }
+
+        let sees_hung_node = state.has_hung_node && after != After::Faults;
+        state.was_hung_node_seen |= sees_hung_node;
+        Examined { serves, needs_restart: !serves || sees_hung_node }
     }
 }
 
@@ -287,6 +297,16 @@ async fn hang_is_examined_before_anything_cures_it_and_the_run_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn node_that_hangs_beside_others_is_examined_before_a_step_restarts_it() {
+    for seed in 0..SEEDS {
+        let behaviour = Behaviour { node_hangs_at: Some(1 + seed as usize % 15), ..FAST };
+        let ended = Load::with_cases(behaviour, seed).run().await;
+
+        assert!(ended.state.was_hung_node_seen && !ended.state.has_hung_node, "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn hang_that_no_restart_may_cure_gets_no_fault_and_no_extension() {
     for seed in 0..SEEDS {
         let mut load = Load::with_cases(Behaviour { hangs_at: Some(2), ..FAST }, seed);
@@ -310,10 +330,11 @@ async fn flapping_system_is_examined_and_never_restarted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn healthy_system_is_examined_after_each_scenario_and_only_then() {
+async fn healthy_system_is_examined_after_each_scenario_and_never_for_its_silence() {
     for seed in 0..SEEDS {
         let ended = Load::with_cases(FAST, seed).run().await;
-        let examinations = &ended.state.examinations;
+        let mut examinations = ended.state.examinations.clone();
+        examinations.retain(|(after, _)| *after != After::Recovery);
 
         assert!(examinations.iter().all(|(after, _)| *after == After::Scenario), "seed {seed}");
         assert!(

@@ -29,7 +29,7 @@ pub(in crate::run) trait ExaminedSystem {
     /// `None` also for a node that the run has not started.
     fn process(&self, node: &NodeId) -> Option<Identity>;
 
-    /// Whether the present process of a node has outlived a fault under which it may exit.
+    /// Whether the present process of a node has outlived a fault under which it may exit, and was not seen to get over it.
     fn may_have_exited(&self, node: &NodeId) -> bool;
 
     /// `None` if the run has not tried to change that member. Otherwise whether its last request added it, and succeeded.

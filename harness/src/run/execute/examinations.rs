@@ -64,11 +64,16 @@ impl Run<'_> {
         stalls: &StallDetector,
         after: After,
     ) -> Examined {
+        // The next step of such a load waits for an execution, which shows whether the system works.
+        if after == After::Recovery && self.commands.is_some() {
+            return Examined { serves: true, needs_restart: false };
+        }
+
         let system = ExaminedCluster::new(self, load, stalls, Stage::Load);
         let moment = match after {
             _ if self.commands.is_some() => Moment::BesideCommands,
             After::Faults => Moment::Unserved,
-            After::Scenario => Moment::Early,
+            After::Recovery | After::Scenario => Moment::Early,
         };
         let examination = self.examination(&system, baseline, moment);
 
@@ -77,6 +82,7 @@ impl Run<'_> {
             let serves = examination.serves().await.is_some();
             match after {
                 After::Faults => serves,
+                After::Recovery => examination.hung_nodes(serves).await,
                 After::Scenario if !serves || self.commands.is_some() => examination.nodes(serves).await,
                 After::Scenario => self.with_paused_load(load, examination.nodes(true)).await,
             }
@@ -146,7 +152,7 @@ impl Run<'_> {
 
     /// Whether a node may refuse all work until an examination restarts it.
     pub(super) fn may_need_restart(&self) -> bool {
-        self.cluster.nodes.iter().any(|node| self.cluster.processes.has_outlived_exposure(node))
+        self.cluster.nodes.iter().any(|node| self.cluster.processes.outlived_exposure(node).is_some())
     }
 
     /// The first part of the last examination. The final reads follow at once, to meet nodes that are still behind.

@@ -103,6 +103,27 @@ impl<'a> ExaminedCluster<'a> {
         })
     }
 
+    /// When a node last took part in a success. All writes pass through the only node of a role that the clients depend on.
+    fn last_work_of(&self, node: &NodeId) -> Option<Nanos> {
+        let role = self.cluster.role_of(node);
+        let is_always_used =
+            role.nodes.len() == 1 && (role.serves_clients || self.cluster.roles.is_needed(role));
+        match &self.run.commands {
+            Some(commands) => commands.last_pass().filter(|_| is_always_used),
+            None if is_always_used => self.load.answers.last_write(),
+            None => self.load.answers.last_write_through(node),
+        }
+    }
+
+    /// Whether a node has sent another role an answer since this moment.
+    fn has_answered_other_roles(&self, node: &NodeId, since: Instant) -> bool {
+        let own = &self.cluster.role_of(node).nodes;
+        self.cluster.links.services().into_iter().any(|(link, service)| {
+            let is_from_other_role = link.source.node().is_some_and(|source| !own.contains(source));
+            is_from_other_role && link.destination.node() == Some(node) && service.answer > Some(since)
+        })
+    }
+
     /// The error of a write through a node, if it was a response.
     async fn refusal(&self, node: &NodeId) -> Option<String> {
         let began = Instant::now();
@@ -222,7 +243,13 @@ impl ExaminedSystem for ExaminedCluster<'_> {
     }
 
     fn may_have_exited(&self, node: &NodeId) -> bool {
-        self.cluster.processes.has_outlived_exposure(node)
+        let Some(grace) = self.cluster.processes.outlived_exposure(node) else { return false };
+        let [healed, grace_end] = [grace.start, grace.end].map(|time| self.run.sink.time_of(time));
+
+        // A node that has worked again has got over that fault, once its grace period has ended or another fault has come.
+        let has_later_fault = self.run.sink.activity().last_disturbance() > healed;
+        let has_recovered = |work| work > grace_end || work > healed && has_later_fault;
+        !self.last_work_of(node).is_some_and(has_recovered)
     }
 
     fn was_added_again(&self, node: &NodeId) -> Option<bool> {
@@ -264,10 +291,12 @@ impl ExaminedSystem for ExaminedCluster<'_> {
             return self.refusal(node).await;
         }
 
-        // Another role gets requests only from the nodes that serve.
+        // Another role gets requests only from the nodes that serve. These also answer with an error if it is silent.
         for serving in &self.cluster.serving {
-            if let Some(error) = self.refusal(serving).await {
-                return Some(error);
+            let asked = Instant::now();
+            let error = self.refusal(serving).await;
+            if error.is_some() && self.has_answered_other_roles(node, asked) {
+                return error;
             }
         }
         None
