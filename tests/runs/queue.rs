@@ -113,7 +113,8 @@ mod long {
     #[ignore = "part of `cargo xtask ci`"]
     fn load_is_not_extended_while_nothing_is_served() {
         let dir = store("refuses-after-a-pause");
-        let run = "run store.toml --faults pause --nemesis-interval fixed:1s --time-limit 2s --extend 1h";
+        let run =
+            "run store.toml --faults pause --nemesis-interval fixed:1s --time-limit 2s --extend 1h --rate 2";
 
         assert_has(&dir.run(1, run), &["because no client is served"]);
     }

@@ -21,6 +21,8 @@ const LEAST_FAULTS: usize = 6;
 const ATTEMPTS: usize = 3;
 /// Typed faults that do not fit otherwise keep at least this part of their least length.
 const LEAST_SQUEEZE: f64 = 0.02;
+/// A system may need so many times as long for the remaining kinds as its earlier steps suggest.
+const ESTIMATE_MARGIN: f64 = 1.25;
 /// A search for a step of some kind gives up after so many further rounds.
 const SEARCHED_ROUNDS: usize = 3;
 /// The multiples of this fraction of 2^64 are spread evenly, however many consecutive ones are taken (Fibonacci hashing).
@@ -230,7 +232,7 @@ impl RandomSteps {
                 let own = match step.priority {
                     Priority::Kind if times.has_open_end && !step.has_length => 0.0,
                     Priority::Kind => least_length,
-                    _ => needed,
+                    _ => needed * ESTIMATE_MARGIN,
                 };
                 let is_owed = (adds_kind || self.lacks_faults()) && own <= room;
                 let must_begin = is_typed && !step.has_length || is_first && step.priority == Priority::Kind;
