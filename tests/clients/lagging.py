@@ -26,6 +26,8 @@ def read(key: str) -> object:
     if key == "orders":
         if HABIT == "backlog":
             return values[: reads[key]]
+        if HABIT == "repairs-duplicates":
+            return [*values, *values[reads[key] :]]
         if HABIT == "drops-first":
             return [*values[1:], -reads[key]]
         if reads[key] > 1:

@@ -111,6 +111,24 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
+    fn silence_is_not_excused_because_a_health_check_turns_it_into_an_error() {
+        if !has("disks (FUSE)") {
+            return;
+        }
+
+        let dir = store("silent-after-a-pause");
+        let description = dir.read("store.toml").replace("{here}", "{data}");
+        let status = "[status]\nhealthy = 'http://{ip}:8001/health=1'";
+        dir.write("store.toml", &(description + status));
+
+        dir.write("both.scenario", "inject disk-full at n1; pause n1; resume n1; heal injected");
+        let verdict = dir
+            .judged(RunOutcome::Violation, "run store.toml --faults scenario:both.scenario --time-limit 3s");
+        assert_eq!(verdict.anomalies[0].kind, "not-recovered");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
     fn load_is_not_extended_while_nothing_is_served() {
         let dir = store("refuses-after-a-pause");
         let run =

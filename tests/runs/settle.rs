@@ -29,7 +29,7 @@ const CHECK: &str = r#"
 import json, sys
 events = [json.loads(line) for line in sys.stdin]
 for read in (event for event in events if event["type"] == "ok" and event["f"] == "orders"):
-    if len(set(read["value"])) < len(read["value"]):
+    for _ in range(len(read["value"]) - len(set(read["value"]))):
         print(json.dumps({"violation": "twice", "why": "Twice.", "operations": [read["index"]]}))
     for order in (event for event in events if event["type"] == "ok" and event["f"] == "order"):
         call = next(one for one in reversed(events[:events.index(order)]) if one["process"] == order["process"])
@@ -76,6 +76,11 @@ fn backlog_that_still_shrinks_is_a_doubt_and_a_loss_stays_a_violation() {
     assert_has(&dir.verdict().reason, &["backlog", "--rate"]);
 
     run("drops-first", "--workload orders", Violation, "missing");
+}
+
+#[test]
+fn duplicates_that_become_fewer_are_no_backlog() {
+    run("repairs-duplicates", "--workload orders", Violation, "twice");
 }
 
 #[test]

@@ -1,14 +1,24 @@
 //! What the writes of a load show about a system: when one last succeeded, and whether they get answers at all.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use history::{Declined, Nanos, NodeId};
+use machine::{FaultActivity, FaultPeriod};
 use parking_lot::Mutex;
 use workloads::Completion;
 use workloads::outcome::Exchange;
 
+/// So many different errors are remembered from the time before the faults.
+const MOST_USUAL_ERRORS: usize = 100;
+
 #[derive(Default)]
-pub(crate) struct Answers(Mutex<Last>);
+pub(crate) struct Answers {
+    last: Mutex<Last>,
+    faults: OnceLock<FaultActivity>,
+    /// The [wording] of the errors before the first fault, such as a follower's "not the leader".
+    usual_errors: Mutex<BTreeSet<String>>,
+}
 
 #[derive(Default)]
 struct Last {
@@ -31,10 +41,17 @@ pub(super) struct EndedWrite<'a> {
 }
 
 impl Answers {
+    /// From now until the first fault, errors are taken to be usual, like these refusals of followers.
+    pub(crate) fn learn_usual_errors(&self, faults: &FaultActivity, refusals: &[String]) {
+        self.faults.get_or_init(|| faults.clone());
+        self.usual_errors.lock().extend(refusals.iter().map(|refusal| wording(refusal)));
+    }
+
     pub(super) fn observe(&self, write: &EndedWrite<'_>, completion: &Completion) {
+        self.note_usual_error(completion);
         let failure = Failure::of(completion, write.is_late).filter(|failure| !failure.may_be_rightful);
 
-        let mut last = self.0.lock();
+        let mut last = self.last.lock();
         match failure {
             Some(Failure { error, .. }) => {
                 last.failure =
@@ -51,24 +68,47 @@ impl Answers {
         }
     }
 
+    fn note_usual_error(&self, completion: &Completion) {
+        let (Completion::Fail(error) | Completion::Info(error)) = completion else { return };
+        let period = self.faults.get().map(FaultActivity::period);
+
+        let mut usual = self.usual_errors.lock();
+        if matches!(period, Some(FaultPeriod::BeforeFaults)) && usual.len() < MOST_USUAL_ERRORS {
+            usual.insert(wording(error));
+        }
+    }
+
+    /// Whether the system gave this error before any fault, so that it is no sign of one.
+    pub(crate) fn is_usual(&self, error: &str) -> bool {
+        self.usual_errors.lock().contains(&wording(error))
+    }
+
     pub(crate) fn last_write(&self) -> Option<Nanos> {
-        self.0.lock().successes.values().max().copied()
+        self.last.lock().successes.values().max().copied()
     }
 
     pub(crate) fn last_write_through(&self, node: &NodeId) -> Option<Nanos> {
-        self.0.lock().successes.get(node).copied()
+        self.last.lock().successes.get(node).copied()
     }
 
     pub(crate) fn has_answer(&self, since: Nanos) -> bool {
-        self.0.lock().answer > Some(since)
+        self.last.lock().answer > Some(since)
     }
 
     /// The function and the error of the last write, if writes were sent after a time and none was answered.
     pub(crate) fn failure(&self, since: Nanos) -> Option<(String, String)> {
-        let last = self.0.lock();
+        let last = self.last.lock();
         let (began, function, error) = last.failure.clone()?;
         (began > since && last.answer <= Some(since)).then_some((function, error))
     }
+}
+
+/// The first line of an error without the numbers that follow its status, which may name a leader or a key.
+fn wording(error: &str) -> String {
+    let line = error.lines().next().unwrap_or_default();
+    let (status, message) =
+        line.split_at(line.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(line.len()));
+    status.to_owned() + &message.replace(|letter: char| letter.is_ascii_digit(), "")
 }
 
 /// The error of an operation.
@@ -98,6 +138,18 @@ impl Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn usual_error_may_name_another_leader_but_has_the_same_status() {
+        let answers = Answers::default();
+        answers.learn_usual_errors(&FaultActivity::default(), &["421: follower".to_owned()]);
+        answers.note_usual_error(&Completion::Fail("503: the leader is n1".to_owned()));
+
+        assert!(answers.is_usual("421: follower"));
+        assert!(answers.is_usual("503: the leader is n2"));
+        assert!(!answers.is_usual("500: the leader is n1"));
+        assert!(!answers.is_usual("503: the disk is full"));
+    }
 
     #[test]
     fn only_a_prompt_and_definite_refusal_may_be_rightful() {

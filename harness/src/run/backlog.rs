@@ -3,13 +3,13 @@
 //! While the early reads of `settle` change, the check is tried as if the last of them were final. If it fails, the time is
 //! given again. At the limit only complaints that have become fewer are in doubt: lost work does not shrink.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checker::Budget;
 use history::{History, Nanos, Operation, Outcome};
 use workloads::Workload;
 
-/// The number of anomalies of each kind.
+/// The number of complaints of each kind.
 pub(super) type Complaints = BTreeMap<String, usize>;
 
 /// What the check would say after the reads so far. Empty also if no read has changed since `period`. The early reads began
@@ -26,9 +26,16 @@ pub(super) fn complaints(
     // What cannot be checked needs no more time.
     let findings = workload.check(&tried, &Budget::default()).unwrap_or_default();
     for anomaly in findings.into_iter().flat_map(|finding| finding.anomalies) {
-        *complaints.entry(anomaly.kind).or_default() += 1;
+        let count = complaints.entry(anomaly.kind).or_default();
+        *count = count.saturating_add(weight(&anomaly.explanation));
     }
     complaints
+}
+
+/// A check may sum its complaints up, as in "197 jobs were not done".
+fn weight(explanation: &str) -> usize {
+    let first_word = explanation.split_whitespace().next().unwrap_or_default();
+    first_word.replace(',', "").parse().unwrap_or(1).max(1)
 }
 
 /// The kinds of which there are fewer than before.
@@ -37,23 +44,24 @@ pub(super) fn fewer(before: &Complaints, now: &Complaints) -> Vec<String> {
     now.iter().filter(has_shrunk).map(|(kind, _)| kind.clone()).collect()
 }
 
-/// The history with only the last of equal early reads, as final ones. `None` if no result has changed since `period`.
+/// The history with the last of equal early reads as final ones. `None` if no result has changed since `period`.
+///
+/// The earlier reads stay, so that a complaint which they prove, such as a duplicate, cannot become fewer.
 fn as_final(history: History, start: Nanos, period: Nanos) -> Option<History> {
-    let (early, mut operations): (Vec<_>, Vec<_>) =
-        history.operations.iter().partition(|operation| operation.call >= start);
+    let early = history.operations.iter().filter(|operation| operation.call >= start);
 
     let mut last: BTreeMap<_, Operation> = BTreeMap::new();
     let mut has_changed = false;
-    for read in early.into_iter().filter(|read| read.outcome == Outcome::Ok) {
+    for read in early.filter(|read| read.outcome == Outcome::Ok) {
         let request = (read.node.clone(), read.f.clone(), read.key.clone(), read.input.to_string());
         has_changed |=
             read.call >= period && last.get(&request).is_some_and(|before| before.output != read.output);
         last.insert(request, read);
     }
 
-    let reads: BTreeMap<u64, Operation> = last.into_values().map(|read| (read.index, read)).collect();
-    operations.extend(reads.into_values().map(|read| Operation { is_final: true, ..read }));
-    has_changed.then(|| History { operations: operations.into_iter().collect(), ..history })
+    let finals: BTreeSet<u64> = last.into_values().map(|read| read.index).collect();
+    let marked = |one: Operation| Operation { is_final: one.is_final || finals.contains(&one.index), ..one };
+    has_changed.then(|| History { operations: history.operations.iter().map(marked).collect(), ..history })
 }
 
 #[cfg(test)]
@@ -84,10 +92,16 @@ mod tests {
             Some(Vec::from_iter(history.operations.iter().map(|one| (one.index, one.is_final))))
         };
 
-        assert_eq!(tried(&[1, 2, 2], 10), Some(vec![(0, false), (3, true)]));
+        assert_eq!(tried(&[1, 2, 2], 10), Some(vec![(0, false), (1, false), (2, false), (3, true)]));
         assert_eq!(tried(&[1, 1, 1], 10), None);
         assert_eq!(tried(&[1, 2, 2, 2], 30), None, "the change is older than this period");
         assert!(tried(&[1, 1, 2, 2], 30).is_some(), "the change is between two periods");
+    }
+
+    #[test]
+    fn complaint_that_begins_with_a_number_stands_for_so_many() {
+        let texts = ["1,197 jobs were not done.", "Job 197 was not done.", "0 of 5 are done.", ""];
+        assert_eq!(texts.map(weight), [1197, 1, 1, 1]);
     }
 
     #[test]

@@ -171,6 +171,7 @@ impl Run<'_> {
         let filled = self.fill().await?;
         let reach = Reach::observe(&self.cluster, self.plan);
         let load = Load::with_first_process(filled.next_process, self.plan, &self.cluster, self.recorder);
+        load.answers.learn_usual_errors(self.sink.activity(), &baseline.refusals);
 
         if !baseline.refusals.is_empty() {
             load.kept.lock().set_only_leader_serves();

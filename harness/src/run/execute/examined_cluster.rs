@@ -28,6 +28,11 @@ use crate::run::examination::{
 use crate::run::own_recovery;
 use crate::store::Record;
 
+/// A health check that fails later than this may have waited for the node in vain, as `curl -m 1` does.
+const PROMPT_HEALTH: Duration = Duration::from_millis(500);
+/// A busy machine can delay a command, so the quickest of these attempts counts.
+const HEALTH_ATTEMPTS: usize = 3;
+
 /// Where the run is.
 #[derive(Clone, Copy)]
 pub(super) enum Stage<'a> {
@@ -124,12 +129,28 @@ impl<'a> ExaminedCluster<'a> {
         })
     }
 
-    /// The error of a write through a node, if it was a response.
+    /// The error of a node's health check, if it was a response. Its text does not show that, so its duration has to.
+    async fn health_error(&self, node: &NodeId) -> Option<String> {
+        let prompt = PROMPT_HEALTH.min(self.cluster.target.request_timeout());
+        for _ in 0..HEALTH_ATTEMPTS {
+            let began = Instant::now();
+            let Err(RequestError::Refused(error)) = self.health(node).await? else { return None };
+            if began.elapsed() < prompt {
+                return Some(error);
+            }
+        }
+        None
+    }
+
+    /// The error of a write through a node, if it was a response that the system did not give before the faults.
     async fn refusal(&self, node: &NodeId) -> Option<String> {
         let began = Instant::now();
         let failure = self.cluster.write_through(node).await.err()?;
         let is_late = began.elapsed() >= self.cluster.target.request_timeout();
-        (!failure.is_silence && !is_late).then(|| failure.first_line())
+
+        let error = failure.first_line();
+        let is_usual = self.load.answers.is_usual(error.strip_prefix(&format!("{node}: ")).unwrap_or(&error));
+        (!failure.is_silence && !is_late && !is_usual).then_some(error)
     }
 
     /// A request of shakedown would take a number that a worker is about to use.
@@ -284,7 +305,7 @@ impl ExaminedSystem for ExaminedCluster<'_> {
     }
 
     async fn error_of(&self, node: &NodeId) -> Option<String> {
-        if let Some(Err(RequestError::Refused(error))) = self.health(node).await {
+        if let Some(error) = self.health_error(node).await {
             return Some(error);
         }
         if self.cluster.serving.contains(node) {
