@@ -16,6 +16,7 @@ from threading import Event
 IP, INDEX, FOLDER, HABIT = sys.argv[1:]
 reads: Counter[str] = Counter()
 was_paused = Event()
+had_disk_error = Event()
 
 
 def read(key: str) -> object:
@@ -44,6 +45,15 @@ def read(key: str) -> object:
     return values[-1] if values and not (is_hidden and is_affected) else None
 
 
+def write(key: str, value: str) -> None:
+    try:
+        with Path(FOLDER, key).open("a") as file:
+            file.write(f"{value}\n")
+    except OSError:
+        had_disk_error.set()
+        raise
+
+
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     wbufsize = -1
@@ -54,13 +64,12 @@ class Handler(BaseHTTPRequestHandler):
             self.respond(421, "not the leader")
         elif HABIT == "refuses-after-a-pause" and was_paused.is_set():
             self.respond(421, "waiting for a lock")
-        elif HABIT == "silent-after-a-pause" and was_paused.is_set():
+        elif HABIT == "silent-after-a-disk-error" and had_disk_error.is_set():
             Event().wait()
         elif HABIT == "proxy":
             self.forward()
         elif value:
-            with Path(FOLDER, key).open("a") as file:
-                file.write(f"{value}\n")
+            write(key, value)
             self.respond(200, True)
         else:
             result = read(key)

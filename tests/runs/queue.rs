@@ -95,16 +95,18 @@ mod long {
 
         let dir = store("correct");
         let roles = "
-            role.db.command = ['python3', 'lagging.py', '{ip}', '1', '{data}', 'silent-after-a-pause']
+            clients = 'api'
+            role.db.port = 8001
+            role.db.command = ['python3', 'lagging.py', '{ip}', '1', '{data}', 'silent-after-a-disk-error']
+            role.api.port = 8001
             role.api.command = ['python3', 'lagging.py', '{ip}', '1', '{db.ip}', 'proxy']
             role.api.after = ['db']";
-        dir.write("store.toml", &(roles.to_owned() + DESCRIPTION));
+        let shared = DESCRIPTION.replace("nodes = 1", "").replace("port = 8001", "");
+        dir.write("store.toml", &(roles.to_owned() + &shared));
 
-        // The pause comes at once, so the excuse of the full disk still holds.
-        let script = "inject disk-full at db1; pause db1; resume db1; heal injected";
-        dir.write("both.scenario", script);
+        dir.write("disk.scenario", "inject disk-error at db1; sleep 2 units; heal injected");
         let verdict = dir
-            .judged(RunOutcome::Violation, "run store.toml --faults scenario:both.scenario --time-limit 3s");
+            .judged(RunOutcome::Violation, "run store.toml --faults scenario:disk.scenario --time-limit 3s");
         assert_eq!(verdict.anomalies[0].kind, "not-recovered");
         assert!(!verdict.reason.contains("needed a restart"), "{}", verdict.reason);
     }
@@ -116,14 +118,14 @@ mod long {
             return;
         }
 
-        let dir = store("silent-after-a-pause");
+        let dir = store("silent-after-a-disk-error");
         let description = dir.read("store.toml").replace("{here}", "{data}");
         let status = "[status]\nhealthy = 'http://{ip}:8001/health=1'";
         dir.write("store.toml", &(description + status));
 
-        dir.write("both.scenario", "inject disk-full at n1; pause n1; resume n1; heal injected");
+        dir.write("disk.scenario", "inject disk-error at n1; sleep 2 units; heal injected");
         let verdict = dir
-            .judged(RunOutcome::Violation, "run store.toml --faults scenario:both.scenario --time-limit 3s");
+            .judged(RunOutcome::Violation, "run store.toml --faults scenario:disk.scenario --time-limit 3s");
         assert_eq!(verdict.anomalies[0].kind, "not-recovered");
     }
 

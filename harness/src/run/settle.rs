@@ -2,7 +2,7 @@
 //!
 //! The system is read during that time, so that waiting hides no wrong or duplicate effect. These *early reads*
 //! are recorded without the mark `final`. The whole time is used, whatever they return: a duplicate may come last.
-//! A system with a [backlog](super::backlog) gets the time several times.
+//! A system with a [backlog] gets the time several times.
 
 use std::path::Path;
 use std::sync::Arc;
