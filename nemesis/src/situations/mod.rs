@@ -135,10 +135,20 @@ impl Situation {
     /// # Errors
     /// Why there is none in the [`role`].
     pub fn cases(&self, faults: &[Nemesis], setting: &Setting) -> Cases {
+        let roles = &setting.roles;
+        let first = role(setting);
+
+        // A cluster that stores nothing is not restarted, so the roles that keep its data have the recoveries.
+        let is_stateless_cluster = roles.is_dependent(first) && setting.reports_leader(first);
+        let stores = roles
+            .needed_by(first)
+            .into_iter()
+            .filter(|role| is_stateless_cluster && role.keeps_data && !role.is_spared);
+
         // A single server in front of a cluster has its maintenance too.
-        self.cases_in(role(setting), faults, setting).or_else(|obstacle| {
-            let main = setting.roles.main().ok_or(obstacle)?;
-            self.cases_in(main, faults, setting).map_err(|_| obstacle)
+        let mut others = roles.main().into_iter().chain(stores);
+        self.cases_in(first, faults, setting).or_else(|obstacle| {
+            others.find_map(|other| self.cases_in(other, faults, setting).ok()).ok_or(obstacle)
         })
     }
 
