@@ -60,7 +60,9 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         key, _, value = self.path[1:].partition("=")
-        if HABIT.startswith("leader") and INDEX != "1":
+        if key == "watchdog":
+            self.respond(503 if had_disk_error.is_set() else 200, "")
+        elif HABIT.startswith("leader") and INDEX != "1":
             self.respond(421, "not the leader")
         elif HABIT == "refuses-after-a-pause" and was_paused.is_set():
             self.respond(421, "waiting for a lock")

@@ -120,7 +120,7 @@ mod long {
 
         let dir = store("silent-after-a-disk-error");
         let description = dir.read("store.toml").replace("{here}", "{data}");
-        let status = "[status]\nhealthy = 'http://{ip}:8001/health=1'";
+        let status = "[status]\nhealthy = 'http://{ip}:8001/watchdog'";
         dir.write("store.toml", &(description + status));
 
         dir.write("disk.scenario", "inject disk-error at n1; sleep 2 units; heal injected");

@@ -20,7 +20,7 @@ mod wait;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::{join_all, join3, join4};
+use futures_util::future::{join, join_all, join4};
 use history::{Caveat, NodeId};
 use machine::procfs::Identity;
 use parking_lot::Mutex;
@@ -158,10 +158,10 @@ impl<S: ExaminedSystem> Examination<'_, S> {
         serves
     }
 
-    /// Asks only what needs neither a pause of the load nor a wait for the replicas. Returns whether the system serves afterwards.
+    /// Asks only what needs no pause of the load. Returns whether the system serves afterwards.
     pub(super) async fn hung_nodes(&self, serves: bool) -> bool {
         if serves {
-            Box::pin(join3(self.responses(), self.health(), self.members())).await;
+            Box::pin(join(self.responses(), self.members())).await;
         }
         if self.restart_excused().await { self.serves().await.is_some() } else { serves }
     }

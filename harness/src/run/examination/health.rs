@@ -72,11 +72,22 @@ impl<S: ExaminedSystem> Examination<'_, S> {
         roles
     }
 
-    pub(super) async fn health(&self) {
+    fn asked_for_health(&self) -> impl Iterator<Item = (&CheckedRole, &NodeId)> {
         let nodes =
             self.first.healthy.iter().flat_map(|role| role.passed.iter().map(move |node| (role, node)));
-        let asked = nodes.filter(|(_, node)| self.is_asked(Question::Healthy, node));
-        join_all(asked.map(|(role, node)| self.until_healthy(role, node))).await;
+        nodes.filter(|(_, node)| self.is_asked(Question::Healthy, node))
+    }
+
+    pub(super) async fn health(&self) {
+        let asked = Vec::from_iter(self.asked_for_health());
+        join_all(asked.into_iter().map(|(role, node)| self.until_healthy(role, node))).await;
+    }
+
+    /// Asks once, and records nothing.
+    pub(in crate::run) async fn all_are_healthy(&self) -> bool {
+        let asked = Vec::from_iter(self.asked_for_health());
+        let errors = join_all(asked.into_iter().map(|(role, node)| self.why_unhealthy(role, node))).await;
+        errors.iter().all(Option::is_none)
     }
 
     async fn until_healthy(&self, role: &CheckedRole, node: &NodeId) {

@@ -82,9 +82,14 @@ impl Run<'_> {
             let serves = examination.serves().await.is_some();
             match after {
                 After::Faults => serves,
-                After::Recovery => examination.hung_nodes(serves).await,
+                // A health check may fail because of the load, so only a failure without it counts.
+                After::Recovery if !serves || examination.all_are_healthy().await => {
+                    examination.hung_nodes(serves).await
+                }
                 After::Scenario if !serves || self.commands.is_some() => examination.nodes(serves).await,
-                After::Scenario => self.with_paused_load(load, examination.nodes(true)).await,
+                After::Recovery | After::Scenario => {
+                    self.with_paused_load(load, examination.nodes(true)).await
+                }
             }
         };
         let serves = tokio::select! {

@@ -33,6 +33,9 @@ const PROMPT_HEALTH: Duration = Duration::from_millis(500);
 /// A busy machine can delay a command, so the quickest of these attempts counts.
 const HEALTH_ATTEMPTS: usize = 3;
 
+/// A request got no response.
+struct Silence;
+
 /// Where the run is.
 #[derive(Clone, Copy)]
 pub(super) enum Stage<'a> {
@@ -142,15 +145,17 @@ impl<'a> ExaminedCluster<'a> {
         None
     }
 
-    /// The error of a write through a node, if it was a response that the system did not give before the faults.
-    async fn refusal(&self, node: &NodeId) -> Option<String> {
+    /// The error of a write through a node, if it was one that the system did not give before the faults.
+    async fn refusal(&self, node: &NodeId) -> Result<Option<String>, Silence> {
         let began = Instant::now();
-        let failure = self.cluster.write_through(node).await.err()?;
-        let is_late = began.elapsed() >= self.cluster.target.request_timeout();
+        let Err(failure) = self.cluster.write_through(node).await else { return Ok(None) };
+        if failure.is_silence || began.elapsed() >= self.cluster.target.request_timeout() {
+            return Err(Silence);
+        }
 
         let error = failure.first_line();
         let is_usual = self.load.answers.is_usual(error.strip_prefix(&format!("{node}: ")).unwrap_or(&error));
-        (!failure.is_silence && !is_late && !is_usual).then_some(error)
+        Ok((!is_usual).then_some(error))
     }
 
     /// A request of shakedown would take a number that a worker is about to use.
@@ -305,17 +310,19 @@ impl ExaminedSystem for ExaminedCluster<'_> {
     }
 
     async fn error_of(&self, node: &NodeId) -> Option<String> {
-        if let Some(error) = self.health_error(node).await {
-            return Some(error);
-        }
-        if self.cluster.serving.contains(node) {
-            return self.refusal(node).await;
+        // A node that leaves its clients waiting hangs, also if its health check says so.
+        let serves_clients = self.cluster.serving.contains(node);
+        let refusal = if serves_clients { self.refusal(node).await.ok()? } else { None };
+
+        let error = self.health_error(node).await.or(refusal);
+        if error.is_some() || serves_clients {
+            return error;
         }
 
         // Another role gets requests only from the nodes that serve. These also answer with an error if it is silent.
         for serving in &self.cluster.serving {
             let asked = Instant::now();
-            let error = self.refusal(serving).await;
+            let error = self.refusal(serving).await.ok().flatten();
             if error.is_some() && self.has_answered_other_roles(node, asked) {
                 return error;
             }
