@@ -80,10 +80,9 @@ fn report_lists_only_the_exceptions_that_faults_have_brought_out() {
         &dir.read("store.toml").replacen("\"python3\", ", "'sh', 'start.sh', '{name}', 'python3', ", 1),
     );
 
-    dir.run(
-        0,
-        "run store.toml --workload register --faults kill --rate 100 --time-limit 3s --extend 60s --seed 1",
-    );
+    // The store serves nothing without n1, so kills of that node would leave the run without coverage.
+    let options = "--workload register --rate 100 --time-limit 3s --extend 60s --seed 1";
+    dir.bash(0, &format!("$0 run store.toml --faults 'kill n2' {options}"));
     let page = dir.read("store/latest/report.html");
     let (_, listed) = page.split_once("Exceptions after faults").unwrap();
     let (listed, _) = listed.split_once("</table>").unwrap();
