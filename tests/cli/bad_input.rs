@@ -107,7 +107,7 @@ fn torn_compressed_history_is_checked() {
 fn full_disk_ends_the_run_and_keeps_the_recorded_history() {
     let dir = Folder::new();
     // A file size limit simulates a full disk: it needs no privileges and affects the history first.
-    let run = "run --nodes 1 --workload set --nemesis none --time-limit 120s --rate 4000";
+    let run = "run --nodes 1 --workload set --faults none --time-limit 120s --rate 4000";
     let text = dir.bash(5, &format!(r#"trap '' XFSZ; ulimit -f 3000; exec "$0" {run}"#));
     assert_has(&text, &["cannot record to", "--out"]);
     let run = std::fs::read_dir(dir.join("store")).unwrap().next().unwrap().unwrap().path();

@@ -98,7 +98,7 @@ fn run_with_fail_fast_ends_at_the_first_violation() {
     let dir = Folder::new();
     // Local reads are sometimes stale even without faults.
     let load =
-        "--nodes 3 --workload register --read-consistency local --nemesis none --time-limit 10m --seed 1";
+        "--nodes 3 --workload register --read-consistency local --faults none --time-limit 10m --seed 1";
     dir.run(0, &format!("run {load} --fail-fast --expect violation"));
     assert_eq!(dir.verdict().outcome, RunOutcome::Violation);
     let events = dir.events();

@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use crate::common::{Folder, Running, signal, wait_for};
 
 fn start(dir: &Folder, more: &str) -> Running {
-    Running(dir.command(&format!("run --nodes 1 --nemesis none --time-limit 10m {more}")).spawn().unwrap())
+    Running(dir.command(&format!("run --nodes 1 --faults none --time-limit 10m {more}")).spawn().unwrap())
 }
 
 /// Interrupts a run, and waits for its exit code.

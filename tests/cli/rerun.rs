@@ -25,7 +25,7 @@ fn upgrade_build_of_a_run_with_upgrades_is_replaced() {
     dir.run(5, "run --nodes 3 --time-limit 9s --binary ./server");
     assert_has(&rerun(2, "./newer"), &["no fault `upgrade`"]);
 
-    dir.run(5, "run --nodes 3 --time-limit 9s --binary ./server --nemesis upgrade --upgrade-to ./newer");
+    dir.run(5, "run --nodes 3 --time-limit 9s --binary ./server --faults upgrade --upgrade-to ./newer");
     std::fs::remove_file(dir.join("newer")).unwrap();
     assert_has(&rerun(2, "/no/such/build"), &["/no/such/build"]);
     rerun(5, "./server");
@@ -34,7 +34,7 @@ fn upgrade_build_of_a_run_with_upgrades_is_replaced() {
 #[test]
 fn search_says_when_it_tried_nothing_smaller() {
     let dir = Folder::in_memory();
-    let load = "--nodes 1 --nemesis none --time-limit 10m --fail-fast";
+    let load = "--nodes 1 --faults none --time-limit 10m --fail-fast";
     let lies = "--node-arg=--lie=lost-update --node-arg=--one-in=20";
     dir.run(1, &format!("run liar --workload counter {load} {lies}"));
 
@@ -49,7 +49,7 @@ fn search_says_when_it_tried_nothing_smaller() {
 #[test]
 fn attempt_of_a_search_ends_at_the_sought_kind_and_at_no_other() {
     let dir = Folder::in_memory();
-    let load = "--nodes 1 --nemesis none --time-limit 10m --fail-fast";
+    let load = "--nodes 1 --faults none --time-limit 10m --fail-fast";
     let lies = "--node-arg=--lie=lost-update --node-arg=--one-in=20";
     dir.run(1, &format!("run liar --workload counter {load} {lies}"));
     let events_of_first_attempt = |text: &str| {
@@ -79,7 +79,7 @@ fn described(dir: &Folder, lines: &[&str]) {
     }
 }
 
-const SHORT: &str = "run kv.toml --nodes 1 --nemesis none --net links --time-limit 1s";
+const SHORT: &str = "run kv.toml --nodes 1 --faults none --net links --time-limit 1s";
 
 #[test]
 fn files_behind_placeholders_are_kept() {
@@ -127,7 +127,7 @@ fn simulated_disk_has_the_files_of_the_description() {
     }
     let dir = Folder::new();
     described(&dir, &["command = ['sh', '{data}/start']", "files.'data/start' = 'old'"]);
-    dir.run(5, "run kv.toml --nodes 1 --net links --nemesis power");
+    dir.run(5, "run kv.toml --nodes 1 --net links --faults power");
     assert_has(&dir.read("store/latest/nodes/n1/stderr.log"), &["old started"]);
 }
 
@@ -140,7 +140,7 @@ fn run_from_an_artifact_is_repeated_without_its_modes_and_asks_for_a_missing_ser
         &[&["name = 'kv'", "nodes = 1", "port = 7000", "command = ['./server']"][..], &table].concat(),
     );
     dir.save("server", EXITS);
-    dir.run(5, "run kv.toml --nemesis none --net links");
+    dir.run(5, "run kv.toml --faults none --net links");
     dir.bash(
         0,
         "cp -rL store/latest artifact && chmod a-x artifact/target/server && mv server built && rm kv.toml",

@@ -62,7 +62,7 @@ ThreadingHTTPServer((sys.argv[1], 8001), Handler).serve_forever()
 fn run(dir: &Folder, preparation: &str) -> Output {
     dir.save("kv.toml", &[DESCRIPTION]);
     dir.save("server.py", &[&SERVER.replace("PREPARATION", preparation)]);
-    let line = "run ./kv.toml --nemesis none --net links --time-limit 1s --rate 200 --extend 60s";
+    let line = "run ./kv.toml --faults none --net links --time-limit 1s --rate 200 --extend 60s";
     dir.command(line).env("KV_TOKEN", TOKEN).output().unwrap()
 }
 
@@ -117,7 +117,7 @@ fn run_can_be_repeated_if_a_variable_is_part_of_its_names() {
     dir.write("staging.toml", &DESCRIPTION.replace("\"kv\"", "'mykv'"));
     dir.write("server.py", &SERVER.replace("PREPARATION", ""));
     for word in ["staging", "server", "mykv"] {
-        let run = "$0 run staging.toml --nemesis none --net links --time-limit 500ms --rate 100 --extend 60s";
+        let run = "$0 run staging.toml --faults none --net links --time-limit 500ms --rate 100 --extend 60s";
         dir.bash(0, &format!("export KV_TOKEN={word}; {run} && $0 rerun store/latest"));
         assert!(dir.latest().dir.ends_with(dir.verdict().run_id), "{word}");
     }
@@ -139,7 +139,7 @@ fn logs_and_trace_of_a_killed_run_have_no_secrets() {
     dir.write("kv.toml", &format!("logs = ['{{dir}}/own.log']{DESCRIPTION}"));
     dir.write("server.py", &SERVER.replace("PREPARATION", "open('own.log', 'w').close()"));
     let with_token = |line: &str| said(&dir.command(line).env("KV_TOKEN", TOKEN).output().unwrap());
-    with_token("run ./kv.toml --nemesis none --net links --time-limit 500ms --rate 20 --extend 0");
+    with_token("run ./kv.toml --faults none --net links --time-limit 500ms --rate 20 --extend 0");
 
     fs::remove_file(dir.latest().verdict()).unwrap();
     fs::rename(dir.latest().dir, dir.join("run.partial")).unwrap();

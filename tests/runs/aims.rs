@@ -81,7 +81,7 @@ fn fault_hits_only_its_node_and_one_that_hits_nothing_is_not_valid() {
 #[test]
 fn scenario_names_roles_and_nodes() {
     let dir = system("once", &[]);
-    let run = format!("{RUN} --time-limit 3s --nemesis scenario:./a");
+    let run = format!("{RUN} --time-limit 3s --faults scenario:./a");
     dir.write("a", "pause n1\ncut front -> db");
     assert_has(&dir.run(2, &run), &["./a:2: `cut front -> db`: `db` is not a role or a node"]);
 

@@ -47,7 +47,7 @@ fn failure_after_a_restart_ends_the_run_and_stays_text() {
     );
     dir.write("files.toml", &(dir.read("files.toml") + "env = { TOKEN = \"{env.TOKEN}\" }\n"));
 
-    let run = "run files.toml --nemesis kill --nemesis-interval fixed:500ms --time-limit 5m --fail-fast";
+    let run = "run files.toml --faults kill --nemesis-interval fixed:500ms --time-limit 5m --fail-fast";
     let text = dir.bash(0, &format!("TOKEN=s3cret-42 $0 {run} --expect violation:assertion-failed"));
     let reason = dir.verdict().reason;
     assert_has(&reason, &["failed in node n1 (node.sh:7)", "token [removed]", "`kill` of n1"]);

@@ -145,7 +145,7 @@ fn run_without_a_successful_write_shows_the_error_of_the_client() {
     let dir = Folder::in_memory();
     dir.write("refusing.py", REFUSING);
     let description = refusing("start_timeout = '2s'\n[settings.strict]\nabout = 'nothing else'");
-    let text = ended(5, &output_of(&dir, "run system.toml --nemesis none --setting strict", &description));
+    let text = ended(5, &output_of(&dir, "run system.toml --faults none --setting strict", &description));
     assert_has(&text, &["through n1: 503: ", "→ PUT /kv/shakedown 1", "no quorum"]);
     assert_has(&text, &["shakedown try system.toml --setting strict"]);
 }
@@ -193,7 +193,7 @@ fn responses_of_followers_are_shown_and_leader_changes_are_followed() {
 fn ambiguous_responses_are_quoted_and_prove_no_violation() {
     let dir = Folder::in_memory();
     dir.write("system.toml", &leader_only("1", AMBIGUOUS));
-    dir.run(0, "run system.toml --nemesis none --time-limit 1s --rate 100");
+    dir.run(0, "run system.toml --faults none --time-limit 1s --rate 100");
 
     assert_has(&dir.verdict().reason, &["to `read` matched both", "`307 not the leader; found: false`"]);
 }
@@ -227,7 +227,7 @@ fn daemon_and_wrong_address_are_explained() {
 fn functions_that_the_description_lacks_are_named_in_new_runs_only() {
     let dir = Folder::in_memory();
     dir.write("system.toml", &leader_only("100000", AMBIGUOUS));
-    dir.run(0, "run system.toml --nodes 1 --nemesis none --time-limit 1s --rate 100");
+    dir.run(0, "run system.toml --nodes 1 --faults none --time-limit 1s --rate 100");
     assert_has(&dir.verdict().reason, &["not tested: `cas`, `create`, `delete`."]);
 
     dir.edit_run(|run| _ = run.as_object_mut().unwrap().remove("evidence").unwrap());

@@ -14,12 +14,12 @@ fn assert_valid(dir: &Folder, options: &str) {
 
 #[test]
 fn raft_is_valid_under_clock_faults() {
-    assert_valid(&Folder::in_memory(), "raft --nodes 3 --nemesis clock,kill");
+    assert_valid(&Folder::in_memory(), "raft --nodes 3 --faults clock,kill");
 }
 
 #[test]
 fn raft_is_valid_under_faults_of_the_monotonic_clock() {
-    assert_valid(&Folder::in_memory(), "raft --nodes 3 --nemesis clock-monotonic");
+    assert_valid(&Folder::in_memory(), "raft --nodes 3 --faults clock-monotonic");
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn clock_faults_reach_a_server_behind_a_launch_script() {
     let dir = Folder::in_memory();
     let text = format!("#!/bin/sh\numask 022\ntrue $(date)\nexec nice -n 1 {SHAKEDOWN} \"$@\"\n");
     dir.write("launch.sh", &text);
-    assert_valid(&dir, "raft --nodes 1 --nemesis clock,pause --binary ./launch.sh");
+    assert_valid(&dir, "raft --nodes 1 --faults clock,pause --binary ./launch.sh");
 }
 
 mod long {
@@ -39,6 +39,6 @@ mod long {
         if !has_server("etcd", "etcd-server") {
             return;
         }
-        assert_valid(&Folder::in_memory(), "etcd --nodes 3 --nemesis clock");
+        assert_valid(&Folder::in_memory(), "etcd --nodes 3 --faults clock");
     }
 }

@@ -38,8 +38,8 @@ count=$(./ask count) && expected=$(wc -l < "$SHAKEDOWN_STATE/acknowledged")
 "#;
 
 const SWITCH: &str = "network namespaces (switch)";
-const KILLS: &str = "--time-limit 2s --nemesis kill --seed 1";
-const NO_FAULTS: &str = "--time-limit 500ms --nemesis none";
+const KILLS: &str = "--time-limit 2s --faults kill --seed 1";
+const NO_FAULTS: &str = "--time-limit 500ms --faults none";
 
 /// A folder with the system, these further keys, and the scripts.
 fn system(keys: &str) -> Folder {
@@ -148,7 +148,7 @@ fn command_that_hangs_is_killed_with_its_children_and_is_no_success() {
 fn faults_that_meet_no_working_command_test_nothing() {
     let dir = with_script("", "expects_faults = true");
     dir.write("script", "#!/bin/bash\nexec 3<>/dev/tcp/${SHAKEDOWN_ADDRESSES/://} && sleep 3");
-    let line = "run counter.toml --time-limit 2s --extend 0 --nemesis pause --seed 1";
+    let line = "run counter.toml --time-limit 2s --extend 0 --faults pause --seed 1";
     assert_has(&dir.judged(RunOutcome::Unknown, line).reason, &["no fault with an effect"]);
 }
 
@@ -156,7 +156,7 @@ fn faults_that_meet_no_working_command_test_nothing() {
 fn faults_of_clients_reach_commands() {
     let dir = system("");
     for net in ["links"].into_iter().chain(has(SWITCH).then_some("switch")) {
-        let faults = "--nemesis 'partition clients <-> n1'";
+        let faults = "--faults 'partition clients <-> n1'";
         let test = "--test 'timeout 0.3 ./ask add' --expects-faults --inconclusive 124";
         dir.bash(
             0,
@@ -205,7 +205,7 @@ fn command_inside_a_node_has_its_disk_and_ends_with_it() {
         final = ["sh", "-c", "[ $(cat {data}/log | wc -l) -ge $(wc -l < {state}/acknowledged) ]"]
     "#;
     dir.write("library.toml", description);
-    let line = "run library.toml --nemesis power,kill,pause --time-limit 4s --seed 1";
+    let line = "run library.toml --faults power,kill,pause --time-limit 4s --seed 1";
 
     dir.judged(RunOutcome::Valid, line);
     let cut = executions(&dir).into_iter().find(|execution| execution.outcome == Outcome::Info).unwrap();
@@ -220,7 +220,7 @@ fn scenarios_run_beside_commands() {
     let dir = Folder::in_memory();
     dir.write("ask", ASK);
     dir.write("own.scenario", "wait leader as L\nwrite keys at L\nkill L\nstart L\nask L\n");
-    let test = "--test './ask x; true' --nemesis scenario:own.scenario";
+    let test = "--test './ask x; true' --faults scenario:own.scenario";
     dir.bash(0, &format!("$0 run --nodes 3 {test} --time-limit 4s --extend 60s --rate 5 --seed 1"));
     assert!(executions(&dir).iter().all(|execution| execution.f == "run"));
 }

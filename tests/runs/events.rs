@@ -10,7 +10,7 @@ use crate::common::Folder;
 #[test]
 fn elections_and_returns_of_raft_are_seen_on_the_links() {
     let dir = Folder::in_memory();
-    dir.run(0, "run --nodes 3 --workload register --nemesis kill --time-limit 2s --seed 1");
+    dir.run(0, "run --nodes 3 --workload register --faults kill --time-limit 2s --seed 1");
     let fault = |kind: &str, selector: &str, at, duration| {
         let (at, duration) = (Nanos::from_millis(at), Nanos::from_millis(duration));
         ScheduledFault { at, duration, kind: kind.into(), selector: selector.into(), seed: 1 }

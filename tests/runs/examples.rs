@@ -23,7 +23,7 @@ const LOW_RATE: &str = "--rate 200";
 #[track_caller]
 fn run(dir: &Folder, outcome: RunOutcome, system: &str, nemesis: &str) -> Verdict {
     let load = if system.contains("--fail-fast") { LOAD_UNTIL_VIOLATION } else { LOAD_WITH_FAULTS };
-    let line = format!("run {system} --seed {SEED} --time-limit {load} --nemesis {nemesis}");
+    let line = format!("run {system} --seed {SEED} --time-limit {load} --faults {nemesis}");
     if !system.contains("--setting") {
         return dir.judged(outcome, &line);
     }
@@ -41,10 +41,7 @@ fn fixed_primary_does_not_test_a_promise_about_failovers() {
     dir.bash(0, &format!("cp '{ROOT}'/examples/python-kv/{{mykv.py,sync.toml}} ."));
     dir.write("sync.toml", &format!("needs_failover = true\n{}", dir.read("sync.toml")));
 
-    dir.run(
-        3,
-        &format!("run ./sync.toml --seed {SEED} --time-limit 2s --rate 50 --extend 0 --nemesis pause"),
-    );
+    dir.run(3, &format!("run ./sync.toml --seed {SEED} --time-limit 2s --rate 50 --extend 0 --faults pause"));
     let verdict = dir.verdict();
     assert!(verdict.reason.contains("No failover happened: only n1"), "{}", verdict.reason);
 }
@@ -60,7 +57,7 @@ fn description_that_never_ran_is_marked_in_the_list_at_the_start_and_in_the_repo
     let marked = listed.lines().filter(|line| line.contains(mark)).filter_map(|line| line.split(' ').next());
     assert_eq!(marked.collect::<Vec<_>>(), ["cockroachdb", "redpanda", "scylladb", "tidb"]);
 
-    let output = dir.run(0, "run ./async.toml --nodes 1 --time-limit 1s --rate 50 --nemesis none");
+    let output = dir.run(0, "run ./async.toml --nodes 1 --time-limit 1s --rate 50 --faults none");
     assert!(output.lines().any(|line| line.contains("Warning") && line.contains(mark)), "{output}");
     assert!(dir.read("store/latest/report.html").contains(mark));
 }
@@ -137,7 +134,7 @@ mod long {
         let Some(dir) = go_example("hashicorp-raft", "bin/raftkv", "raftkv.toml") else { return };
         dir.judged(
             Valid,
-            "run raftkv.toml --seed 1 --time-limit 6s --rate 200 --net links --nemesis kill,partition",
+            "run raftkv.toml --seed 1 --time-limit 6s --rate 200 --net links --faults kill,partition",
         );
     }
 
@@ -212,7 +209,7 @@ mod long {
         assert!(built.status.success(), "{}", said(&built));
 
         // Each build gives other images, which must not stay in the cache of the user.
-        let options = format!("--seed {SEED} --time-limit {LOAD_WITH_FAULTS} --extend 60s --nemesis kill");
+        let options = format!("--seed {SEED} --time-limit {LOAD_WITH_FAULTS} --extend 60s --faults kill");
         dir.bash(0, &format!("XDG_DATA_HOME=$PWD/share \"$0\" run compose/shop.toml {options}"));
         assert_eq!(dir.verdict().outcome, Valid);
         assert!(dir.read("store/latest/assertions.jsonl").contains("every paid order is shipped"));

@@ -31,7 +31,7 @@ fn described(functions: &str) -> Folder {
 #[test]
 fn redirect_chooses_the_node_of_the_next_operation_and_repeats_nothing() {
     let dir = described("");
-    dir.run(0, &format!("run system.toml --nemesis none --time-limit 2s --rate 100 --concurrency {CLIENTS}"));
+    dir.run(0, &format!("run system.toml --faults none --time-limit 2s --rate 100 --concurrency {CLIENTS}"));
 
     let mut was_redirected = BTreeMap::new();
     let mut followed = 0;

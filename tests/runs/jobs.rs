@@ -2,7 +2,7 @@
 
 use crate::common::{Folder, assert_has, has};
 
-const RUN: &str = "run jobs.toml --workload set --rate 100 --concurrency 2 --time-limit 1s --nemesis none";
+const RUN: &str = "run jobs.toml --workload set --rate 100 --concurrency 2 --time-limit 1s --faults none";
 
 /// A front end that starts only after a migration of its store. `keys` belong to that role.
 fn system(keys: &str) -> Folder {

@@ -63,7 +63,7 @@ fn restart_does_not_erase_forbidden_lines() {
         echo "${first:+ERROR} redirected" >stdout.log"#;
     let dir = server_after(script, "logs = ['{dir}/*.txt', '{dir}/removed']\nforbidden_log = ['ERROR']");
 
-    let verdict = dir.judged(RunOutcome::Violation, &format!("{RUN} --nemesis kill"));
+    let verdict = dir.judged(RunOutcome::Violation, &format!("{RUN} --faults kill"));
     assert_eq!(dir.read("store/latest/nodes/n1/emptied.txt"), " emptied\n", "the node was restarted");
     let expected = ["emptied", "redirected", "removed", "reopened", "rotated"];
     assert_eq!(forbidden_lines(&dir), expected.map(|word| format!("ERROR {word}")));
@@ -78,7 +78,7 @@ fn power_failure_does_not_erase_forbidden_lines() {
     let script = r#"[ $first ] && for i in 1 2 3 4 5 6; do echo ERROR $i >>"$1/$i.txt"; done"#;
     let dir = server_after(script, "logs = ['{data}/*.txt']\nforbidden_log = ['ERROR']");
 
-    dir.judged(RunOutcome::Violation, &format!("{RUN} --nemesis power"));
+    dir.judged(RunOutcome::Violation, &format!("{RUN} --faults power"));
     assert_eq!(forbidden_lines(&dir).len(), 6);
     assert!(dir.join("store/latest/kept-logs").exists(), "no line was lost");
 }
@@ -86,7 +86,7 @@ fn power_failure_does_not_erase_forbidden_lines() {
 #[test]
 fn pattern_without_a_file_is_named() {
     let dir = server_after("echo fine >a.txt", "logs = ['{dir}/a.txt', '{dir}/log/*.txt']");
-    dir.run(3, "run kv.toml --time-limit 1s --extend 0 --rate 50 --nemesis none");
+    dir.run(3, "run kv.toml --time-limit 1s --extend 0 --rate 50 --faults none");
 
     assert_has(&dir.verdict().reason, &["`{dir}/log/*.txt` in `logs` matched no file"]);
     assert!(!dir.join("store/latest/kept-logs").exists(), "an intact log needs no copy");
@@ -96,7 +96,7 @@ fn pattern_without_a_file_is_named() {
 fn line_without_a_timestamp_is_placed_where_it_arrived() {
     let script = r#"echo early; (await_load; sleep 1; echo late | tee own.log) &"#;
     let dir = server_after(script, "logs = ['{dir}/own.log']");
-    dir.run(0, "run kv.toml --time-limit 3s --rate 20 --nemesis none");
+    dir.run(0, "run kv.toml --time-limit 3s --rate 20 --faults none");
 
     let load = history::RunPhase::Load.began(&dir.events()).unwrap().as_secs_f64();
     let text = dir.run(0, &format!("logs store/latest --from {load}s"));

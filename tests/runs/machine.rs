@@ -5,7 +5,7 @@ use std::process::Command;
 use crate::common::{Folder, assert_has, is_available};
 use crate::logs::server_after;
 
-const RUN: &str = "$0 run kv.toml --out small --nemesis none --time-limit 3s --extend 0 --rate 20";
+const RUN: &str = "$0 run kv.toml --out small --faults none --time-limit 3s --extend 0 --rate 20";
 
 /// Runs a line of bash with a file system of its own at `small`; `None` if the machine does not allow that.
 fn with_disk(dir: &Folder, options: &str, code: i32, line: &str) -> Option<String> {

@@ -84,7 +84,7 @@ fn run(outcome: RunOutcome, program: &str, options: &str) -> String {
 
 #[test]
 fn correct_program_is_valid_also_under_partitions() {
-    run(Valid, ECHO, "--workload echo --nodes 3 --nemesis partition,kill --latency 1ms");
+    run(Valid, ECHO, "--workload echo --nodes 3 --faults partition,kill --latency 1ms");
 }
 
 #[test]

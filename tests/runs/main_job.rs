@@ -38,7 +38,7 @@ fn raft_is_valid_under_faults_and_the_files_agree() {
 fn transactions_of_raft_are_strict_serializable() {
     let dir = Folder::in_memory();
     for (workload, check) in [("list-append", "strict-serializable"), ("bank", "bank")] {
-        let load = "--nodes 3 --time-limit 2s --nemesis none --seed 1";
+        let load = "--nodes 3 --time-limit 2s --faults none --seed 1";
         dir.run(0, &format!("run --workload {workload} {load}"));
         let recorded = dir.verdict();
         assert!(recorded.checks.iter().any(|row| row.name == check), "{:?}", recorded.checks);
@@ -49,7 +49,7 @@ fn transactions_of_raft_are_strict_serializable() {
 fn raft_is_valid_during_membership_changes() {
     let dir = Folder::in_memory();
     for workload in ["log", "membership", "agreement"] {
-        let load = "--nodes 3 --time-limit 5s --seed 1 --nemesis membership,kill";
+        let load = "--nodes 3 --time-limit 5s --seed 1 --faults membership,kill";
         dir.run(0, &format!("run --workload {workload} {load}"));
     }
 }
@@ -57,7 +57,7 @@ fn raft_is_valid_during_membership_changes() {
 #[test]
 fn impossible_availability_limits_are_violated_with_measured_times() {
     let dir = Folder::in_memory();
-    let load = "--nodes 3 --nemesis kill --time-limit 3s --rate 200 --seed 1";
+    let load = "--nodes 3 --faults kill --time-limit 3s --rate 200 --seed 1";
     dir.run(1, &format!("run --workload availability --availability 0s/0s {load}"));
     let anomaly = &dir.verdict().anomalies[0];
     assert!(["unavailable", "slow-recovery"].contains(&anomaly.kind.as_str()), "{anomaly:?}");
@@ -99,7 +99,7 @@ fn appends(history: &History) -> BTreeMap<i64, String> {
 #[test]
 fn resolved_rerun_injects_faults_into_the_same_nodes() {
     let dir = Folder::in_memory();
-    dir.run(0, "run --nemesis kill --nodes 3 --workload set --time-limit 3s --extend 90s --seed 4");
+    dir.run(0, "run --faults kill --nodes 3 --workload set --time-limit 3s --extend 90s --seed 4");
     let planned = dir.info();
 
     // The first run ends as soon as it has covered enough, and this one cannot be extended. So it may be `unknown`.
@@ -122,7 +122,7 @@ fn resolved_rerun_injects_faults_into_the_same_nodes() {
 #[test]
 fn raft_with_local_reads_has_stale_reads() {
     let dir = Folder::in_memory();
-    let load = "--workload register --nemesis partition --time-limit 2m --fail-fast --seed 3 --nodes 3";
+    let load = "--workload register --faults partition --time-limit 2m --fail-fast --seed 3 --nodes 3";
     dir.run(1, &format!("run {load} --read-consistency local"));
     let anomaly = &dir.verdict().anomalies[0];
     assert_eq!(anomaly.kind, "nonlinearizable");
@@ -139,7 +139,7 @@ mod long {
     #[ignore = "part of `cargo xtask ci`"]
     fn fast_and_slow_clients_use_the_same_keys() {
         let dir = Folder::in_memory();
-        let load = "--nodes 3 --rate 0 --nemesis pause --time-limit 4s --seed 1";
+        let load = "--nodes 3 --rate 0 --faults pause --time-limit 4s --seed 1";
         dir.run(0, &format!("run --workload list-append {load}"));
         let history = dir.history();
         let load = history.operations.iter().filter(|operation| !operation.is_final);
@@ -215,6 +215,6 @@ mod long {
         }
         let dir = Folder::in_memory();
         let load = "--workload watch --rate 200 --time-limit 5s --seed 1 --nodes 3";
-        dir.run(0, &format!("run etcd --nemesis kill {load}"));
+        dir.run(0, &format!("run etcd --faults kill {load}"));
     }
 }

@@ -40,7 +40,7 @@ fn start(dir: &Folder, i: u32, waits_for_plan: bool) -> Child {
     };
     let nemesis = format!("pause,kill,partition{disks}{packets}");
     let mut run = dir.command(&format!(
-        "run --nodes 3 --time-limit 30s --rate 100 --seed {i} --net {net} --nemesis {nemesis}"
+        "run --nodes 3 --time-limit 30s --rate 100 --seed {i} --net {net} --faults {nemesis}"
     ));
     run.arg("--binary").arg(dir.join("messy")).stdout(Stdio::null()).stderr(Stdio::null());
 

@@ -46,7 +46,7 @@ fn try_shows_that_a_model_does_not_fit_the_client() {
 #[test]
 fn run_is_judged_by_the_programs_that_it_had() {
     let dir = shop();
-    let load = "--time-limit 1s --rate 100 --nemesis none --seed 1";
+    let load = "--time-limit 1s --rate 100 --faults none --seed 1";
     assert_eq!(dir.judged(RunOutcome::Valid, &format!("run shop.toml {load}")).workload, "seats");
     dir.write("seats.py", "raise SystemExit('changed')");
     dir.run(0, "check store/latest");

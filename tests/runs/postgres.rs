@@ -23,7 +23,7 @@ fn folder() -> Option<Folder> {
 /// Runs a workload at an isolation level without faults. It must have this outcome.
 fn run(dir: &Folder, outcome: RunOutcome, level: &str, workload: &str) -> Verdict {
     let load = if outcome == Violation { LOAD_UNTIL_VIOLATION } else { LOAD };
-    let options = format!("--isolation {level} --nemesis none {load} --node-arg=--fsync=off");
+    let options = format!("--isolation {level} --faults none {load} --node-arg=--fsync=off");
     dir.judged(outcome, &format!("run postgres --seed 1 --workload {workload} {options}"))
 }
 
@@ -31,9 +31,9 @@ fn run(dir: &Folder, outcome: RunOutcome, level: &str, workload: &str) -> Verdic
 fn run_under_faults(outcome: RunOutcome, kill: &str, power: &str) {
     let Some(dir) = folder() else { return };
     let run = format!("run postgres --seed 1 --time-limit {LOAD_WITH_FAULTS} --rate 100 --concurrency 5");
-    dir.judged(outcome, &format!("{run} --nemesis kill {kill}"));
+    dir.judged(outcome, &format!("{run} --faults kill {kill}"));
     if has("disks (FUSE)") {
-        dir.judged(outcome, &format!("{run} --nemesis power {power}"));
+        dir.judged(outcome, &format!("{run} --faults power {power}"));
     }
 }
 
@@ -47,7 +47,7 @@ fn anomalies(dir: &Folder, claim: &str) -> BTreeSet<String> {
 #[test]
 fn default_run_checks_transactions_at_their_level() {
     let Some(dir) = folder() else { return };
-    let run = "run postgres --isolation read-committed --nemesis none --time-limit 2s --node-arg=--fsync=off --seed 1";
+    let run = "run postgres --isolation read-committed --faults none --time-limit 2s --node-arg=--fsync=off --seed 1";
     assert_has(&dir.judged(Valid, run).reason, &["linearizable, set-full, read-committed"]);
 
     // The run and its history both know the level.

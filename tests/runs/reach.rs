@@ -44,12 +44,12 @@ fn disk_faults_do_not_count_if_the_data_is_beside_the_disk() {
         return;
     }
     let dir = server("beside");
-    let output = dir.run(3, &format!("{RUN} --nemesis power,power@acked,slow-disk"));
+    let output = dir.run(3, &format!("{RUN} --faults power,power@acked,slow-disk"));
     let names = ["`power`", "`power@acked`", "`slow-disk`", "{data}", "while `wal.log` changed outside it"];
     assert_has(&dir.verdict().reason, &names);
     assert!(!output.contains("faults had an effect"), "the load was extended for them: {output}");
 
-    let with_log = reason(3, "beside request-log", "--nemesis power --extend 0");
+    let with_log = reason(3, "beside request-log", "--faults power --extend 0");
     assert_has(&with_log, &["neither fsynced nor read `requests.txt`", "`wal.log`"]);
 }
 
@@ -61,21 +61,21 @@ fn scratch_does_not_hide_data_beside_the_disk() {
     let dir = server("beside request-log");
     dir.write("elusive.toml", &format!("scratch = ['{{dir}}/*.log']\n{}", dir.read("elusive.toml")));
 
-    dir.run(3, &format!("{RUN} --nemesis slow-disk --extend 0"));
+    dir.run(3, &format!("{RUN} --faults slow-disk --extend 0"));
     assert_has(&dir.verdict().reason, &["`wal.log`", "and not in `scratch`"]);
 }
 
 #[test]
 fn pattern_that_matches_no_written_file_is_named() {
     if has(DISKS) {
-        assert_has(&reason(3, "usual", "--nemesis disk-error:sst$ --extend 0"), &["wrote only `wal.log`"]);
+        assert_has(&reason(3, "usual", "--faults disk-error:sst$ --extend 0"), &["wrote only `wal.log`"]);
     }
 }
 
 #[test]
 fn server_with_attributes_and_more_files_than_descriptors_is_valid() {
     if has(DISKS) {
-        let line = format!("ulimit -n 512; $0 {RUN} --nemesis slow-disk --extend 60s");
+        let line = format!("ulimit -n 512; $0 {RUN} --faults slow-disk --extend 60s");
         server("many-files attributes").bash(0, &line);
     }
 }
@@ -83,23 +83,23 @@ fn server_with_attributes_and_more_files_than_descriptors_is_valid() {
 #[test]
 fn calls_that_the_simulated_disk_lacks_are_named() {
     if has(DISKS) {
-        assert_has(&reason(5, "tmpfile", "--nemesis power --extend 0"), &["simulated disk", "O_TMPFILE"]);
-        assert_has(&reason(1, "syncfs", "--nemesis power@acked"), &["`wal.log`", "got no fsync", "`syncfs`"]);
+        assert_has(&reason(5, "tmpfile", "--faults power --extend 0"), &["simulated disk", "O_TMPFILE"]);
+        assert_has(&reason(1, "syncfs", "--faults power@acked"), &["`wal.log`", "got no fsync", "`syncfs`"]);
     }
 }
 
 #[test]
 fn clock_counts_only_if_the_server_below_a_supervisor_reads_it() {
     let dir = server("supervised reads-time");
-    dir.judged(RunOutcome::Valid, &format!("{RUN} --nemesis clock"));
+    dir.judged(RunOutcome::Valid, &format!("{RUN} --faults clock"));
 
-    let unread = reason(3, "supervised", "--nemesis clock --extend 0");
+    let unread = reason(3, "supervised", "--faults clock --extend 0");
     assert_has(&unread, &["`clock`", "no process that listens for clients read the simulated wall clock"]);
 }
 
 #[test]
 fn clock_does_not_count_if_a_process_beside_the_server_lacks_it() {
-    let lacking = reason(3, "reads-time clockless-helper", "--nemesis clock --extend 0");
+    let lacking = reason(3, "reads-time clockless-helper", "--faults clock --extend 0");
     assert_has(&lacking, &["`clock`", "on n1, `cat` has the clocks of the machine"]);
 }
 
@@ -107,7 +107,7 @@ fn clock_does_not_count_if_a_process_beside_the_server_lacks_it() {
 fn slow_death_after_a_memory_limit_is_not_a_crash() {
     for switches in ["dies-slowly", "dies-slowly supervised no-respawn"] {
         let dir = server(switches);
-        dir.run(0, &format!("{RUN} --nemesis memory-limit"));
+        dir.run(0, &format!("{RUN} --faults memory-limit"));
         let is_restart = |event: &RunEvent| matches!(event, RunEvent::Started { generation: 1, .. });
         assert!(dir.events().iter().any(is_restart), "{switches}");
     }
@@ -118,7 +118,7 @@ fn partition_does_not_count_if_nodes_share_a_file() {
     if has("network namespaces (switch)") {
         let dir = server("shared");
         dir.write("elusive.toml", &dir.read("elusive.toml").replace("nodes = 1", "nodes = 2"));
-        dir.run(3, &format!("{RUN} --nemesis partition --extend 0"));
+        dir.run(3, &format!("{RUN} --faults partition --extend 0"));
         assert_has(&dir.verdict().reason, &["`partition`", "sent each other nothing"]);
     }
 }
@@ -132,12 +132,12 @@ mod long {
         if !has(DISKS) {
             return;
         }
-        let lost = reason(1, "renames", "--nemesis power@acked --extend 60s");
+        let lost = reason(1, "renames", "--faults power@acked --extend 60s");
         assert_has(&lost, &["undid changes of `wal.log`", "`syncfs`"]);
 
         let dir = server("renames");
         let output =
-            dir.run(1, "crashes elusive.toml --workload set --nemesis power --time-limit 1s --fail-fast");
+            dir.run(1, "crashes elusive.toml --workload set --faults power --time-limit 1s --fail-fast");
         assert_has(&output.split_whitespace().collect::<Vec<_>>().join(" "), &["loses unsynced data and"]);
     }
 }

@@ -5,7 +5,7 @@ use history::{FaultPhase, Nanos, RunEvent, ScheduledFault};
 
 use crate::common::{Folder, assert_has, has_server};
 
-const RUN: &str = "run store.toml --workload register --nemesis none --rate 100 --seed 1";
+const RUN: &str = "run store.toml --workload register --faults none --rate 100 --seed 1";
 
 /// A folder with the example with synchronous copies, after some replacements in its server and its description `store.toml`.
 fn store(server: &[(&str, &str)], description: &[(&str, &str)]) -> Folder {
@@ -76,7 +76,7 @@ fn clock_fault_that_lasts_longer_than_the_load_is_healed() {
     let (_, status) = description.split_once("[status]").unwrap();
     let silent = [("ready   = \"http://{ip}:8001/health\"\n", ""), ("[status]", ""), (status, "")];
     let dir = store(&[], &silent);
-    dir.run(0, "run store.toml --workload register --nemesis clock --rate 200 --time-limit 2s --seed 1");
+    dir.run(0, "run store.toml --workload register --faults clock --rate 200 --time-limit 2s --seed 1");
 
     // The effect of a fault is recorded when it ends, so the second run uses all of its extension.
     dir.edit_run(|run| run["extend_ms"] = 6000.into());
@@ -114,7 +114,7 @@ fn stale_read_that_the_claim_allows_does_not_end_the_load() {
 }
 
 /// Three operations per second are never enough.
-const SLOW_RUN: &str = "run --workload register --nodes 1 --nemesis none --rate 3 --time-limit 1s --seed 1";
+const SLOW_RUN: &str = "run --workload register --nodes 1 --faults none --rate 3 --time-limit 1s --seed 1";
 
 #[test]
 fn load_is_extended_until_the_coverage_is_sufficient_and_a_rerun_repeats_that() {
@@ -185,7 +185,7 @@ mod long {
 
         let dir = Folder::in_memory();
         dir.write("server", &server.replace("FOLDER", dir.path().to_str().unwrap()));
-        let load = "--nemesis membership --workload register --rate 200 --time-limit 8s --seed 1";
+        let load = "--faults membership --workload register --rate 200 --time-limit 8s --seed 1";
         dir.run(0, &format!("run etcd --nodes 3 --binary {} {load}", dir.join("server").display()));
         assert_has(&dir.read("store/latest/nemesis.jsonl"), &["it was added twice"]);
     }

@@ -114,7 +114,7 @@ fn cluster_is_tested_twice_while_another_program_uses_it() {
     let cluster = Cluster::start();
     wait_for("the cluster", || cluster.ask("PUT", "theirs", "0").filter(|(status, _)| *status == 204));
     let is_over = AtomicBool::new(false);
-    let first = "run staging.toml --seed 7 --time-limit 3s --rate 100 --extend 60s --nemesis restart";
+    let first = "run staging.toml --seed 7 --time-limit 3s --rate 100 --extend 60s --faults restart";
     let description = cluster.folder.read("staging.toml");
     let (outputs, wrong) = std::thread::scope(|scope| {
         let other = scope.spawn(|| use_for_something_else(&cluster, &is_over));
@@ -181,7 +181,7 @@ fn runs_on_the_same_cluster_take_turns() {
         assert!(lines.any(|line| line.unwrap().contains(word)), "`{line}` did not print {word}");
         process
     };
-    let first = start("run staging.toml --nemesis none --rate 2 --time-limit 10m", "Starting");
+    let first = start("run staging.toml --faults none --rate 2 --time-limit 10m", "Starting");
 
     let mut trial = start("try staging.toml", "Waiting for another run");
     signal(&trial.0, Signal::INT);

@@ -8,7 +8,7 @@ const DESCRIPTION: &str = r#"
 name = "lagging"
 nodes = 2
 port = 8001
-options = ["--time-limit=1s", "--rate=60", "--nemesis=none"]
+options = ["--time-limit=1s", "--rate=60", "--faults=none"]
 settle = "500ms"
 election_timeout = "200ms"
 request_timeout = "10s"

@@ -86,7 +86,7 @@ fn colocated_node_stays_with_its_main_node_unless_the_scenario_names_a_role() {
         let load = "--clients n1 --rate 20 --time-limit 8s --extend 0 --seed 1";
 
         // The nodes do not share their data, which the final reads show.
-        dir.run(1, &format!("run ./pairs.toml {load} --nemesis scenario:./cut.scenario"));
+        dir.run(1, &format!("run ./pairs.toml {load} --faults scenario:./cut.scenario"));
 
         assert_has(&dir.read("store/latest/nemesis.jsonl"), &expected);
     }

@@ -34,7 +34,7 @@ fn node_that_missed_a_change_is_asked_about_it() {
     // No worker uses this key.
     let options = "--read-consistency local --keys k1000000000 --time-limit 2m --extend 0 --fail-fast";
     let verdict =
-        dir.judged(RunOutcome::Violation, &format!("{RUN} --nemesis scenario:stale.scenario {options}"));
+        dir.judged(RunOutcome::Violation, &format!("{RUN} --faults scenario:stale.scenario {options}"));
     assert_has(&verdict.reason, &["k1000000000"]);
 }
 
@@ -98,7 +98,7 @@ fn script_chooses_the_leader() {
         format!("write keys; transfer to n1; elect n2; ask n2; heal links; transfer to n3; {inject}");
     dir.write("leaders.scenario", &script);
 
-    dir.run(0, &format!("{RUN} --nemesis scenario:leaders.scenario --time-limit 4s --extend 90s"));
+    dir.run(0, &format!("{RUN} --faults scenario:leaders.scenario --time-limit 4s --extend 90s"));
     assert_has(&steps(&dir), &["elect n2: n2 leads", "ask n2: n2 served", "to n3: n3 leads", inject]);
 }
 
@@ -110,7 +110,7 @@ fn paused_clients_send_nothing_while_the_script_reads_and_writes() {
         "write keys; pause clients; write 50 times within 60s; sleep 300ms; read keys at n1 n2 n3; resume clients; {errors}"
     );
     dir.write("quiet.scenario", &script);
-    dir.run(0, &format!("{RUN} --nemesis scenario:quiet.scenario --time-limit 4s --extend 90s"));
+    dir.run(0, &format!("{RUN} --faults scenario:quiet.scenario --time-limit 4s --extend 90s"));
 
     let times_of = |step: &str| {
         let is_step =
@@ -134,7 +134,7 @@ fn load_goes_on_until_enough_cases_are_completed_and_a_rerun_repeats_them() {
     let run = |dir: &Folder| serde_json::from_str::<Value>(&dir.read("store/latest/run.json")).unwrap();
     let begun = |dir: &Folder| run(dir)["begun_cases"].as_array().unwrap().clone();
 
-    let said = dir.run(0, &format!("{RUN} --nemesis kill --time-limit 2s --min-cases 2 --extend 90s"));
+    let said = dir.run(0, &format!("{RUN} --faults kill --time-limit 2s --min-cases 2 --extend 90s"));
     assert_has(&said, &["Extending the load by at most 90 s", "instead of 2 s"]);
     assert_eq!(steps(&dir).matches("steps were done").count(), 2, "{}", steps(&dir));
     let first = begun(&dir);
@@ -148,7 +148,7 @@ fn load_goes_on_until_enough_cases_are_completed_and_a_rerun_repeats_them() {
 #[test]
 fn option_that_yields_no_case_is_named_by_the_verdict() {
     let dir = Folder::in_memory();
-    let said = dir.run(0, &format!("{RUN} --nemesis none --time-limit 1s --extend 90s --situations 50"));
+    let said = dir.run(0, &format!("{RUN} --faults none --time-limit 1s --extend 90s --situations 50"));
 
     assert_has(&said, &["Warning `--situations 50` yields no generated scenario"]);
     assert_has(&dir.verdict().reason, &["yields no generated scenario"]);
@@ -172,7 +172,7 @@ mod long {
     fn cases_overlap_with_nothing_are_reported_and_are_repeated() {
         let dir = Folder::in_memory();
         let said = dir
-            .run(0, &format!("{RUN} --nemesis kill,partition --situations 70 --time-limit 14s --extend 90s"));
+            .run(0, &format!("{RUN} --faults kill,partition --situations 70 --time-limit 14s --extend 90s"));
         assert_has(&said, &["of 17 kinds of generated scenarios"]);
         assert_has(&dir.read("store/latest/report.html"), &["<strong>needs other options</strong>"]);
 

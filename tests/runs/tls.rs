@@ -165,7 +165,7 @@ fn host_and_sni_keep_the_name_under_faults_of_the_clients_links() {
     let keys = format!("name = 'kv'\nnodes = ['localhost:{port}']\nelection_timeout = '200ms'");
     site.folder.write("kv.toml", &format!("{keys}\ntls.ca = 'ca.pem'{STORE}"));
     let load = "--time-limit 4s --extend 120s --rate 100 --seed 1";
-    site.shell(&format!("$0 run kv.toml --nemesis partition,latency,reset,lost-reply {load}"));
+    site.shell(&format!("$0 run kv.toml --faults partition,latency,reset,lost-reply {load}"));
 
     let faults = site.folder.verdict().faults;
     assert_eq!(faults.iter().filter(|fault| fault.effective > 0).count(), 4, "{faults:?}");
@@ -243,7 +243,7 @@ fn name_is_followed_to_its_new_address() {
 
     // With `reset`, the proxy has to follow too.
     let run =
-        format!("{with_hosts} $0 run kv.toml --nemesis move,reset --time-limit 3s --extend 120s --seed 1");
+        format!("{with_hosts} $0 run kv.toml --faults move,reset --time-limit 3s --extend 120s --seed 1");
     assert_has(&ended(2, &site.output(&run)), &["add --yes"]);
     site.shell(&format!("{run} --yes"));
 }
@@ -281,7 +281,7 @@ mod long {
             site.assert_refused(&arguments, cause);
         }
         for fault in ["operation:compact", "membership", "transfer", "kill"] {
-            let refused = site.output(&format!("$0 run {at} {CA} --nemesis {fault}"));
+            let refused = site.output(&format!("$0 run {at} {CA} --faults {fault}"));
             assert_has(&ended(2, &refused), &["does not control"]);
         }
 

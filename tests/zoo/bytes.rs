@@ -41,7 +41,7 @@ fn stored_limits(machine: &Machine) -> Value {
 fn refusals_set_the_limits_of_a_valid_run() {
     for client in [TABLE, PROGRAM] {
         let machine = machine("limited", client);
-        let text = machine.run(0, &format!("{RUN} --nemesis none --concurrency 3"));
+        let text = machine.run(0, &format!("{RUN} --faults none --concurrency 3"));
         assert_has(&text, &["values of up to 8,192 bytes", "refuses a value of 16,384 bytes"]);
 
         let limits = json!({
@@ -73,10 +73,8 @@ fn damage_at_a_restart_is_a_violation_of_the_stored_run_too() {
 #[test]
 fn fail_fast_ends_the_load_at_wrong_bytes() {
     let machine = machine("damages-cache", &format!("limits.total_bytes = 1_000_000_000\n{TABLE}"));
-    let text = machine.run(
-        1,
-        "run store.toml --vary values --nemesis none --time-limit 5m --rate 250 --fail-fast --seed 1",
-    );
+    let text = machine
+        .run(1, "run store.toml --vary values --faults none --time-limit 5m --rate 250 --fail-fast --seed 1");
     assert_has(&text, &["Violated", "from offset 4,096 to 4,096"]);
 }
 
@@ -98,7 +96,7 @@ mod long {
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
     fn value_that_changes_without_faults_is_unknown_until_the_limit_is_stated() {
-        let run = format!("{RUN} --nemesis none");
+        let run = format!("{RUN} --faults none");
         let text = machine("truncates", TABLE).run(3, &run);
         assert_has(&text, &["8,192 bytes were written and 4,096 read", "`value_bytes = 4096`"]);
 
@@ -108,7 +106,7 @@ mod long {
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
     fn keys_that_are_taken_for_each_other_are_unknown_until_the_limit_is_stated() {
-        let run = format!("{RUN} --nemesis none");
+        let run = format!("{RUN} --faults none");
         let limit = r#"key_differences = ["final-space","normalization"]"#;
         assert_has(&machine("folds-case", TABLE).run(3, &run), &["differs from another only in case", limit]);
 
@@ -121,7 +119,7 @@ mod long {
         let machine = machine("quota", &format!("limits.value_bytes = 4096\n{TABLE}"));
         let text = machine.run(
             5,
-            "run store.toml --vary values --nemesis none --time-limit 10s --extend 60s --rate 250 --seed 1",
+            "run store.toml --vary values --faults none --time-limit 10s --extend 60s --rate 250 --seed 1",
         );
         assert_has(&text, &["quota of storage"]);
     }
@@ -133,7 +131,7 @@ mod long {
             return;
         }
         let machine = machine("checks-one-page", &format!("limits.value_bytes = 16384\n{TABLE}"));
-        let sweep = "crashes store.toml --vary values --workload durability --nemesis power --time-limit 1s --rate 100";
+        let sweep = "crashes store.toml --vary values --workload durability --faults power --time-limit 1s --rate 100";
         assert_has(&machine.run(1, &format!("{sweep} --budget 4m --fail-fast --seed 1")), &["wrong bytes"]);
     }
 }

@@ -58,7 +58,7 @@ print("disks", len(set(line.split()[2] for line in open("/proc/self/mountinfo") 
     );
     describe(&machine, &keys);
 
-    machine.run(0, &format!("run kv.toml {SHORT} --rate 100 --vary bursts --nemesis power"));
+    machine.run(0, &format!("run kv.toml {SHORT} --rate 100 --vary bursts --faults power"));
 
     assert_has(
         &machine.dir.read("store/latest/init-kv.log"),
@@ -123,7 +123,7 @@ until python3 -c "import urllib.request as u; u.urlopen('http://db/k=1', timeout
 #[test]
 fn template_of_a_service_runs_and_no_source_or_secret_is_touched() {
     let Some(machine) = composed("") else { return };
-    machine.run(0, &format!("run kv.toml {SHORT} --rate 3 --nemesis kill,power"));
+    machine.run(0, &format!("run kv.toml {SHORT} --rate 3 --faults kill,power"));
     assert_eq!(machine.missing_faults(), [""; 0]);
 
     let starts = |name: &str| {
@@ -179,7 +179,7 @@ mod long {
     #[ignore = "part of `cargo xtask ci`"]
     fn data_among_the_logs_makes_disk_faults_missing() {
         let Some(machine) = composed("/var/log/index/keys") else { return };
-        let text = machine.run(3, &format!("run kv.toml {SHORT} --rate 3 --nemesis power"));
+        let text = machine.run(3, &format!("run kv.toml {SHORT} --rate 3 --faults power"));
 
         assert_eq!(machine.missing_faults(), ["power"]);
         assert!(!text.contains("/state/calls"), "{text}");
@@ -198,7 +198,7 @@ mod long {
         });
         machine.dir.write("compose.json", &project.to_string());
 
-        let run = "run kv.toml --time-limit 3s --rate 3 --nemesis none --seed 1";
+        let run = "run kv.toml --time-limit 3s --rate 3 --faults none --seed 1";
         assert_has(&machine.run(5, run), &["report1 exited with status 0", "`once = true`"]);
 
         machine.dir.write("kv.toml", &format!("{}\nrole.report.once = false", machine.dir.read("kv.toml")));

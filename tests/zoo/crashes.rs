@@ -152,7 +152,7 @@ fn late_fsync_is_a_violation_only_with_power() {
     let Some(journal) = Journal::new("late-fsync", &[]) else { return };
     assert_eq!(tried_crashes(&journal.passes(FEW_STATES)), [Crash::Kill]);
 
-    let finding = journal.violation("--nemesis power");
+    let finding = journal.violation("--faults power");
     assert!(cut(&finding).crash.is_power_failure());
 }
 
@@ -374,7 +374,7 @@ mod long {
         let Some(journal) = Journal::new("mapped", &[]) else { return };
         journal.refuses(3, &["`journal` through shared mappings", "--faults power"]);
 
-        let sweep = journal.passes(&format!("{FEW_STATES} --nemesis power"));
+        let sweep = journal.passes(&format!("{FEW_STATES} --faults power"));
         assert!(tried_crashes(&sweep).contains(&Crash::Kept));
     }
 

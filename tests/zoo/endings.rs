@@ -57,7 +57,7 @@ fn incomplete_final_reads_prove_neither_a_loss_nor_its_absence() {
     for workload in ["set", "queue", "message-queue", "log", "watch"] {
         dir.run(
             0,
-            &format!("run --nodes 1 --concurrency 6 --nemesis none --time-limit 1s --rate 200 --seed 1 --workload {workload}"),
+            &format!("run --nodes 1 --concurrency 6 --faults none --time-limit 1s --rate 200 --seed 1 --workload {workload}"),
         );
         let run = dir.latest();
 

@@ -6,7 +6,7 @@ use crate::common::assert_has;
 use crate::machine::{Machine, PROXIES, Rights};
 
 /// One round without other workloads and faults, so that it has five runs.
-const EXPLORE: &str = "campaign --target store.toml --explore --workload register --nemesis kill --time-limit 2s --jobs 3 --date 2026-12-20";
+const EXPLORE: &str = "campaign --target store.toml --explore --workload register --faults kill --time-limit 2s --jobs 3 --date 2026-12-20";
 const OF_RUNS: &str = "-- --extend 90s --rate 100";
 /// The store takes keys and values from the path of a request, and does not decode them.
 const LIMITS: &str = "limits = { value_characters = [], value_bytes = 4096, key_bytes = 256 }";

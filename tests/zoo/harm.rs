@@ -52,7 +52,7 @@ fn endless_files_are_refused_at_a_limit() {
     std::os::unix::fs::symlink("/dev/zero", machine.dir.join("endless.toml")).unwrap();
     for line in [
         "run endless.toml",
-        "run raft --nemesis scenario:./endless.toml",
+        "run raft --faults scenario:./endless.toml",
         "run etcd --at https://127.0.0.1:1 --tls-ca endless.toml --dry-run",
         "campaign --config endless.toml",
     ] {

@@ -63,7 +63,7 @@ fn assert_valid_with(machine: &Machine, faults: &str) {
 
 fn survives(rights: Rights, server: &str, faults: &str, timing: &str) {
     let Some(machine) = with_image(rights, server) else { return };
-    machine.run(0, &format!("run {server}.toml {timing} --nemesis {faults}"));
+    machine.run(0, &format!("run {server}.toml {timing} --faults {faults}"));
     assert_valid_with(&machine, faults);
 }
 
@@ -138,7 +138,7 @@ mod long {
 
         // A single node can recover from its peers, but the run ends with a power failure of all nodes.
         let run = "run etcd.toml --setting no-fsync --time-limit 3s --extend 5s --rate 100 --seed 1";
-        machine.run(1, &format!("{run} --nemesis power@acked"));
+        machine.run(1, &format!("{run} --faults power@acked"));
         assert_eq!(machine.dir.verdict().outcome, RunOutcome::Violation);
     }
 
@@ -147,7 +147,7 @@ mod long {
     fn redis_ends_leases_early_when_its_clock_jumps() {
         let Some(machine) = with_image(Rights::User, "redis") else { return };
         let run = "run redis.toml --setting no-log --workload lease --time-limit 2m --fail-fast --seed 2";
-        let text = machine.run(1, &format!("{run} --nemesis clock --nemesis-interval fixed:2s"));
+        let text = machine.run(1, &format!("{run} --faults clock --nemesis-interval fixed:2s"));
         assert_has(&machine.dir.verdict().reason, &["lease"]);
         assert!(!text.contains("crashed"), "{text}");
     }
@@ -158,7 +158,7 @@ mod long {
         let Some(machine) = with_image(Rights::User, "etcd") else { return };
         machine.run(
             3,
-            &format!("run etcd.toml --setting no-volume --nodes 1 --time-limit 3s {DENSE} --nemesis power"),
+            &format!("run etcd.toml --setting no-volume --nodes 1 --time-limit 3s {DENSE} --faults power"),
         );
         assert_eq!(machine.missing_faults(), ["power"]);
         assert_has(&machine.dir.verdict().reason, &["/tmp/etcd"]);
@@ -171,9 +171,7 @@ mod long {
             let Some(machine) = with_image(Rights::User, server) else { continue };
             machine.run(
                 0,
-                &format!(
-                    "run {server} --image {server}.tar --nodes 1 --time-limit 3s {DENSE} --nemesis kill"
-                ),
+                &format!("run {server} --image {server}.tar --nodes 1 --time-limit 3s {DENSE} --faults kill"),
             );
             assert_valid_with(&machine, "kill");
             assert!(recorded_id(&machine, &format!("{server}.tar")).starts_with("sha256:"));
@@ -187,7 +185,7 @@ mod long {
         machine.add_image("etcd", "newer.tar");
         machine.run(
             0,
-            &format!("run etcd.toml --time-limit 5s {DENSE} --nemesis upgrade --upgrade-to newer.tar"),
+            &format!("run etcd.toml --time-limit 5s {DENSE} --faults upgrade --upgrade-to newer.tar"),
         );
         assert_valid_with(&machine, "upgrade");
     }

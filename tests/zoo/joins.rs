@@ -56,7 +56,7 @@ fn wiped_first_node_joins_and_creates_no_second_cluster() {
     let power = if has("disks (FUSE)") { ",power" } else { "" };
     for (members, options) in [("", " --net links"), (MEMBERS, power)] {
         let machine = store(&[BY_ARGUMENT, STATUS, "raft_terms = true", members]);
-        machine.run(0, &format!("{RUN} --nemesis 'wipe n1'{options}"));
+        machine.run(0, &format!("{RUN} --faults 'wipe n1'{options}"));
 
         assert_has(&output(&machine, "n1"), &["started with ['--bootstrap']", "started with ['--join']"]);
         assert_eq!(clusters(&machine), 1);
@@ -70,7 +70,7 @@ fn requests_form_and_administer_a_cluster() {
                 join_request = [{ run = ['true'] }, { send = 'POST /join/{first.ip}', to = 'member', ok = 'OK' }]
                 operations = { transfer = 'POST /resign', compact = ['touch', 'compacted'] }";
     let machine = store(&[keys, STATUS]);
-    machine.run(0, &format!("{RUN} --nemesis transfer,operation:compact"));
+    machine.run(0, &format!("{RUN} --faults transfer,operation:compact"));
 
     assert_eq!(clusters(&machine), 1);
     assert!(machine.dir.join("compacted").exists());
@@ -86,7 +86,7 @@ fn primaries_that_share_their_data_have_joined() {
 #[test]
 fn two_leaders_of_one_term_are_a_violation_also_when_checked_again() {
     let machine = store(&[BY_ARGUMENT, "operations.transfer = 'POST /resign'", STATUS, "raft_terms = true"]);
-    machine.run(1, &format!("{RUN} --nemesis transfer --node-env BUG=one-term"));
+    machine.run(1, &format!("{RUN} --faults transfer --node-env BUG=one-term"));
 
     assert_eq!(machine.dir.verdict().anomalies[0].kind, "two-leaders");
     assert_has(&machine.run(1, "check store/latest"), &["Term 1 had two leaders"]);
@@ -98,9 +98,9 @@ fn fault_of_the_user_may_end_its_node_only_on_purpose() {
                   fault.reload.start = ['kill', '-USR1', '{pid}']
                   fault.abort = { start = ['kill', '-USR1', '{pid}'], ends_node = true }";
     let machine = store(&[BY_ARGUMENT, faults]);
-    machine.run(0, &format!("{RUN} --nemesis stop,abort"));
+    machine.run(0, &format!("{RUN} --faults stop,abort"));
 
-    machine.run(1, &format!("{RUN} --nemesis reload"));
+    machine.run(1, &format!("{RUN} --faults reload"));
     assert_eq!(machine.dir.verdict().anomalies[0].kind, "crash");
 }
 
@@ -126,7 +126,7 @@ mod long {
         machine.dir.write("replace.scenario", "remove n2 at n1; add n2");
         machine.run(
             0,
-            &format!("{RUN} --net links --nemesis scenario:replace.scenario --node-env BUG=stale-list"),
+            &format!("{RUN} --net links --faults scenario:replace.scenario --node-env BUG=stale-list"),
         );
 
         assert!(machine.dir.join("announced-n2").exists());
@@ -141,7 +141,7 @@ mod long {
             (["other_nodes = ['--wait']", STATUS], "its term is 0"),
         ] {
             let machine = store(&["start_timeout = '5s'", keys[0], keys[1]]);
-            machine.run(5, &format!("{RUN} --nodes 2 --nemesis none --node-env BUG=no-join"));
+            machine.run(5, &format!("{RUN} --nodes 2 --faults none --node-env BUG=no-join"));
             assert_has(&machine.dir.verdict().reason, &["n2 did not join", evidence]);
         }
     }

@@ -9,7 +9,7 @@ use crate::machine::{Machine, Rights};
 #[test]
 fn delay_and_stall_of_a_server_are_reported() {
     let machine = Machine::new(Rights::Own, "--delay=0.02 --stall=2", "request_timeout = '700ms'");
-    let run = "run store.toml --nodes 1 --nemesis none --concurrency 4 --rate 100 --time-limit 6s --extend 90s --seed 1";
+    let run = "run store.toml --nodes 1 --faults none --concurrency 4 --rate 100 --time-limit 6s --extend 90s --seed 1";
     assert_has(&machine.run(0, run), &["latency response time p50 "]);
 
     let metrics: Value = serde_json::from_str(&machine.dir.read("store/latest/metrics.json")).unwrap();

@@ -18,7 +18,7 @@ const ACCOUNT: u32 = 65_534;
 /// A short load, which lasts longer on a busy machine.
 pub(crate) const RUN: &str = "run store.toml --time-limit 2s --extend 90s --rate 120 --seed 1";
 /// For tests that are about the start and the end of a run.
-pub(crate) const WITHOUT_FAULTS: &str = "--nemesis none --time-limit 500ms --extend 90s --rate 100 --seed 1";
+pub(crate) const WITHOUT_FAULTS: &str = "--faults none --time-limit 500ms --extend 90s --rate 100 --seed 1";
 /// A run with faults goes on until enough reads and writes have overlapped. With slow responses a low rate is enough for
 /// that, also on an idle machine. `journal.py` has the switch `batches` for it.
 pub(crate) const SLOW_STORE: &str = "--delay=0.04";

@@ -12,18 +12,18 @@ fn typed_fault_is_refused_before_anything_starts() {
     let Some(machine) = container("") else { return };
     machine.dir.write("outage.scenario", "pick follower as F\npower F\nstart F\n");
     for (code, line) in [
-        (2, "run store.toml --nemesis kill,partition"),
-        (5, "run store.toml --nemesis kill,power"),
-        (5, "run raft --nemesis kill,power@acked"),
-        (5, "run raft --nemesis scenario:./outage.scenario --dry-run"),
-        (2, "campaign --target raft,./store.toml --nemesis kill,partition"),
-        (5, "campaign --target raft --nemesis kill,power"),
+        (2, "run store.toml --faults kill,partition"),
+        (5, "run store.toml --faults kill,power"),
+        (5, "run raft --faults kill,power@acked"),
+        (5, "run raft --faults scenario:./outage.scenario --dry-run"),
+        (2, "campaign --target raft,./store.toml --faults kill,partition"),
+        (5, "campaign --target raft --faults kill,power"),
     ] {
         assert_has(&machine.run(code, line), &["this machine", "shakedown doctor", "--accept-missing"]);
     }
     assert!(!machine.dir.join("store").exists() && !machine.dir.join("campaigns").exists());
 
-    assert_has(&machine.run(0, "campaign plan --nemesis power"), &["the plan cannot run here"]);
+    assert_has(&machine.run(0, "campaign plan --faults power"), &["the plan cannot run here"]);
 }
 
 #[test]
@@ -59,18 +59,18 @@ fn cluster_without_network_faults_is_unknown_also_when_it_is_checked_or_run_agai
 #[test]
 fn doctor_judges_the_plan_of_the_run() {
     let with_power = format!("{PROXIES}\nfaults = ['partition', 'power']");
-    let in_options = "options = ['--nemesis', 'kill,power', '--disk', 'strict']";
+    let in_options = "options = ['--faults', 'kill,power', '--disk', 'strict']";
     for (keys, arguments, code, fragment) in [
         ("", "", 5, "at best unknown"),
         ("", "partition", 5, "the run is refused"),
-        ("", "-- --nemesis all", 5, "no   latency"),
+        ("", "-- --faults all", 5, "no   latency"),
         ("", "-- --accept-missing partition", 0, "no   partition"),
         ("", "partition -- --accept-missing partition --quorum never", 0, "no   partition"),
         ("", "-- --accept-missing partiton", 5, "did you mean"),
         (PROXIES, "", 0, "pause, partition"),
-        (PROXIES, "-- --nemesis all --time-limit 5m", 0, "no   power "),
+        (PROXIES, "-- --faults all --time-limit 5m", 0, "no   power "),
         (&with_power, "", 5, "at best unknown"),
-        (&with_power, "-- --nemesis all", 5, "at best unknown"),
+        (&with_power, "-- --faults all", 5, "at best unknown"),
         (in_options, "", 5, "at best unknown"),
         ("faults = []", "", 0, "without faults"),
     ] {
@@ -113,7 +113,7 @@ mod long {
         let options = "options = ['--rate', '120', '--extend', '90s']";
         let Some(machine) = container(&format!("faults = ['kill', 'partition']\n{options}")) else { return };
         for (out, arguments, code) in
-            [("accepted", "--accept-missing partition", 0), ("all", "--nemesis all", 3)]
+            [("accepted", "--accept-missing partition", 0), ("all", "--faults all", 3)]
         {
             let text = machine.run(
                 code,

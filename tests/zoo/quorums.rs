@@ -77,7 +77,7 @@ fn leaves_quorum(dir: &Folder, wanted: &str) -> Option<bool> {
 
 #[test]
 fn worker_that_exits_with_its_database_is_restarted_and_counted() {
-    let dir = run(0, &[ROLES, RESTART], "", "--nemesis 'kill db'");
+    let dir = run(0, &[ROLES, RESTART], "", "--faults 'kill db'");
     assert_eq!(leaves_quorum(&dir, "kill db"), Some(false));
 
     let verdict = dir.verdict();
@@ -95,29 +95,29 @@ fn worker_that_exits_with_its_database_is_restarted_and_counted() {
 
 #[test]
 fn roles_are_killed_and_restarted_in_an_order_that_none_notices() {
-    let dir = run(0, &[ROLES], "", "--nemesis scenario:./all.scenario");
+    let dir = run(0, &[ROLES], "", "--faults scenario:./all.scenario");
     assert!(dir.verdict().faults[0].effective > 0);
 }
 
 #[test]
 fn always_restarts_after_status_0_without_a_fault() {
     let batch = "[role.batch]\ncommand = ['sleep', '0.2']\nrestart = 'always'\nmin_up = 0";
-    let dir = run(0, &[ROLES, batch], "", "--nemesis none");
+    let dir = run(0, &[ROLES, batch], "", "--faults none");
     assert_has(&dir.verdict().reason, &["`restart` excused", "exits of batch1"]);
 }
 
 #[test]
 fn stopping_a_worker_has_an_effect() {
-    let dir = run(0, &[ROLES, "min_up = 0"], "", "--nemesis 'kill worker,pause worker'");
+    let dir = run(0, &[ROLES, "min_up = 0"], "", "--faults 'kill worker,pause worker'");
     assert_eq!(leaves_quorum(&dir, "kill worker"), Some(true));
 }
 
 #[test]
 fn exit_during_a_restart_is_excused_only_if_the_node_comes_back() {
-    let verdict = run(0, &[WITHOUT_ROLES, RESTART], "", "--nemesis kill").verdict();
+    let verdict = run(0, &[WITHOUT_ROLES, RESTART], "", "--faults kill").verdict();
     assert_has(&verdict.reason, &["`restart` excused", "of n1."]);
 
-    let verdict = run(1, &[WITHOUT_ROLES, RESTART], "crash-loop", "--nemesis kill").verdict();
+    let verdict = run(1, &[WITHOUT_ROLES, RESTART], "crash-loop", "--faults kill").verdict();
     assert_eq!(verdict.outcome, RunOutcome::Violation);
     assert_has(&verdict.reason, &["Node n1 crashed", "found a stale lock"]);
 }
@@ -128,7 +128,7 @@ mod long {
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
     fn leaders_of_two_roles_are_no_failover() {
-        let dir = run(3, &["needs_failover = true", ROLES], "", "--nemesis 'partition api -> db'");
+        let dir = run(3, &["needs_failover = true", ROLES], "", "--faults 'partition api -> db'");
         assert_eq!(leaves_quorum(&dir, "partition api -> db"), Some(false));
         assert_has(&dir.verdict().reason, &["only api1 was the leader"]);
     }
@@ -143,7 +143,7 @@ mod long {
             (RESTART, "follows-api", "term api", "no fault had hit it"),
             (RESTART, "crash-loop", "kill db", "no fault had hit it"),
         ] {
-            let dir = run(1, &[ROLES, policy], switch, &format!("--nemesis '{fault}'"));
+            let dir = run(1, &[ROLES, policy], switch, &format!("--faults '{fault}'"));
             assert_has(&dir.verdict().reason, &[expected]);
         }
     }

@@ -41,7 +41,7 @@ fn role_with_its_data_elsewhere_does_not_hide_behind_one_that_uses_its_disk() {
         ready   = 'log: up'";
     let machine = machine(Rights::Own, keys);
 
-    let said = machine.run(3, &format!("{RUN} --nemesis power"));
+    let said = machine.run(3, &format!("{RUN} --faults power"));
     assert_has(&said, &["`jobs`", "`queue`"]);
     assert_eq!(machine.missing_faults(), ["power"]);
 }

@@ -32,7 +32,7 @@ fn redirecting(rights: Rights) {
     assert_valid(&machine);
 
     machine.dir.write("split.scenario", "isolate n1; sleep 3 units");
-    let run = format!("{RUN} --nemesis scenario:split.scenario --node-arg=--bug=split-brain");
+    let run = format!("{RUN} --faults scenario:split.scenario --node-arg=--bug=split-brain");
     assert_has(&machine.run(1, &run), &["nonlinearizable"]);
 }
 
@@ -66,7 +66,7 @@ fn under_a_supervisor(rights: Rights) {
     assert_valid(&machine);
 
     machine.dir.write("jump.scenario", "inject clock at n1; sleep 3 units");
-    let run = format!("{RUN} --nemesis scenario:jump.scenario,clock --node-arg=--bug=wall-clock");
+    let run = format!("{RUN} --faults scenario:jump.scenario,clock --node-arg=--bug=wall-clock");
     assert_has(&machine.run(1, &run), &["nonlinearizable"]);
 }
 
@@ -170,7 +170,7 @@ fn scenario_asks_the_client_program_whether_a_node_leads() {
     let machine = Machine::new(Rights::Own, "--followers=refuse", &keys);
     machine.dir.write("client.py", &client);
     machine.dir.write("leads.scenario", "wait leader as L\npause L\nresume L\nwait L leads\nsleep 3 units\n");
-    machine.run(0, &format!("{RUN} --concurrency 6 --nemesis scenario:./leads.scenario"));
+    machine.run(0, &format!("{RUN} --concurrency 6 --faults scenario:./leads.scenario"));
 }
 
 mod long {

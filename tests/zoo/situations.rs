@@ -13,7 +13,7 @@ fn steps_of(machine: &Machine, script: &str) -> String {
     machine.dir.write("a.scenario", script);
     machine.run(
         0,
-        "run store.toml --nemesis scenario:a.scenario --time-limit 2s --extend 90s --rate 100 --seed 1",
+        "run store.toml --faults scenario:a.scenario --time-limit 2s --extend 90s --rate 100 --seed 1",
     );
 
     let detail = |event| match event {

@@ -33,7 +33,7 @@ mod long {
 
         // With and without simulated disks.
         for faults in ["kill", "power", "kill,operation:compact", "power,operation:compact"] {
-            machine.run(0, &format!("{run} --nemesis {faults},pause"));
+            machine.run(0, &format!("{run} --faults {faults},pause"));
             let reason = machine.dir.verdict().reason;
             assert_eq!(
                 reason.contains("No node renamed or removed"),

@@ -2,7 +2,7 @@
 
 use crate::machine::{Machine, Rights};
 
-pub(crate) const RUN: &str = "run store.toml --nemesis none --time-limit 2s --extend 60s --rate 200 --seed 1";
+pub(crate) const RUN: &str = "run store.toml --faults none --time-limit 2s --extend 60s --rate 200 --seed 1";
 
 pub(crate) fn machine(rule: &str, version: &str) -> Machine {
     let description = format!(
@@ -33,6 +33,6 @@ fn server_that_needs_a_higher_version_is_valid_unless_it_ignores_it() {
     let machine = machine("above", "{version.next}");
     machine.run(0, &format!("{RUN} --concurrency 9 --vary bursts"));
 
-    let until_found = "run store.toml --nemesis none --time-limit 5m --fail-fast --rate 400 --seed 1";
+    let until_found = "run store.toml --faults none --time-limit 5m --fail-fast --rate 400 --seed 1";
     machine.run(1, &format!("{until_found} --concurrency 9 --vary bursts --node-arg=ignores-version"));
 }

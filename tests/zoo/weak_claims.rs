@@ -5,7 +5,7 @@ use crate::machine::{Machine, PROXIES, Rights};
 /// Long enough for several rounds of the replicas, which copy the log once a second.
 const RUN: &str = "run store.toml --time-limit 4s --extend 90s --rate 150 --seed 1";
 /// Without faults, sessions last long enough to read what they wrote.
-const EARLY_ACK: &str = "--node-arg=--bug=early-ack --nemesis none";
+const EARLY_ACK: &str = "--node-arg=--bug=early-ack --faults none";
 
 fn replicas(claim: &str) -> Machine {
     let machine = Machine::new(Rights::Own, "", &format!("{PROXIES}\nclaim = '{claim}'"));

@@ -75,15 +75,15 @@ impl Acceptance {
     fn everything(&self) -> anyhow::Result<Vec<Job<'_>>> {
         let mut selftests = vec![
             // Our server has the stale read of etcd in the campaign `violations` with the same mistake, and without it does not.
-            "--only C4 --nemesis scenario:late-acknowledgements --seconds 30",
+            "--only C4 --faults scenario:late-acknowledgements --seconds 30",
             // Other faults leave only a tenth of a second in which a client can read from a leader that is cut off.
-            "--only C1 --nemesis scenario:isolated-leader-reads --workload register --seconds 20",
+            "--only C1 --faults scenario:isolated-leader-reads --workload register --seconds 20",
             "--only A9,B5,B6,B14",
             "--only D1,D4,D8 --workload exactly-once --seconds 8",
         ];
         let mut jobs = vec![self.campaign("violations")];
         if self.has_disks()? {
-            selftests.push("--only B9 --nemesis power --seconds 20");
+            selftests.push("--only B9 --faults power --seconds 20");
             jobs.push(Box::new(|| self.etcd_with_flipped_bits()));
         }
         let selftest = |arguments: &'static str| -> Job<'_> { Box::new(|| self.selftest(arguments)) };
@@ -128,7 +128,7 @@ impl Acceptance {
         let folder = self.store();
         fs::create_dir_all(&folder)?;
 
-        let lost_replies = "--nemesis=lost-reply api -> db";
+        let lost_replies = "--faults=lost-reply api -> db";
         for arguments in [
             &["install", "--yes"][..],
             &["run", "--seed=1", "--time-limit=15s", "--extend=1m"],
@@ -146,7 +146,7 @@ impl Acceptance {
     /// acknowledged, and the violation is real. Without such a cut the run must be valid.
     fn etcd_with_flipped_bits(&self) -> anyhow::Result<()> {
         let (line, store) =
-            ("run etcd --nodes 3 --seed 7 --time-limit 25s --nemesis bit-flip:wal$", self.store());
+            ("run etcd --nodes 3 --seed 7 --time-limit 25s --faults bit-flip:wal$", self.store());
         let mut command = Command::new(&self.shakedown);
         let output = bounded::output(command.args(line.split(' ')).arg("--out").arg(&store), LIMIT)?;
         let (dir, printed) = (store.join("latest"), output.stdout + &output.stderr);

@@ -16,7 +16,7 @@ const MOST_SECONDS: f64 = 0.005;
 /// The goal for the memory with much output, in multiples of that with little.
 const MOST_GROWTH: f64 = 1.1;
 const OUTPUT_BYTES: [u64; 2] = [1_000, 2_000_000_000];
-const RUN: &str = "run raft --nodes 1 --nemesis none --rate 0 --extend 0";
+const RUN: &str = "run raft --nodes 1 --faults none --rate 0 --extend 0";
 
 const TIME: &str = "CPU time per execution";
 const MEMORY: &str = "Peak memory";

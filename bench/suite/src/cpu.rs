@@ -22,7 +22,7 @@ use super::work_folder;
 
 const TARGETS: [&str; 2] = ["raft", "etcd"];
 /// Each option is given, because defaults differ between builds.
-const OPTIONS: &str = "--workload mixed --nemesis kill,pause,partition,idle,black-hole,power@acked \
+const OPTIONS: &str = "--workload mixed --faults kill,pause,partition,idle,black-hole,power@acked \
                        --nodes 5 --concurrency 15 --rate 800 --time-limit 30s --extend 0";
 const SEEDS: [u64; 3] = [4002, 4003, 4004];
 

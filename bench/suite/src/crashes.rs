@@ -20,7 +20,7 @@ const LEAST_REDIS_RATE: f64 = 20.0;
 const MOST_COST_RATIO: f64 = 0.2;
 
 /// Each failure of Redis after a torn write waits for a time limit, so it is also measured with kills alone.
-const TARGETS: [&str; 4] = ["redis", "redis --nemesis kill", "raft", "postgres"];
+const TARGETS: [&str; 4] = ["redis", "redis --faults kill", "raft", "postgres"];
 const BUGS: [&str; 4] = ["G2", "G4", "G6 --disk strict", "E12"];
 const LIVE_FAULTS: &str = "kill,power,power@sync,power@names";
 
@@ -81,7 +81,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     for bug in BUGS {
         let common = format!("raft --nodes 1 --fail-fast --mutant {bug}");
         let (swept, sweep_cost) = runner.finds(&format!("crashes {common} --jobs 1 --budget 2m"))?;
-        let (live, live_cost) = runner.finds(&format!("run {common} --extend 0 --nemesis {LIVE_FAULTS}"))?;
+        let (live, live_cost) = runner.finds(&format!("run {common} --extend 0 --faults {LIVE_FAULTS}"))?;
 
         let figures = [
             ("sweeps that find it", swept, ""),

@@ -26,7 +26,7 @@ const START: &str = "Time until the program of a node runs";
 
 /// The forms of the layers: the name of the row and of the archive, and the ending of the layers.
 const FORMS: [(&str, &str); 3] = [("plain", "tar"), ("gzip", "tar.gz"), ("zstd", "tar.zst")];
-const RUN: &str = "--nemesis none --net switch --time-limit 1s --extend 0 --out store";
+const RUN: &str = "--faults none --net switch --time-limit 1s --extend 0 --out store";
 
 /// The node prints the time, and then becomes the server.
 const DESCRIPTION: &str = r#"

@@ -115,7 +115,7 @@ fn run_seconds(shakedown: &Path, folder: &Path, case: &Case, log: &Path) -> anyh
     xtask::files::empty_folder(&folder.join("store"))?;
 
     let mut run = Command::new(shakedown);
-    run.args("run kv.toml --nemesis none --time-limit 1s --extend 0 --rate 20 --seed 1".split(' '));
+    run.args("run kv.toml --faults none --time-limit 1s --extend 0 --rate 20 --seed 1".split(' '));
     run.current_dir(folder).env("BENCH_TOKEN", "sesame-0123456789");
     seconds(&mut run, case.exit_codes)
 }

@@ -19,9 +19,9 @@ const MECHANISMS: [(&str, &str); 4] =
     [("switch", "Connections"), ("link", "Connections"), ("disk", "Disks"), ("clock", "Reading a clock")];
 /// What a run has of the nemesis, as its arguments.
 const STARTS: [(&str, &str); 3] = [
-    ("a run with the switch", "--nemesis kill --net switch"),
-    ("a run with links", "--nemesis kill"),
-    ("a run with links, clocks and disks", "--nemesis kill,clock,power"),
+    ("a run with the switch", "--faults kill --net switch"),
+    ("a run with links", "--faults kill"),
+    ("a run with links, clocks and disks", "--faults kill,clock,power"),
 ];
 const BY_HAND: &str = "by hand";
 const STARTS_TABLE: &str = "Start of a cluster";

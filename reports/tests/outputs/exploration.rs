@@ -37,7 +37,7 @@ fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
         let [faults, variant, result] = Vec::from_iter(line.split(' '))[..] else { panic!("{line}") };
         let cell = Cell::new("kv", "set", words(faults), 3).varied(words(variant));
         let step = Step { turn: run.into(), approach: Approach::Data, ..Step::default() };
-        let arguments = vec!["kv".into(), format!("--nemesis={faults}")];
+        let arguments = vec!["kv".into(), format!("--faults={faults}")];
         plan.push(PlannedRun { run, cell, step: Some(step), arguments, ..planned[0].clone() });
 
         let (outcome, code, kinds) = match result {

@@ -381,7 +381,7 @@ fn expected_violation_is_a_success_and_a_valid_run_a_failure() {
     expect![[r#"
         <body class="infrastructure">
         <h1>infrastructure; the run was meant to end in: violation (stale).<span class="apart"> Node n3 did not start: port 7003 is in use.</span></h1>
-        <error message="Node n3 did not start: port 7003 is in use." type="infrastructure">repeat: shakedown run --target raft --workload register --nemesis kill,pause,partition,clock --seed 7341"#]].assert_eq(&shown(RunOutcome::Infrastructure));
+        <error message="Node n3 did not start: port 7003 is in use." type="infrastructure">repeat: shakedown run --target raft --workload register --faults kill,pause,partition,clock --seed 7341"#]].assert_eq(&shown(RunOutcome::Infrastructure));
 }
 
 #[test]

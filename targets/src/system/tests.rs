@@ -134,7 +134,7 @@ values  = { copies = "sync", build = "release" }
 [settings.async]
 about   = "copies are written later"
 values  = { copies = "async" }
-options = ["--nemesis", "scenario:{here}/cut.scenario", "--workload=log"]
+options = ["--faults", "scenario:{here}/cut.scenario", "--workload=log"]
 expect  = "violation"
 "#;
     let command = r#""python3", "mykv.py", "{server}", "{value.copies}", "#;
@@ -156,7 +156,7 @@ fn setting_changes_values_and_options() {
     let scenario = format!("scenario:{}/cut.scenario", dir.path().canonicalize().unwrap().display());
     assert_eq!(system.option_lists().usual[..2], ["--workload", "set"]);
     assert!(system.option_lists().of_setting.is_empty());
-    let expected = ["--nemesis", &scenario, "--workload=log", "--expect=violation"];
+    let expected = ["--faults", &scenario, "--workload=log", "--expect=violation"];
     assert_eq!(chosen.option_lists().of_setting, expected);
     let misspelled = Choice { setting: Some("asinc".to_owned()), ..Choice::default() };
     assert!(system.with_choice(misspelled).unwrap_err().ends_with("did you mean `async`?"));

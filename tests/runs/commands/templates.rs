@@ -38,7 +38,7 @@ fn commands_overlap_only_as_their_prefixes_allow() {
         ("finally_f", "./verify"),
         ("helper_h", "false"),
     ]);
-    let verdict = dir.judged(RunOutcome::Valid, "run counter.toml --time-limit 4s --nemesis kill --seed 1");
+    let verdict = dir.judged(RunOutcome::Valid, "run counter.toml --time-limit 4s --faults kill --seed 1");
     assert_has(&verdict.reason, &["not tested: `first_"]);
 
     let all = executions(&dir);

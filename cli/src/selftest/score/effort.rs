@@ -57,11 +57,11 @@ impl Effort {
         let is_for = |run: &&Directed| mutant.is_none_or(|mutant| run.mutants.contains(&mutant));
         vec![match self {
             Self::Default | Self::Repeated => "",
-            Self::Random => "--nemesis kill,pause,partition",
-            Self::All => "--nemesis all",
-            Self::Mix => "--nemesis all --time-limit 2m",
+            Self::Random => "--faults kill,pause,partition",
+            Self::All => "--faults all",
+            Self::Mix => "--faults all --time-limit 2m",
             Self::Crashes => "--crashes --disk strict --budget 1m --jobs 2",
-            Self::Situations => "--nemesis all --situations 90 --rate 200 --time-limit 2m --extend 0",
+            Self::Situations => "--faults all --situations 90 --rate 200 --time-limit 2m --extend 0",
             Self::Long => "--time-limit 3m --extend 0",
             Self::Explore => "--explore --budget 2m",
             Self::Directed => return DIRECTED.iter().filter(is_for).map(|run| run.options).collect(),
@@ -81,72 +81,72 @@ pub(super) struct Directed {
 pub(super) const DIRECTED: &[Directed] = &[
     Directed {
         mutants: &["A2"],
-        options: "--nemesis kill:voted,partition --time-limit 60s",
+        options: "--faults kill:voted,partition --time-limit 60s",
         situation: "a node restarts after it has voted and before it hears from the new leader",
     },
     Directed {
         mutants: &["A5"],
-        options: "--nemesis message,kill --time-limit 60s",
+        options: "--faults message,kill --time-limit 60s",
         situation: "a vote reply arrives twice, and no majority has voted",
     },
     Directed {
         mutants: &["A12"],
-        options: "--nemesis scenario:shorter-later-log --workload availability --time-limit 60s",
+        options: "--faults scenario:shorter-later-log --workload availability --time-limit 60s",
         situation: "only nodes with a longer log of an older term can elect the candidate: the cluster is unavailable",
     },
     Directed {
         mutants: &["A15"],
-        options: "--nemesis scenario:disruptive-server --workload availability --nodes 3 --time-limit 60s",
+        options: "--faults scenario:disruptive-server --workload availability --nodes 3 --time-limit 60s",
         situation: "a node that hears no leader deposes it again and again: the cluster is unavailable",
     },
     Directed {
         mutants: &["B1"],
-        options: "--nemesis scenario:raft-figure-8 --time-limit 60s",
+        options: "--faults scenario:raft-figure-8 --time-limit 60s",
         situation: "a leader finds entries of an earlier term on a majority, and dies",
     },
     Directed {
         mutants: &["B9", "G7"],
-        options: "--nemesis power,partition --time-limit 60s",
+        options: "--faults power,partition --time-limit 60s",
         situation: "a node loses power soon after a write, or after it has replaced entries",
     },
     Directed {
         mutants: &["G2"],
-        options: "--nemesis power,kill --nodes 3 --rate 3000 --concurrency 60 --time-limit 60s",
+        options: "--faults power,kill --nodes 3 --rate 3000 --concurrency 60 --time-limit 60s",
         situation: "a node loses power while it writes a large batch, and restarts again later",
     },
     Directed {
         mutants: &["C6"],
-        options: "--nemesis clock,partition",
+        options: "--faults clock,partition",
         situation: "the time of day jumps back while a leader that was cut off has a lease",
     },
     Directed {
         mutants: &["E4"],
-        options: "--nemesis scenario:minority-long-tail --node-arg=--snapshot-entries=100 --time-limit 60s",
+        options: "--faults scenario:minority-long-tail --node-arg=--snapshot-entries=100 --time-limit 60s",
         situation: "a node with more uncommitted entries than a snapshot covers is sent this snapshot",
     },
     Directed {
         mutants: &["E5"],
-        options: "--nemesis message,kill --node-arg=--snapshot-entries=100 --time-limit 60s",
+        options: "--faults message,kill --node-arg=--snapshot-entries=100 --time-limit 60s",
         situation: "a snapshot arrives late",
     },
     Directed {
         mutants: &["E12"],
-        options: "--nemesis kill:storing-snapshot,slow-disk --node-arg=--snapshot-entries=100 --time-limit 60s",
+        options: "--faults kill:storing-snapshot,slow-disk --node-arg=--snapshot-entries=100 --time-limit 60s",
         situation: "a node dies between two steps of storing a snapshot",
     },
     Directed {
         mutants: &["F5", "F7"],
-        options: "--nemesis scenario:lost-member-changes --time-limit 60s",
+        options: "--faults scenario:lost-member-changes --time-limit 60s",
         situation: "a leader that was cut off is asked for two changes of members, and commits neither",
     },
     Directed {
         mutants: &["G4", "G5"],
-        options: "--nemesis bit-flip --nodes 3 --time-limit 60s",
+        options: "--faults bit-flip --nodes 3 --time-limit 60s",
         situation: "stored data changes, at the end of the log or before",
     },
     Directed {
         mutants: &["G6"],
-        options: "--nemesis power --disk strict --time-limit 60s",
+        options: "--faults power --disk strict --time-limit 60s",
         situation: "a node loses power soon after it has begun a new file",
     },
 ];

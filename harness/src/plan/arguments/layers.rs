@@ -174,7 +174,7 @@ mod tests {
         options = ['--rate', '1', '--time-limit=9s', '--nodes', '3', '--faults', 'pause', '--quiet', '1s/5s',
                    '--keys=a', '--node-arg', '--rate', '--node-arg=-b']
         crashes.options = ['--rate=2', '--concurrency=2']
-        settings.s = { about = '', options = ['--nemesis=kill', '--nodes=2', '--keys=s'], expect = 'violation' }";
+        settings.s = { about = '', options = ['--faults=kill', '--nodes=2', '--keys=s'], expect = 'violation' }";
 
     /// What the layers have besides the defaults, or the error.
     fn merged(keys: &str, line: &str) -> String {
@@ -202,7 +202,7 @@ mod tests {
             "--crashes --setting=s",
             "--at=127.0.0.1:1 --setting=s",
             "--test=true",
-            "--nemesis=none",
+            "--faults=none",
         ];
         expect![[r#"
             --faults=pause --nodes=3 --time-limit=9s --rate=1 --quiet=1s/5s --keys=a --node-arg=--rate --node-arg=-b

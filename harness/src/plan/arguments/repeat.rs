@@ -297,7 +297,7 @@ mod tests {
     fn shell_takes_the_command_that_repeats_a_run_for_the_same_plan() {
         let typed = [
             ["", "etcd"],
-            ["--nemesis", "kill:(lost|won) .*$,bit-flip:wal$"],
+            ["--faults", "kill:(lost|won) .*$,bit-flip:wal$"],
             ["--node-arg", "--name=it's $HOME"],
             ["--binary", "/a b/etcd"],
             ["--keys", "k1,*"],
@@ -316,7 +316,7 @@ mod tests {
         std::fs::write(dir.path().join("own.scenario"), "pick follower as F\nkill F\nsleep 1 unit\n")
             .unwrap();
         let scenario = "scenario:{here}/own.scenario";
-        let typed = [file.to_str().unwrap(), "--net", "links", "--nodes", "1", "--nemesis", scenario];
+        let typed = [file.to_str().unwrap(), "--net", "links", "--nodes", "1", "--faults", scenario];
         let planned = planned(&typed).unwrap();
         assert!(!planned.nemesis[0].to_string().contains("{here}"));
         let command = planned.repro();
@@ -325,7 +325,7 @@ mod tests {
 
     #[test]
     fn command_of_a_run_that_was_shrunk_to_no_fault_is_accepted() {
-        let typed = "--nemesis power,upgrade --disk strict --upgrade-to /other/build --seed 7";
+        let typed = "--faults power,upgrade --disk strict --upgrade-to /other/build --seed 7";
         let mut smaller = plan_of(typed).unwrap();
         smaller.schedule.clear();
         smaller.forget_unused_nemeses(false);

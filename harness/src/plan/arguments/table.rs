@@ -468,7 +468,7 @@ mod tests {
     #[test]
     fn words_keep_the_spelling_of_values_and_parse_to_the_same_layer() {
         let typed = arguments(
-            "--time-limit 60s --nemesis kill --faults pause --rate 5.0 --keys=-1 -v --about a=b etcd",
+            "--time-limit 60s --faults kill --faults pause --rate 5.0 --keys=-1 -v --about a=b etcd",
         );
         let expected = "etcd --faults=kill,pause --time-limit=60s --rate=5.0 --keys=-1 --verbose --about=a=b";
 
@@ -480,7 +480,7 @@ mod tests {
     #[test]
     fn layers_replace_a_list_and_parts_of_one_layer_join_it() {
         let first = arguments("--faults kill --node-arg -a --rate 1 --yes");
-        let second = arguments("--nemesis pause --node-arg -b --seed 2");
+        let second = arguments("--faults pause --node-arg -b --seed 2");
 
         assert_eq!(second.over(&first), arguments("--faults pause --node-arg -b --rate 1 --seed 2 --yes"));
         assert_eq!(
