@@ -1,7 +1,7 @@
 //! shakedown: tests distributed systems for consistency violations under faults, on one machine, without root.
 //!
 //! This file joins the crate `cli`, which is everything that users see, and `node`, its Raft server. With the feature
-//! `mutants` only the server and this file are compiled again.
+//! `mutants` only the server, `cli` and this file are compiled again.
 
 use std::process::ExitCode;
 use std::time::Duration;

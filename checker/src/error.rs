@@ -68,7 +68,7 @@ mod tests {
     fn malformed_operation_is_an_error_that_names_it() {
         let error = |f: &str, input: &Value, output: Value| {
             let history = sequence(json!([[f, input, output]])).history();
-            linearizable_register(&history, &Budget::default()).unwrap_err().to_string()
+            linearizable(Spec::Register, &history, &Budget::default()).unwrap_err().to_string()
         };
         for input in [json!(1), json!([1]), json!([1, 2, 3]), json!([1, null]), Value::Null] {
             let pair = "a pair [expected, new] whose second value is not null";
@@ -99,7 +99,7 @@ mod tests {
         }
         let known = "it knows `read`, `write`, `cas` and `delete`";
         let expected = format!("operation 0: the register has no function `jump`; {known}");
-        let error = linearizable_register(&history, &Budget::default()).unwrap_err();
+        let error = linearizable(Spec::Register, &history, &Budget::default()).unwrap_err();
         assert_eq!(error.to_string(), expected);
         let error = session_guarantees(&history, &Budget::default()).unwrap_err();
         assert!(matches!(error, CheckError::UnknownFunction { .. }), "{error}");
@@ -113,7 +113,7 @@ mod tests {
         ] {
             let mut rows = sequence(json!([["read"]]));
             (rows.operations[0].call, rows.operations[0].ret) = (history::Nanos(10), ret);
-            assert_eq!(linearizable_register(&rows.history(), &Budget::default()), Err(expected));
+            assert_eq!(linearizable(Spec::Register, &rows.history(), &Budget::default()), Err(expected));
         }
     }
 }

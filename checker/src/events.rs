@@ -3,15 +3,6 @@
 use history::{FaultPhase, Nanos, NodeId, Operations, Outcome, RunEvent, RunPhase};
 use rustc_hash::FxHashSet;
 
-/// When a phase of the run began.
-#[deprecated(note = "use `history::RunPhase::began`")]
-pub fn phase(events: &[RunEvent], wanted: &str) -> Option<Nanos> {
-    events.iter().find_map(|event| match event {
-        RunEvent::Phase { time, name } if name == wanted => Some(*time),
-        _ => None,
-    })
-}
-
 /// Whether the operation at a position is a `crash` of the workload `log`, which replaces a client. It ends
 /// `info` because its process must end, and sends no request.
 pub fn is_client_replacement(operations: &Operations, at: usize) -> bool {

@@ -64,12 +64,6 @@ pub use consistency::{claim, sequential, sessions, transactions};
 pub use verdicts::incident;
 pub use verdicts::{coverage, decide, expect, verdict};
 
-/// The former name of [`run_health`].
-#[deprecated(note = "renamed to `run_health`")]
-pub mod always {
-    pub use crate::run_health::*;
-}
-
 mod checks;
 mod consistency;
 mod cycles;
@@ -98,7 +92,7 @@ pub mod symptom;
 mod text;
 mod verdicts;
 
-pub use checks::availability::{AvailabilityLimits, availability, successful_share};
+pub use checks::availability::{AvailabilityLimits, availability};
 pub use checks::bank::bank;
 pub use checks::broadcast::broadcast;
 pub use checks::causal_reverse::causal_reverse;
@@ -108,7 +102,7 @@ pub use checks::echo::echo;
 pub use checks::etcd::etcd;
 pub use checks::insert_order::insert_order;
 pub use checks::lease::lease;
-pub use checks::lock::{LockPromises, is_fencing_token, lock, promised_lock, protected_set};
+pub use checks::lock::{LockPromises, is_fencing_token, lock, promised_lock};
 pub use checks::log::log;
 pub use checks::long_fork::long_fork;
 pub use checks::membership::{membership, membership_under};
@@ -122,20 +116,20 @@ pub use checks::watch::watch;
 pub use checks::write_skew::write_skew;
 pub use consistency::claim::Claim;
 pub use consistency::sequential::sequential;
-pub use consistency::sessions::{session_guarantee, session_guarantees};
+pub use consistency::sessions::session_guarantees;
 pub use consistency::transactions::Isolation;
 pub use custom::{CustomModel, Invocation, linearizable_as};
 pub use error::CheckError;
+pub use linearizable::linearizable;
 pub use linearizable::stream::{Broken, Standing, Stream, StreamError};
-pub use linearizable::{linearizable, linearizable_register};
 pub use progress::{Progress, Snapshot};
 pub use spec::Spec;
 #[doc(hidden)]
 pub use verdicts::assessment::{Assessed, Assessment};
 #[doc(hidden)]
 pub use verdicts::check_name::CheckName;
-pub use verdicts::coverage::{Measured, Need, Requirements, measure};
-pub use verdicts::decide::{decide, decide_counted, decide_history, decide_with_caveats};
+pub use verdicts::coverage::{Measured, Need, Requirements};
+pub use verdicts::decide::decide;
 #[doc(hidden)]
 pub use verdicts::decision::Decision;
 #[doc(hidden)]

@@ -100,14 +100,6 @@ pub fn linearizable(spec: Spec, history: &History, budget: &Budget) -> Result<Fi
     Ok(finding)
 }
 
-/// Checks registers: [`linearizable`] with [`Spec::Register`].
-///
-/// # Errors
-/// When an operation is not one of a register.
-pub fn linearizable_register(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
-    linearizable(Spec::Register, history, budget)
-}
-
 pub(crate) fn check(
     object: &dyn AnyObject,
     operations: &Operations,

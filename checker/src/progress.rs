@@ -4,7 +4,7 @@
 //! let progress = std::sync::Arc::new(checker::Progress::default());
 //! let budget = checker::Budget { progress: Some(progress.clone()), ..Default::default() };
 //! let history = history::operation::Pairing::default().finish(None);
-//! checker::linearizable_register(&history, &budget)?;
+//! checker::linearizable(checker::Spec::Register, &history, &budget)?;
 //! assert_eq!(progress.snapshot().check, "linearizable");
 //! # Ok::<(), checker::CheckError>(())
 //! ```

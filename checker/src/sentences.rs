@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::checks::{assertions, availability, commands, durability, etcd, raft_trace, wrong_bytes};
 use crate::rows::Rows;
-use crate::{Anomaly, Finding, Requirements, Verdict, decide_with_caveats, glossary};
+use crate::{Anomaly, Assessment, Decision, Finding, Requirements, Verdict, glossary};
 
 /// Anomalies that `shakedown crashes` names itself.
 const OF_THE_HARNESS: [&str; 4] =
@@ -166,14 +166,9 @@ impl Run {
 
         let mut events: Vec<RunEvent> = serde_json::from_value(self.events.into()).unwrap();
         events.sort_by_key(RunEvent::time);
-        decide_with_caveats(
-            &self.info,
-            &rows.history(),
-            &events,
-            Ok(Vec::new()),
-            &self.required,
-            &self.caveats,
-        )
+        let assessment = Assessment { counts: self.required, ..Assessment::default() };
+        Decision::of_run(&self.info, &rows.history(), &events, Vec::new(), None, &assessment, &self.caveats)
+            .render()
     }
 }
 

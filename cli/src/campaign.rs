@@ -114,7 +114,7 @@ struct PlanOptions {
     commands: CommandOptions,
     /// The faults, separated by commas. Each has runs of its own; `kill+pause` are two in one run, and `all` is every fault that
     /// the target survives [default: those of `run`, in one run]
-    #[arg(long = "faults", alias = "nemesis", value_name = "FAULTS", value_delimiter = ',')]
+    #[arg(long = "faults", value_name = "FAULTS", value_delimiter = ',')]
     nemesis: Vec<String>,
     /// Faults without which runs may be valid, as for `run`
     #[arg(long, value_delimiter = ',', value_name = "FAULTS")]

@@ -32,6 +32,7 @@ mod report;
 mod reproduce;
 mod rerun;
 mod run;
+#[cfg(feature = "mutants")]
 mod selftest;
 mod suggestions;
 mod try_file;
@@ -97,6 +98,7 @@ enum Command {
     /// Print a script with which a shell completes commands, options and names
     Completions(completions::Args),
     /// Run deliberately faulty variants of the Raft server, and check that each is detected
+    #[cfg(feature = "mutants")]
     Selftest(selftest::Args),
     /// Run a node of the included Raft server, or manage a cluster of them
     Node(Box<node::Args>),
@@ -193,6 +195,7 @@ fn perform(command: Command) -> anyhow::Result<u8> {
         Command::Doctor(args) => doctor::main(&args),
         Command::Install(args) => install::main(&args),
         Command::Completions(args) => completions::main(&args),
+        #[cfg(feature = "mutants")]
         Command::Selftest(args) => selftest::main(args),
         Command::Node(args) => node::main(*args),
         Command::Guardian => machine::guardian::serve(),

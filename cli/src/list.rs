@@ -27,10 +27,10 @@ pub(super) struct Args {
 enum Category {
     Targets,
     Workloads,
-    #[value(name = "faults", alias = "nemeses")]
+    #[value(name = "faults")]
     Nemeses,
     Models,
-    #[value(name = "consistency", alias = "claims")]
+    #[value(name = "consistency")]
     Claims,
     /// The settings of a system, such as those that lose writes
     Settings,

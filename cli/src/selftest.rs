@@ -31,7 +31,7 @@ use self::score::Effort;
 #[derive(Debug, clap::Parser)]
 pub(super) struct Args {
     /// The planted bugs, separated by commas [default: all]
-    #[arg(long, alias = "mutants", value_name = "IDS", value_delimiter = ',')]
+    #[arg(long, value_name = "IDS", value_delimiter = ',')]
     only: Vec<String>,
     /// The number of seeds per planted bug, starting at --seed
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
@@ -49,7 +49,7 @@ pub(super) struct Args {
     #[arg(long, value_parser = |name: &str| harness::named_workload(name).map(|workload| workload.name()))]
     workload: Option<&'static str>,
     /// The faults of all runs, separated by commas [default: depend on the seed]
-    #[arg(long = "faults", alias = "nemesis", value_name = "FAULTS", value_delimiter = ',')]
+    #[arg(long = "faults", value_name = "FAULTS", value_delimiter = ',')]
     nemesis: Vec<String>,
     /// Measure the detection rate instead: add the runs that are missing to this file, and keep those that it has
     #[arg(long, value_name = "FILE")]
@@ -107,11 +107,6 @@ struct Variant {
 }
 
 pub(super) fn main(args: Args) -> anyhow::Result<u8> {
-    if server::contained().mutants.is_empty() {
-        return Err(usage(
-            "this build has no mutants; use `cargo run --release --features mutants -- selftest`",
-        ));
-    }
     if let Some(file) = &args.score {
         return score::measure(&args, file, &all_variants());
     }

@@ -6,12 +6,13 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// What users type, and the options that can mean the same. The first one that the command has is suggested.
-const SYNONYMS: [(&[&str], &[&str]); 5] = [
+const SYNONYMS: [(&[&str], &[&str]); 6] = [
     (&["duration", "time", "runtime", "run-time", "length", "seconds"], &["time-limit", "budget"]),
     (&["replicas", "servers", "node-count", "cluster-size"], &["nodes"]),
     (&["clients", "threads", "workers", "connections"], &["concurrency", "jobs"]),
     (&["repeat", "runs", "iterations", "count", "test-count"], &["times", "seeds"]),
-    (&["chaos", "failures", "inject"], &["faults"]),
+    (&["nemesis", "chaos", "failures", "inject"], &["faults"]),
+    (&["mutants"], &["only", "mutant"]),
 ];
 
 /// The error with the option that an unknown one means, if that is known.
@@ -54,6 +55,9 @@ mod tests {
             ("run --duration 5s", Some("--time-limit")),
             ("run etcd --duration=5s", Some("--time-limit")),
             ("campaign --duration 5m", Some("--time-limit")),
+            ("run --nemesis kill", Some("--faults")),
+            ("crashes etcd --nemesis=kill", Some("--faults")),
+            ("campaign plan --nemesis kill", Some("--faults")),
             ("run --threads 5", Some("--concurrency")),
             ("rerun x --repeat 5", Some("--times")),
             ("run --time-limt 5s", Some("--time-limit")),

@@ -84,7 +84,7 @@ pub fn first_of_each_kind(anomalies: &[Anomaly]) -> impl Iterator<Item = &Anomal
 
 #[cfg(test)]
 mod tests {
-    use checker::{Counts, decide_counted};
+    use checker::{Counts, Decision};
 
     use super::*;
 
@@ -97,7 +97,7 @@ mod tests {
         };
         let anomalies: Vec<Anomaly> = (1..).zip(kinds.split(' ')).map(anomaly).collect();
         let reason = format!("{}. A remark.", anomalies[0].explanation);
-        Verdict { anomalies, reason, ..decide_counted(None, Counts::default(), Vec::new()) }
+        Verdict { anomalies, reason, ..Decision::of_counted(None, Counts::default(), Vec::new()).render() }
     }
 
     fn order(verdict: &Verdict) -> String {

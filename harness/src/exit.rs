@@ -91,7 +91,11 @@ mod tests {
     fn verdict(outcome: RunOutcome, kind: &str) -> Verdict {
         let anomaly = Anomaly { id: "A1".into(), kind: kind.into(), ..Anomaly::default() };
         let anomalies = if outcome == RunOutcome::Violation { vec![anomaly] } else { vec![] };
-        Verdict { outcome, anomalies, ..checker::decide_counted(None, Counts::default(), Vec::new()) }
+        Verdict {
+            outcome,
+            anomalies,
+            ..checker::Decision::of_counted(None, Counts::default(), Vec::new()).render()
+        }
     }
 
     #[test]

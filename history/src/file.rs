@@ -87,10 +87,6 @@ pub struct Truncation {
     pub reason: String,
 }
 
-/// The former name of [`Truncation`].
-#[deprecated(note = "renamed to `Truncation`")]
-pub type Torn = Truncation;
-
 pub(crate) fn is_json(text: &str) -> bool {
     serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
 }
@@ -212,12 +208,6 @@ impl HistoryReader {
     /// The truncation, if any, after [`Self::next_event`] has returned `None`.
     pub fn truncation(&self) -> Option<&Truncation> {
         self.batches.truncation.as_ref()
-    }
-
-    /// The former name of [`Self::truncation`].
-    #[deprecated(note = "renamed to `truncation`")]
-    pub fn torn(&self) -> Option<&Truncation> {
-        self.truncation()
     }
 
     /// The line of the last returned event, from 1.

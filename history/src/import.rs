@@ -1,6 +1,6 @@
 //! Reads histories of other tools as [`Event`]s, and writes events for other tools.
 //!
-//! [`EventReader`] reads a file of any [`Format`] event by event, and [`read_history_as`] reads it completely. [`EdnWriter`]
+//! [`EventReader`] reads a file of any [`Format`] event by event, and [`read_history_with`] reads it completely. [`EdnWriter`]
 //! exports to Jepsen's EDN, which Knossos and Elle read. [`guess_model`] finds the model that has the functions of a history.
 //!
 //! Files are read as streams. Memory is bounded by the size of a line, form or object ([`FORM_LIMIT_BYTES`],
@@ -80,8 +80,6 @@ use crate::stop::Stop;
 
 pub use arguments::adopt_completions;
 pub use export::{EdnWriter, REORDER_WINDOW_EVENTS, write_edn};
-#[allow(deprecated, reason = "the former function stays available")]
-pub use initial::write_initial_value;
 pub use initial::{
     InitialState, assume_initial_state, has_unexplained_state, initial_values_behind_failures,
     write_initial_state, write_initial_values,
@@ -91,9 +89,7 @@ pub use lines::{Located, locate};
 pub use model::{ModelGuess, guess_model};
 pub use number_texts::unify_numbers;
 pub use omissions::{Omission, Omitted};
-pub use reader::{
-    CasResult, Choices, Doubts, EventReader, ReadOptions, Unsuccessful, read_history_as, read_history_with,
-};
+pub use reader::{CasResult, Choices, Doubts, EventReader, ReadOptions, Unsuccessful, read_history_with};
 
 /// The maximum length of an EDN form or JSON object, in bytes.
 pub const FORM_LIMIT_BYTES: u64 = LINE_LIMIT_BYTES;

@@ -58,16 +58,13 @@ pub use columns::Operations;
 pub use declined::Declined;
 pub use event::{Event, EventKind, Header, NodeId, Process};
 pub use fault_scope::{FaultScope, NodeBuild, Occasion, RunEntry};
-#[allow(deprecated, reason = "the alias stays available under its former path")]
-pub use file::Torn;
 pub use file::{
     HistoryReader, HistoryWriter, ReadError, RunEventWriter, Truncation, open_input, read_history,
     read_run_entries, read_run_events,
 };
 pub use framing::Framing;
 pub use import::{
-    EdnWriter, EventReader, Format, ModelGuess, ReadOptions, guess_model, read_history_as, read_history_with,
-    write_edn,
+    EdnWriter, EventReader, Format, ModelGuess, ReadOptions, guess_model, read_history_with, write_edn,
 };
 pub use memory::spare_memory_bytes;
 pub use merge::{MergeError, Merger};
@@ -82,9 +79,3 @@ pub use run_event::{FaultPhase, RunEvent};
 pub use time::{Clock, Nanos};
 pub use timeline::{Order, Timeline};
 pub use values::{ValueId, Values};
-
-/// The former name of [`import`].
-#[deprecated(note = "use `history::import`")]
-pub mod foreign {
-    pub use crate::import::*;
-}

@@ -29,13 +29,6 @@ pub enum FaultPhase {
     Failed,
 }
 
-impl FaultPhase {
-    /// The former name of [`Self::Verified`].
-    #[deprecated(note = "renamed to `Verified`")]
-    #[allow(non_upper_case_globals, reason = "it has the name of the variant that it replaces")]
-    pub const Evidenced: Self = Self::Verified;
-}
-
 /// One line of `nemesis.jsonl`, in the order in which the recorder received it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]

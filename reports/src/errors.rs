@@ -373,7 +373,10 @@ mod tests {
         let history = History { header: None, operations: all.into_iter().collect() };
 
         assert_eq!(Errors::of(&history).total(), "1 of 4 operations did not succeed");
-        let reason = checker::decide_history(&history, Ok(Vec::new())).unwrap().reason;
+        let time = history::Nanos::default();
+        let events = [history::RunEvent::Recovered { time, after: time }];
+        let info = history::RunInfo::default();
+        let reason = checker::decide(&info, &history, &events, Ok(Vec::new()), &Default::default()).reason;
         assert!(
             reason.contains("and 1 of unknown outcome") && reason.contains("replaced 2 clients"),
             "{reason}"

@@ -40,7 +40,7 @@ pub(crate) fn compare(expected: &str, verdict: &Verdict) -> Option<Expectation> 
 #[cfg(test)]
 mod tests {
     use checker::RunOutcome::{Valid, Violation};
-    use checker::{Anomaly, Counts, decide_counted};
+    use checker::{Anomaly, Counts, Decision};
 
     use super::*;
 
@@ -62,7 +62,11 @@ mod tests {
             ("valid", Violation, None),
         ] {
             let anomalies = vec![Anomaly { kind: "stale".into(), ..Anomaly::default() }];
-            let verdict = Verdict { outcome, anomalies, ..decide_counted(None, Counts::default(), vec![]) };
+            let verdict = Verdict {
+                outcome,
+                anomalies,
+                ..Decision::of_counted(None, Counts::default(), vec![]).render()
+            };
             let found = compare(expected, &verdict);
             assert_eq!(found.as_ref().map(|found| (found.is_met, found.message.as_str())), result);
         }
@@ -71,8 +75,11 @@ mod tests {
     #[test]
     fn each_failed_assertion_is_one_that_was_expected() {
         let anomalies = vec![Anomaly { kind: "assertion-failed:a".into(), ..Anomaly::default() }];
-        let verdict =
-            Verdict { outcome: Violation, anomalies, ..decide_counted(None, Counts::default(), vec![]) };
+        let verdict = Verdict {
+            outcome: Violation,
+            anomalies,
+            ..Decision::of_counted(None, Counts::default(), vec![]).render()
+        };
 
         let found = compare("violation:assertion-failed", &verdict).unwrap();
         assert_eq!(found.message, "As expected: violation (assertion-failed)");

@@ -375,7 +375,8 @@ mod tests {
 
     #[test]
     fn missing_coverage_is_listed_below_a_violation_only_on_request() {
-        let mut verdict = checker::decide_counted(None, checker::Counts::default(), Vec::new());
+        let mut verdict =
+            checker::Decision::of_counted(None, checker::Counts::default(), Vec::new()).render();
         verdict.coverage.missing = vec!["too few".to_owned(); 22];
         let listed = |verdict: &Verdict, is_verbose| {
             summary(verdict, None, &Layout { is_verbose, ..Layout::default() }).matches("too few").count()

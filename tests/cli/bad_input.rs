@@ -34,11 +34,11 @@ fn missing_version_of_the_target_does_not_block_the_run() {
 fn closed_stdout_is_ignored_and_a_full_disk_is_an_error() {
     let dir = Folder::new();
     let (_, closed) = std::io::pipe().unwrap();
-    assert_eq!(ended(0, &dir.command("list claims").stdout(closed).output().unwrap()), "");
+    assert_eq!(ended(0, &dir.command("list consistency").stdout(closed).output().unwrap()), "");
     expect![[r#"
         2> error: cannot write to the standard output: No space left on device (os error 28)
     "#]]
-    .assert_eq(&dir.bash(5, r#""$0" list claims > /dev/full"#));
+    .assert_eq(&dir.bash(5, r#""$0" list consistency > /dev/full"#));
 }
 
 #[test]

@@ -14,8 +14,6 @@
 //!
 //! After the load, only the first acknowledged write after all faults were healed counts. Times in which the
 //! harness itself was stalled are ignored, and so are times in which any fault removed the majority.
-//!
-//! [`longest_silence`] measures the same for any run, without limits.
 
 #[doc(hidden)]
 pub mod service;
@@ -105,13 +103,7 @@ pub fn sighting(
 /// number from 0 to 1, which means all. A smaller share is `unavailable`.
 ///
 /// Operations during which the harness itself was stalled most of the time do not count, because an answer may have come too late
-/// for them. Nothing is decided before the load is over.
-pub fn successful_share(least: f64, history: &History, events: &[RunEvent], budget: &Budget) -> Finding {
-    check_share(least, &[], history, events, budget)
-}
-
-/// [`successful_share`] for a workload that declares which of its own functions only read.
-#[doc(hidden)]
+/// for them. Nothing is decided before the load is over. `own_readers` are the workload's own functions that only read.
 pub fn check_share(
     least: f64,
     own_readers: &[&str],
@@ -157,18 +149,12 @@ pub fn check_share(
     })
 }
 
-/// The start and the end of the longest part of a load in which no read or no write of any client ended `ok`, although
+/// The longest part of a load in which no read or no write of any client ended `ok`, although
 /// there were requests and a majority of nodes was up and connected. It has no limits, and is no violation.
 ///
 /// Times in which the harness itself was stalled do not count, and neither do those in which a node was down that had
 /// exited unexpectedly. `None` when operations were served all the time, or when clients used too few nodes to reach
 /// every majority.
-pub fn longest_silence(nodes: usize, history: &History, events: &[RunEvent]) -> Option<(Nanos, Nanos)> {
-    let service = Service::of(&history.operations, events, &[]);
-    longest_gap_with_majority(&service, nodes, &history.operations, events).map(|gap| (gap.from, gap.to))
-}
-
-/// [`longest_silence`] with what was not served.
 #[doc(hidden)]
 pub fn longest_gap_with_majority(
     service: &Service,

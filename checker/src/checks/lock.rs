@@ -14,8 +14,8 @@
 //! * `old-token`: the set accepted an element after one with a larger token. Tokens exist to prevent such late
 //!   writes of a former holder.
 //!
-//! [`set_full`](crate::set_full()) checks [`protected_set`] for lost elements. A lock that never expires can be
-//! checked more strictly as a [mutex](crate::Spec::Mutex). [`promised_lock`] demands what a system has promised instead.
+//! A lock that never expires can be checked more
+//! strictly as a [mutex](crate::Spec::Mutex). [`promised_lock`] demands what a system has promised instead.
 
 use history::{Declined, History, NameId, Nanos, Outcome, Process, ValueId};
 use internal::lists::Order;
@@ -84,21 +84,6 @@ fn check(promises: Option<LockPromises>, history: &History, budget: &Budget) -> 
             _ => doubt_if(!is_held, "no process acquired a lock and released it"),
         }
     }))
-}
-
-/// The protected set as a separate history: `add` of an element, and `read`. Refused adds count as failed.
-pub fn protected_set(history: &History) -> History {
-    let rows = history.operations.iter().filter(|row| row.f == "add" || row.f == "read");
-    let operations = rows.map(|mut row| {
-        if row.f == "add" {
-            row.input = row.input.get(1).cloned().unwrap_or_default();
-            if row.output == false {
-                row.outcome = Outcome::Fail;
-            }
-        }
-        row
-    });
-    History { header: history.header.clone(), operations: operations.collect() }
 }
 
 /// A time in which a process certainly held a lock.

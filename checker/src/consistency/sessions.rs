@@ -128,18 +128,6 @@ pub fn session_guarantees(history: &History, budget: &Budget) -> Result<Vec<Find
     Ok(Guarantee::ALL.map(|guarantee| examine(history, &trace, guarantee, &share)).into())
 }
 
-/// Checks one of the session guarantees, like [`session_guarantees`], with the whole budget.
-///
-/// # Errors
-/// When an operation is not one of a register.
-pub fn session_guarantee(
-    guarantee: Guarantee,
-    history: &History,
-    budget: &Budget,
-) -> Result<Finding, CheckError> {
-    Ok(examine(history, &Trace::read(history, is_versioned(history))?, guarantee, budget))
-}
-
 /// Checks session guarantees as levels that are weaker than sequential consistency: a history with that has them, also
 /// if it repeats values, or if the store ordered acknowledged writes against real time.
 ///

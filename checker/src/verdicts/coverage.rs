@@ -118,25 +118,6 @@ pub(crate) struct Window {
 }
 
 /// Measures a run, or its part so far, against the requirements of its workload.
-pub fn measure(
-    info: &RunInfo,
-    history: &History,
-    events: &[RunEvent],
-    required: &Requirements,
-) -> Vec<Measured> {
-    measure_operations(info, &history.operations, events, required)
-}
-
-/// The same for operations that still belong to a [`Pairing`](history::operation::Pairing).
-pub fn measure_operations(
-    info: &RunInfo,
-    operations: &Operations,
-    events: &[RunEvent],
-    required: &Requirements,
-) -> Vec<Measured> {
-    measure_with_caveats(info, operations, events, required, &[], &[])
-}
-
 pub(super) fn measure_with_caveats(
     info: &RunInfo,
     operations: &Operations,

@@ -6,7 +6,7 @@
 //! `valid` needs evidence: every check of the history is satisfied, every incident is excused, the run has reached its end, and its
 //! coverage is sufficient. A check of the nodes that had nothing to examine, such as an empty log, is only named.
 
-use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo, RunPhase, Topic, legacy};
+use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo, RunPhase, Topic};
 
 use super::caveats::Caveats;
 use super::decision::{Cause, Decision};
@@ -36,29 +36,16 @@ pub fn decide(
     findings: Result<Vec<Finding>, CheckError>,
     required: &Requirements,
 ) -> Verdict {
-    let full_disk = legacy::full_disk(events);
-    decide_with_caveats(info, history, events, findings, required, full_disk.as_slice())
-}
-
-/// The same for a run that has recorded what it could not test.
-pub fn decide_with_caveats(
-    info: &RunInfo,
-    history: &History,
-    events: &[RunEvent],
-    findings: Result<Vec<Finding>, CheckError>,
-    required: &Requirements,
-    caveats: &[Caveat],
-) -> Verdict {
     let assessment = Assessment { counts: required.clone(), ..Assessment::default() };
     let (findings, error) = match findings {
         Ok(findings) => (findings, None),
         Err(error) => (Vec::new(), Some(error)),
     };
-    Decision::of_run(info, history, events, findings, error, &assessment, caveats).render()
+    Decision::of_run(info, history, events, findings, error, &assessment, &[]).render()
 }
 
 impl Decision {
-    /// See [`decide_with_caveats`]. `found` has the results of all checks that worked, and `error` that of one that did not.
+    /// See [`decide`]. `caveats` say what the run could not test. `found` has the results of all checks that worked, and `error` that of one that did not.
     pub fn of_run(
         info: &RunInfo,
         history: &History,
@@ -190,7 +177,7 @@ impl Decision {
         Self { verdict, conditions: Vec::new(), cause, remarks: Vec::new(), incidents: context.incidents }
     }
 
-    /// See [`decide_counted`].
+    /// For a history without faults, logs and coverage requirements: its header, the outcomes of its operations, and its findings.
     pub fn of_counted(header: Option<&Header>, operations: Counts, findings: Vec<Finding>) -> Self {
         conclude(of_history(header, operations), findings, Context::default())
     }
@@ -231,23 +218,6 @@ struct Context<'a> {
     unmet: Option<&'a str>,
     /// What to change when the coverage is too low.
     advice: Option<String>,
-}
-
-/// The verdict on a single history, without faults, logs and coverage requirements.
-///
-/// # Errors
-/// The error of the findings, if there is one.
-pub fn decide_history(
-    history: &History,
-    findings: Result<Vec<Finding>, CheckError>,
-) -> Result<Verdict, CheckError> {
-    let context = Context { recorded: Some((history, &[])), ..Context::default() };
-    Ok(conclude(of_history(history.header.as_ref(), Counts::of(history)), findings?, context).render())
-}
-
-/// The same for a history that is not in memory: its header, the outcomes of its operations, and its findings.
-pub fn decide_counted(header: Option<&Header>, operations: Counts, findings: Vec<Finding>) -> Verdict {
-    Decision::of_counted(header, operations, findings).render()
 }
 
 /// A verdict without findings.

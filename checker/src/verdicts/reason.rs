@@ -102,12 +102,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{Anomaly, Counts, decide_counted};
+    use crate::{Anomaly, Counts, Decision};
 
     proptest! {
         #[test]
         fn reason_is_read_as_it_was_written(quoted in "[0-9][a-z .:]{0,20}", rest in "([A-Z][a-z .]*[.])?") {
-            let mut verdict = decide_counted(None, Counts::default(), Vec::new());
+            let mut verdict = Decision::of_counted(None, Counts::default(), Vec::new()).render();
             verdict.coverage.missing = vec![quoted.clone()];
 
             for reason in [

@@ -9,8 +9,8 @@ use std::time::Duration;
 use checker::{
     Anomaly, Budget, CheckError, CheckOutcome, Claim, Delivery, Finding, Observation, OwnedLock, bank,
     broadcast, causal_reverse, delivery_order, echo, glossary, growing_ids, insert_order, lease, lock, log,
-    long_fork, membership, message_queue, pn_counter, protected_set, session_guarantees, set_full,
-    stale_reads, total_queue, unique_ids, watch, write_skew,
+    long_fork, membership, message_queue, pn_counter, session_guarantees, set_full, stale_reads, total_queue,
+    unique_ids, watch, write_skew,
 };
 
 use history::History;
@@ -75,7 +75,6 @@ pub(super) fn judge(
         "sessions" => return session_guarantees(history, budget),
         "insert-order" => insert_order(history, budget),
         "pn-counter" => pn_counter(history, budget),
-        "protected-set" => set_full(&protected_set(history), budget),
         "stale-reads" => stale_reads(STALENESS, history, budget),
         "total-queue" => total_queue(Delivery::Once, history, budget),
         "total-queue unstated" => total_queue(Delivery::Unstated, history, budget),

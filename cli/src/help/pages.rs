@@ -64,6 +64,7 @@ pub(super) const PAGES: &[Page] = &[
     Page::new("prune", "prune store --older-than 30d"),
     Page::new("install", "install etcd"),
     Page::new("completions", "completions bash"),
+    #[cfg(feature = "mutants")]
     Page::new("selftest", "selftest --seeds 3").showing(&["only", "seeds", "seconds", "time-limit", "json"]),
     Page::new("node", "node --id n1 --data data/n1 --client 127.0.0.1:8001 --peer 127.0.0.1:7001 --cluster n1=127.0.0.1:7001")
         .showing(&["id", "data", "client", "peer", "cluster", "join"]),

@@ -25,8 +25,9 @@ pub(super) fn page() -> Page {
     page
 }
 
+/// The page describes an ordinary build, which has no `selftest`.
 fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
-    command.get_subcommands().filter(|inner| !inner.is_hide_set())
+    command.get_subcommands().filter(|inner| !inner.is_hide_set() && inner.get_name() != "selftest")
 }
 
 fn add_command(page: &mut Page, command: &Command, parent: &Command, parent_path: &str) {

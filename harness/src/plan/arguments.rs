@@ -46,7 +46,6 @@ pub struct Arguments {
     // No documentation, which would take the default for a link.
     #[arg(
         long = "faults",
-        alias = "nemesis",
         value_name = "FAULTS",
         value_delimiter = ',',
         help = "The faults, separated by commas (see `shakedown list faults`), `none`, or `all` that the target survives. A node, a role or a link may follow: 'kill n3,partition api -> db' [default: kill,pause,partition,idle,black-hole,power@acked, and maintenance operations; fewer for small clusters and short runs; what the file of your own system says; with --test also faults on the links of clients. --dry-run lists them]"

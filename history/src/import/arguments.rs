@@ -32,7 +32,7 @@ const FAMILIES: [Family; 4] = [
 /// A value of a key.
 type Keyed = (NameId, ValueId);
 
-/// Takes arguments from completions where possible. [`read_history_as`](super::read_history_as) calls this for the formats of
+/// Takes arguments from completions where possible. [`read_history_with`](super::read_history_with) calls this for the formats of
 /// other tools. It has to be called again for merged histories, because one history may read values of another.
 pub fn adopt_completions(operations: &mut Operations) {
     for family in &FAMILIES {

@@ -98,12 +98,6 @@ fn prepend(history: &mut History, f: &str, writes: Vec<(&Value, Value)>) {
     history.operations = later.chain(first).collect();
 }
 
-/// Writes the initial values of registers, and returns the first one.
-#[deprecated(note = "use `assume_initial_state`, which also returns the keys")]
-pub fn write_initial_value(history: &mut History) -> Option<Value> {
-    assume_initial_state(history, "register").into_iter().next().map(|(_, value)| value)
-}
-
 /// A value that an operation observed: the end and the position of the operation, and the value.
 type Observation = (Nanos, usize, ValueId);
 

@@ -513,12 +513,6 @@ impl EventReader {
         }
     }
 
-    /// The former name of [`Self::truncation`].
-    #[deprecated(note = "renamed to `truncation`")]
-    pub fn torn(&self) -> Option<&Truncation> {
-        self.truncation()
-    }
-
     /// The number of skipped records, which are not operations of clients.
     pub fn skipped(&self) -> u64 {
         match &self.inner {
@@ -554,17 +548,6 @@ impl EventReader {
 ///
 /// # Errors
 /// When the file cannot be read, has invalid content, or is not a well-formed history.
-pub fn read_history_as(
-    path: &Path,
-    format: Option<Format>,
-) -> Result<(History, Option<Truncation>), ReadError> {
-    read_history_with(path, ReadOptions { format, independent: None })
-}
-
-/// Like [`read_history_as`], with more options.
-///
-/// # Errors
-/// As [`read_history_as`].
 pub fn read_history_with(
     path: &Path,
     options: ReadOptions,

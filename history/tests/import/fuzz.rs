@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use history::operation::Pairing;
-use history::{Event, EventKind, Format, Nanos, NodeId, Process, ReadError, read_history_as};
+use history::{Event, EventKind, Format, Nanos, NodeId, Process, ReadError};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use serde_json::{Map, Value};
@@ -61,7 +61,7 @@ fn read_in_every_format(content: &[u8], bytes: usize) {
         read_safely(&path, bytes, format, None);
     }
     // This must not panic either.
-    let _: Result<_, _> = read_history_as(&path, None);
+    let _: Result<_, _> = crate::read_history_as(&path, None);
 }
 
 /// A change at a position of a valid file.

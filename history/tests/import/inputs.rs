@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::Write;
 
-use history::{Event, Format, History, HistoryReader, ReadError, Truncation, read_history, read_history_as};
+use history::{Event, Format, History, HistoryReader, ReadError, Truncation, read_history};
 use proptest::{collection::vec, prelude::*, sample::select};
 
 use crate::{compressed, temporary, without_path};
@@ -217,7 +217,7 @@ proptest! {
             let reasons = |read: Result<(History, Option<Truncation>), ReadError>| {
                 read.map_err(|error| error.to_string().split(" at line").next().map(str::to_owned))
             };
-            (reasons(read_history(&path)), reasons(read_history_as(&path, Some(Format::Jsonl))))
+            (reasons(read_history(&path)), reasons(crate::read_history_as(&path, Some(Format::Jsonl))))
         });
         prop_assert_eq!(plain, other);
     }

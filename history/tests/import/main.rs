@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 
 use expect_test::expect;
 use history::{
-    Event, EventReader, Format, History, ModelGuess, Outcome, ReadError, ReadOptions, guess_model,
-    read_history_as, read_history_with, write_edn,
+    Event, EventReader, Format, History, ModelGuess, Outcome, ReadError, ReadOptions, Truncation,
+    guess_model, read_history_with, write_edn,
 };
 use tempfile::{NamedTempFile, TempPath};
 
@@ -92,6 +92,10 @@ fn exported(events: &[Event]) -> String {
     let mut text = Vec::new();
     write_edn(events.iter().cloned(), &mut text).unwrap();
     String::from_utf8(text).unwrap()
+}
+
+fn read_history_as(path: &Path, format: Option<Format>) -> Result<(History, Option<Truncation>), ReadError> {
+    read_history_with(path, ReadOptions { format, independent: None })
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::os::fd::AsRawFd;
 
-use history::{EventReader, History, Order, ReadOptions, read_history_as};
+use history::{EventReader, History, Order, ReadOptions};
 
 use crate::{error_of, history_of, temporary};
 
@@ -48,6 +48,6 @@ fn pipe_is_rejected() {
     let (output, mut input) = std::io::pipe().unwrap();
     write!(input, "{NAMES}{WRITE}").unwrap();
     drop(input);
-    let error = read_history_as(format!("/dev/fd/{}", output.as_raw_fd()).as_ref(), None).unwrap_err();
+    let error = crate::read_history_as(format!("/dev/fd/{}", output.as_raw_fd()).as_ref(), None).unwrap_err();
     assert!(error.to_string().ends_with("save it to a file"), "{error}");
 }

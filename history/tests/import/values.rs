@@ -256,7 +256,7 @@ fn invocation_whose_argument_may_be_cut_is_left_out() {
     {
         let read = |end: &str| {
             let (history, truncation) =
-                history::read_history_as(&temporary(format!("{text}{end}")), None).unwrap();
+                crate::read_history_as(&temporary(format!("{text}{end}")), None).unwrap();
             (history.operations.len(), truncation.map(|truncation| truncation.line as usize))
         };
         assert_eq!(read("\n"), (2, None), "{text}");

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use checker::transactions::{Versions, list_append, rw_register};
 use checker::{Budget, Isolation, log};
-use history::import::{Format, read_history_as};
+use history::import::{Format, ReadOptions, read_history_with};
 use history::operation::Pairing;
 use history::{Nanos, Process};
 
@@ -31,7 +31,8 @@ fn crate_directory() -> &'static Path {
 fn published(name: &str, kind: &str) -> TransactionCycle {
     let file = crate_directory().join(format!("../checker/tests/isolation/published/{name}.edn"));
     let is_register = std::fs::read_to_string(&file).unwrap().contains("[:w ");
-    let history = read_history_as(&file, Some(Format::Edn)).unwrap().0;
+    let options = ReadOptions { format: Some(Format::Edn), independent: None };
+    let history = read_history_with(&file, options).unwrap().0;
     let check = if is_register { rw_register } else { list_append };
     let found = check(Isolation::StrictSerializable, &history, &Budget::default()).unwrap().anomalies;
     let kinds: Vec<&str> = found.iter().map(|anomaly| anomaly.kind.as_str()).collect();

@@ -136,6 +136,11 @@ fn explanations_and_notes_have_the_measured_times() {
     expect!["Unknown: there was no fault"].assert_eq(&noted(judge(&[500, 9900], &[])));
 }
 
+fn longest_silence(nodes: usize, history: &History, events: &[RunEvent]) -> Option<(Nanos, Nanos)> {
+    let service = Service::of(&history.operations, events, &[]);
+    longest_gap_with_majority(&service, nodes, &history.operations, events).map(|gap| (gap.from, gap.to))
+}
+
 /// The longest silence for the clients of three nodes, of which only one gets answers, at `ends`.
 fn silence(ends: &[u64], events: &[RunEvent]) -> Option<(u64, u64)> {
     let mut rows = client(ends);
@@ -172,7 +177,7 @@ fn judged(least: f64, more: &[RunEvent]) -> Finding {
         push(&mut rows, 0, outcome, (1000 * i, 1000 * (i + 1)));
     }
     (rows.operations[2].input, rows.operations[2].error) = (json!(2), Some("timeout".to_owned()));
-    successful_share(least, &rows.history(), more, &Budget::default())
+    check_share(least, &[], &rows.history(), more, &Budget::default())
 }
 
 #[test]
@@ -208,7 +213,7 @@ fn only_requests_to_the_system_count() {
     push(&mut rows, 1, Outcome::Fail, (0, 1000));
     rows.last().error = Some(Declined("not held").to_string());
     let (history, events, budget) = (rows.history(), events(true, &[]), Budget::default());
-    assert_eq!(successful_share(1.0, &history, &events, &budget).result.outcome, CheckOutcome::Valid);
+    assert_eq!(check_share(1.0, &[], &history, &events, &budget).result.outcome, CheckOutcome::Valid);
     let finding = availability(LIMITS, &history, &events, &budget).unwrap();
     assert_eq!(finding.result.outcome, CheckOutcome::Violation);
 }
@@ -245,7 +250,7 @@ fn reads_and_writes_each_have_to_be_served() {
 #[test]
 fn share_holds_for_reads_and_for_writes() {
     let history = refusing(["write", "read"], 50, (Outcome::Fail, Value::Null));
-    let finding = |least| successful_share(least, &history, &events(true, &[]), &Budget::default());
+    let finding = |least| check_share(least, &[], &history, &events(true, &[]), &Budget::default());
 
     assert_eq!(finding(0.8).kinds(), "unavailable");
     assert_eq!(finding(0.7).result.note.unwrap(), "100 of 100 reads succeeded, 70 of 100 writes succeeded");

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::registers::{Mix, check, long, stale_read};
 use crate::rows::Rows;
 use crate::simulation::{Random, corrupt};
-use crate::{Budget, CheckOutcome, linearizable_register};
+use crate::{Budget, CheckOutcome, Spec, linearizable};
 
 fn outcome(history: &Rows) -> CheckOutcome {
     check(history).result.outcome
@@ -97,7 +97,7 @@ fn exhausted_limit_is_unknown_and_named_in_the_note() {
         (long(Mix::Repeated, 20, 12_000, 50, 1), memory, "the memory budget of 1048576 bytes is exhausted"),
         (hard(60, 9), time, "the time budget of 50ms is exhausted"),
     ] {
-        let result = linearizable_register(&history.history(), &budget).unwrap().result;
+        let result = linearizable(Spec::Register, &history.history(), &budget).unwrap().result;
         assert_eq!(result.outcome, CheckOutcome::Unknown);
         assert!(result.note.as_ref().unwrap().contains(words), "{result:?}");
     }
@@ -117,7 +117,7 @@ fn undecided_keys_are_counted_beside_valid_ones() {
     let easy = (0..999).map(|seed| long(Mix::Unique, 2, 20, 0, seed));
     let history = merged(easy.chain([hard(60, 9)]).collect()).history();
     let budget = Budget { time: Duration::from_secs(1), ..Budget::default() };
-    let note = linearizable_register(&history, &budget).unwrap().result.note.unwrap();
+    let note = linearizable(Spec::Register, &history, &budget).unwrap().result.note.unwrap();
     expect!["999 of 1,000 keys are valid, 1 undecided, first key k999 with 61 operations: the time budget of 1s is exhausted; a longer --check-time-limit spends the additional time on the undecided keys"].assert_eq(&note);
 }
 

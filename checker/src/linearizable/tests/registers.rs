@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::rows::Rows;
 use crate::simulation::{self, Draw, Random, Step, corrupted, corruption, script};
-use crate::{Budget, Finding, Spec, linearizable_register};
+use crate::{Budget, Finding, Spec, linearizable};
 
 /// The operations on a register.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub(super) fn small(steps: usize) -> impl Strategy<Value = (Mix, Rows)> {
 }
 
 pub(super) fn check(history: &Rows) -> Finding {
-    linearizable_register(&history.history(), &Budget::default()).unwrap()
+    linearizable(Spec::Register, &history.history(), &Budget::default()).unwrap()
 }
 
 /// Takes every third value for the absent one, so that its write is a deletion.

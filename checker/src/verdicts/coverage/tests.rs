@@ -187,6 +187,15 @@ fn node_that_the_system_refused_to_add_again_needs_no_final_reads() {
 const LOAD_MS: u64 = 10_000;
 const HEALED_MS: u64 = 5_000;
 
+fn measure_operations(
+    info: &RunInfo,
+    operations: &Operations,
+    events: &[RunEvent],
+    required: &Requirements,
+) -> Vec<Measured> {
+    measure_with_caveats(info, operations, events, required, &[], &[])
+}
+
 fn info(nemesis: &[&str], rate: f64) -> RunInfo {
     let (nemesis, nodes) =
         (nemesis.iter().map(|name| (*name).to_owned()).collect(), vec![NodeId::numbered(1)]);

@@ -165,8 +165,9 @@ fn failed_recovery_has_the_last_error_and_names_a_flood() {
         RunEvent::Messages { time, between_nodes: 700_000, with_services: 0 },
     ];
     let caveats = [Caveat::NotRecovered { detail: "`read` failed through n1: timeout.".into() }];
-    let required = Requirements::default();
-    let verdict = decide_with_caveats(&info(), &history(), &events, Ok(Vec::new()), &required, &caveats);
+    let assessment = Assessment::default();
+    let verdict =
+        Decision::of_run(&info(), &history(), &events, Vec::new(), None, &assessment, &caveats).render();
 
     assert!(verdict.anomalies[0].explanation.ends_with("timeout."));
     expect_test::expect!["The system stopped serving without a fault: a read and then a write were not successful within 15.0 s after the load. All nodes were running. `read` failed through n1: timeout. The nodes flooded the network with 70,000 messages per operation."].assert_eq(&verdict.reason);
