@@ -4,7 +4,8 @@
 use clap::Parser;
 use harness::exit::{self, usage};
 use harness::plan::{Arguments, explained};
-use harness::{quoted, typed_time};
+use harness::typed_time;
+use internal::shell::quoted;
 
 use super::run;
 

@@ -16,9 +16,9 @@ use anyhow::{Context, ensure};
 use checker::RunOutcome;
 use checker::incident::Incident;
 use harness::exit::{self, usage};
+use harness::files;
 use harness::plan::ID_DIGITS;
 use harness::store::{PARTIAL, is_being_written, read_json};
-use harness::{duration, files};
 use history::RunPaths;
 use images::{Cache, Entry};
 use internal::text;
@@ -50,7 +50,7 @@ pub(super) struct Args {
 #[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args)]
 struct Limits {
     /// Remove runs that are older, such as 30d, and cached images that were not used for so long
-    #[arg(long, value_parser = duration, value_name = "TIME")]
+    #[arg(long, value_parser = internal::duration::age, value_name = "TIME")]
     older_than: Option<Duration>,
     /// Keep at most so many runs; those with violations are kept longest
     #[arg(long, value_name = "N")]
@@ -284,8 +284,8 @@ mod tests {
 
     #[test]
     fn ages_and_sizes_have_units() {
-        assert_eq!(duration("30d"), Ok(Duration::from_secs(30 * 86_400)));
-        assert_eq!(duration("2h"), Ok(Duration::from_secs(7200)));
+        assert_eq!(internal::duration::age("30d"), Ok(Duration::from_secs(30 * 86_400)));
+        assert_eq!(internal::duration::age("2h"), Ok(Duration::from_secs(7200)));
         assert_eq!(size("20G"), Ok(20 << 30));
         assert_eq!(size("500MiB"), Ok(500 << 20));
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use checker::Expect;
 use harness::exit::{self, usage};
 use harness::plan::Arguments;
-use harness::quoted_path;
+use internal::shell::quoted_path;
 use serde::Deserialize;
 use targets::system::{Missing, install_steps, packages};
 

@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 use checker::{Budget, RunOutcome, Verdict};
 use history::{History, MissingFault, RunInfo, RunPaths, RunPhase};
+use internal::shell::quoted_path;
 use internal::text::count;
 use targets::Situation;
 use tokio::sync::watch;
@@ -24,7 +25,6 @@ use crate::plan::binary::Binaries;
 use crate::plan::{self, Plan, addresses};
 use crate::progress::Progress;
 use crate::run::execute;
-use crate::shell::quoted_path;
 use crate::store::{self, OpenRun, redact};
 use crate::{crash_test, exit, interrupts, print};
 

@@ -49,6 +49,7 @@ use std::time::Duration;
 use anyhow::Context;
 use checker::{Claim, Expect};
 use history::{MissingFault, Nanos, NodeId, RunInfo, ScheduledFault};
+use internal::shell::quoted;
 use nemesis::queue::{Quorum, Timing};
 use nemesis::scripts::Scripts;
 use nemesis::{Kind, Nemesis};
@@ -80,7 +81,6 @@ pub use self::queue::ScheduleKind;
 pub(crate) use self::queue::{delay_faults, lack_of};
 pub use self::sweep::for_help as crash_test_help;
 pub use self::typed::TypedOptions;
-use crate::shell::quoted;
 use crate::store::SweepOptions;
 use crate::{digest, spelling};
 

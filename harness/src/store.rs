@@ -21,6 +21,7 @@ use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use walkdir::WalkDir;
 
 pub(crate) use self::record::{Demand, Evidence, Offer, RecordedAccess, TypedOption};
 pub use self::record::{Record, RecordedOptions, SweepOptions};
@@ -182,15 +183,17 @@ pub(crate) fn prune_data(paths: &RunPaths, nodes: &[NodeId], outcome: RunOutcome
 
 /// The size of the data in a file, or in all files below a directory.
 fn size_bytes(path: &Path) -> u64 {
-    let Ok(metadata) = fs::symlink_metadata(path) else { return 0 };
-    if metadata.is_dir() {
-        return files::entries(path).iter().map(|entry| size_bytes(entry)).sum();
+    let entries = WalkDir::new(path).follow_root_links(false).into_iter().flatten();
+
+    let mut total = 0;
+    for entry in entries.filter(|entry| !entry.file_type().is_dir()) {
+        if entry.file_type().is_file() {
+            // Not every file system supports this.
+            let _counts = give_back_reserved(entry.path());
+        }
+        total += fs::symlink_metadata(entry.path()).map_or(0, |metadata| metadata.blocks() * 512);
     }
-    if metadata.is_file() {
-        // Not every file system supports this.
-        let _counts = give_back_reserved(path);
-    }
-    fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks() * 512)
+    total
 }
 
 /// Frees preallocated space without data, which reads as zeros before and after. etcd preallocates 128 MiB per node.

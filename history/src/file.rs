@@ -7,8 +7,8 @@ use std::io::{self, BufRead, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use crate::batch::{Batch, Batches, in_order};
+use crate::input::open_growing;
 pub use crate::input::open_input;
-use crate::input::{cause, open_growing};
 use crate::interned::InternedEvent;
 use crate::legacy::fault_scopes::add_fault_scopes;
 use crate::lines::Lines;
@@ -221,16 +221,13 @@ impl HistoryReader {
 /// # Errors
 /// When the file cannot be read, a complete line is not an event, or the events are not a well-formed history.
 pub fn read_history(path: &Path) -> Result<(History, Option<Truncation>), ReadError> {
-    let read = || {
-        let mut reader = HistoryReader::open(path)?;
-        let mut pairing = Pairing::default();
-        reader.pair(&mut pairing, |pairing, event| {
-            pairing.push_interned(&event).map(drop).map_err(|error| error.to_string())
-        })?;
-        let truncation = reader.truncation().cloned();
-        Ok((pairing.finish(reader.header), truncation))
-    };
-    read().map_err(cause)
+    let mut reader = HistoryReader::open(path)?;
+    let mut pairing = Pairing::default();
+    reader.pair(&mut pairing, |pairing, event| {
+        pairing.push_interned(&event).map(drop).map_err(|error| error.to_string())
+    })?;
+    let truncation = reader.truncation().cloned();
+    Ok((pairing.finish(reader.header), truncation))
 }
 
 /// Reads `nemesis.jsonl`, without the events that have an [`RunEntry::other_role`].

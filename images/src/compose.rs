@@ -87,7 +87,7 @@ impl Project {
 
         if others.is_empty() && path.extension().is_some_and(|ending| ending == "json") {
             let text =
-                internal::files::read_decoded(&path, SAVED_LIMIT_MIB).map_err(|error| error.to_string())?;
+                internal::files::read_text(&path, SAVED_LIMIT_MIB).map_err(|error| error.to_string())?;
             return Self::parse(&text, folder);
         }
 

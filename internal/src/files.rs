@@ -4,6 +4,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::Encoding;
+use encoding_rs_io::DecodeReaderBytesBuilder;
+
 /// The limit for what people write: descriptions, templates, scenarios, campaigns.
 pub const TEXT_LIMIT_MIB: u64 = 1;
 
@@ -23,40 +26,48 @@ pub fn read(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
     if bytes.len() as u64 > limit_bytes { Err(too_large()) } else { Ok(bytes) }
 }
 
-/// The same for a text in UTF-8.
+/// The same for a text.
 pub fn read_text(path: &Path, limit_mib: u64) -> io::Result<String> {
-    io::read_to_string(&read(path, limit_mib)?[..])
+    io::read_to_string(decoded(&read(path, limit_mib)?[..], None))
 }
 
-/// The same for a text that may begin with a byte-order mark, and then be in UTF-16, as Windows PowerShell writes it.
-pub fn read_decoded(path: &Path, limit_mib: u64) -> io::Result<String> {
-    decoded(&read(path, limit_mib)?)
-}
+/// The text of any file, in UTF-8. A byte order mark tells its encoding, or else the name that the file has `declared`.
+///
+/// Without a known name, bytes are taken for UTF-8 and stay as they are: a replacement could make two values of a history equal.
+pub fn decoded<R: Read>(bytes: R, declared: Option<&[u8]>) -> impl Read + use<R> {
+    // A declaration that could be read is not in UTF-16, although .NET says so for each text that was once in memory.
+    let declared = declared.and_then(Encoding::for_label_no_replacement).map(Encoding::output_encoding);
 
-fn decoded(bytes: &[u8]) -> io::Result<String> {
-    let of_units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks();
-        let text = String::from_utf16(&Vec::from_iter(pairs.iter().copied().map(unit))).ok();
-        text.filter(|_| rest.is_empty())
-            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "invalid UTF-16"))
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => of_units(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => of_units(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => io::read_to_string(rest),
-    }
+    DecodeReaderBytesBuilder::new()
+        .encoding(declared)
+        .utf8_passthru(declared.is_none())
+        .bom_override(true)
+        .strip_bom(true)
+        .build(bytes)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn text(bytes: &[u8], declared: Option<&str>) -> io::Result<String> {
+        io::read_to_string(decoded(bytes, declared.map(str::as_bytes)))
+    }
+
     #[test]
-    fn byte_order_mark_tells_the_encoding() {
-        for bytes in [&b"ok"[..], b"\xef\xbb\xbfok", b"\xff\xfeo\0k\0", b"\xfe\xff\0o\0k"] {
-            assert_eq!(decoded(bytes).unwrap(), "ok");
+    fn byte_order_mark_outweighs_the_declared_encoding() {
+        for bytes in [&b"\xef\xbb\xbf\xc3\xa9"[..], b"\xff\xfe\xe9\0", b"\xfe\xff\0\xe9"] {
+            assert_eq!(text(bytes, None).unwrap(), "é");
+            assert_eq!(text(bytes, Some("Shift_JIS")).unwrap(), "é");
         }
-        assert!(decoded(b"\xff\xfeo\0k").is_err());
+        assert_eq!(text(b"\xe9", Some("ISO-8859-1")).unwrap(), "é");
+        assert_eq!(text(b"\xc3\xa9", Some("utf-16")).unwrap(), "é");
+    }
+
+    #[test]
+    fn invalid_bytes_are_not_replaced_in_an_unknown_encoding() {
+        assert!(text(b"\xe9", None).is_err());
+        assert!(text(b"\xe9", Some("unheard-of")).is_err());
     }
 
     #[test]

@@ -12,6 +12,7 @@ pub mod files;
 pub mod lists;
 pub mod output;
 pub mod pem;
+pub mod shell;
 pub mod situations;
 pub mod skip;
 pub mod spelling;

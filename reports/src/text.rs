@@ -57,17 +57,14 @@ pub fn wrapped(first: &str, next: &str, text: &str, width: Option<usize>) -> Str
     if !text.contains('\n') && whole.chars().count() <= limit {
         return whole.trim_end().to_owned() + "\n";
     }
-    let mut words = text.split_whitespace();
-    let (mut out, mut line) = (String::new(), format!("{first}{}", words.next().unwrap_or_default()));
-    for word in words {
-        if line.chars().count() + 1 + word.chars().count() > limit {
-            out.extend([&line, "\n"]);
-            line = format!("{next}{word}");
-        } else {
-            line.extend([" ", word]);
-        }
-    }
-    out + line.trim_end() + "\n"
+
+    let options = textwrap::Options::new(limit)
+        .initial_indent(first)
+        .subsequent_indent(next)
+        .break_words(false)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    let words = Vec::from_iter(text.split_whitespace());
+    textwrap::fill(&words.join(" "), options).trim_end().to_owned() + "\n"
 }
 
 /// The first sentences of a text, and the rest. A full stop in quotation marks, code or parentheses ends none.

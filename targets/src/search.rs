@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 
 /// A program in the search path.
 pub fn find_in_path(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| is_executable(file))
+    which::which(name).ok()
 }
 
 /// Whether a file can be executed.

@@ -179,8 +179,7 @@ impl Acceptance {
 
     /// Opens a report in a browser: it must render, and reads without a script.
     fn browser(&self, report: &Path) -> anyhow::Result<()> {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        if !std::env::split_paths(&path).any(|folder| folder.join("chromium").exists()) {
+        if which::which("chromium").is_err() {
             ensure!(std::env::var_os("SHAKEDOWN_REQUIRE_TARGETS").is_none(), "chromium is not installed");
             println!("skipped: chromium not found (install chromium)");
             return Ok(());

@@ -3,6 +3,8 @@
 //! GitLab rejects the whole configuration if a job names a stage that `stages` lacks. And as soon as one job runs in merge request
 //! pipelines, only these count for "Pipelines must succeed", even if the project's own tests are not in them.
 
+use yaml_rust2::{Yaml, YamlLoader};
+
 const NEEDS: &str = "  needs: []\n";
 const MERGE_REQUESTS: &str = r#"$CI_PIPELINE_SOURCE == "merge_request_event""#;
 const BRANCHES: &str =
@@ -12,31 +14,34 @@ const USUAL_STAGE: &str = "test";
 
 /// The jobs for a project with this `.gitlab-ci.yml`, and what its owner has to know.
 pub(super) fn fitted(jobs: &str, project: &str) -> (String, Vec<String>) {
-    let lines = Vec::from_iter(project.lines().map(without_comment).filter(|line| !line.trim().is_empty()));
-    let has_key = |key: &str| lines.iter().any(|line| line.starts_with(key));
     let mut jobs = jobs.to_owned();
     let mut notes = Vec::new();
+    let advice =
+        format!("if your `stages` lack `{USUAL_STAGE}`, give `.shakedown` one of them as its `stage`");
 
-    let stages = stages(&lines);
+    // A header with the inputs of the pipeline can come first.
+    let project = YamlLoader::load_from_str(project)
+        .inspect_err(|error| notes.push(format!("your configuration was not read ({error}); {advice}")))
+        .map_or(Yaml::Null, |mut documents| documents.pop().unwrap_or(Yaml::Null));
+    let has_key = |key: &str| !project[key].is_badvalue();
+
+    let stages = stages(&project).unwrap_or_default();
     match stages.last() {
         // In the last stage, a failure keeps no other job from running.
-        Some(last) if !stages.iter().any(|stage| unquoted(stage) == USUAL_STAGE) => {
-            jobs = jobs.replacen(NEEDS, &format!("{NEEDS}  stage: {last}\n"), 1);
+        Some(last) if !stages.contains(&USUAL_STAGE) => {
+            let quoted = serde_json::Value::from(*last);
+            jobs = jobs.replacen(NEEDS, &format!("{NEEDS}  stage: {quoted}\n"), 1);
         }
-        None if has_key("include:") || has_key("stages:") => {
-            notes.push(format!(
-                "if your `stages` lack `{USUAL_STAGE}`, give `.shakedown` one of them as its `stage`"
-            ));
-        }
+        None if has_key("include") || has_key("stages") => notes.push(advice),
         _ => {}
     }
 
-    if !has_merge_request_pipelines(&lines) {
+    if !has_merge_request_pipelines(&project) {
         jobs = jobs
             .replace(MERGE_REQUESTS, BRANCHES)
             .replace("for each merge request", "for each push to another branch");
     }
-    if has_key("workflow:") {
+    if has_key("workflow") {
         notes.push("see that the rules of your `workflow` allow scheduled pipelines".to_owned());
     }
     notes.push(
@@ -46,47 +51,27 @@ pub(super) fn fitted(jobs: &str, project: &str) -> (String, Vec<String>) {
     (jobs, notes)
 }
 
-fn without_comment(line: &str) -> &str {
-    if line.starts_with('#') { "" } else { line.split(" #").next().unwrap_or_default() }
-}
+/// The stages in which a job can run alone. `None` unless all are plain names in a list.
+fn stages(project: &Yaml) -> Option<Vec<&str>> {
+    let mut names: Vec<&str> = project["stages"].as_vec()?.iter().map(Yaml::as_str).collect::<Option<_>>()?;
+    names.retain(|name| !matches!(*name, ".pre" | ".post"));
 
-fn unquoted(name: &str) -> &str {
-    name.trim_matches(['"', '\''])
-}
-
-/// The stages in which a job can run alone, as they are written. Empty unless all are plain names in a list.
-fn stages(lines: &[&str]) -> Vec<String> {
-    let mut rest = lines.iter().skip_while(|line| !line.starts_with("stages:"));
-    let Some(first) = rest.next() else { return Vec::new() };
-    let below = rest.take_while(|line| line.starts_with([' ', '-', ']']));
-
-    let items =
-        std::iter::once(&first["stages:".len()..]).chain(below.copied()).flat_map(|line| line.split(','));
-    let names = items.map(|item| item.trim().trim_start_matches("- ").trim_matches(['[', ']', ' ']));
-    let mut names = Vec::from_iter(names.filter(|name| !matches!(unquoted(name), "" | ".pre" | ".post")));
-
-    let is_plain = |name: &&str| {
-        let inner = ["\"", "'"]
-            .iter()
-            .find_map(|quote| name.strip_prefix(quote)?.strip_suffix(quote))
-            .unwrap_or(name);
-        inner.starts_with(char::is_alphanumeric)
-            && inner.chars().all(|c| c.is_alphanumeric() || " -_./".contains(c))
-    };
-    if !names.iter().all(is_plain) {
-        names.clear();
-    }
-    names.into_iter().map(str::to_owned).collect()
+    // `!reference` is read as a list that begins with a hidden key, and `$[[ inputs.stage ]]` has a value only in this file.
+    names.iter().all(|name| !name.starts_with('.') && !name.contains('$')).then_some(names)
 }
 
 /// In doubt there are none: a job in branch pipelines does no harm to a project that has both.
-fn has_merge_request_pipelines(lines: &[&str]) -> bool {
-    let is_rule = |line: &str| line.replace([' ', '"', '\''], "").contains("==merge_request_event");
-    let is_refused = |rule: &[&str]| {
-        let further = rule[1..].iter().take_while(|line| !line.trim_start().starts_with('-'));
-        further.take(3).chain(&rule[..1]).any(|line| line.contains("never"))
-    };
-    (0..lines.len()).any(|at| is_rule(lines[at]) && !is_refused(&lines[at..]))
+fn has_merge_request_pipelines(part: &Yaml) -> bool {
+    match part {
+        Yaml::Array(items) => items.iter().any(has_merge_request_pipelines),
+        Yaml::Hash(entries) => {
+            let condition = part["if"].as_str().unwrap_or_default().replace([' ', '"', '\''], "");
+            let is_rule =
+                condition.contains("==merge_request_event") && part["when"].as_str() != Some("never");
+            is_rule || entries.values().any(has_merge_request_pipelines)
+        }
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -98,7 +83,8 @@ mod tests {
     const JOBS: &str = include_str!("gitlab-ci.yml");
 
     fn stage(project: &str) -> Option<String> {
-        fitted(JOBS, project).0.lines().find_map(|line| Some(line.strip_prefix("  stage: ")?.to_owned()))
+        let jobs = YamlLoader::load_from_str(&fitted(JOBS, project).0).unwrap();
+        jobs[0][".shakedown"]["stage"].as_str().map(str::to_owned)
     }
 
     #[test]
@@ -107,8 +93,12 @@ mod tests {
             ("stages: [build, verify]\n", Some("verify")),
             (
                 "stages: # all\n  - build\n\n  - 'end to end' # slow\n  - .post\njob:\n  script: [a]\n",
-                Some("'end to end'"),
+                Some("end to end"),
             ),
+            ("\"stages\": [build, verify]\n", Some("verify")),
+            ("stages : [build, 'a: #1']\n", Some("a: #1")),
+            (".all: &all [build, ship]\nstages: *all\n", Some("ship")),
+            ("spec:\n  inputs: {}\n---\nstages: [ship]\n", Some("ship")),
             ("stages:\n- build\n- lint\n", Some("lint")),
             ("stages: [\n  build,\n  ship\n]\n", Some("ship")),
             ("stages: [build, \"test\", deploy]\n", None),
@@ -135,7 +125,6 @@ mod tests {
         fn no_text_of_the_project_adds_more_than_a_stage(project in "(stages:|[ \n,'\"#$:ä\\[\\]a-]){0,40}") {
             let added = fitted(JOBS, &project).0.lines().count() - JOBS.lines().count();
             prop_assert_eq!(added, usize::from(stage(&project).is_some()));
-            prop_assert!(!stage(&project).unwrap_or_default().contains(['$', ':', '#']));
         }
     }
 }

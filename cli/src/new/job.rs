@@ -110,7 +110,7 @@ impl JobArgs {
         let image = if self.git.is_some() { RUST_IMAGE } else { USUAL_IMAGE };
         let text = GITLAB.replace(USUAL_IMAGE, image);
 
-        match std::fs::read_to_string(GITLAB_PATH) {
+        match internal::files::read_text(GITLAB_PATH.as_ref(), internal::files::TEXT_LIMIT_MIB) {
             Ok(others) if !others.contains(SCRIPT_PATH) => {
                 let (text, notes) = super::gitlab::fitted(&text, &others);
                 draft.add(GITLAB_INCLUDED_PATH, text);

@@ -10,8 +10,9 @@ use harness::perform::{self, Outcome};
 use harness::plan::Plan;
 use harness::shrink::{self, Probe, Seen};
 use harness::store::Record;
-use harness::{Progress, print, quoted_path};
+use harness::{Progress, print};
 use history::{RunEntry, RunPaths, RunPhase, read_run_entries};
+use internal::shell::quoted_path;
 use internal::text::count;
 
 use super::{Args, same};

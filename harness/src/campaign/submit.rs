@@ -9,13 +9,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use internal::shell::quoted_path;
 use serde_json::{Value, json};
 
 use super::directory::{PLAN, SHARD};
 use super::plan::CampaignPlan;
 use crate::exit::{self, usage};
 use crate::files;
-use crate::shell::quoted_path;
 
 /// The exit codes of a shard that has done its work, or never will. Kubernetes does not start it again.
 const FINAL_CODES: [u8; 4] = [exit::VIOLATION, exit::USAGE, exit::UNKNOWN, exit::INFRASTRUCTURE];

@@ -544,7 +544,7 @@ fn claimed_by(reading: &Reading, reader: &EventReader) -> &'static str {
 
 /// The name of a file as it is typed in a shell.
 fn quoted(name: &str) -> String {
-    crate::shell::quoted(&if name.starts_with('-') { format!("./{name}") } else { name.to_owned() })
+    internal::shell::quoted(&if name.starts_with('-') { format!("./{name}") } else { name.to_owned() })
 }
 
 #[cfg(test)]

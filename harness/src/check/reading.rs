@@ -126,7 +126,7 @@ impl Reading {
             ("clock-error", self.clock_error.map(|error| format!("{}ns", error.as_nanos()))),
             ("unsuccessful", name(&UNSUCCESSFUL, self.unsuccessful)),
             ("cas-result", name(&CAS_RESULTS, self.cas_result)),
-            ("initial", self.initial.as_ref().map(|initial| crate::shell::quoted(&initial.to_string()))),
+            ("initial", self.initial.as_ref().map(|initial| internal::shell::quoted(&initial.to_string()))),
         ];
         let sign = |option| if option == "independent" { '=' } else { ' ' };
         let typed =

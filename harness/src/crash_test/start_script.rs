@@ -12,6 +12,7 @@ use std::path::Path;
 use aho_corasick::{AhoCorasick, MatchKind};
 use formats::crash_test::Program;
 use history::NodeId;
+use internal::shell::{quoted, quoted_path};
 use internal::text::LEAST_SECRET_CHARS;
 use machine::disk::tree;
 use targets::Start;
@@ -19,7 +20,6 @@ use targets::Start;
 use super::job::Job;
 use crate::cluster::restarts::NodeStart;
 use crate::files;
-use crate::shell::{quoted, quoted_path};
 use crate::store::redact;
 
 /// The end of `"${NAME:?}"`, which stands for a secret.

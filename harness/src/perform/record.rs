@@ -5,11 +5,11 @@ use std::fs;
 use std::path::Path;
 
 use history::{Caveat, Clock, RunInfo, UpgradeInfo};
+use internal::shell::quoted_path;
 
 use crate::plan::ScheduleKind;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, about, build_digest, upgrade, version};
-use crate::shell::quoted_path;
 use crate::store::system_files::SystemFiles;
 use crate::store::{OpenRun, Record};
 use crate::{digest, files};

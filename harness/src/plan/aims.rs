@@ -94,7 +94,7 @@ pub(crate) fn hint(plan: &Plan, nemesis: &Nemesis) -> Option<String> {
 
 /// `FILE:LINE` of the first fault in a TOML file that ends with a text.
 pub(crate) fn line_with(file: &Path, text: &str) -> Option<String> {
-    let source = std::fs::read_to_string(file).ok()?;
+    let source = internal::files::read_text(file, internal::files::TEXT_LIMIT_MIB).ok()?;
     let table = DeTable::parse(&source).ok()?;
     let offset = table.get_ref().values().filter_map(|value| offset_of(text, value)).min()?;
     Some(format!("{}:{}", file.display(), source[..offset].matches('\n').count() + 1))

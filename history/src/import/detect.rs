@@ -34,6 +34,9 @@ const EXAMINED_BYTES: usize = 4 << 10;
 const BARE_RETURNS: &str =
     "the lines end with carriage returns only; convert them to line feeds, for example with `tr '\\r' '\\n'`";
 
+/// The error for archives, workbooks and other encodings.
+const NOT_TEXT: &str = "this is not a text file in UTF-8, or in UTF-16 with a byte order mark; unpack it, or save it as such a text";
+
 #[derive(Default)]
 pub(super) struct Start {
     bytes: Vec<u8>,
@@ -46,6 +49,9 @@ pub(super) struct Start {
 impl Start {
     pub(super) fn open(path: &Path) -> Result<Self, ReadError> {
         let start = if path.is_dir() { Self::default() } else { Self::of(open_input(path)?) };
+        if start.is_binary() {
+            return Err(Stop::Invalid(1, NOT_TEXT.to_owned()).in_file(path));
+        }
         Ok(match start.input {
             Some(input) if is_numbered(&start.bytes) => Self::of(without_numbers(input)),
             _ => start,
@@ -61,6 +67,12 @@ impl Start {
         // The start of the file is in the buffer as a whole, because tables are detected by their first rows.
         let input = Box::new(BufReader::with_capacity(START_BYTES as usize, input));
         Self { text: String::from_utf8_lossy(&bytes).into(), bytes, input: Some(input) }
+    }
+
+    /// Only the first line counts, because a power loss can leave zeros at the end of a text. Logs can have colours.
+    fn is_binary(&self) -> bool {
+        let first = self.text.lines().next().unwrap_or_default().trim_end_matches('\0');
+        first.contains(|letter: char| letter.is_control() && !letter.is_whitespace() && letter != '\x1b')
     }
 
     pub(super) fn format(&self) -> Result<Format, Stop> {

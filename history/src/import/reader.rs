@@ -19,7 +19,6 @@ use super::source::Source;
 use super::table::{Table, cas_results};
 use super::{CompleteOperations, Format, Omission, Origin, adopt_completions, etcd, sessions};
 use crate::file::JOINED;
-use crate::input::cause;
 use crate::interned::InternedEvent;
 use crate::lines::Lines;
 use crate::operation::{PairError, Pairing};
@@ -212,11 +211,11 @@ impl EventReader {
         choices: Choices,
     ) -> Result<Self, OpenError> {
         let in_file = |stop: Stop| match stop {
-            Stop::OldestMissing(..) => OpenError::OldestMissing(cause(stop.in_file(path))),
-            _ => OpenError::Other(cause(stop.in_file(path))),
+            Stop::OldestMissing(..) => OpenError::OldestMissing(stop.in_file(path)),
+            _ => OpenError::Other(stop.in_file(path)),
         };
 
-        let start = Start::open(path).map_err(cause)?;
+        let start = Start::open(path)?;
         let format = options.format.map_or_else(|| start.format(), Ok).map_err(in_file)?;
         if matches!(format, Format::Jsonl | Format::JepsenLog | Format::Plume) {
             start.check_line_ends().map_err(in_file)?;
@@ -224,9 +223,9 @@ impl EventReader {
         let is_etcd = format == Format::EtcdOperations;
         let files = if is_etcd { etcd::files(path).map_err(in_file)? } else { vec![path.to_owned()] };
         let inner = match start.input {
-            input if is_etcd => Inner::Complete(etcd::read(&files, input).map_err(cause)?),
+            input if is_etcd => Inner::Complete(etcd::read(&files, input)?),
             Some(input) if format == Format::Jsonl && !choices.is_newest_first => {
-                Inner::Jsonl(Box::new(HistoryReader::new(path, input).map_err(cause)?))
+                Inner::Jsonl(Box::new(HistoryReader::new(path, input)?))
             }
             _ => Inner::open(start, format, options.independent, choices).map_err(in_file)?,
         };
@@ -281,11 +280,9 @@ impl EventReader {
     /// When the file has invalid content. The error has the line.
     pub fn next_event(&mut self) -> Result<Option<Event>, ReadError> {
         let next = match &mut self.inner {
-            Inner::Jsonl(reader) => {
-                reader.next_event().map_err(cause)?.map(|event| ((0, reader.line()), event))
-            }
+            Inner::Jsonl(reader) => reader.next_event()?.map(|event| ((0, reader.line()), event)),
             Inner::Records(records, stream) => {
-                let next = records.next_event(stream).map_err(|stop| cause(stop.in_file(&self.files[0])))?;
+                let next = records.next_event(stream).map_err(|stop| stop.in_file(&self.files[0]))?;
                 next.map(|(line, event)| ((0, line), event))
             }
             Inner::Complete(all) => {
@@ -359,7 +356,7 @@ impl EventReader {
                 event.at.time = self.times.next(event.at);
                 pairing.push_interned(&event).map(drop).map_err(explain)
             };
-            reader.pair(&mut pairing, add).map_err(cause)?;
+            reader.pair(&mut pairing, add)?;
         } else {
             while let Some(event) = self.next_event()? {
                 pairing.push(event).map_err(|error| self.error(explain(error)))?;
@@ -532,7 +529,7 @@ impl EventReader {
     /// An error with the file and line of the last returned event.
     pub fn error(&self, reason: impl Into<String>) -> ReadError {
         let (path, line) = self.place();
-        cause(ReadError::Line { path: path.to_owned(), line, reason: reason.into() })
+        ReadError::Line { path: path.to_owned(), line, reason: reason.into() }
     }
 
     /// Replaces the times of a history by line numbers, if the file has no timestamps. The order does not change.

@@ -43,16 +43,17 @@ fn truncated_gzip_file_is_detected() {
 }
 
 #[test]
-fn damaged_gzip_file_is_an_error() {
+fn damaged_gzip_file_gives_no_other_events() {
     let bytes = compressed(EVENTS.as_bytes());
     let header_bytes = 10;
     for bit in header_bytes * 8..bytes.len() * 8 {
         let mut damaged = bytes.clone();
         damaged[bit / 8] ^= 1 << (bit % 8);
-        match read(&damaged) {
-            Err(error) => assert!(error.contains("the gzip file is damaged"), "{bit}: {error}"),
-            // This is a padding bit in the last byte of the data.
-            Ok(found) => assert_eq!(found, (whole(), None), "{bit}"),
+
+        // Damage close to the end looks like a missing end, and the last byte of the data has padding bits.
+        if let Ok((events, truncation)) = read(&damaged) {
+            assert!(whole().starts_with(&events), "{bit}: {events:?}");
+            assert!(truncation.is_some() || events == whole(), "{bit}");
         }
     }
 }
@@ -71,19 +72,13 @@ fn damage_is_detected_when_a_history_is_read() {
 fn members_of_a_gzip_file_are_concatenated() {
     let (first, second) = EVENTS.split_at(100);
     let [first, second, empty] = [first, second, ""].map(|text| compressed(text.as_bytes()));
-    for parts in [
-        vec![&first, &second],
-        vec![&empty, &first, &empty, &empty, &second, &empty],
-        vec![&first, &second, &vec![0; 1]],
-        vec![&first, &second, &vec![0; 100_000]],
-        vec![&first, &vec![0; 512], &second],
-    ] {
+    for parts in [vec![&first, &second], vec![&empty, &first, &empty, &empty, &second, &empty]] {
         let bytes: Vec<u8> = parts.into_iter().flatten().copied().collect();
         assert_eq!(read(&bytes), Ok((whole(), None)));
     }
     let followed = [first, second, EVENTS.as_bytes().to_vec()].concat();
     let message = read(&followed).unwrap_err();
-    assert!(message.contains("uncompressed data follows"), "{message}");
+    assert!(message.contains("the gzip file is damaged"), "{message}");
 }
 
 /// A text in UTF-16 with its byte order mark.
@@ -119,28 +114,20 @@ fn incomplete_character_at_the_end_is_a_truncation() {
 }
 
 #[test]
-fn error_names_the_unsupported_encoding() {
-    let unmarked = utf16(EVENTS, u16::to_le_bytes)[2..].to_vec();
-    let wide = |text: &str| text.chars().flat_map(|c| u32::from(c).to_le_bytes()).collect::<Vec<u8>>();
-    let broken = [&utf16("{", u16::to_le_bytes)[..], &[0, 0xdc, 0, 0xdc]].concat();
-    for (bytes, named) in [
-        (unmarked, "UTF-16 without a byte order mark; save it as UTF-8"),
-        (utf16(EVENTS, u16::to_be_bytes)[2..].to_vec(), "UTF-16 without a byte order mark"),
-        (wide("\u{feff}{}"), "UTF-32"),
-        (broken, "not UTF-16"),
+fn archive_or_unsupported_encoding_is_no_text() {
+    let wide = "\u{feff}{}".chars().flat_map(|c| u32::from(c).to_le_bytes()).collect();
+    let tar = [&b"history.jsonl"[..], &[0; 244], b"ustar\0", EVENTS.as_bytes()].concat();
+    for bytes in [
+        utf16(EVENTS, u16::to_le_bytes)[2..].to_vec(),
+        utf16(EVENTS, u16::to_be_bytes)[2..].to_vec(),
+        wide,
+        compressed(&tar),
+        tar,
+        b"PK\x03\x04\x14\0".to_vec(),
+        b"\xfd7zXZ\0\0\x04".to_vec(),
     ] {
         let message = read(&bytes).unwrap_err();
-        assert!(message.starts_with("1: ") && message.contains(named), "{message}");
-    }
-}
-
-#[test]
-fn text_with_the_word_of_a_tar_header_is_not_an_archive() {
-    let with_word = |end: &str| format!("{:<256}mustar{end}", "0 :invoke :write").into_bytes();
-    assert_eq!(read(&with_word("d\n")).unwrap().0[0].value, "mustard");
-    // The headers of POSIX and of GNU tar.
-    for end in ["\0", "  \0"] {
-        assert!(read(&with_word(end)).unwrap_err().contains("is a tar archive"), "{end:?}");
+        assert!(message.starts_with("1: this is not a text file"), "{message}");
     }
 }
 

@@ -41,7 +41,7 @@ fn time(check: &mut Keys<'_>, key: &str) -> Option<Duration> {
     let text = check.take::<String>(key).filter(|text| !text.is_empty())?;
     match duration::with_unit(&text) {
         Ok(time) => Some(time.min(TIME_LIMIT)).filter(|time| !time.is_zero()),
-        Err(duration::Error::TooLong(_)) => Some(TIME_LIMIT),
+        Err(duration::Error::TooLong(..)) => Some(TIME_LIMIT),
         Err(_) => {
             check.refuse(key, MALFORMED);
             None

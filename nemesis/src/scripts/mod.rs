@@ -112,7 +112,7 @@ fn load(name: &str) -> Result<Script, UnknownScenario> {
     let shipped = SHIPPED.iter().find(|shipped| shipped.name == name);
     let text = match shipped {
         Some(shipped) => shipped.text.to_owned(),
-        None => internal::files::read_decoded(name.as_ref(), internal::files::TEXT_LIMIT_MIB)
+        None => internal::files::read_text(name.as_ref(), internal::files::TEXT_LIMIT_MIB)
             .map_err(|error| UnknownScenario::Unreadable { name: name.to_owned(), error })?,
     };
     Script::parse(name, &text).map_err(UnknownScenario::Wrong)

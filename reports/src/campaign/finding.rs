@@ -8,6 +8,7 @@ use formats::campaign::{
 };
 use formats::text::share;
 use internal::lists::{Order, distinct};
+use internal::shell::quoted;
 
 use super::answer::standing;
 use crate::text::{abridged, clip, commit, is_unprintable, joined, plural, prefixed};
@@ -338,17 +339,6 @@ pub(super) fn with_visible_characters(command: &str) -> String {
         out.push(c);
     }
     out
-}
-
-/// A word for a shell. The name of an option and its `=` need no quotes.
-fn quoted(word: &str) -> String {
-    let is_name =
-        |name: &str| name.starts_with("--") && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    let (name, value) = match word.split_once('=') {
-        Some((name, value)) if is_name(name) => word.split_at(word.len() - value.len()),
-        _ => ("", word),
-    };
-    format!("{name}{}", shlex::try_quote(value).unwrap_or_default())
 }
 
 #[cfg(test)]

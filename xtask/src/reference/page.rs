@@ -102,19 +102,8 @@ pub(super) fn row(cells: &[&str]) -> String {
     format!("| {} |\n", Vec::from_iter(cells).join(" | "))
 }
 
-/// Breaks the long lines of a text, outside code.
+/// Breaks the long lines of a text, only at spaces.
 pub(super) fn wrapped(text: &str) -> String {
-    let mut lines = Vec::new();
-    for paragraph in text.lines() {
-        let mut line = String::new();
-        for word in paragraph.split_inclusive(' ') {
-            let is_in_code = line.matches('`').count() % 2 == 1;
-            if line.len() + word.len() > LINE_CHARS && !is_in_code {
-                lines.push(std::mem::take(&mut line));
-            }
-            line += word;
-        }
-        lines.push(line);
-    }
-    Vec::from_iter(lines.iter().map(|line| line.trim_end())).join("\n")
+    let options = textwrap::Options::new(LINE_CHARS).break_words(false);
+    textwrap::fill(text, options.word_splitter(textwrap::WordSplitter::NoHyphenation))
 }

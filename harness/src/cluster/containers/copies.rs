@@ -6,6 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use walkdir::WalkDir;
 
 use crate::exit::usage;
 use crate::files;
@@ -61,23 +62,19 @@ fn copy(source: &Path, target: &Path, skipped: &[PathBuf]) -> anyhow::Result<()>
 fn entries(source: &Path, skipped: &[PathBuf]) -> anyhow::Result<Vec<(PathBuf, Metadata)>> {
     let mut all = Vec::new();
     let mut bytes = 0;
-    let mut unread = vec![source.to_owned()];
+    let walk = WalkDir::new(source).follow_root_links(false).into_iter();
 
-    while let Some(path) = unread.pop() {
-        let failed = || format!("cannot read {}", path.display());
-        let metadata = path.symlink_metadata().with_context(failed)?;
-        if metadata.is_dir() {
-            for entry in fs::read_dir(&path).with_context(failed)? {
-                unread.extend(
-                    Some(entry.with_context(failed)?.path()).filter(|inner| !skipped.contains(inner)),
-                );
-            }
-        }
+    for entry in
+        walk.filter_entry(|entry| entry.depth() == 0 || !skipped.iter().any(|one| one == entry.path()))
+    {
+        let failed = || format!("cannot read {}", source.display());
+        let entry = entry.with_context(failed)?;
+        let metadata = entry.metadata().with_context(failed)?;
 
         bytes += if metadata.is_file() { metadata.len() } else { 0 };
-        all.push((path, metadata));
+        all.push((entry.into_path(), metadata));
         ensure!(
-            bytes <= LIMIT_MIB << 20 && all.len() + unread.len() <= ENTRIES_LIMIT,
+            bytes <= LIMIT_MIB << 20 && all.len() <= ENTRIES_LIMIT,
             usage(format!(
                 "the bind mount {} has more than {LIMIT_MIB} MiB or {ENTRIES_LIMIT} files, and each run makes a copy; \
                  mount less, or put the files into the image",

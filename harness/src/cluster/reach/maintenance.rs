@@ -4,15 +4,16 @@
 //! Simulated disks see every rename and removal. Elsewhere the times of directories tell, which a new file changes
 //! too. So the remark may be missing there, but it is never wrong.
 
-use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
 use history::{Caveat, NodeId};
 use nemesis::Kind;
+use walkdir::WalkDir;
 
 use super::storage::Storage;
 use crate::cluster::RunCluster;
+use crate::files;
 use crate::plan::Plan;
 
 /// Whether the run tests recovery with its own load, and is long enough for maintenance.
@@ -38,8 +39,7 @@ pub(super) fn missing(cluster: &RunCluster, since: SystemTime) -> Option<Caveat>
 }
 
 fn has_changed_names(directory: &Path, since: SystemTime) -> bool {
-    let modified = fs::metadata(directory).and_then(|metadata| metadata.modified());
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let mut below = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    modified.is_ok_and(|time| time > since) || below.any(|entry| has_changed_names(&entry.path(), since))
+    let entries = WalkDir::new(directory).into_iter().flatten();
+    let mut folders = entries.filter(|entry| entry.depth() == 0 || entry.file_type().is_dir());
+    folders.any(|folder| files::modified(folder.path()).is_some_and(|time| time > since))
 }

@@ -13,6 +13,7 @@ use machine::disk::{FileUse, Undone};
 use machine::procfs;
 use nemesis::{Kind, Nemesis};
 use targets::{Container, Launch};
+use walkdir::{DirEntry, WalkDir};
 
 use super::Unreached;
 use super::no_data::{Exemption, NoData, is_lock};
@@ -334,16 +335,9 @@ pub(super) fn has_changed(file: &Path, since: SystemTime) -> bool {
 
 /// The changed files in a directory and below. The node runs, so entries can disappear meanwhile.
 pub(super) fn changed_files(directory: &Path, since: SystemTime, skipped: &[PathBuf]) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    for entry in entries.filter(|entry| !skipped.contains(&entry.path())) {
-        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            found.extend(changed_files(&entry.path(), since, skipped));
-        } else if has_changed(&entry.path(), since) {
-            found.push(entry.path());
-        }
-    }
-    found
+    let walk = WalkDir::new(directory).min_depth(1).into_iter();
+    let entries = walk.filter_entry(|entry| !skipped.iter().any(|one| one == entry.path())).flatten();
+    entries.map(DirEntry::into_path).filter(|file| has_changed(file, since)).collect()
 }
 
 pub(super) fn relative(file: &Path, directory: &Path) -> PathBuf {

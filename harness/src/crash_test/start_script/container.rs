@@ -2,12 +2,12 @@
 
 use history::NodeId;
 use images::MountSource;
+use internal::shell::{quoted, quoted_path};
 use machine::guardian;
 use targets::Container;
 
 use super::{REQUIRED_VARIABLE, Words};
 use crate::cluster::restarts::NodeStart;
-use crate::shell::{quoted, quoted_path};
 
 pub(super) fn lines(node: &NodeId, start: &NodeStart, container: &Container, words: &Words) -> Vec<String> {
     let own = format!("{}/nodes/{node}", guardian::Container::RUN);

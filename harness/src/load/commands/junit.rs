@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use regex_lite::Regex;
+use glob::{MatchOptions, Pattern};
+use walkdir::WalkDir;
 
 use super::cases::Cases;
 use crate::files;
@@ -21,7 +22,7 @@ type Version = (u64, u64, i64, i64);
 /// A file, a folder or a pattern, and its files before an execution.
 pub(super) struct Files {
     path: PathBuf,
-    before: Option<BTreeMap<PathBuf, Version>>,
+    before: Result<BTreeMap<PathBuf, Version>, String>,
 }
 
 /// What an execution has written there.
@@ -39,11 +40,12 @@ impl Files {
 
     /// Only files that were written since count: a runner that dies early leaves those of an earlier execution.
     pub(super) fn read(&self) -> Written {
-        let Some((before, now)) = self.before.as_ref().zip(versions(&self.path)) else {
-            return Written {
-                cases: None,
-                problem: Some(format!("it has more than {MOST_ENTRIES} entries")),
-            };
+        let now = versions(&self.path);
+        let (before, now) = match (&self.before, &now) {
+            (Ok(before), Ok(now)) => (before, now),
+            (Err(problem), _) | (_, Err(problem)) => {
+                return Written { cases: None, problem: Some(problem.clone()) };
+            }
         };
 
         let mut written = Written::default();
@@ -69,27 +71,34 @@ impl Files {
     }
 }
 
-/// The file itself, the XML files anywhere below a folder, or those that match `*` and `**`. `None` beyond the limit.
-fn versions(path: &Path) -> Option<BTreeMap<PathBuf, Version>> {
+/// The files that a path or a pattern with `*` names, and the XML files anywhere below such a folder.
+fn versions(path: &Path) -> Result<BTreeMap<PathBuf, Version>, String> {
     let base =
         path.ancestors().find(|base| base.exists() || !base.to_string_lossy().contains('*')).unwrap_or(path);
-    let rest = regex_lite::escape(&path.strip_prefix(base).unwrap_or(path).to_string_lossy());
-    let rest = rest.replace(r"\*\*/", "(.*/)?").replace(r"\*\*", ".*").replace(r"\*", "[^/]*");
-    let pattern = Regex::new(&format!(r"^{rest}((^|/).*\.xml)?$")).ok()?;
+    let rest = path.strip_prefix(base).unwrap_or(path).to_string_lossy();
+    let pattern = Pattern::new(&rest).map_err(|error| error.msg.to_owned())?;
+    let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+    let is_named = |relative: &Path| pattern.matches_path_with(relative, options);
 
     let mut found = BTreeMap::new();
-    let mut open = vec![base.to_owned()];
-    for _ in 0..MOST_ENTRIES {
-        let Some(entry) = open.pop() else { return Some(found) };
-        let Ok(file) = entry.metadata() else { continue };
+    for (number, entry) in WalkDir::new(base).into_iter().flatten().enumerate() {
+        if number == MOST_ENTRIES {
+            return Err(format!("it has more than {MOST_ENTRIES} entries"));
+        }
 
-        if file.is_dir() && (entry == base || !entry.is_symlink()) {
-            open.extend(files::entries(&entry));
-        } else if file.is_file() && pattern.is_match(&entry.strip_prefix(base).ok()?.to_string_lossy()) {
-            found.insert(entry, (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
+        let relative = entry.relative_path();
+        let is_xml = relative.extension().is_some_and(|extension| extension == "xml");
+        let is_wanted = is_named(relative) || is_xml && relative.ancestors().any(is_named);
+
+        // A link to a file counts as that file.
+        if is_wanted
+            && let Ok(file) = entry.path().metadata()
+            && file.is_file()
+        {
+            found.insert(entry.into_path(), (file.ino(), file.len(), file.ctime(), file.ctime_nsec()));
         }
     }
-    None
+    Ok(found)
 }
 
 #[cfg(test)]
@@ -104,7 +113,7 @@ mod tests {
 
     #[test]
     fn only_new_files_count_in_a_file_a_folder_or_a_pattern() {
-        for named in ["a/b/new.xml", "a", ".", "a/*/*.xml", "**/n*.xml", "*/b"] {
+        for named in ["a/b/new.xml", "a", ".", "a/*/*.xml", "**/n*.xml", "*/b", "a/**", "*/[a-c]/ne?.xml"] {
             let dir = tempfile::tempdir().unwrap();
             write(&dir.path().join("a/b/not-new.xml"), "old");
             let files = Files::before_execution(dir.path().join(named));

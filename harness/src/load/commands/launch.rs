@@ -8,6 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use history::{NodeId, RunPaths};
 use internal::lists::distinct;
+use internal::shell::quoted;
 use machine::guardian::{self, OpenExecutable, SpawnCommand};
 use machine::procfs::NODE_VARIABLE;
 use regex_lite::{Captures, Regex};
@@ -20,7 +21,6 @@ use super::script::{self, Starter};
 use crate::cluster::launcher::{Program, RUN_VARIABLE, SHELL};
 use crate::cluster::{RunCluster, stop_faults};
 use crate::plan::Plan;
-use crate::shell::quoted;
 
 /// The variables of tools that the advice names.
 const KNOWN_VARIABLES: [&str; 4] = ["PGHOST", "DATABASE_URL", "REDIS_URL", "ETCDCTL_ENDPOINTS"];

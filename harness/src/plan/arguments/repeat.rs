@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use checker::Expect;
+use internal::shell::quoted;
 use workloads::Reads;
 
 use super::table::TARGET;
@@ -10,7 +11,6 @@ use super::{Arguments, Merged, Scope, described};
 use crate::plan::options::{Span, is_links};
 use crate::plan::sweep::SweepArguments;
 use crate::plan::{HERE, Named, Net, NodeCounts, Plan, TypedOptions, prefers_switch};
-use crate::shell::quoted;
 
 /// The seed has no default. The others choose the target, so a plan for the loaded target does not show what they change.
 const ALWAYS_NAMED: [&str; 14] = [

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use formats::campaign::CampaignLink;
+use internal::shell::quoted;
 use targets::access::AddressList;
 
 use self::Scope::{Commands, Operations, RunOnly, RunSize, StartedNodes};
@@ -18,7 +19,6 @@ use crate::plan::commands::CommandOptions;
 use crate::plan::node_env::NodeVariable;
 use crate::plan::sweep::SweepArguments;
 use crate::plan::{Named, Options};
-use crate::shell::quoted;
 
 /// The name of the one argument that is not an option.
 pub(super) const TARGET: &str = "target";

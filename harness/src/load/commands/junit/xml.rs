@@ -1,7 +1,5 @@
 //! Reads one JUnit file. The format has no standard, so this follows what common runners write.
 
-use std::borrow::Cow;
-
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
 
@@ -66,7 +64,7 @@ struct File {
 /// Adds the tests of a file to `cases`, also those before any damage.
 pub(super) fn read(bytes: &[u8], cases: &mut Option<Cases>) -> Result<(), Error> {
     let mut file = File::default();
-    let result = file.parse(&decoded(bytes));
+    let result = file.parse(&text(bytes)?);
     if matches!(result, Err(Error::OtherFormat)) {
         return result;
     }
@@ -90,27 +88,23 @@ pub(super) fn read(bytes: &[u8], cases: &mut Option<Cases>) -> Result<(), Error>
     result
 }
 
-/// UTF-16 is known by its first bytes. Another declared encoding is read as Latin-1, which keeps different names apart.
-fn decoded(bytes: &[u8]) -> Cow<'_, str> {
-    let of_units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&Vec::from_iter(bytes.as_chunks().0.iter().copied().map(unit))).into()
+/// Runners copy the output of tests into their files, so invalid bytes are replaced wherever the encoding is known.
+fn text(bytes: &[u8]) -> Result<String, Error> {
+    let declared = match Reader::from_reader(bytes).read_event() {
+        Ok(Event::Decl(declaration)) => declaration.encoding().and_then(Result::ok).map(Vec::from),
+        _ => None,
     };
-    let start = String::from_utf8_lossy(&bytes[..bytes.len().min(100)]).to_ascii_lowercase();
-    let declaration = start.split_once("?>").map_or("", |(declaration, _)| declaration);
+    let encoding = declared.as_deref().unwrap_or(b"UTF-8");
 
-    match bytes {
-        [0xff, 0xfe, ..] | [b'<', 0, ..] => of_units(bytes, u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, b'<', ..] => of_units(bytes, u16::from_be_bytes),
-        _ if declaration.contains("encoding") && !declaration.contains("utf") => {
-            bytes.iter().copied().map(char::from).collect()
-        }
-        _ => String::from_utf8_lossy(bytes),
-    }
+    std::io::read_to_string(internal::files::decoded(bytes, Some(encoding))).map_err(|_| {
+        let name = internal::text::quoted(encoding);
+        Error::Damaged(format!("its encoding {name} is unknown; let the runner write UTF-8"))
+    })
 }
 
 impl File {
     fn parse(&mut self, xml: &str) -> Result<(), Error> {
-        let mut reader = Reader::from_str(xml.trim_start_matches('\u{feff}'));
+        let mut reader = Reader::from_str(xml);
         reader.config_mut().expand_empty_elements = true;
         reader.config_mut().allow_dangling_amp = true;
 
@@ -305,7 +299,7 @@ mod tests {
             .map(|one| one as u8)
             .collect();
         let little = format!("\u{feff}{XML}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let big = XML.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        let big = format!("\u{feff}{XML}").encode_utf16().flat_map(u16::to_be_bytes).collect();
 
         for bytes in [XML.as_bytes().to_vec(), latin, little, big] {
             let mut cases = None;
@@ -320,6 +314,23 @@ mod tests {
             );
             assert_eq!((cases.passed, cases.is_partial), (Some(3), false));
         }
+    }
+
+    #[test]
+    fn names_keep_their_declared_encoding() {
+        let name = |encoding: &str, name: &[u8]| {
+            let start = format!("<?xml version='1.0' encoding='{encoding}'?><testcase name='");
+            let mut cases = None;
+            read(&[start.as_bytes(), name, b"'><failure/></testcase>"].concat(), &mut cases)
+                .map(|()| cases.unwrap().failed.remove(0).name)
+                .unwrap_or_else(|error| error.to_string())
+        };
+
+        assert_eq!(name("Shift_JIS", b"\x8d\x87\x8c\x76"), "合計");
+        assert_eq!(name("utf-16", "合計".as_bytes()), "合計");
+        assert_eq!(name("UTF-8", b"a\xff"), "a\u{fffd}");
+        assert_eq!(name("cp932", b"total"), "total");
+        assert_eq!(name("cp932", b"\x8d\x87"), "its encoding `cp932` is unknown; let the runner write UTF-8");
     }
 
     #[test]

@@ -1,4 +1,7 @@
 //! Quoting for the commands that messages and reports suggest.
+//!
+//! A word has one pair of quotes, because secrets are removed from commands that are quoted already. `shlex` changes its quotes
+//! within a word, for example at `^`, which would split a secret into parts that no search finds.
 
 use std::path::Path;
 
