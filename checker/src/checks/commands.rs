@@ -8,7 +8,9 @@
 //!
 //! The check is satisfied only if a command succeeded, and a fault with an effect overlapped an execution.
 
+pub mod cases;
 mod message;
+pub mod runners;
 mod seeds;
 
 use history::{FaultPhase, History, Nanos, Operation, Operations, Outcome, RunEvent};

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use checker::commands::cases::Cases;
 use glob::{MatchOptions, Pattern};
 use walkdir::WalkDir;
 
-use super::cases::Cases;
 use crate::files;
 
 const FILE_LIMIT_MIB: u64 = 64;

@@ -3,12 +3,12 @@
 use std::io;
 use std::os::fd::OwnedFd;
 
+use checker::commands::cases::Cases;
 use checker::commands::{first_failure, with_failure};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 
-use super::cases::Cases;
-use super::runners::Runners;
+use super::runners::RunnerOutput;
 use crate::logs;
 use crate::store::redact;
 
@@ -27,7 +27,7 @@ pub(super) struct Output {
     secrets: Vec<String>,
     /// A failed test whose lines are no longer in memory.
     earlier_failure: Option<String>,
-    runners: Runners,
+    runners: RunnerOutput,
 }
 
 impl Output {
@@ -38,7 +38,7 @@ impl Output {
             is_whole: true,
             secrets,
             earlier_failure: None,
-            runners: Runners::new(),
+            runners: RunnerOutput::default(),
         })
     }
 
@@ -91,7 +91,7 @@ impl Output {
             self.runners.read(&self.end[self.end.len() - read..]);
             rest += read;
         }
-        std::mem::replace(&mut self.runners, Runners::new()).finish(has_status_0)
+        std::mem::take(&mut self.runners).finish(has_status_0)
     }
 
     /// After that, the end of the output as plain text without secrets. `reported` is its first failed test.

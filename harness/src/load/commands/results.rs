@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use checker::commands::cases::{Case, Cases};
 use history::{Caveat, NodeId};
 use workloads::commands::results::{TestResults, quoted};
 use workloads::commands::{Source, Step};
 
 use super::CommandLoad;
-use super::cases::{Case, Cases};
+use super::cases::recorded;
 use super::choice::Command;
 use super::junit::{Files, Written};
 use crate::store::redact;
@@ -95,7 +96,7 @@ impl CommandLoad {
         let clean = redact::in_place(&secrets);
         unread.iter_mut().for_each(&clean);
 
-        let mut results = cases.unwrap_or_default().recorded(clean);
+        let mut results = recorded(cases.unwrap_or_default(), clean);
         results.is_complete = results.is_complete || !results.has_failure && has_status_0;
         results.is_complete &= unread.is_none() && !has_word(&STOPPING_OPTIONS);
         Ok(Some(TestResults { unread, ..results }))

@@ -1,10 +1,9 @@
 //! Reads one JUnit file. The format has no standard, so this follows what common runners write.
 
+use checker::commands::cases::{Case, Cases, MOST_TESTS, without_parents};
+use checker::commands::runners::go_message_in;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
-
-use crate::load::commands::cases::{Case, Cases, MOST_TESTS, without_parents};
-use crate::load::commands::runners::go_message_in;
 
 /// The `classname` of all tests of `node --test`.
 const NO_CLASS: &str = "test";

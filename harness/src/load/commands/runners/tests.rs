@@ -2,18 +2,20 @@
 
 use std::fmt::Write;
 
+use checker::commands::cases::MOST_TESTS;
 use proptest::prelude::*;
 use workloads::commands::results::TestResults;
 
 use super::*;
+use crate::load::commands::cases::recorded;
 
 /// Each after a line with its command.
 const OUTPUTS: &str = include_str!("outputs.txt");
 
 fn results(output: &str, has_status_0: bool) -> TestResults {
-    let mut runners = Runners::new();
+    let mut runners = RunnerOutput::default();
     output.as_bytes().chunks(7).for_each(|bytes| runners.read(bytes));
-    runners.finish(has_status_0).unwrap_or_default().recorded(|text| *text = text.replace("hunter2", "*"))
+    recorded(runners.finish(has_status_0).unwrap_or_default(), |text| *text = text.replace("hunter2", "*"))
 }
 
 #[test]
@@ -60,7 +62,7 @@ fn failed_test_behind_a_pipe_is_not_lost() {
         assert!(results(output, true).has_failure, "{output}");
     }
 
-    let mut runners = Runners::new();
+    let mut runners = RunnerOutput::default();
     runners.read(b"FAILED a.py::test\n1 failed in 0.1s\n1 passed in 0.1s\n");
     assert!(runners.finish(true).unwrap().has_earlier_failure);
 }

@@ -6,7 +6,7 @@ use internal::text::shortened;
 use serde::Deserialize;
 
 use super::{Case, Counts, Log, MOST_ENTRIES, Runner, before_time};
-use crate::load::commands::cases::without_parents;
+use crate::commands::cases::without_parents;
 
 /// The output does not tell `t.Log` from `t.Fatal`, and a cleanup logs after both. So a message is the last few lines.
 const MESSAGE_LINES: usize = 3;
@@ -258,7 +258,7 @@ impl Runner for Gotestsum {
 }
 
 /// The message in the text of a `failure` that a converter has made of a test's output.
-pub(in crate::load::commands) fn message_in(output: &str) -> String {
+pub fn message_in(output: &str) -> String {
     let mut messages = Messages::default();
     output.lines().for_each(|line| messages.read(line));
     messages.text()

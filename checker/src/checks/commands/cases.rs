@@ -1,0 +1,77 @@
+//! The failed tests of one execution while they are collected, from JUnit files or from a runner's output.
+
+use std::collections::HashSet;
+
+use internal::text::shortened;
+
+/// The failed tests of an execution, and the characters of a name. Beyond either, the list is incomplete.
+pub const MOST_TESTS: usize = 1000;
+pub const NAME_CHARS: usize = 4000;
+/// What is kept of a message until its secrets are removed.
+const MESSAGE_CHARS: usize = 1000;
+
+/// A failed test. Its texts can still have secrets.
+#[derive(Debug, Clone, Default)]
+pub struct Case {
+    pub name: String,
+    /// What released versions took for its name, and for its message. Users have the shortened form in their known failures.
+    pub old_name: String,
+    pub message: String,
+}
+
+impl Case {
+    pub fn new(name: &str, old_name: &str) -> Self {
+        let name = shortened(name, NAME_CHARS);
+        Self { name, old_name: shortened(old_name, NAME_CHARS), message: String::new() }
+    }
+
+    pub fn with_message(mut self, message: &str) -> Self {
+        self.explain(message);
+        self
+    }
+
+    /// The first message stays.
+    pub fn explain(&mut self, message: &str) {
+        if self.message.is_empty() {
+            self.message = shortened(message.trim(), MESSAGE_CHARS);
+        }
+    }
+}
+
+/// What one source says about an execution.
+#[derive(Debug, Default)]
+pub struct Cases {
+    pub failed: Vec<Case>,
+    /// The tests of a JUnit file that have failed, and then passed under the same name. That may or may not be a retry.
+    pub repeated: Vec<Case>,
+    /// Whether the runner says that it has retried a test.
+    pub has_retry: bool,
+    pub has_failure: bool,
+    /// Whether the runner stopped early, or a failure is missing from the list.
+    pub is_partial: bool,
+    /// These two are known only from an output: whether it has a summary, and shows that the runner stopped early.
+    pub has_summary: bool,
+    pub has_stopped: bool,
+    /// Whether a summary before the last one has failures, and nothing shows that their tests were repeated.
+    pub has_earlier_failure: bool,
+    pub passed: Option<u64>,
+}
+
+impl Cases {
+    /// The number of different names.
+    pub fn distinct(cases: &[Case]) -> usize {
+        cases.iter().map(|case| &case.name).collect::<HashSet<_>>().len()
+    }
+}
+
+/// A test of Go fails with each of its subtests. It is a failure of its own only if it has a message.
+pub fn without_parents(mut cases: Vec<Case>) -> Vec<Case> {
+    let ancestors =
+        |case: &Case| Vec::from_iter(case.name.match_indices('/').map(|(at, _)| case.name[..at].to_owned()));
+    let names: HashSet<String> = cases.iter().map(|case| case.name.clone()).collect();
+    let parents: HashSet<String> =
+        cases.iter().flat_map(ancestors).filter(|name| names.contains(name)).collect();
+
+    cases.retain(|case| !case.message.is_empty() || !parents.contains(&case.name));
+    cases
+}
