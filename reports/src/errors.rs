@@ -374,7 +374,10 @@ mod tests {
 
         assert_eq!(Errors::of(&history).total(), "1 of 4 operations did not succeed");
         let time = history::Nanos::default();
-        let events = [history::RunEvent::Recovered { time, after: time }];
+        let events = [
+            history::RunEvent::FirstAcknowledged { time },
+            history::RunEvent::Recovered { time, after: time },
+        ];
         let info = history::RunInfo::default();
         let reason = checker::decide(&info, &history, &events, Ok(Vec::new()), &Default::default()).reason;
         assert!(

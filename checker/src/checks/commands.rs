@@ -8,8 +8,10 @@
 //!
 //! The check is satisfied only if a command succeeded, and a fault with an effect overlapped an execution.
 
+#[doc(hidden)]
 pub mod cases;
 mod message;
+#[doc(hidden)]
 pub mod runners;
 mod seeds;
 

@@ -17,7 +17,7 @@
 //! A lock that never expires can be checked more
 //! strictly as a [mutex](crate::Spec::Mutex). [`promised_lock`] demands what a system has promised instead.
 
-use history::{Declined, History, NameId, Nanos, Outcome, Process, ValueId};
+use history::{Declined, History, NameId, Nanos, Process, ValueId};
 use internal::lists::Order;
 use rustc_hash::FxHashMap;
 

@@ -14,7 +14,7 @@ mod outages;
 mod tests;
 
 use history::{
-    Caveat, FaultPhase, History, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo, RunPhase,
+    Caveat, FaultPhase, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo, RunPhase,
 };
 use internal::lists::{Order, merge_ranges};
 use rustc_hash::{FxHashMap, FxHashSet};

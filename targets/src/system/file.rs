@@ -48,7 +48,7 @@ pub(super) type Words = Vec<Spanned<Template>>;
 /// up to 1 MiB.
 ///
 /// A command is a list of strings: the program and its arguments. No shell interprets them. A duration is a string
-/// such as `"500ms"`, `"20s"` or `"1m30s"`, as on the command line. A key of the top level must stand above the first
+/// such as `"500ms"`, `"20s"` or `"1m30s"`, as on the command line, and is at most 366 days. A key of the top level must stand above the first
 /// table.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]

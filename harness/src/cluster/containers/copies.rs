@@ -69,7 +69,7 @@ fn entries(source: &Path, skipped: &[PathBuf]) -> anyhow::Result<Vec<(PathBuf, M
     {
         let failed = || format!("cannot read {}", source.display());
         let entry = entry.with_context(failed)?;
-        let metadata = entry.metadata().with_context(failed)?;
+        let metadata = entry.path().symlink_metadata().with_context(failed)?;
 
         bytes += if metadata.is_file() { metadata.len() } else { 0 };
         all.push((entry.into_path(), metadata));
