@@ -9,8 +9,8 @@ use std::path::Path;
 use clap::{Arg, Command, CommandFactory};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter};
 use clap_complete::env::{Bash, CompleteEnv, EnvCompleter, Fish, Shells, Zsh};
+use formats::run::stored::read_verdict;
 use harness::plan::target_of_file;
-use harness::store::read_json;
 use harness::{exit, files, perform};
 use history::RunPaths;
 use nemesis::Kind;
@@ -202,7 +202,7 @@ fn run(typed: &OsStr) -> Vec<CompletionCandidate> {
     runs.retain(|run| run.run().exists());
     runs.sort_by_cached_key(|run| (Reverse(files::modified(&run.run())), !run.dir.ends_with("latest")));
     let row = |run: &RunPaths| {
-        let verdict: Value = read_json(&run.verdict()).unwrap_or_default();
+        let verdict: Value = read_verdict(run).unwrap_or_default();
         let outcome = verdict["outcome"].as_str().unwrap_or("not ended");
         (run.dir.display().to_string(), outcome.to_owned())
     };

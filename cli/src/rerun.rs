@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use checker::{Expect, Verdict};
+use formats::run::stored::read_verdict;
 use harness::exit::{most_severe, usage};
 use harness::plan::{self, Named, Net, NodeCounts, Plan, of_the_load};
-use harness::store::{Record, read_json};
+use harness::store::Record;
 use harness::{Progress, duration, perform, print};
 use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_entries};
 
@@ -86,7 +87,7 @@ fn repeat(args: &Args, paths: &RunPaths, mut record: Record) -> anyhow::Result<u
         }
         record.options.image = Some(image.clone());
     }
-    let mut before: Verdict = read_json(&paths.verdict()).map_err(usage)?;
+    let mut before: Verdict = read_verdict(paths).map_err(usage)?;
     let mut plan = Plan::of_run(&record, paths).map_err(usage)?;
     let info = record.info;
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use checker::incident::{self, Doubt, Excuse, Incident};
-use checker::symptom::{self, Symptom};
+use checker::symptom::Symptom;
 use checker::{Anomaly, Counts};
 use history::{Nanos, NodeId, RunPaths};
 use internal::crash::{Crash, FileOperation};
@@ -14,9 +14,10 @@ use internal::text::count;
 use serde::{Deserialize, Serialize};
 
 pub use self::damage::FileDamage;
+use crate::ReadError;
 use crate::campaign::SweepFigures;
 use crate::requirement::Requirement;
-use crate::{ReadError, read_json};
+use crate::run::stored::read_sweep;
 
 /// The time for stopping the clusters is not worth a remark.
 const ENDING_MS: u64 = 2000;
@@ -32,7 +33,6 @@ pub struct Sweep {
     /// The most assertions that a recording or a state has hit; `None` if none were read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assertions_hit: Option<u64>,
-    /// 0 in earlier versions, like the other times except `elapsed_ms`.
     #[serde(default)]
     pub budget_ms: u64,
     /// The time of the first recording and its controls.
@@ -77,17 +77,10 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    pub const SCHEMA: u32 = 1;
+    pub const SCHEMA: u32 = 2;
 
     pub fn path(run: &RunPaths) -> PathBuf {
         run.dir.join("crashes.json")
-    }
-
-    /// Whether the user has ended it early. Earlier versions store that only as one of these remarks.
-    pub fn is_interrupted(&self) -> bool {
-        let stored = ["sweep", "crash test"]
-            .map(|name| format!("The {name} was interrupted before the end of its budget."));
-        self.was_interrupted || self.remarks.iter().any(|remark| stored.contains(remark))
     }
 
     pub fn total(&self, of: fn(&CrashTally) -> u64) -> u64 {
@@ -116,7 +109,7 @@ impl Sweep {
     fn overrun(&self) -> Option<String> {
         let taken_ms = self.recording_ms.saturating_add(self.elapsed_ms);
         let over_ms = taken_ms.saturating_sub(self.budget_ms);
-        if self.budget_ms == 0 || over_ms <= ENDING_MS {
+        if over_ms <= ENDING_MS {
             return None;
         }
 
@@ -165,8 +158,7 @@ impl Sweep {
     /// # Errors
     /// When `crashes.json` exists and cannot be read.
     pub fn read(run: &RunPaths) -> Result<Option<Self>, ReadError> {
-        let path = Self::path(run);
-        path.exists().then(|| read_json(&path)).transpose()
+        Self::path(run).exists().then(|| read_sweep(run)).transpose()
     }
 
     pub fn figures(&self) -> SweepFigures {
@@ -263,9 +255,9 @@ pub struct CrashFinding {
     /// Its operations are those of the history in the folder. Beside the kinds of the checkers there are `crash`,
     /// `torn-write-refusal`, `not-recovered`, `forbidden-log` and `replicas-diverged`.
     pub anomaly: Anomaly,
-    /// See [`Symptom::name`]. Released versions have it only in the explanation.
-    #[serde(default, skip_serializing_if = "Option::is_none", rename = "panic")]
-    pub name: Option<String>,
+    /// See [`Symptom::name`].
+    #[serde(default, rename = "panic")]
+    pub name: String,
     /// See [`Symptom::short_name`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub short_name: Option<String>,
@@ -332,7 +324,7 @@ impl CrashFinding {
             _ => String::new(),
         };
 
-        let name = self.name.clone().unwrap_or_else(|| symptom::name(anomaly));
+        let name = self.name.clone();
         let explanation = format!("{} {}{end}", anomaly.explanation, self.circumstances_and_damage());
         let symptom = Symptom { name, short_name: self.short_name.clone(), ..Symptom::of(anomaly) };
         let incident = Incident::new(symptom, standing, explanation);
@@ -380,7 +372,6 @@ mod tests {
             |sweep: Sweep| Sweep { budget_ms: 30_000, recording_ms: 10_000, ..sweep }.remarks_on_time();
         let long = Sweep { elapsed_ms: 80_000, waiting_ms: 60_000, ..Sweep::default() };
 
-        assert!(long.remarks_on_time().is_empty(), "earlier versions stored no budget");
         assert!(remarks(Sweep { elapsed_ms: 21_000, ..Sweep::default() }).is_empty());
         assert_eq!(
             remarks(long),

@@ -12,13 +12,13 @@ use crate::hits::Hits;
 use crate::requirement::Requirement;
 use crate::scenarios::{PlannedSituation, RecoverySteps};
 
-/// Which build a run tested, and what it belongs to. Older runs lack these entries.
+/// Which build a run tested, and what it belongs to.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Origin {
     /// What the run has to show to be valid.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub requirements: Option<Vec<Requirement>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub requirements: Vec<Requirement>,
 
     /// The roles of the nodes; empty if the system names none.
     #[serde(default, skip_serializing_if = "history::Roles::is_uniform")]
@@ -96,7 +96,7 @@ pub struct Origin {
 impl Origin {
     /// The time of the long outage, if shakedown has chosen one. Nothing can be served in it, so its failures say nothing.
     pub fn own_outage(&self, events: &[RunEvent]) -> Option<(Nanos, Nanos)> {
-        let name = self.requirements.iter().flatten().find_map(|requirement| match requirement {
+        let name = self.requirements.iter().find_map(|requirement| match requirement {
             Requirement::Outage { fault, chosen_nodes, .. } if !chosen_nodes.is_empty() => Some(fault),
             _ => None,
         })?;

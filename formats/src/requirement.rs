@@ -15,6 +15,8 @@ pub enum Requirement {
     Operations {
         least: Vec<(String, u64)>,
     },
+    /// All of [`Self::of_workload`], without the numbers. The judge takes them from the workload.
+    Workload,
     /// So many reads overlap a write of their key.
     Overlaps {
         least: u64,
@@ -185,6 +187,7 @@ impl fmt::Display for Requirement {
                 write!(f, "enough operations succeed ({})", each.join(", "))
             }
             Self::Overlaps { least } => write!(f, "reads overlap writes of their key (at least {least})"),
+            Self::Workload => f.write_str("the workload has the operations that it needs"),
             Self::Results => f.write_str("operations have the results that the checks need"),
             Self::FinalReads => f.write_str("every node answers the final reads"),
             Self::Replicas => f.write_str("the replicas are compared"),

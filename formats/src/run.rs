@@ -1,5 +1,7 @@
 //! What both the judge and reports read in a run directory: the verdict, traces, excused exits and messages.
 
+pub mod stored;
+
 use std::collections::BTreeMap;
 use std::io;
 
@@ -13,6 +15,9 @@ use serde_json::{Number, Value};
 use crate::failure::Failure;
 use crate::text::plural;
 
+/// The format of `run.json`.
+pub const SCHEMA: u32 = 2;
+
 /// Fields of messages whose numbers are no values of the system.
 const NUMBERS: [&str; 3] = ["msg_id", "in_reply_to", "code"];
 
@@ -25,24 +30,42 @@ pub struct StoredVerdict {
     pub missing_faults: Vec<MissingFault>,
     #[serde(default, skip_serializing_if = "checker::Sightings::is_empty")]
     pub sightings: checker::Sightings,
-    /// Every failure that was seen. `None` in verdicts of released versions, which have only their anomalies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub incidents: Option<Vec<Incident>>,
-    /// What the verdict says besides its outcome, by topic. Verdicts of released versions have it only in their reason.
+    /// Every failure that was seen.
+    #[serde(default)]
+    pub incidents: Vec<Incident>,
+    /// What the verdict says besides its outcome, by topic.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Note>,
     /// Set if a run with violations would not be valid without them either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remainder: Option<Remainder>,
-    /// `None` in verdicts of released versions.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_parts: Option<ReasonParts>,
+    #[serde(default)]
+    pub reason_parts: ReasonParts,
     /// What follows the outcome in the terminal. Like `failures`, it is added with the report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<String>,
-    /// A record for each symptom that is a violation or a doubt. `None` in verdicts of released versions.
+    /// A record for each symptom that is a violation or a doubt. `None` until the first report has built them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failures: Option<Vec<Failure>>,
+}
+
+impl StoredVerdict {
+    /// The format of the file. A [`Verdict`] by itself has format 1.
+    pub const SCHEMA: u32 = 2;
+
+    fn bare(verdict: Verdict) -> Self {
+        Self {
+            verdict,
+            missing_faults: Vec::new(),
+            sightings: checker::Sightings::new(),
+            incidents: Vec::new(),
+            notes: Vec::new(),
+            remainder: None,
+            reason_parts: ReasonParts::default(),
+            headline: None,
+            failures: None,
+        }
+    }
 }
 
 /// The verdict on a run without its violations, and without the lacks that these have caused.

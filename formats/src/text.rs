@@ -31,3 +31,30 @@ pub fn fault_name(kind: &str) -> &str {
 pub fn share(some: usize, all: usize) -> String {
     format!("{some} of {}", plural(all, "run"))
 }
+
+/// The first sentences of a text, and the rest. A full stop in quotation marks, code or parentheses ends none.
+pub fn first_sentences(text: &str, count: usize) -> (&str, &str) {
+    let mut closing = Vec::new();
+    let mut ended = 0;
+    for (at, character) in text.char_indices() {
+        let is_literal = matches!(closing.last(), Some('"' | '`'));
+        match character {
+            _ if closing.last() == Some(&character) => _ = closing.pop(),
+            _ if is_literal => {}
+            '"' | '`' => closing.push(character),
+            '(' => closing.push(')'),
+            '.' if closing.is_empty() && begins_sentence(&text[at + 1..]) => ended += 1,
+            _ => {}
+        }
+
+        if ended == count && character == '.' {
+            return (&text[..=at], text[at + 1..].trim_start());
+        }
+    }
+    (text, "")
+}
+
+/// Whether the text after a full stop is another sentence, and not the rest of a number or an abbreviation.
+fn begins_sentence(text: &str) -> bool {
+    text.starts_with([' ', '\n']) && text.trim_start().starts_with(|first: char| !first.is_lowercase())
+}

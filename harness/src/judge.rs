@@ -45,8 +45,8 @@ use checker::{Budget, Claim, Finding, ReasonParts, Sighting, Sightings, Verdict}
 use formats::requirement::Step;
 use formats::run::{Remainder, StoredVerdict, excused_exits, raft_traces};
 use history::{
-    Caveat, History, MissingFault, Note, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, legacy,
-    read_history, read_run_entries,
+    Caveat, History, MissingFault, Note, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, read_history,
+    read_run_entries,
 };
 use workloads::Workload;
 
@@ -101,13 +101,13 @@ impl RunVerdict {
 /// Writes the `verdict.json` of a run.
 pub fn write_verdict(run: &RunPaths, judged: &RunVerdict) -> anyhow::Result<()> {
     let stored = StoredVerdict {
-        verdict: judged.verdict.clone(),
+        verdict: Verdict { schema: StoredVerdict::SCHEMA, ..judged.verdict.clone() },
         missing_faults: missing_faults(run)?,
         sightings: judged.sightings.clone(),
-        incidents: Some(judged.incidents.clone()),
+        incidents: judged.incidents.clone(),
         notes: judged.notes.clone(),
         remainder: judged.remainder.clone(),
-        reason_parts: Some(judged.reason.clone()),
+        reason_parts: judged.reason.clone(),
         headline: None,
         failures: None,
     };
@@ -210,7 +210,6 @@ fn load(
 
     let mut events = RunEntry::events(&entries);
     let mut caveats = record.all_caveats();
-    caveats.extend(legacy::full_disk(&events));
     events.extend_from_slice(&unrecorded.events);
     caveats.extend_from_slice(&unrecorded.caveats);
 

@@ -16,6 +16,7 @@ use anyhow::{Context, bail};
 use checker::{RunOutcome, Verdict};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use formats::run::stored::read_verdict;
 use history::{NodeId, RunPaths};
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
@@ -228,7 +229,7 @@ pub(crate) fn other_verdicts(store: &Path, plan_id: &str, but: &str) -> Vec<Verd
     let mut runs = files::entries(store);
     runs.retain(|run| is_other(files::name(run)));
     runs.sort();
-    runs.iter().filter_map(|run| read_json(&RunPaths::new(run).verdict()).ok()).collect()
+    runs.iter().filter_map(|run| read_verdict(&RunPaths::new(run)).ok()).collect()
 }
 
 #[cfg(test)]

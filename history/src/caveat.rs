@@ -1,7 +1,7 @@
 //! What the verdict on a run needs beside its history and its events: a fault that was missing, something that was not
 //! tested, a failure of the test machine, the meaning of a log line.
 //!
-//! A run stores its caveats in `run.json`. Histories of other programs, and runs of earlier versions, have none.
+//! A run stores its caveats in `run.json`. Histories of other programs have none.
 
 use serde::{Deserialize, Serialize};
 

@@ -10,7 +10,7 @@ use crate::batch::{Batch, Batches, in_order};
 pub use crate::input::open_input;
 use crate::input::{cause, open_growing};
 use crate::interned::InternedEvent;
-use crate::legacy::fault_scopes::add_fault_scopes;
+use crate::legacy::add_fault_scopes;
 use crate::lines::Lines;
 use crate::operation::Pairing;
 use crate::stop::{Stop, until_truncation};
@@ -252,7 +252,7 @@ pub fn read_run_events(path: &Path) -> Result<(Vec<RunEvent>, Option<Truncation>
     Ok((RunEntry::events(&entries), truncation))
 }
 
-/// Reads `nemesis.jsonl` with the scopes of its faults, also for runs of earlier versions.
+/// Reads `nemesis.jsonl` with the scopes of its faults, whichever release has written it.
 ///
 /// # Errors
 /// When the file cannot be read or a complete line is not a run event.

@@ -28,8 +28,7 @@ pub mod framing;
 pub mod import;
 mod input;
 mod interned;
-#[doc(hidden)]
-pub mod legacy;
+mod legacy;
 mod lines;
 mod lookup;
 mod memory;

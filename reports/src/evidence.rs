@@ -73,7 +73,7 @@ impl<'a> Evidence<'a> {
         Some(Incident { time: *from, node: node.as_ref(), what: moment.map(|moment| moment.what) })
     }
 
-    /// For the verdicts of earlier versions.
+    /// A verdict that `check` has just reached comes without sightings.
     fn incident_without_sighting<'e>(&self, events: &'e [RunEvent]) -> Option<Incident<'e>> {
         let Anomaly { kind, explanation, .. } = self.anomaly;
 

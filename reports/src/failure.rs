@@ -11,13 +11,12 @@ pub(crate) mod markdown;
 mod outage;
 pub(crate) mod plain;
 mod proof;
-pub(crate) mod released;
 pub(crate) mod run;
 
 use checker::Verdict;
 use formats::crash_test::Sweep;
 use formats::failure::Failure;
-use formats::read_json;
+use formats::run::stored::read_verdict;
 use history::RunPaths;
 use internal::lists::distinct;
 
@@ -31,7 +30,7 @@ const NAME_CHARACTERS: usize = 48;
 /// The records of a run or a crash test: its violations in the order of the verdict, and then its doubts. It is empty if the
 /// directory cannot be read.
 pub fn failures(dir: &RunPaths) -> Vec<Failure> {
-    let verdict = read_json::<Verdict>(&dir.verdict());
+    let verdict = read_verdict::<Verdict>(dir);
     verdict.map(|verdict| failures_of_check(&verdict, Some(dir), &Proof::default())).unwrap_or_default()
 }
 

@@ -7,10 +7,9 @@ use std::path::Path;
 
 use checker::{Anomaly, ReasonParts, RunOutcome, Verdict};
 use formats::failure::Failure;
-use formats::known::KnownKinds;
 use formats::origin::Origin;
-use formats::read_json;
 use formats::run::StoredVerdict;
+use formats::run::stored::{open_verdict, read_record, read_verdict};
 use history::Operations;
 use history::{
     Caveat, EventReader, Format, History, Message, MissingFault, Nanos, Note, Operation, ReadError, RunEntry,
@@ -23,7 +22,7 @@ use serde_json::Value;
 
 use crate::assertions::Assertions;
 use crate::evidence::traced::Traced;
-use crate::failure::{self, released};
+use crate::failure;
 use crate::faults::{self, Fault};
 use crate::logs::reader::Context;
 use crate::logs::sources::Sources;
@@ -31,9 +30,13 @@ use crate::logs::{self, Log};
 use crate::text::plural;
 use crate::{ReportError, spread};
 
-/// Further entries of `run.json`.
+/// The entries of `run.json` that reports show.
 #[derive(Deserialize)]
-struct Further {
+pub(crate) struct Record {
+    #[serde(flatten)]
+    pub(crate) info: RunInfo,
+    #[serde(flatten)]
+    pub(crate) origin: Origin,
     setting: Option<String>,
     #[serde(default)]
     caveats: Vec<Value>,
@@ -54,7 +57,6 @@ pub(crate) struct Run {
     /// The violations and the doubts.
     pub(crate) failures: Vec<Failure>,
     pub(crate) missing_faults: Vec<MissingFault>,
-    /// Empty for verdicts of released versions.
     pub(crate) notes: Vec<Note>,
     pub(crate) sightings: checker::Sightings,
     pub(crate) incidents: crate::incidents::Listed,
@@ -88,38 +90,29 @@ impl Run {
         history: Option<(History, Option<Truncation>)>,
         sources: Sources,
     ) -> Result<Self, ReportError> {
-        Self::with_verdict(dir, read_json(&dir.verdict()).map_err(ReportError::from), history, sources)
+        Self::with_verdict(dir, read_verdict(dir).map_err(ReportError::from), history, sources)
     }
 
     /// Reads what a terminal shows. The verdict may be that of a later check, and the operations are read only to build
     /// records that are not stored.
     pub(crate) fn without_operations(dir: &RunPaths, verdict: &Verdict) -> Result<Self, ReportError> {
-        let mut stored = StoredVerdict {
-            verdict: verdict.clone(),
-            missing_faults: Vec::new(),
-            sightings: checker::Sightings::new(),
-            incidents: None,
-            notes: Vec::new(),
-            remainder: None,
-            reason_parts: None,
-            headline: None,
-            failures: None,
-        };
-        if let Ok(earlier) = read_json::<StoredVerdict>(&dir.verdict()) {
+        let mut stored = open_verdict(verdict.clone());
+        if let Ok(earlier) = read_verdict::<StoredVerdict>(dir) {
             stored.missing_faults = earlier.missing_faults;
             if earlier.verdict.reason == verdict.reason {
                 stored.reason_parts = earlier.reason_parts;
                 stored.notes = earlier.notes;
             }
             if earlier.verdict.anomalies == verdict.anomalies {
-                let has_same_outcome = earlier.verdict.outcome == verdict.outcome;
                 stored.sightings = earlier.sightings;
-                stored.incidents = earlier.incidents.filter(|_| has_same_outcome);
-                stored.failures = earlier.failures.filter(|_| has_same_outcome);
+                if earlier.verdict.outcome == verdict.outcome {
+                    stored.incidents = earlier.incidents;
+                    stored.failures = earlier.failures;
+                }
             }
         }
 
-        let has_doubt = stored.incidents.iter().flatten().any(|incident| incident.standing.is_doubt());
+        let has_doubt = stored.incidents.iter().any(|incident| incident.standing.is_doubt());
         if stored.failures.is_none() && (has_doubt || !verdict.anomalies.is_empty()) {
             return Self::with_verdict(dir, Ok(stored), None, Sources::outputs(dir));
         }
@@ -173,20 +166,17 @@ impl Run {
         history: Option<(History, Option<Truncation>)>,
         sources: Sources,
     ) -> Result<Self, ReportError> {
-        let info: RunInfo = read_json(&dir.run())?;
-        let origin: Origin = read_json(&dir.run())?;
-        let Further { setting, caveats, starved_share } = read_json(&dir.run())?;
+        let Record { info, origin, setting, caveats, starved_share } = read_record(dir)?;
         let StoredVerdict {
-            mut verdict,
+            verdict,
             missing_faults,
             notes,
             sightings,
             incidents,
-            reason_parts,
+            reason_parts: reason,
             failures,
             ..
         } = stored?;
-        KnownKinds::of_run(&info.expect, origin.campaign.as_ref()).sort(&mut verdict);
         let messages = spread::read(dir, &verdict);
         let (path, mut problems) = (dir.history(), Vec::new());
         let history = history.map_or_else(|| read_history(&path), Ok);
@@ -213,9 +203,7 @@ impl Run {
         let followed = first_leader.and_then(|leader| origin.roles.of(leader)).or(origin.roles.main());
         faults::assign_roles(&mut faults, &events, followed.map_or(&info.nodes, |role| &role.nodes));
 
-        let incidents = crate::incidents::Listed::of(incidents.unwrap_or_default());
-        let reason =
-            reason_parts.unwrap_or_else(|| released::reason_parts(&verdict, &incidents.doubts, &events));
+        let incidents = crate::incidents::Listed::of(incidents);
 
         let mut run = Self {
             info,
@@ -332,11 +320,6 @@ pub(crate) fn final_readers(operations: &Operations) -> Vec<String> {
             .map(|operation| operation.f)
             .filter(|f| !changes(f)),
     )
-}
-
-/// The latency since the intended start; `None` for operations without a completion.
-pub(crate) fn latency(operation: &Operation) -> Option<Nanos> {
-    operation.ret.map(|ret| ret.saturating_sub(operation.intended.min(operation.call)))
 }
 
 /// What was read of a file. Its error is a problem, without the path of the run directory, because a report must not depend on it.

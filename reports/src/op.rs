@@ -282,7 +282,7 @@ fn transaction(operation: &Operation, shown: fn(&Value) -> String) -> String {
     steps.join(", ")
 }
 
-/// Whether the result of an operation contradicts the others. Verdicts of earlier versions do not say it.
+/// Whether the result of an operation contradicts the others.
 pub(crate) fn is_wrong(anomaly: &Anomaly, operation: &Operation) -> bool {
     anomaly.contradiction == Some(operation.index)
 }

@@ -18,6 +18,7 @@ use checker::{Anomaly, ReasonParts, RunOutcome, Verdict, durability};
 use formats::failure::Failure;
 use formats::known::{KnownKinds, first_of_each_kind};
 use formats::origin::Promise;
+use formats::run::stored::open_verdict;
 use history::RunPaths;
 
 use self::anomaly::AnomalyView;
@@ -27,7 +28,7 @@ use crate::conclusion::{self, Conclusion};
 use crate::diagram::Diagram;
 use crate::errors::Errors;
 use crate::expect::{self, Expectation};
-use crate::failure::{self, plain, released};
+use crate::failure::{self, plain};
 use crate::load::Run;
 use crate::logs::Log;
 use crate::metrics::Metrics;
@@ -296,7 +297,7 @@ pub(crate) fn of_history(
     let times =
         if info.has_times { "timestamps of the file" } else { "none; the order of the lines is used" };
     let why = why::of_history(verdict);
-    let reason = info.reason.clone().unwrap_or_else(|| released::reason_parts(verdict, &[], &[]));
+    let reason = info.reason.clone().unwrap_or_else(|| open_verdict(verdict.clone()).reason_parts);
     let mut conclusion =
         Conclusion::of_history(verdict, &reason, failure::of_history(verdict, proof).first());
     conclusion.rows.extend(why.as_ref().map(|why| ("next", why.next.clone())));

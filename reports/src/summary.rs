@@ -7,6 +7,7 @@ use checker::verdict::ViolatedKeys;
 use checker::{Anomaly, CheckOutcome, CheckResult, FaultTally, ReasonParts, RunOutcome, Verdict};
 use formats::crash_test::Sweep;
 use formats::known::first_of_each_kind;
+use formats::run::stored::open_verdict;
 use formats::text::fault_name;
 use history::{Operation, RunPaths};
 
@@ -14,7 +15,7 @@ use crate::commands::{self, Execution};
 use crate::conclusion::{self, Conclusion};
 use crate::errors::{self, Errors};
 use crate::evidence::{Evidence, terminal};
-use crate::failure::{self, released};
+use crate::failure;
 use crate::faults::tallies;
 use crate::load::Run;
 use crate::metrics::Stored;
@@ -82,7 +83,7 @@ pub fn summary_with(
     let proof = proof.or_else(|| Some(Proof::of_run(verdict, dir?))).unwrap_or_default();
     let Some((dir, mut run)) = dir.and_then(|dir| Some((dir, Run::without_operations(dir, verdict).ok()?)))
     else {
-        let reason = reason.cloned().unwrap_or_else(|| released::reason_parts(verdict, &[], &[]));
+        let reason = reason.cloned().unwrap_or_else(|| open_verdict(verdict.clone()).reason_parts);
         return of_history(verdict, &reason, &proof, layout);
     };
 

@@ -7,7 +7,7 @@ use checker::Counts;
 use history::{Nanos, RunInfo};
 use serde_json::Value;
 
-pub(crate) use formats::text::{commit, plural, prefixed};
+pub(crate) use formats::text::{commit, first_sentences, plural, prefixed};
 pub(crate) use internal::text::{grouped, shortened};
 
 /// The maximum length of reasons and explanations, in characters.
@@ -68,33 +68,6 @@ pub fn wrapped(first: &str, next: &str, text: &str, width: Option<usize>) -> Str
         }
     }
     out + line.trim_end() + "\n"
-}
-
-/// The first sentences of a text, and the rest. A full stop in quotation marks, code or parentheses ends none.
-pub(crate) fn first_sentences(text: &str, count: usize) -> (&str, &str) {
-    let mut closing = Vec::new();
-    let mut ended = 0;
-    for (at, character) in text.char_indices() {
-        let is_literal = matches!(closing.last(), Some('"' | '`'));
-        match character {
-            _ if closing.last() == Some(&character) => _ = closing.pop(),
-            _ if is_literal => {}
-            '"' | '`' => closing.push(character),
-            '(' => closing.push(')'),
-            '.' if closing.is_empty() && begins_sentence(&text[at + 1..]) => ended += 1,
-            _ => {}
-        }
-
-        if ended == count && character == '.' {
-            return (&text[..=at], text[at + 1..].trim_start());
-        }
-    }
-    (text, "")
-}
-
-/// Whether the text after a full stop is another sentence, and not the rest of a number or an abbreviation.
-fn begins_sentence(text: &str) -> bool {
-    text.starts_with([' ', '\n']) && text.trim_start().starts_with(|first: char| !first.is_lowercase())
 }
 
 /// The parts that are not empty, with a separator between them.

@@ -251,7 +251,7 @@ fn assert_keeps_failures(dir: &Folder, sources: &[Source]) {
         assert!(output.status.success(), "{}", said(&output));
 
         let StoredVerdict { verdict, incidents, .. } = stored_verdict(&changed, "run");
-        let is_green = verdict.outcome == Valid || incidents.unwrap().iter().all(is_tolerated);
+        let is_green = verdict.outcome == Valid || incidents.iter().all(is_tolerated);
         assert!(!is_green, "{source:?} beside {beside:?}, with {random}: {}", verdict.reason);
     }
 }
@@ -280,7 +280,7 @@ fn frequent_panic_and_its_crash_hide_no_other_panic() {
     let dir = described("panics", &format!("{FAST}\nforbidden_log = ['panic:']"));
     dir.judged(Violation, "run store.toml --faults none --fail-fast --time-limit 2m --seed 1");
 
-    let incidents = stored_verdict(&dir, "store/latest").incidents.unwrap();
+    let incidents = stored_verdict(&dir, "store/latest").incidents;
     let named = incidents.iter().filter(|incident| incident.symptom.name.starts_with("panic"));
     let symptoms = Vec::from_iter(named.map(|incident| incident.symptom.words()));
     assert_eq!(symptoms, ["crash: panic: known", "forbidden log: panic: new"]);

@@ -67,7 +67,7 @@ fn incident(kind: &str, name: &str, standing: Standing) -> Incident {
 /// Adds a failure after so many others that are excused, and so many failed tests that are known.
 fn add(stored: &mut StoredVerdict, failure: &Incident, others: usize) {
     let mut incidents = Incidents::default();
-    incidents.extend(stored.incidents.take().unwrap());
+    incidents.extend(std::mem::take(&mut stored.incidents));
     for number in 0..others {
         incidents.add(incident("crash", &number.to_string(), Standing::Excused(Excuse::Restart)));
         if stored.verdict.outcome == RunOutcome::Violation {
@@ -90,7 +90,7 @@ fn add(stored: &mut StoredVerdict, failure: &Incident, others: usize) {
     } else if verdict.outcome == RunOutcome::Valid {
         verdict.outcome = RunOutcome::Unknown;
     }
-    stored.incidents = Some(incidents.of_verdict(&verdict.anomalies, &|incident, _| incident));
+    stored.incidents = incidents.of_verdict(&verdict.anomalies, &|incident, _| incident);
 }
 
 fn assert_is_not_green(dir: &Folder, green: &Summary, row: &Row, failure: &Incident, others: usize) {

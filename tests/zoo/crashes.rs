@@ -384,7 +384,7 @@ mod long {
         let Some(journal) = Journal::new("counter-beside mapped-counter", &[]) else { return };
         journal.refuses(3, &["`counter` outside {data}", "`scratch`"]);
 
-        journal.describe(&["crashes.scratch = ['counter', 'data/counter']"]);
+        journal.describe(&["scratch = ['counter', 'data/counter']"]);
         journal.passes(FEW_STATES);
     }
 

@@ -48,7 +48,7 @@ pub(crate) const WATCH: Simple = Simple {
         optional: &[("delete", Feature::Deletes)],
         default_rate: 400.0,
         checks: &[watch],
-        // Not `delete`, which stored runs of earlier versions lack.
+        // Not `delete`: a stored run that has sent none keeps its coverage.
         functions: &[("write", 50), ("watch", 50)],
         evidence: &[CHANGE_WATCHED],
         mistakes_stale_read_for: Some("a change that was never delivered"),

@@ -1,6 +1,7 @@
-//! House rules that a compiler does not check: layers, equal features, module documentation, long files,
+//! House rules that a compiler does not check: layers, the doors for stored data, equal features, module documentation, long files,
 //! unfinished marks, launch scripts, broken links, terms of the manual.
 
+mod doors;
 mod features;
 mod harness;
 mod launch_scripts;
@@ -22,7 +23,7 @@ const LAYERS: [(&str, &[&str]); 15] = [
     ("images", &["internal"]),
     ("checker", &["internal", "history"]),
     ("workloads", &["internal", "history", "checker"]),
-    ("targets", &["internal", "history", "images", "checker", "workloads"]),
+    ("targets", &["internal", "history", "images", "checker", "formats", "workloads"]),
     ("machine", &["internal", "history"]),
     ("nemesis", &["internal", "history", "machine"]),
     ("formats", &["internal", "history", "checker"]),
@@ -90,6 +91,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         complaints.extend(source(shown, &text));
     }
 
+    complaints.extend(doors::check(root, &files)?);
     complaints.extend(harness::check(root, &files)?);
     complaints.extend(nemesis::check(root, &files)?);
     complaints.extend(launch_scripts::check(root)?);

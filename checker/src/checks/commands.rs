@@ -24,7 +24,7 @@ use crate::{Anomaly, Finding};
 
 /// The name of the check, and the claim of its runs.
 pub const NAME: &str = "commands";
-/// The first part of the kind of its anomalies. The name of the command follows, except in runs of earlier versions.
+/// The first part of the kind of its anomalies. The name of the command follows.
 pub const FAILED: &str = "command-failed";
 /// The lines of output that an anomaly quotes.
 const QUOTED_LINES: usize = 20;

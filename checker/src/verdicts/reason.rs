@@ -1,6 +1,6 @@
 //! The parts of the [`Verdict::reason`] of a stored verdict, for reports. [`ReasonParts`] are stored beside it.
 //!
-//! Released versions stored only the text. It quotes another field of its verdict, and may go on with more sentences. [`Reason`]
+//! A [`Verdict`] has only the text. It quotes another field of its verdict, and may go on with more sentences. [`Reason`]
 //! finds that quotation, so a stored verdict does not need the wording of this version.
 
 use std::fmt;

@@ -1,7 +1,7 @@
 //! The node and the period of an anomaly whose operations do not show them. For the crates of shakedown; not part of the
 //! public API.
 //!
-//! They are the part of the incidents that `sightings` in `verdict.json` has, also in verdicts of released versions.
+//! They are the part of the incidents that `sightings` in `verdict.json` has.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;

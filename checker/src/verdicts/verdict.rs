@@ -174,7 +174,7 @@ pub struct Anomaly {
     pub id: String,
     /// The kind: `nonlinearizable`, `lost`, `stale`, `crash`, …
     pub kind: String,
-    /// The kind in words, such as `stale read`. Empty in files of earlier versions; see [`Self::name`].
+    /// The kind in words, such as `stale read`. It may be empty; see [`Self::name`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
     /// One paragraph: first what is wrong, then the proof.
@@ -230,7 +230,7 @@ impl Anomaly {
         }
     }
 
-    /// The name for readers: the title or, in files of earlier versions, the kind.
+    /// The name for readers: the title or, without one, the kind.
     pub fn name(&self) -> &str {
         if self.title.is_empty() { &self.kind } else { &self.title }
     }

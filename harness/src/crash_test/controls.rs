@@ -180,7 +180,7 @@ impl Job<'_> {
         let limit = format!(
             "The server writes {mapped} through shared mappings, so the disk cannot tell what a kill"
         );
-        let fix = "If no start depends on these files, name them in `scratch` of [crashes]";
+        let fix = "If no start depends on these files, name them in `scratch`";
         if self.plan.strongest_crash() != Crash::Kill {
             tally
                 .remark(format!("{limit} keeps meanwhile. Those moments were tried as power failures only."));

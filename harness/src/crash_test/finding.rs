@@ -221,7 +221,7 @@ impl Job<'_> {
             changed_by_set_up,
             has_died_of_stop_signal,
             anomaly: failure.anomaly.clone(),
-            name: Some(failure.name.clone()),
+            name: failure.name.clone(),
             short_name: failure.short_name.clone(),
             node: failure.node.clone(),
             circumstances: format!(

@@ -18,7 +18,7 @@ use workloads::commands::results::{TestResults, listed, quoted};
 
 use super::after_heal::{Quotes, about};
 
-/// Decides which failures count. Runs of earlier versions have no exits in their history, and keep their outcomes.
+/// Decides which failures count. An execution without a recorded end keeps its outcome.
 /// Returns remarks that quote the failures which were excused although no ordinary fault explains them.
 pub(super) fn judge(
     commands: &Commands,
@@ -93,7 +93,7 @@ fn standing(end: &End, commands: &Commands, has_passed_later: bool) -> Option<St
     })
 }
 
-/// One for each failed test, and one without a name if there may be others. Runs of earlier versions have no `tests`.
+/// One for each failed test, and one without a name if there may be others. Without `tests`, the output names one.
 fn failures(execution: &Operation, tests: Option<&TestResults>, standing: Standing) -> Vec<Incident> {
     let end = execution.ret.unwrap_or(execution.call);
     let status = status(execution).unwrap_or("an unknown status");

@@ -6,12 +6,13 @@ use checker::{Anomaly, Assessed, Claim, Coverage, Decision, Finding, RunOutcome,
 use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
 use formats::requirement::{Requirement, Step};
 use formats::run::Remainder;
+use formats::run::stored::read_sweep;
 use history::{Operations, RunInfo, RunPaths, Topic, read_history};
 use internal::text::{count, grouped};
 
 use super::requirements::{shown_if, unless_any};
 use super::{Recorded, RunVerdict};
-use crate::store::{Record, read_json};
+use crate::store::Record;
 
 /// The states are gone, so this repeats no check. Also returns the history of the first recording.
 pub(super) fn report(
@@ -30,19 +31,14 @@ pub(super) fn report(
 }
 
 fn verdict(paths: &RunPaths, record: Record, operations: &Operations) -> anyhow::Result<RunVerdict> {
-    let path = Sweep::path(paths);
-    let sweep: Sweep = read_json(&path)?;
-    ensure!(sweep.schema == Sweep::SCHEMA, "{} was written by a later version of shakedown", path.display());
+    let sweep = read_sweep(paths)?;
 
     let of_options = super::typed_options::of_crash_test(&record, &sweep);
     let omissions = super::omissions::notes(&record, operations);
     let Record { info, origin, .. } = record;
 
     let anomalies: Vec<Anomaly> = sweep.violations().map(anomaly).collect();
-    let is_listed = origin.requirements.is_some();
-    let requirements = origin.requirements.unwrap_or_else(Requirement::of_crash_test);
-    let mut results = Vec::from_iter(requirements.iter().flat_map(|one| assess(one, &sweep)));
-    results.retain(|result| is_listed || !matches!(result, Assessed::Met(_)));
+    let results = Vec::from_iter(origin.requirements.iter().flat_map(|one| assess(one, &sweep)));
 
     let states = sweep.total(|row| row.states);
     let tried = format!(
@@ -201,7 +197,7 @@ fn assess(requirement: &Requirement, sweep: &Sweep) -> Vec<Assessed> {
 
 /// Sentences on the states that a verdict still needs.
 pub(crate) fn lacking_states(sweep: &Sweep, least: u64) -> Vec<String> {
-    let advice = if sweep.is_interrupted() {
+    let advice = if sweep.was_interrupted {
         "Repeat the crash test, and let it end."
     } else if sweep.given_up_states > sweep.counted_states() {
         "Fix the finding that most states fail like."

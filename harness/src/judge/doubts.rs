@@ -25,7 +25,8 @@ enum Lack {
 /// The match has no wildcard, so that a new kind of requirement cannot become low coverage by default.
 fn lack(requirement: &Requirement) -> Lack {
     match requirement {
-        Requirement::Operations { .. }
+        Requirement::Workload
+        | Requirement::Operations { .. }
         | Requirement::Overlaps { .. }
         | Requirement::Results
         | Requirement::Replicas

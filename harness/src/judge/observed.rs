@@ -328,8 +328,7 @@ impl Judge {
     }
 
     fn not_started(&self, run: &Run<'_>) -> Vec<Caveat> {
-        let is_listed = self.load.as_ref().is_some_and(|load| load.record.origin.requirements.is_some());
-        if is_listed && !self.roles.is_uniform() {
+        if self.load.is_some() && !self.roles.is_uniform() {
             not_started::find(&run.history.operations, run.events)
         } else {
             Vec::new()

@@ -7,9 +7,6 @@ use crate::store::{Offer, Record};
 
 pub(super) fn notes(record: &Record, operations: &Operations) -> Vec<Note> {
     let mut notes = record.notes.clone();
-    if notes.is_empty() {
-        notes.extend(record.omissions.iter().map(|text| Topic::Gap.note(text)));
-    }
     notes.extend(unsent(&record.offers, operations));
     notes
 }

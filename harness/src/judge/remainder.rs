@@ -62,7 +62,8 @@ impl Harm {
         let has_hindered_clients = self.has_hindered_faults && (self.has_outage || self.is_down);
 
         match requirement {
-            Requirement::Operations { .. }
+            Requirement::Workload
+            | Requirement::Operations { .. }
             | Requirement::Overlaps { .. }
             | Requirement::Results
             | Requirement::ServedAfterUpgrade { .. }

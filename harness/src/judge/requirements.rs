@@ -29,7 +29,11 @@ pub(super) struct Facts<'a> {
 
 /// The requirements of a stored run that is checked for this claim.
 pub(super) fn of_record(record: &Record, workload: &dyn Workload, claim: Option<Claim>) -> Vec<Requirement> {
-    let mut all = record.origin.requirements.clone().unwrap_or_else(|| implied(record, workload));
+    let counted = |one: &Requirement| match one {
+        Requirement::Workload => of_workload(record, workload),
+        _ => vec![one.clone()],
+    };
+    let mut all = Vec::from_iter(record.origin.requirements.iter().flat_map(counted));
 
     // `check --consistency` may ask for another claim than the plan did.
     all.retain(|one| *one != Requirement::Session);
@@ -43,17 +47,10 @@ pub(super) fn of_record(record: &Record, workload: &dyn Workload, claim: Option<
     all
 }
 
-/// What versions that stored no list have required. Their other doubts are caveats.
-fn implied(record: &Record, workload: &dyn Workload) -> Vec<Requirement> {
+fn of_workload(record: &Record, workload: &dyn Workload) -> Vec<Requirement> {
     let needs = workload.requirements(record.info.time_limit_ms as f64 / 1000.0);
     let unused = Vec::from_iter(record.unused_functions.iter().map(String::as_str));
-    let mut all = Requirement::of_workload(&needs, &unused, !record.info.nemesis.is_empty());
-
-    let polled = record.terms.iter().filter(|terms| terms.is_raft && terms.polls > 0);
-    all.extend(polled.map(|terms| Requirement::Terms { role: terms.role.clone() }));
-    all.extend(record.needs_failover.then_some(Requirement::Failover));
-    all.extend((record.evidence.is_some() && record.commands.is_none()).then_some(Requirement::Results));
-    all
+    Requirement::of_workload(&needs, &unused, !record.info.nemesis.is_empty())
 }
 
 /// The part of the requirements that the checker counts, without results.
@@ -147,9 +144,6 @@ impl Facts<'_> {
 
         let mut remarks = Vec::new();
         assessment.others = ordered.into_iter().flat_map(|one| self.results(one, &mut remarks)).collect();
-        if self.record.origin.requirements.is_none() {
-            assessment.others.retain(|result| !matches!(result, Assessed::Met(_)));
-        }
         (assessment, remarks)
     }
 
@@ -208,7 +202,7 @@ impl Facts<'_> {
             }
             Step { step } if self.ends(*step).next().is_none() => shown_if(false),
             Step { step } => unless_any(self.ends(*step).flat_map(|end| end.problems.clone()), requirement),
-            CrashStates { .. } | Confirmation | Unknown => shown_if(false),
+            Requirement::Workload | CrashStates { .. } | Confirmation | Unknown => shown_if(false),
         }
     }
 
@@ -235,8 +229,9 @@ impl Facts<'_> {
             }
         }
 
-        if let Some(evidence) = self.record.evidence.as_ref().filter(|evidence| !evidence.unsent.is_empty()) {
-            let names = evidence.unsent.join("`, `");
+        let unsent = &self.record.evidence.unsent;
+        if !unsent.is_empty() {
+            let names = unsent.join("`, `");
             remarks.push(Topic::Limit.note(format!("Not offered by the client, and not tested: `{names}`.")));
         }
         causes

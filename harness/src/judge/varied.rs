@@ -1,11 +1,10 @@
 //! Says in a proof what its key and its values have stood for under `--vary`. The history has only small numbers.
 
 use checker::{Anomaly, Finding};
+use formats::run::stored::read_other;
 use history::{Operations, RunPaths};
 use serde::{Deserialize, Serialize};
 use workloads::bytes::{Data, Sent};
-
-use crate::store::read_json;
 
 const FILE: &str = "values.json";
 const SCHEMA: u32 = 1;
@@ -24,8 +23,8 @@ pub(crate) fn store(paths: &RunPaths, data: &Data) -> anyhow::Result<()> {
 }
 
 pub(super) fn read(paths: &RunPaths) -> Option<Data> {
-    let stored: Stored = read_json(&paths.dir.join(FILE)).ok()?;
-    stored.sent.filter(|_| stored.schema == SCHEMA).map(Data::from)
+    let stored: Stored = read_other(&paths.dir.join(FILE), SCHEMA).ok()?;
+    stored.sent.map(Data::from)
 }
 
 pub(super) fn describe(findings: &mut [Finding], operations: &Operations, data: &Data) {

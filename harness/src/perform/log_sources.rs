@@ -4,6 +4,7 @@ use std::cell::LazyCell;
 use std::path::PathBuf;
 
 use formats::run::StoredVerdict;
+use formats::run::stored::read_verdict;
 use history::{NodeId, RunPaths};
 use internal::lists::distinct;
 use reports::merged::{LogFile, Sources};
@@ -30,7 +31,7 @@ pub fn render_first(paths: &RunPaths, history: Option<judge::Recorded>) -> anyho
     let paths = RunPaths::new(paths.dir.canonicalize()?);
     let rendered = reports::render_with(&paths, history, sources(&paths)?)?;
 
-    let mut stored: StoredVerdict = formats::read_json(&paths.verdict())?;
+    let mut stored: StoredVerdict = read_verdict(&paths)?;
     stored.headline = Some(rendered.headline);
     stored.failures = Some(rendered.failures);
     write_json(&paths.verdict(), &stored)?;
@@ -106,15 +107,15 @@ fn log_files(
 /// The system of a run, if a file describes it or if the run may still have the secrets of `--at`.
 pub fn described(paths: &RunPaths) -> Result<Option<Named<dyn Target>>, String> {
     let Ok(record) = Record::read(paths) else { return Ok(None) };
-    let file = record.files().map(|files| files.again(&paths.dir).to_string_lossy().into_owned());
+    let file = record.files().map(|files| files.again(&paths.dir));
 
     if record.options.access.at.is_empty() {
-        return file.map(|file| file.parse()).transpose();
+        return file.map(|file| Named::of_stored(&file)).transpose();
     }
     if paths.verdict().exists() {
         return Ok(None);
     }
-    let target: Named<dyn Target> = file.unwrap_or(record.info.target).parse()?;
+    let target = file.map_or_else(|| record.info.target.parse(), |file| Named::of_stored(&file))?;
     target.reached_by(&record.options.access.into()).map(Some)
 }
 

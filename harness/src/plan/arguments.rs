@@ -46,7 +46,6 @@ pub struct Arguments {
     // No documentation, which would take the default for a link.
     #[arg(
         long = "faults",
-        alias = "nemesis",
         value_name = "FAULTS",
         value_delimiter = ',',
         help = "The faults, separated by commas (see `shakedown list faults`), `none`, or `all` that the target survives. A node, a role or a link may follow: 'kill n3,partition api -> db' [default: kill,pause,partition,idle,black-hole,power@acked, and maintenance operations; fewer for small clusters and short runs; what the file of your own system says; with --test also faults on the links of clients. --dry-run lists them]"
@@ -194,6 +193,11 @@ impl Args for Typed {
 pub fn explained(error: &clap::Error) -> anyhow::Error {
     let text = error.to_string();
     let first = text.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
+
+    // Clap's nearest spelling would be `--nemesis-interval`.
+    if error.get(ContextKind::InvalidArg) == Some(&ContextValue::String("--nemesis".to_owned())) {
+        return usage(format!("{first}; did you mean `--faults`?"));
+    }
     usage(wrong_value(error).unwrap_or(first))
 }
 

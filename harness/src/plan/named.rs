@@ -68,6 +68,16 @@ impl FromStr for Named<dyn Target> {
 }
 
 impl Named<dyn Target> {
+    /// The target of a stored run, by the file that the run names or has kept.
+    pub(crate) fn of_stored(file: &Path) -> Result<Self, String> {
+        if Maelstrom::of_path(file).is_some() {
+            return file.to_string_lossy().parse();
+        }
+
+        let system = System::read_stored(file, Some(ProgramCommand::THIS.into()))?;
+        Ok(Self { name: Target::name(&system).to_owned(), value: Arc::new(system) })
+    }
+
     /// The target with another setting or server.
     pub fn with_choice(&self, setting: Option<&str>, server: Option<&Path>) -> Result<Self, String> {
         Ok(self.replaced(self.choose(setting, server)?))

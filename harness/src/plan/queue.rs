@@ -22,7 +22,7 @@ pub enum ScheduleKind {
     Forecast,
     /// The steps that a run with this seed has drawn.
     Repeated,
-    /// Steps that the seed does not give: those of an earlier release, of `--resolved`, or of `--shrink`.
+    /// Steps that the seed does not give: those of a stored run with other seeds, of `--resolved`, or of `--shrink`.
     Listed,
 }
 

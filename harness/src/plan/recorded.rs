@@ -25,9 +25,6 @@ use crate::exit::usage;
 use crate::recorded_claim;
 use crate::store::{Evidence, Record, RecordedOptions};
 
-/// The version of the format of `run.json`.
-const SCHEMA: u32 = 1;
-
 impl Plan {
     /// The entries that follow from the plan. A run adds its id, the tested build and the machine.
     pub(crate) fn to_record(&self) -> Record {
@@ -39,7 +36,7 @@ impl Plan {
         options.kept_keys = Some(self.kept_keys()).filter(|keys| *keys > 0);
 
         let info = RunInfo {
-            schema: SCHEMA,
+            schema: formats::run::SCHEMA,
             target: target.to_string(),
             workload: self.workload.to_string(),
             claim: self
@@ -71,7 +68,7 @@ impl Plan {
 
         let declared = |fault: &Nemesis| (fault.kind().to_string(), fault.kind().properties());
         let origin = Origin {
-            requirements: Some(self.requirements()),
+            requirements: self.requirements(),
             about: about::with(&labels),
             campaign: self.labels.campaign.clone(),
             election_timeout_ms: u64::try_from(target.election_timeout().as_millis()).ok(),
@@ -100,9 +97,8 @@ impl Plan {
             commands: self.commands.clone(),
             assertions: self.assertions(),
             unused_functions: unused.into_iter().map(str::to_owned).collect(),
-            needs_failover: self.needs_failover(),
             offers_registers: target.offers().contains(&Feature::Registers) && self.commands.is_none(),
-            evidence: Some(self.evidence()),
+            evidence: self.evidence(),
             left_out: self.left_out.clone(),
             chosen_faults: self.chosen_faults.clone(),
             rotated_out: self.rotated_out.clone(),
@@ -220,7 +216,7 @@ impl Plan {
     }
 }
 
-/// Earlier releases listed more generated scenarios than a run had time for. Only those that began are repeated.
+/// A listed schedule can have more generated scenarios than the run had time for. Only those that began are repeated.
 fn repeated_faults(record: &Record) -> Vec<ScheduledFault> {
     let schedule = &record.info.schedule;
     let begun = Vec::from_iter(record.begun_cases.iter().filter_map(|at| Some(schedule.get(*at)?.seed)));
@@ -243,7 +239,7 @@ fn recorded_target(record: &Record, paths: &RunPaths) -> Result<Named<dyn Target
         || record.commands.is_some()
         || targets::system::has_compose_file(&kept);
     let description = if is_present_meant { files.at_present(&paths.dir) } else { kept };
-    description.to_string_lossy().parse()
+    Named::of_stored(&description)
 }
 
 /// The other build of a run. Of an image that is the same one, as long as the cache has it.
@@ -449,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn run_of_an_earlier_release_is_repeated_with_its_own_faults_and_the_scenarios_that_began() {
+    fn listed_run_is_repeated_with_its_own_faults_and_the_scenarios_that_began() {
         let mut record = plan_of("--seed=1").unwrap().to_record();
         let first_case = record.info.schedule.iter().position(|fault| is_case(&fault.kind)).unwrap();
         record.is_from_seed = false;

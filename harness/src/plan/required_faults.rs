@@ -212,7 +212,7 @@ mod tests {
         }
 
         let single = plan_of(&format!("{} --net links --time-limit 5m --nodes 1", file.display())).unwrap();
-        assert!(!single.to_record().needs_failover, "no other node can take over");
+        assert!(!single.needs_failover(), "no other node can take over");
     }
 
     const MANY: &str =

@@ -86,7 +86,7 @@ impl Extension {
     ) -> Self {
         // More time helps neither the phases after the load, nor a fault for which the planner has no place.
         let unplaced = plan.unplaced();
-        let mut requirements = record.origin.requirements.clone().unwrap_or_default();
+        let mut requirements = record.origin.requirements.clone();
         requirements.retain(|one| !matches!(one, Requirement::FinalReads | Requirement::Replicas));
         requirements.retain(|one| unplaced.iter().all(|(other, _)| other != one));
 

@@ -1,8 +1,6 @@
 //! `run.json`: what was asked of a run, what was tested, and what the verdict needs besides the events.
 //!
-//! Entries are only added, and an empty one is not written. So the record of an earlier version is translated
-//! by the defaults of these types: the default of a new entry must mean what runs did before it existed.
-//! Old events are translated in [`history::legacy`].
+//! An empty entry is not written. [`formats::run::stored`] reads the file, so these types have only its present form.
 
 use std::collections::BTreeMap;
 use std::ops::Not;
@@ -10,6 +8,7 @@ use std::path::PathBuf;
 
 use formats::origin::Origin;
 use formats::requirement::StepEnd;
+use formats::run::stored::read_record;
 use history::{Caveat, MissingFault, Note, RunInfo, RunPaths};
 use serde::{Deserialize, Serialize};
 use workloads::bytes::Limits;
@@ -19,7 +18,7 @@ use workloads::own::Definition;
 use super::fault_name::is_accepted;
 use super::system_files::SystemFiles;
 use super::terms::ObservedTerms;
-use super::{read_json, write_json};
+use super::write_json;
 
 /// The contents of `run.json`.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -84,23 +83,18 @@ pub struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unused_functions: Vec<String>,
 
-    /// Whether the leader had to change. The judge reads it only if the run has no list of requirements.
-    #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) needs_failover: bool,
-
     /// Whether the target has `read` and `write`, so that the verdict can suggest the workload `durability`.
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) offers_registers: bool,
 
-    /// Runs of earlier versions lack it. They are not searched for gaps, and so keep their verdicts.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) evidence: Option<Evidence>,
+    #[serde(skip_serializing_if = "Evidence::is_empty")]
+    pub(crate) evidence: Evidence,
 
     /// The faults that the plan left out, because the machine cannot apply them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) left_out: Vec<MissingFault>,
 
-    /// The faults that shakedown chose. Runs of earlier versions lack them, and need an effect of every fault.
+    /// The faults that shakedown chose.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) chosen_faults: Vec<String>,
 
@@ -108,7 +102,7 @@ pub struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) rotated_out: Vec<String>,
 
-    /// Whether the seed gives the steps of the schedule. Those of `--resolved`, `--shrink` and earlier releases it does not.
+    /// Whether the seed gives the steps of the schedule. Those of `--resolved` and `--shrink` it does not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_from_seed: bool,
 
@@ -120,7 +114,7 @@ pub struct Record {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) omissions: Vec<String>,
 
-    /// The same with their topics. Runs of earlier versions lack them.
+    /// The same with their topics.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) notes: Vec<Note>,
 
@@ -204,7 +198,7 @@ pub struct RecordedOptions {
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) as_defaults: bool,
 
-    /// Also if it was the default. Runs without the entry had none.
+    /// Also if it was the default. `None` if the run has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kept_keys: Option<u32>,
 
@@ -309,10 +303,16 @@ pub(crate) struct RecordedAccess {
 }
 
 /// What is known before a run about the gaps in its evidence.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Evidence {
     /// Functions of the workload that the client of the description lacks.
     pub(crate) unsent: Vec<String>,
+}
+
+impl Evidence {
+    fn is_empty(&self) -> bool {
+        self.unsent.is_empty()
+    }
 }
 
 /// A function of the client, or a family of functions.
@@ -338,9 +338,8 @@ impl Record {
         self.origin.campaign.as_ref().is_some_and(|campaign| campaign.measures_speed)
     }
 
-    /// Reads the record of a run of this or an earlier version.
     pub fn read(paths: &RunPaths) -> anyhow::Result<Self> {
-        read_json(&paths.run())
+        Ok(read_record(paths)?)
     }
 
     pub(crate) fn write(&self, paths: &RunPaths) -> anyhow::Result<()> {

@@ -1,6 +1,6 @@
 //! The conclusion of a valid run or crash test: what was tested, and what the reader has to know.
 //!
-//! Verdicts of released versions have no notes, so their reason is shown whole.
+//! Without a note that sums it up, its reason is shown whole.
 
 use history::Topic;
 

@@ -6,9 +6,8 @@ use std::slice;
 
 use checker::{Anomaly, Verdict};
 use formats::crash_test::{CrashFinding, Cut, Standing, Sweep};
-use history::{
-    EventReader, Format, History, Nanos, NodeId, RunEvent, RunPaths, read_history, read_run_events,
-};
+use formats::run::stored::read_finding_events;
+use history::{History, Nanos, NodeId, RunPaths, read_history};
 use internal::crash::Crash;
 use internal::lists::{Order, distinct};
 
@@ -97,7 +96,8 @@ impl<'a> Entry<'a> {
         }
 
         let cut = finding.cut.as_ref().map(|cut| cut.time);
-        entry.stops = recorded_events(dir, &folder).map(|events| stops::of_recording(&events, cut, &history));
+        entry.stops =
+            read_finding_events(dir, &folder).map(|events| stops::of_recording(&events, cut, &history));
 
         entry.logs = logs::read_files(&folder, &log_files(dir, &folder, sources), sources, problems);
         entry.logs.retain(|log| !log.tail.is_empty());
@@ -219,19 +219,6 @@ pub(crate) fn explanation(standing: Standing) -> Option<&'static str> {
                  description allows that with `allow_torn_write_refusal`.",
         ),
     }
-}
-
-/// The events of a finding's recording. Earlier versions kept only those of the first recording, in the run directory.
-fn recorded_events(dir: &RunPaths, folder: &RunPaths) -> Option<Vec<RunEvent>> {
-    // Each recording has its own clock.
-    let origin = |paths: &RunPaths| {
-        let reader = EventReader::open(&paths.history(), Some(Format::Jsonl)).ok()?;
-        Some(reader.header()?.wall_origin_ms)
-    };
-    let is_of_first = || origin(folder).is_some_and(|own| Some(own) == origin(dir));
-
-    let paths = if folder.nemesis().exists() { folder } else { is_of_first().then_some(dir)? };
-    read_run_events(&paths.nemesis()).ok().map(|(events, _)| events)
 }
 
 /// The first crash, and the second one if the failure needed it.

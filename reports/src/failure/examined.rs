@@ -13,7 +13,7 @@ pub(super) fn shows(kind: &str) -> bool {
     KINDS.contains(&kind)
 }
 
-/// `None` if no examination was passed after the load began, and in runs of released versions.
+/// `None` if no examination was passed after the load began.
 pub(super) fn last_success(kind: &str, sighting: &Sighting, caveats: &[Caveat]) -> Option<Nanos> {
     caveats.iter().find_map(|caveat| {
         let Caveat::LastSuccess { time, node, anomaly } = caveat else { return None };

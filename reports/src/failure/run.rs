@@ -34,10 +34,10 @@ pub(super) fn of_all(dir: &RunPaths, run: &Run) -> Vec<Failure> {
     for anomaly in &run.verdict.anomalies {
         let mut own = counted.iter().filter(|incident| incident.id == anomaly.id);
         let first = own.next();
-        let symptom = first.map_or_else(|| of_released(anomaly), |incident| incident.symptom.clone());
+        let symptom = first.map_or_else(|| Symptom::of(anomaly), |incident| incident.symptom.clone());
 
-        // Where the verdict has incidents, an anomaly without one repeats a symptom.
-        let is_listed = first.is_some() || counted.is_empty() || failures.is_empty();
+        // An anomaly without an incident repeats a symptom.
+        let is_listed = first.is_some() || failures.is_empty();
         if is_listed && symptoms.insert(symptom.clone()) {
             let mut failure = Failure { symptom, ..of_anomaly(run, anomaly) };
             failure.notes.extend(first.iter().flat_map(|incident| incident.hints.clone()));
@@ -91,10 +91,6 @@ fn about_deadline(run: &Run, doubt: &Incident) -> Option<String> {
         doubt.count,
         starved.unwrap_or_default()
     ))
-}
-
-fn of_released(anomaly: &Anomaly) -> Symptom {
-    Symptom { name: checker::symptom::name(anomaly), ..Symptom::of(anomaly) }
 }
 
 /// Without the lines of the server.

@@ -18,8 +18,7 @@ use std::path::Path;
 use checker::{Anomaly, CheckResult};
 use formats::crash_test::Sweep;
 use formats::failure::Failure;
-use formats::origin::Origin;
-use formats::read_json;
+use formats::run::stored::{read_record, read_verdict};
 use history::{Nanos, Operations, RunEntry, RunEvent, RunInfo, RunPaths, read_history, read_run_entries};
 use serde::Deserialize;
 
@@ -28,7 +27,7 @@ use crate::assertions::Assertions;
 use crate::evidence::Evidence;
 use crate::evidence::traced::Traced;
 use crate::faults::{self, Fault};
-use crate::load::{axis_end, damaged, or_empty};
+use crate::load::{Record, axis_end, damaged, or_empty};
 use crate::roles::LeaderTrack;
 use crate::text::printable;
 
@@ -52,7 +51,7 @@ pub struct Recording {
     faults: Vec<Fault>,
     /// `None` without a verdict.
     anomalies: Option<Vec<Anomaly>>,
-    /// `None` if the verdict is of a released version.
+    /// `None` if the verdict does not have them yet.
     failures: Option<Vec<Failure>>,
     sightings: checker::Sightings,
     traced: Traced,
@@ -75,8 +74,7 @@ impl Recording {
     /// # Errors
     /// When `run.json` cannot be read.
     pub fn read_part(run: &RunPaths, dir: &RunPaths, sources: Sources) -> Result<Self, ReportError> {
-        let info: RunInfo = read_json(&run.run())?;
-        let origin: Origin = read_json(&run.run())?;
+        let Record { info, origin, .. } = read_record(run)?;
         let mut problems = Vec::new();
 
         let (history, damage) = or_empty(read_history(&dir.history()), "The history", dir, &mut problems);
@@ -90,7 +88,7 @@ impl Recording {
 
         // The anomalies of a crash sweep are from other starts than the recorded ones.
         let has_verdict = dir.verdict().exists() && !Sweep::path(dir).exists();
-        let stored = has_verdict.then(|| read_json::<Stored>(&dir.verdict()));
+        let stored = has_verdict.then(|| read_verdict::<Stored>(dir));
         let stored = stored.and_then(|read| read.map_err(|error| problems.push(error.to_string())).ok());
         let checks = stored.as_ref().map_or(&[][..], |stored| &stored.checks);
         let traced = Traced::read(dir, &info.nodes, checks, &mut problems);
@@ -201,7 +199,7 @@ struct Stored {
 /// # Errors
 /// When `verdict.json` cannot be read.
 pub fn read_anomalies(dir: &RunPaths) -> Result<Vec<Anomaly>, ReportError> {
-    let stored: Stored = read_json(&dir.verdict())?;
+    let stored: Stored = read_verdict(dir)?;
     Ok(stored.anomalies)
 }
 

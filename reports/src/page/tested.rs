@@ -49,14 +49,15 @@ impl Tested {
 /// What the plan required. The run is valid, so it has met all but those on faults that may be missing. The items on the
 /// workload and the faults have the real numbers, and the section on coverage has the steps of the run.
 fn requirements(run: &Run) -> Vec<String> {
-    use Requirement::{AnyEffect, Effect, Operations, Outage, Step};
+    use Requirement::{AnyEffect, Effect, Operations, Outage, Step, Workload};
 
-    let all = run.origin.requirements.iter().flatten();
+    let all = run.origin.requirements.iter();
     let is_unmet = |one: &Requirement| {
         matches!(one, Outage { .. }) && !run.verdict.coverage.met.contains(&one.to_string())
     };
     let others = all.filter(|one| {
-        !matches!(one, Operations { .. } | Effect { .. } | AnyEffect { .. } | Step { .. }) && !is_unmet(one)
+        !matches!(one, Workload | Operations { .. } | Effect { .. } | AnyEffect { .. } | Step { .. })
+            && !is_unmet(one)
     });
     others.map(|one| internal::text::capitalized(&one.to_string().replace('`', ""))).collect()
 }

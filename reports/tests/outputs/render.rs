@@ -540,7 +540,7 @@ impl TestRun {
     }
 
     fn verdict(&self) -> Verdict {
-        serde_json::from_slice(&fs::read(self.dir.verdict()).unwrap()).unwrap()
+        formats::run::stored::read_verdict(&self.dir).unwrap()
     }
 
     /// The names and contents of all generated files.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use internal::lists::distinct;
 use serde::Deserialize;
+use toml::de::DeTable;
 
 use super::System;
-use super::file::{Words, optional_time};
-use crate::{CrashPolicy, FilePattern};
+use super::file::{TextError, Words, optional_time};
+use crate::CrashPolicy;
 
 /// What differs in a [crash test](../crashes.md). A role with `from` does not inherit this table from its system.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -20,10 +20,6 @@ pub(super) struct Crashes {
     /// Replacements for entries of the description's `values`, such as a lower threshold for compaction. A setting
     /// overrides them.
     pub(super) values: BTreeMap<String, String>,
-    /// Patterns of files whose contents no start depends on, such as `["{data}/cache/*"]`. They count like those of
-    /// the top-level `scratch`, in every role and also in runs: they may change outside `{data}`, and may be mapped into
-    /// memory. SQLite's `*-shm` and LMDB's `lock.mdb` always count as such files.
-    scratch: Vec<FilePattern>,
     /// Whether the server may refuse to start after a torn write that it had not acknowledged. `torn-write-refusal`
     /// is then listed but is not a violation, unless it comes with a signal or a forbidden log line.
     allow_torn_write_refusal: bool,
@@ -35,6 +31,15 @@ pub(super) struct Crashes {
     snapshot_lag: Option<u32>,
 }
 
+/// The usual message about an unknown key would list only the keys of this table.
+pub(super) fn refuse_scratch(top: &DeTable<'_>) -> Result<(), TextError> {
+    let Some(patterns) = top.get("crashes").and_then(|table| table.get_ref().get("scratch")) else {
+        return Ok(());
+    };
+    let reason = "[crashes] has no key `scratch`; write the top-level `scratch`, above the first table, or that of a role";
+    Err(TextError::at(patterns.span(), reason))
+}
+
 impl System {
     /// The table, if this is a sweep.
     pub(super) fn crashes(&self) -> Option<&Crashes> {
@@ -44,13 +49,8 @@ impl System {
     pub(super) fn described_crash_policy(&self) -> CrashPolicy {
         let table = &self.description.crashes;
         let built_in = self.each_role().filter_map(|role| role.description.role.built_in);
+        let scratch = built_in.flat_map(|server| server.target().crash_policy("").scratch).collect();
 
-        let folders = distinct(self.each_role().map(|role| role.stored_data("data".as_ref())));
-        let in_each =
-            |pattern: &FilePattern| Vec::from_iter(folders.iter().map(|folder| pattern.with_data(folder)));
-
-        let mut scratch = Vec::from_iter(table.scratch.iter().flat_map(in_each));
-        scratch.extend(built_in.flat_map(|server| server.target().crash_policy("").scratch));
         CrashPolicy {
             scratch,
             allows_torn_write_refusal: table.allow_torn_write_refusal,

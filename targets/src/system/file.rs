@@ -86,7 +86,8 @@ pub(super) struct Description {
     /// `USER`, else the owner of a volume, else root.
     pub(super) user: Option<String>,
     /// Patterns of files that may change outside `{data}` because they hold no data, such as `["{dir}/effective.conf"]`,
-    /// or `["/tmp/uploads/*"]` in an image.
+    /// or `["/tmp/uploads/*"]` in an image. No start may depend on their contents, so a crash test also lets the server
+    /// map them into memory. SQLite's `*-shm` and LMDB's `lock.mdb` always count as such files.
     #[serde(default)]
     pub(super) scratch: Vec<FilePattern>,
     /// The program, file or folder that is tested, and that `--binary` replaces. `{server}` stands for it. A program

@@ -123,6 +123,14 @@ impl System {
         Self::read_for(path, supervisor, Choice::default())
     }
 
+    /// The same for the description of a stored run, which can have the keys of its release.
+    ///
+    /// # Errors
+    /// Those of [`Self::read`].
+    pub fn read_stored(path: &Path, supervisor: Option<PathBuf>) -> Result<Self, String> {
+        Self::read_for(path, supervisor, Choice { is_stored: true, ..Choice::default() })
+    }
+
     /// The same system with another setting or server.
     ///
     /// # Errors
@@ -158,7 +166,13 @@ impl System {
     }
 
     fn checked(source: &DescriptionFile<'_>) -> Result<Self, TextError> {
-        let table = access::applicable(file::parse(source.text)?, &source.choice.access)?;
+        let mut table = file::parse(source.text)?;
+        if source.choice.is_stored || source.choice.only_starts_nodes {
+            table = formats::run::stored::open_description(table);
+        }
+        crashes::refuse_scratch(&table)?;
+
+        let table = access::applicable(table, &source.choice.access)?;
         let mut system = match table.contains_key(ROLE.name) || table.contains_key(COMPOSE.name) {
             true => Self::with_roles(source, &table)?,
             false => Self::described(source, file::describe(table, &[ROLE.name, COMPOSE.name])?)?,

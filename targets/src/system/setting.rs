@@ -22,6 +22,8 @@ pub(super) struct Choice {
     pub(super) nodes_of: Option<std::path::PathBuf>,
     /// Whether this is that description.
     pub(super) only_starts_nodes: bool,
+    /// Whether it is the description of a stored run.
+    pub(super) is_stored: bool,
     pub(super) access: AccessOptions,
     /// Whether `[crashes]` applies.
     pub(super) is_sweep: bool,

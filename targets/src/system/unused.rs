@@ -6,7 +6,7 @@ use super::System;
 use crate::{Configuration, Control, Server, Target, Unused};
 
 /// With each of these options, a run has generated scenarios only if `--situations` asks for them.
-const WITHOUT_SCENARIOS: [&str; 3] = ["--nemesis-interval", "--faults", "--nemesis"];
+const WITHOUT_SCENARIOS: [&str; 2] = ["--nemesis-interval", "--faults"];
 
 impl System {
     /// Faults and scenarios come before checks, because no check finds what never happens.
@@ -21,7 +21,7 @@ impl System {
         let has_health = self.description.status.as_ref().is_some_and(|status| status.healthy.is_some());
         let options = self.option_lists();
         let value = |name: &str| value_of(&options.usual, name);
-        let faults = value("--faults").or(value("--nemesis"));
+        let faults = value("--faults");
 
         let lacks_scenarios = match value("--situations") {
             Some(share) => share == "0",

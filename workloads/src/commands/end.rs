@@ -126,8 +126,7 @@ pub struct Exit {
     /// `None` after a signal.
     pub code: Option<i32>,
     pub step: Step,
-    /// Whether the system had had its time to recover at its start, and no fault has come since. In runs of earlier versions
-    /// an execution that had passed ended that time.
+    /// Whether the system had had its time to recover at its start, and no fault has come since.
     pub is_undisturbed: bool,
     pub is_before_faults: bool,
     /// Whether the same command has succeeded before.
@@ -166,7 +165,7 @@ pub struct Circumstance {
 pub struct End {
     #[serde(flatten)]
     pub exit: Exit,
-    /// `None` in runs of earlier versions.
+    /// `None` if the history has only the output of the command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tests: Option<TestResults>,
     /// Whether shakedown has ended the command after a test had failed.

@@ -7,12 +7,12 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
+use formats::run::stored::read_other;
 use history::{Nanos, RunPaths};
 use machine::process::KeptLog;
 use serde::{Deserialize, Serialize};
 
 use crate::files;
-use crate::store::read_json;
 
 pub(crate) const FILE: &str = "log-times.json";
 const SCHEMA: u32 = 1;
@@ -31,9 +31,9 @@ impl Default for Arrivals {
 }
 
 impl Arrivals {
-    /// Empty for a run that was killed, or made by an earlier version.
+    /// Empty for a run that was killed before it could write the file.
     pub(crate) fn read(run: &RunPaths) -> Self {
-        read_json(&run.dir.join(FILE)).ok().filter(|read: &Self| read.schema == SCHEMA).unwrap_or_default()
+        read_other(&run.dir.join(FILE), SCHEMA).unwrap_or_default()
     }
 
     pub(crate) fn of(&self, run: &RunPaths, log: &Path) -> Vec<(Nanos, usize)> {

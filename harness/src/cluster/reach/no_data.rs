@@ -43,7 +43,7 @@ pub(super) enum Exemption {
 pub(super) struct NoData {
     /// Their paths on this machine, as given and without links.
     logs: BTreeSet<PathBuf>,
-    /// With the patterns of both keys `scratch`.
+    /// With the patterns of `scratch`.
     policy: CrashPolicy,
 }
 

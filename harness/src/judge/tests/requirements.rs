@@ -1,4 +1,4 @@
-//! Runs with a list of requirements. The other tests have none, like the runs of earlier versions.
+//! Runs with a list of requirements. The other tests have format 1 without one, and so get those of their workload.
 
 use super::*;
 

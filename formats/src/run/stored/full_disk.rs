@@ -1,13 +1,13 @@
 //! A full disk of the test machine, in runs that have no caveats.
 
-use crate::{Caveat, Nanos, RunEvent};
+use history::{Caveat, Nanos, RunEvent};
 
 const SENTENCE: &str = "MiB are free on the disk of";
 /// Nodes may have noticed the full disk this long before the harness.
 const DETECTION_DELAY: Nanos = Nanos::from_millis(1000);
 
 /// The caveat for a full disk that was recorded as [`RunEvent::Infrastructure`].
-pub fn full_disk(events: &[RunEvent]) -> Option<Caveat> {
+pub(super) fn caveat(events: &[RunEvent]) -> Option<Caveat> {
     let mut failures = events.iter().filter_map(|event| match event {
         RunEvent::Infrastructure { time, detail } => Some((time, detail)),
         _ => None,
@@ -32,19 +32,19 @@ mod tests {
         RunEvent::Infrastructure { time: Nanos::from_millis(millis), detail: detail.into() }
     }
 
-    fn caveat(millis: u64, detail: &str) -> Caveat {
+    fn failure(millis: u64, detail: &str) -> Caveat {
         Caveat::MachineFailure { time: Nanos::from_millis(millis), node: None, detail: detail.into() }
     }
 
     #[test]
     fn full_disk_affects_all_nodes_from_a_second_earlier() {
-        assert_eq!(full_disk(&[event(5000, FULL)]), Some(caveat(4000, FULL)));
-        assert_eq!(full_disk(&[event(200, FULL)]), Some(caveat(0, FULL)));
+        assert_eq!(caveat(&[event(5000, FULL)]), Some(failure(4000, FULL)));
+        assert_eq!(caveat(&[event(200, FULL)]), Some(failure(0, FULL)));
     }
 
     #[test]
     fn other_failure_excuses_nothing_but_stays_the_reason() {
-        assert_eq!(full_disk(&[event(2000, OTHER)]), None);
-        assert_eq!(full_disk(&[event(2000, OTHER), event(5000, FULL)]), Some(caveat(4000, OTHER)));
+        assert_eq!(caveat(&[event(2000, OTHER)]), None);
+        assert_eq!(caveat(&[event(2000, OTHER), event(5000, FULL)]), Some(failure(4000, OTHER)));
     }
 }
