@@ -1,9 +1,7 @@
 //! `metrics.json`: the metrics of a run for programs, in a stable order, with units in the names.
 //!
-//! Fields named `response_time` and `with_waiting` are those of [`crate::latency`], and reports show them.
-//! All other quantiles of operations count from the *intended* start, and are kept for the programs that read
-//! them. Quantiles are exact, by sorting and nearest rank. Operations of the final phase are counted, but
-//! they are not part of latency and availability. Nor is a time in which shakedown itself held the clients.
+//! Response times are those of [`crate::latency`]. Quantiles are exact, by sorting and nearest rank. Operations of the final phase are
+//! counted, but they are not part of latency and availability. Nor is a time in which shakedown itself held the clients.
 
 use std::collections::BTreeMap;
 use std::{fs, mem};
@@ -18,10 +16,13 @@ use crate::faults::{Fault, Role};
 use crate::latency::impact::{Impact, KindRow};
 use crate::latency::outages::Outage;
 use crate::latency::{Request, ResponseTime, Series, Window, outages, waiting};
-use crate::load::{Run, final_readers, is_read, latency, meets};
+use crate::load::{Run, final_readers, is_read, meets};
 use crate::load_rate::LoadRate;
 use crate::situations::{self, SituationResult};
 use crate::traffic::Traffic;
+
+/// The format of `metrics.json`.
+const SCHEMA: u32 = 2;
 
 /// The content of `metrics.json`.
 #[derive(Serialize)]
@@ -93,8 +94,6 @@ pub(crate) struct LatencyRow {
     pub(crate) outcome: Outcome,
     pub(crate) count: u64,
     /// Without operations that have no completion.
-    #[serde(flatten)]
-    quantiles: Option<Quantiles>,
     pub(crate) response_time: Option<Quantiles>,
     pub(crate) never_completed: u64,
 }
@@ -104,7 +103,6 @@ pub(crate) struct LatencyRow {
 struct Group {
     count: u64,
     never_completed: u64,
-    latencies: Vec<u64>,
     response_times: Vec<u64>,
 }
 
@@ -115,7 +113,6 @@ impl Group {
             outcome,
             count: self.count,
             never_completed: self.never_completed,
-            quantiles: Quantiles::of(self.latencies),
             response_time: Quantiles::of(self.response_times),
         }
     }
@@ -133,14 +130,6 @@ pub(crate) struct Quantiles {
 /// The times at which the system did not serve.
 #[derive(Serialize)]
 pub(crate) struct Availability {
-    /// The longest interval of the load without an acknowledged write; `null` when no client tried to write.
-    pub(crate) longest_without_ok_write_ms: Option<f64>,
-    pub(crate) from_s: Option<f64>,
-    pub(crate) to_s: Option<f64>,
-    /// Those parts of such intervals in which clients tried in vain, in ascending order.
-    #[serde(skip)]
-    outages_of_writes: Vec<Window>,
-    longest_outage_ms: Option<f64>,
     /// The times in which reads or writes were not served, in ascending order.
     #[serde(skip)]
     pub(crate) outages: Vec<Outage>,
@@ -151,8 +140,6 @@ pub(crate) struct Availability {
     unserved: Option<Access>,
     /// The median of [`served_after`] over the healed faults.
     served_after_heal_ms: Option<f64>,
-    /// Latency of acknowledged operations during which no fault was active, from their intended start on.
-    pub(crate) outside_faults: Option<Quantiles>,
 }
 
 /// The impact of a fault on clients.
@@ -163,21 +150,12 @@ pub(crate) struct FaultRow {
     pub(crate) nodes: Vec<NodeId>,
     pub(crate) injected_s: Option<f64>,
     pub(crate) healed_s: Option<f64>,
-    /// From the verified heal to the first completion of an acknowledged write.
-    pub(crate) recovery_ms: Option<f64>,
-    /// The longest interval without an acknowledged write that overlaps the fault.
-    pub(crate) longest_without_ok_write_ms: Option<f64>,
-    /// Latency of acknowledged operations that were to start during the fault.
-    #[serde(flatten)]
-    quantiles: Option<Quantiles>,
     hit: Option<Role>,
     /// Of acknowledged operations that were invoked during the fault.
     pub(crate) response_time: Option<Quantiles>,
     pub(crate) with_timeouts: Option<Quantiles>,
     /// See [`Impact::time_to_serve`]; also `null` for a fault outside of the load.
     pub(crate) time_to_serve_ms: Option<f64>,
-    /// See [`Impact::time_to_recover`]; also `null` for a fault outside of the load.
-    pub(crate) time_to_recover_ms: Option<f64>,
     /// While it was active; `null` for a system whose leader is not known.
     pub(crate) leader_changes: Option<usize>,
     #[serde(skip)]
@@ -193,12 +171,10 @@ struct Samples {
     by_function: BTreeMap<(String, Outcome), Group>,
     /// The `requests` again, by function. Only a run for speed keeps them.
     requests_by_function: BTreeMap<String, Vec<Request>>,
-    /// The intended start and the latency of those that were acknowledged, in ascending order.
-    latencies: Vec<(Nanos, u64)>,
     /// The longest time from an intended start to a completion, or to the end of the load without one.
     longest_latency: Nanos,
-    /// The times at which writes were acknowledged, in ascending order; `None` when no client tried to write.
-    writes: Option<Vec<Nanos>>,
+    /// The times at which writes were acknowledged, in ascending order.
+    writes: Vec<Nanos>,
 }
 
 impl Samples {
@@ -210,7 +186,7 @@ impl Samples {
             let is_ok = operation.outcome == Outcome::Ok;
             let is_write = !is_read(&operation) && !readers.contains(&operation.f);
             if is_write {
-                samples.writes.get_or_insert_default().extend(operation.ret.filter(|_| is_ok));
+                samples.writes.extend(operation.ret.filter(|_| is_ok));
             }
 
             // Like the final reads, those during `settle` are not part of the load.
@@ -218,7 +194,6 @@ impl Samples {
             let is_before_load = operation.call < run.load.0;
             if !operation.is_final && !is_early_read && !is_before_load {
                 let is_held = operation.ret.is_some_and(|ret| meets(pauses, operation.call, ret));
-                let latency = latency(&operation).filter(|_| !is_held).map(|latency| latency.0);
                 samples.load.add(operation.outcome);
 
                 let request = Request::new(&operation, is_write, run.load.1);
@@ -227,23 +202,18 @@ impl Samples {
                     samples.requests_by_function.entry(operation.f.clone()).or_default().push(request);
                 }
 
-                samples
-                    .latencies
-                    .extend(is_ok.then_some(operation.intended.min(operation.call)).zip(latency));
                 let lag = operation.ret.unwrap_or(run.load.1) - operation.intended;
                 samples.longest_latency = samples.longest_latency.max(lag);
 
                 let group = samples.by_function.entry((operation.f, operation.outcome)).or_default();
                 group.count += 1;
-                group.latencies.extend(latency);
                 group.never_completed += u64::from(operation.ret.is_none());
                 group
                     .response_times
                     .extend(operation.ret.filter(|_| !is_held).map(|ret| (ret - operation.call).0));
             }
         }
-        samples.latencies.sort_unstable();
-        samples.writes.iter_mut().for_each(|writes| writes.sort_unstable());
+        samples.writes.sort_unstable();
         samples
     }
 
@@ -263,15 +233,13 @@ impl Metrics {
         let mut samples = Samples::of(run, &pauses);
         let groups = mem::take(&mut samples.by_function).into_iter();
         let latency = groups.map(|((function, outcome), group)| group.row(function, outcome)).collect();
-        let intervals = samples.writes.as_ref().map(|times| intervals(times, tried(run))).unwrap_or_default();
-        let intervals = outages::without(intervals, &pauses);
         let load_s = run.load.1.saturating_sub(run.load.0).as_secs_f64();
         let per_s = |n: u64| if load_s > 0.0 { thousandths(n as f64 / load_s) } else { 0.0 };
         let stalls = checker::events::stalls(&run.events);
 
         let own_readers = Vec::from_iter(run.origin.own_readers.iter().map(String::as_str));
         let service = Service::of(&run.history.operations, &run.events, &own_readers);
-        let availability = availability(run, &samples, &intervals, &service);
+        let availability = availability(run, &samples, &service);
         let unserved = Vec::from_iter(availability.outages.iter().map(|outage| outage.window));
 
         samples.requests.retain(|request| !meets(&pauses, request.call, request.end));
@@ -292,15 +260,14 @@ impl Metrics {
             acknowledged: &acknowledged,
             with_timeouts: &with_timeouts,
             with_waiting: &with_waiting,
-            outages: &availability.outages_of_writes,
-            unserved: &unserved,
+            outages: &unserved,
             recovered: recovered(run, &samples, run.load.1),
         };
         let changes = times_of_leader_changes(&run.events);
-        let row = |fault| fault_row(run, &samples, &intervals, &impact, changes.as_deref(), fault);
+        let row = |fault| fault_row(&impact, changes.as_deref(), fault);
 
         Self {
-            schema: 1,
+            schema: SCHEMA,
             run_id: run.info.run_id.clone(),
             outcome: run.verdict.outcome,
             run_s: seconds(run.end),
@@ -379,28 +346,7 @@ fn tried(run: &Run) -> (Nanos, Nanos) {
     (run.load.0, given_up.map(RunEvent::time).fold(run.load.1, Nanos::max))
 }
 
-/// The intervals between acknowledged writes, from the start of the load to its end.
-pub(crate) fn intervals(times: &[Nanos], load: (Nanos, Nanos)) -> Vec<(Nanos, Nanos)> {
-    let inside = times.iter().copied().filter(|time| (load.0..=load.1).contains(time));
-    let times: Vec<Nanos> = std::iter::once(load.0).chain(inside).chain([load.1]).collect();
-    times.windows(2).map(|pair| (pair[0], pair[1])).collect()
-}
-
-fn longest(intervals: &[(Nanos, Nanos)]) -> Option<(Nanos, Nanos)> {
-    // The first one if several have the same length.
-    intervals.iter().copied().max_by_key(|(from, to)| (to.0 - from.0, std::cmp::Reverse(from.0)))
-}
-
-fn availability(run: &Run, samples: &Samples, all: &[(Nanos, Nanos)], service: &Service) -> Availability {
-    let windows = run.fault_windows();
-    let outside = samples
-        .latencies
-        .iter()
-        .filter(|(start, latency)| !meets(&windows, *start, *start + Nanos(*latency)));
-    let outside_faults = Quantiles::of(outside.map(|(_, latency)| *latency).collect());
-    let found = longest(all).filter(|(from, to)| to > from);
-    let outages_of_writes = outages::find(&samples.requests, all, run.load.1);
-
+fn availability(run: &Run, samples: &Samples, service: &Service) -> Availability {
     let pauses = run.own_pauses();
     let outages = outages::unserved(service, &samples.requests, &pauses, run.load, tried(run).1);
     let length = |outage: &Outage| outage.window.1 - outage.window.0;
@@ -418,17 +364,11 @@ fn availability(run: &Run, samples: &Samples, all: &[(Nanos, Nanos)], service: &
     recoveries.sort_unstable();
 
     Availability {
-        longest_without_ok_write_ms: found.map(|(from, to)| ms(to - from)),
-        from_s: found.map(|(from, _)| seconds(from)),
-        to_s: found.map(|(_, to)| seconds(to)),
-        longest_outage_ms: longest(&outages_of_writes).map(|(from, to)| ms(to - from)),
-        outages_of_writes,
         outages,
         longest: longest_outage,
         longest_unserved_ms: longest_unserved.as_ref().map(length).map(ms),
         unserved: longest_unserved.map(|outage| outage.access),
         served_after_heal_ms: recoveries.get(recoveries.len() / 2).copied().map(ms),
-        outside_faults,
     }
 }
 
@@ -451,19 +391,8 @@ fn served_after(run: &Run, samples: &Samples, service: &Service, healed: Nanos) 
     Some(of_writes.max(of_reads) - healed)
 }
 
-/// A long run has thousands of faults and millions of operations, so binary searches find the operations of each fault.
-fn fault_row(
-    run: &Run,
-    samples: &Samples,
-    intervals: &[Window],
-    impact: &Impact<'_>,
-    leader_changes: Option<&[Nanos]>,
-    fault: &Fault,
-) -> FaultRow {
+fn fault_row(impact: &Impact<'_>, leader_changes: Option<&[Nanos]>, fault: &Fault) -> FaultRow {
     let (from, to) = fault.window.unwrap_or_default();
-    let [first, end] = [from, to].map(|time| samples.latencies.partition_point(|(start, _)| *start < time));
-    let later = &intervals[intervals.partition_point(|gap| gap.1 <= from)..];
-    let overlapping = &later[..later.partition_point(|gap| gap.0 < to)];
     let in_load = impact.window(fault);
     let during = |times: &[Nanos]| times.iter().filter(|time| (from..to).contains(time)).count();
     FaultRow {
@@ -472,14 +401,10 @@ fn fault_row(
         nodes: fault.nodes.clone(),
         injected_s: fault.window.map(|_| seconds(from)),
         healed_s: fault.healed.map(seconds),
-        recovery_ms: fault.healed.and_then(|healed| Some(ms(recovered(run, samples, healed)? - healed))),
-        longest_without_ok_write_ms: longest(overlapping).map(|(from, to)| ms(to - from)),
-        quantiles: Quantiles::of(samples.latencies[first..end].iter().map(|(_, latency)| *latency).collect()),
         hit: fault.hit,
         response_time: impact.acknowledged.within(in_load.as_slice()),
         with_timeouts: impact.with_timeouts.within(in_load.as_slice()),
         time_to_serve_ms: in_load.and_then(|window| impact.time_to_serve(window)).map(ms),
-        time_to_recover_ms: in_load.and_then(|window| impact.time_to_recover(window)).map(ms),
         leader_changes: leader_changes.map(during),
         is_in_load: in_load.is_some(),
     }
@@ -487,7 +412,7 @@ fn fault_row(
 
 /// The first acknowledged write after a heal. If the fault was healed at the end of the load, it is that of the recovery check.
 fn recovered(run: &Run, samples: &Samples, healed: Nanos) -> Option<Nanos> {
-    let writes = samples.writes.as_deref().unwrap_or_default();
+    let writes = &samples.writes;
     let checks = run.events.iter().filter(|event| matches!(event, RunEvent::Recovered { .. }));
     let later = &writes[writes.partition_point(|time| *time < healed)..];
     later.iter().copied().chain(checks.map(RunEvent::time)).find(|time| *time >= healed)
@@ -504,13 +429,5 @@ mod tests {
         assert_eq!((quantiles.p50_ms, quantiles.p95_ms), (50.0, 95.0));
         assert_eq!((quantiles.p99_ms, quantiles.max_ms), (99.0, 100.0));
         assert_eq!(Quantiles::of(Vec::new()), None);
-    }
-
-    #[test]
-    fn intervals_without_writes_are_limited_to_the_load() {
-        let load = (Nanos(10), Nanos(100));
-        assert_eq!(intervals(&[], load), vec![load]);
-        let all = intervals(&[Nanos(5), Nanos(20), Nanos(90), Nanos(120)], load);
-        assert_eq!(longest(&all), Some((Nanos(20), Nanos(90))));
     }
 }

@@ -29,7 +29,7 @@ fn delay_and_stall_of_a_server_are_reported() {
     // The stall outlasts two timeouts, so the report has to follow a client through its processes.
     let least_ms = 1400.0 - figure("/stalled_ms");
     assert!(figure("/response_time/with_waiting/max_ms") >= least_ms, "{metrics}");
-    assert!(figure("/availability/longest_outage_ms") >= least_ms, "{metrics}");
+    assert!(figure("/availability/longest_unserved_ms") >= least_ms, "{metrics}");
 
     assert_has(&machine.run(0, "compare store/latest store/latest"), &["Latency is response time"]);
 }

@@ -32,10 +32,8 @@ pub(crate) struct KindRow {
     pub(crate) before: Period,
     pub(crate) during: Period,
     pub(crate) after: Period,
-    /// Of the faults from which the system recovered. Those without an outage count as 0.
-    pub(crate) time_to_recover: Option<Quantiles>,
     pub(crate) not_recovered: usize,
-    /// The same for reads and writes, of all these faults.
+    /// Faults without an outage count as 0.
     pub(crate) time_to_serve: TimeToServe,
 }
 
@@ -79,9 +77,8 @@ pub(crate) struct Impact<'a> {
     pub(crate) acknowledged: &'a Series,
     pub(crate) with_timeouts: &'a Series,
     pub(crate) with_waiting: &'a Series,
-    /// Those of writes, and those of reads or writes.
+    /// The times in which reads or writes were not served, in ascending order.
     pub(crate) outages: &'a [Window],
-    pub(crate) unserved: &'a [Window],
     /// The first acknowledged write after the load.
     pub(crate) recovered: Option<Nanos>,
 }
@@ -95,22 +92,13 @@ impl Impact<'_> {
 
     /// From the injection to the end of the outage that covers most of the fault: 0 without one, and
     /// `None` if it did not end.
-    pub(crate) fn time_to_serve(&self, fault: Window) -> Option<Nanos> {
-        self.until_end_of(self.unserved, fault)
-    }
-
-    /// The same for writes alone.
-    pub(crate) fn time_to_recover(&self, fault: Window) -> Option<Nanos> {
-        self.until_end_of(self.outages, fault)
-    }
-
-    fn until_end_of(&self, outages: &[Window], (from, to): Window) -> Option<Nanos> {
+    pub(crate) fn time_to_serve(&self, (from, to): Window) -> Option<Nanos> {
         // An outage that begins with the next fault belongs to that one. It is dated from the last
-        // acknowledged write, a moment before the injection.
+        // success, a moment before the injection.
         let next = self.windows.get(self.windows.partition_point(|window| window.0 <= from));
         let latest_start = next.map_or(to, |next| (next.0 - MIN_OUTAGE).max(from + MIN_OUTAGE).min(to));
 
-        let later = &outages[outages.partition_point(|outage| outage.1 <= from)..];
+        let later = &self.outages[self.outages.partition_point(|outage| outage.1 <= from)..];
         let own = later.iter().take_while(|outage| outage.0 < latest_start);
         match own.max_by_key(|(start, end)| to.min(*end) - from.max(*start)) {
             None => Some(Nanos(0)),
@@ -141,8 +129,7 @@ impl Impact<'_> {
         for ((_, hit, kind, style), mut windows) in groups {
             let count = windows.len();
             windows.retain(|window| !self.overlaps_another(*window));
-            let recoveries: Vec<u64> =
-                windows.iter().filter_map(|window| Some(self.time_to_recover(*window)?.0)).collect();
+            let recoveries = Vec::from_iter(windows.iter().map(|window| self.time_to_serve(*window)));
 
             rows.push(KindRow {
                 kind: kind.clone(),
@@ -161,9 +148,8 @@ impl Impact<'_> {
                     &active,
                     &completions,
                 ),
-                not_recovered: windows.len() - recoveries.len(),
-                time_to_recover: Quantiles::of(recoveries),
-                time_to_serve: TimeToServe::of(windows.iter().map(|window| self.time_to_serve(*window))),
+                not_recovered: recoveries.iter().filter(|time| time.is_none()).count(),
+                time_to_serve: TimeToServe::of(recoveries.into_iter()),
             });
         }
         rows

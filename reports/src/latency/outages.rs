@@ -1,7 +1,6 @@
 //! Outages: times in which clients tried in vain.
 //!
-//! [`unserved`] has those of reads and of writes, by the definition that the verdict uses. Reports show these. [`find`] serves
-//! the fields of `metrics.json` that are about acknowledged writes alone.
+//! They are those of reads and of writes, by the definition that the verdict uses.
 
 use checker::availability::service::{Access, Gap, Service};
 use history::{Nanos, Outcome};
@@ -61,30 +60,8 @@ pub(crate) fn unserved(
     all
 }
 
-/// The outages of writes in ascending order.
-///
-/// At a low rate seconds pass between two writes of a healthy system. So an interval between acknowledged
-/// writes counts only from the first to the last sign of trouble in it: a write that was not served, or a
-/// slow operation.
-///
-/// `gaps` are the intervals between acknowledged writes. The last one lasts
-/// beyond `load_end` if the system did not recover.
-pub(crate) fn find(requests: &[Request], gaps: &[Window], load_end: Nanos) -> Vec<Window> {
-    let slow = slow_response(requests, Access::Write);
-    let is_trouble =
-        |request: &&Request| request.duration() >= slow || request.is_write && !request.is_served;
-
-    let mut trouble: Vec<Window> =
-        requests.iter().filter(is_trouble).map(|request| (request.call, request.end)).collect();
-    trouble.extend(gaps.last().filter(|gap| gap.1 > load_end).map(|gap| (load_end, gap.1)));
-    trouble.sort_unstable();
-
-    let long = gaps.iter().filter(|(from, to)| *to - *from >= MIN_OUTAGE);
-    long.filter_map(|gap| outage(*gap, &trouble)).collect()
-}
-
 /// The parts of gaps that lie outside of `pauses`. Both are in ascending order.
-pub(crate) fn without(gaps: Vec<Window>, pauses: &[Window]) -> Vec<Window> {
+fn without(gaps: Vec<Window>, pauses: &[Window]) -> Vec<Window> {
     let mut parts = Vec::with_capacity(gaps.len());
     for (mut from, to) in gaps {
         let later = &pauses[pauses.partition_point(|pause| pause.1 <= from)..];
@@ -106,20 +83,4 @@ fn slow_response(requests: &[Request], access: Access) -> Nanos {
 
     let median = if durations.is_empty() { 0 } else { nearest_rank(&durations, 0.5) };
     MIN_OUTAGE.max(Nanos(median.saturating_mul(SLOW_FACTOR)))
-}
-
-fn outage((from, to): Window, trouble: &[Window]) -> Option<Window> {
-    // An operation from before the gap does not count: the system has acknowledged a write in spite of it.
-    let position = |time| trouble.partition_point(|(call, _)| *call < time);
-    let inside = &trouble[position(from)..position(to)];
-
-    let first = inside.first()?.0;
-    let last = inside.iter().map(|(_, end)| *end).max()?.min(to);
-    if last - first < MIN_OUTAGE {
-        return None;
-    }
-
-    let start = if first - from < MIN_OUTAGE { from } else { first };
-    let end = if to - last < MIN_OUTAGE { to } else { last };
-    Some((start, end))
 }

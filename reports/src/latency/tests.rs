@@ -1,7 +1,7 @@
 //! Synthetic histories whose true figures are known. Times are in milliseconds.
 
 use checker::availability::service::{Access, Service};
-use history::{FaultPhase, NodeId, RunEvent, RunInfo};
+use history::{FaultPhase, NodeId, RunEvent, RunInfo, RunPhase};
 
 use super::impact::Impact;
 use super::*;
@@ -57,9 +57,20 @@ fn figures(series: &Series, from: u64) -> [u64; 4] {
 }
 
 fn outages_of(requests: &[Request]) -> Vec<Window> {
-    let ok = requests.iter().filter(|request| request.outcome == Outcome::Ok);
-    let acknowledged: Vec<Nanos> = ok.map(|request| request.end).collect();
-    outages::find(requests, &crate::metrics::intervals(&acknowledged, LOAD), LOAD.1)
+    let operation = |(index, request): (u64, &Request)| Operation {
+        index,
+        f: "write".to_owned(),
+        call: request.call,
+        ret: Some(request.end),
+        outcome: request.outcome,
+        ..Operation::default()
+    };
+    let mut ordered = requests.to_vec();
+    ordered.sort_by_key(|request| request.call);
+
+    let heal = RunPhase::Heal.event(LOAD.1);
+    let service = Service::of(&(0..).zip(&ordered).map(operation).collect(), &[heal], &[]);
+    outages::unserved(&service, requests, &[], LOAD, LOAD.1).iter().map(|outage| outage.window).collect()
 }
 
 #[test]
@@ -137,8 +148,8 @@ fn healthy_system_has_no_outage_at_a_low_rate() {
 
 #[test]
 fn stalls_and_refusals_are_outages_at_any_rate() {
-    assert_eq!(outages_of(&client(10, 0, stalling)), [(ms(3998), ms(6008))]);
-    assert_eq!(outages_of(&client(10, 0, refusing)), [(ms(3998), ms(6008))]);
+    assert_eq!(outages_of(&client(10, 0, stalling)), [(ms(4000), ms(6008))]);
+    assert_eq!(outages_of(&client(10, 0, refusing)), [(ms(4000), ms(6008))]);
     assert_eq!(outages_of(&client(750, 0, stalling)), [(ms(4500), ms(6008))]);
     assert_eq!(outages_of(&client(750, 0, refusing)), [(ms(4500), ms(5251))]);
 }
@@ -173,7 +184,6 @@ fn by_kind(requests: &[Request], faults: &[faults::Fault], recovered: Option<Nan
         with_timeouts: &Series::with_timeouts(requests),
         with_waiting: &with_waiting(requests, 100.0, &[]),
         outages: &outages_of(requests),
-        unserved: &outages_of(requests),
         recovered,
     };
     impact.by_kind(faults)
@@ -188,17 +198,17 @@ fn death_of_the_leader_is_measured_apart_from_that_of_a_follower() {
     assert_eq!((leader.hit, leader.count, leader.overlapping), (Some(Role::Leader), 1, 0));
     let periods = [&leader.before, &leader.during, &leader.after];
     assert_eq!(periods.map(|period| period.ok_per_s.map(f64::round)), [100.0, 50.0, 100.0].map(Some));
-    assert_eq!(leader.time_to_recover.map(|all| all.max_ms), Some(2008.0));
+    assert_eq!(leader.time_to_serve.max_ms, Some(2008.0));
 
     assert_eq!((follower.hit, follower.during.ok_per_s), (Some(Role::Followers), Some(100.0)));
-    assert_eq!(follower.time_to_recover.map(|all| all.max_ms), Some(0.0));
+    assert_eq!(follower.time_to_serve.max_ms, Some(0.0));
 }
 
 #[test]
 fn overlapping_faults_have_no_figures_of_their_own() {
     let rows = by_kind(&client(10, 0, stalling), &kills(&[("n2", 3000, 5000), ("n1", 4000, 7000)]), None);
     let found =
-        |row: &impact::KindRow| (row.count, row.overlapping, row.during.ok_per_s, row.time_to_recover);
+        |row: &impact::KindRow| (row.count, row.overlapping, row.during.ok_per_s, row.time_to_serve.max_ms);
     assert_eq!(Vec::from_iter(rows.iter().map(found)), [(1, 1, None, None); 2]);
 }
 
@@ -208,7 +218,6 @@ fn outage_that_begins_with_a_second_fault_belongs_to_it() {
     let windows = [(ms(3000), ms(5000)), (ms(4000), ms(7000))];
     let impact = Impact {
         with_timeouts: &Series::with_timeouts(&requests),
-        unserved: &[],
         load: LOAD,
         windows: windows.into(),
         acknowledged: &Series::acknowledged(&requests),
@@ -216,7 +225,7 @@ fn outage_that_begins_with_a_second_fault_belongs_to_it() {
         outages: &outages_of(&requests),
         recovered: None,
     };
-    assert_eq!(windows.map(|window| impact.time_to_recover(window)), [Some(ms(0)), Some(ms(2008))]);
+    assert_eq!(windows.map(|window| impact.time_to_serve(window)), [Some(ms(0)), Some(ms(2008))]);
 }
 
 #[test]
@@ -224,7 +233,7 @@ fn outage_at_the_end_of_the_load_lasts_until_a_later_write() {
     let requests = client(10, 0, |call| (call + 1, if call < 9000 { Outcome::Ok } else { Outcome::Fail }));
     let recovery = |recovered| {
         let row = by_kind(&requests, &kills(&[("n1", 9000, 10_200)]), recovered).remove(0);
-        (row.time_to_recover.map(|all| all.max_ms), row.not_recovered)
+        (row.time_to_serve.max_ms, row.not_recovered)
     };
     assert_eq!(recovery(Some(ms(10_500))), (Some(1500.0), 0));
     assert_eq!(recovery(None), (None, 1));

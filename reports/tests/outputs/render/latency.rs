@@ -55,9 +55,8 @@ fn pause_of_all_clients_is_no_outage() {
         silenced(&run, 26..31);
 
         let metrics: serde_json::Value = serde_json::from_str(&run.read("metrics.json")).unwrap();
-        ["longest_outage_ms", "longest_without_ok_write_ms"]
-            .map(|name| metrics["availability"][name].as_f64().unwrap())
+        metrics["availability"]["longest_unserved_ms"].as_f64().unwrap()
     };
-    assert!(longest_ms("pause").iter().all(|ms| *ms > 4500.0));
-    assert!(longest_ms("idle").iter().all(|ms| *ms < 4000.0));
+    assert!(longest_ms("pause") > 4500.0);
+    assert!(longest_ms("idle") < 4000.0);
 }
