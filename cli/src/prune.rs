@@ -15,9 +15,10 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context, ensure};
 use checker::RunOutcome;
 use checker::incident::Incident;
+use formats::run::stored::read_verdict;
 use harness::exit::{self, usage};
 use harness::plan::ID_DIGITS;
-use harness::store::{PARTIAL, is_being_written, read_json};
+use harness::store::{PARTIAL, is_being_written};
 use harness::{duration, files};
 use history::RunPaths;
 use images::{Cache, Entry};
@@ -191,7 +192,7 @@ fn search(path: &Path, depth: usize) -> Vec<Stored> {
 }
 
 fn stored(run: &RunPaths, is_removed: bool, is_partial: bool) -> Option<Stored> {
-    let ended = read_json::<Ended>(&run.verdict());
+    let ended = read_verdict::<Ended>(run);
     let has_doubt = ended.iter().flat_map(|ended| &ended.incidents).any(|one| one.standing.is_doubt());
 
     let (state, changed) = match ended {

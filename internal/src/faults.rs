@@ -39,12 +39,12 @@ impl DeclaredFaults {
     /// Those of a fault as a run names it: `kill db`, `kill@acked`.
     pub fn of(&self, fault: &str) -> FaultProperties {
         let kind = fault.split([':', '@', ' ']).next().unwrap_or_default();
-        self.0.get(kind).cloned().unwrap_or_else(|| of_released(kind))
+        self.0.get(kind).cloned().unwrap_or_else(|| by_name(kind))
     }
 }
 
-/// Runs of released versions, imported histories and the steps of an upgrade have only the names. A new fault needs no line here.
-fn of_released(kind: &str) -> FaultProperties {
+/// Imported histories, the steps of an upgrade and `nemesis.jsonl` by itself have only the names. A new fault needs no line here.
+fn by_name(kind: &str) -> FaultProperties {
     let phrase = match kind {
         "clock" => Some("clock fault"),
         "term" => Some("clean shutdown"),

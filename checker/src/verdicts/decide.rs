@@ -6,7 +6,7 @@
 //! `valid` needs evidence: every check of the history is satisfied, every incident is excused, the run has reached its end, and its
 //! coverage is sufficient. A check of the nodes that had nothing to examine, such as an empty log, is only named.
 
-use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo, RunPhase, Topic, legacy};
+use history::{Caveat, FaultPhase, Header, History, Nanos, RunEvent, RunInfo, RunPhase, Topic};
 
 use super::caveats::Caveats;
 use super::decision::{Cause, Decision};
@@ -36,8 +36,7 @@ pub fn decide(
     findings: Result<Vec<Finding>, CheckError>,
     required: &Requirements,
 ) -> Verdict {
-    let full_disk = legacy::full_disk(events);
-    decide_with_caveats(info, history, events, findings, required, full_disk.as_slice())
+    decide_with_caveats(info, history, events, findings, required, &[])
 }
 
 /// The same for a run that has recorded what it could not test.

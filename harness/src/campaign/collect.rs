@@ -12,6 +12,7 @@ use formats::campaign::{
 };
 use formats::crash_test::Sweep;
 use formats::run::StoredVerdict;
+use formats::run::stored::read_verdict;
 use history::RunPaths;
 use internal::lists::distinct;
 use serde_json::Value;
@@ -75,18 +76,16 @@ fn without_failure_of_baseline(mut result: RunResult, is_tolerated: &dyn Fn(&Sym
 
 /// What a run adds to the coverage of an exploration.
 fn coverage(paths: &RunPaths, result: &RunResult) -> Option<RunCoverage> {
-    let StoredVerdict { verdict, incidents, remainder, .. } = read_json(&paths.verdict()).ok()?;
+    let StoredVerdict { verdict, remainder, .. } = read_verdict(paths).ok()?;
     let record = Record::read(paths).ok()?;
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
 
-    // A verdict without incidents does not say whether the run has left a doubt.
-    let may_have_failure = incidents.is_none() || result.has_failure();
     let is_low = match remainder {
         Some(rest) => rest.outcome == RunOutcome::Unknown && rest.lacks_coverage && result.doubts.is_empty(),
         None => {
             verdict.outcome == RunOutcome::Unknown
                 && !verdict.coverage.missing.is_empty()
-                && !may_have_failure
+                && !result.has_failure()
         }
     };
 
@@ -143,14 +142,14 @@ fn arguments(command: &str) -> Vec<String> {
 }
 
 fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<RunResult> {
-    let stored: StoredVerdict = read_json(&paths.verdict()).ok()?;
+    let stored: StoredVerdict = read_verdict(paths).ok()?;
     let mut anomalies = incidents::violations(paths, &stored);
     let mut doubts = incidents::doubts(&stored);
     incidents::add_records(
         stored.failures.as_deref().unwrap_or_default(),
         anomalies.iter_mut().chain(&mut doubts),
     );
-    let excused = stored.incidents.iter().flatten().filter(|one| one.standing.is_excused()).count() as u32;
+    let excused = stored.incidents.iter().filter(|one| one.standing.is_excused()).count() as u32;
 
     let requirements = fulfilment(&stored);
     let on_strict_disk = incidents::on_strict_disk(&stored);
@@ -217,7 +216,7 @@ fn private_values(paths: &RunPaths, result: &RunResult) -> Vec<String> {
 /// What a run with violations has tested besides.
 fn fulfilment(stored: &StoredVerdict) -> Option<Fulfilment> {
     let verdict = &stored.verdict;
-    if verdict.outcome != RunOutcome::Violation || stored.incidents.is_none() {
+    if verdict.outcome != RunOutcome::Violation {
         return None;
     }
     if let Some(remainder) = &stored.remainder {
@@ -277,7 +276,7 @@ pub(super) fn with_anomalies(campaign: &Path, mut result: RunResult) -> RunResul
     let is_incomplete = result.anomalies.is_empty() && result.kinds.len() > 1;
     if let Some(directory) = result.directory.as_ref().filter(|_| is_incomplete) {
         let paths = RunPaths::new(campaign.join(directory));
-        if let Ok(verdict) = read_json(&paths.verdict()) {
+        if let Ok(verdict) = read_verdict(&paths) {
             result.anomalies = incidents::violations(&paths, &verdict);
         }
     }

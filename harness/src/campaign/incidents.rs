@@ -16,7 +16,7 @@ use internal::lists::distinct;
 use super::collect::rounded;
 
 pub(super) fn doubts(stored: &StoredVerdict) -> Vec<IncidentSummary> {
-    let doubts = stored.incidents.iter().flatten().filter(|incident| incident.standing.is_doubt());
+    let doubts = stored.incidents.iter().filter(|incident| incident.standing.is_doubt());
     by_symptom(doubts).iter().map(|alike| summary(alike[0], alike)).collect()
 }
 
@@ -33,7 +33,7 @@ pub(super) fn add_records<'a>(records: &[Failure], incidents: impl Iterator<Item
 }
 
 pub(super) fn on_strict_disk(stored: &StoredVerdict) -> Vec<Symptom> {
-    let all = stored.incidents.iter().flatten();
+    let all = stored.incidents.iter();
     let strict = all.filter(|incident| incident.standing == Standing::Excused(Excuse::StrictDisk));
     distinct(strict.map(|incident| incident.symptom.clone()))
 }
@@ -116,12 +116,8 @@ fn with_anomalies(stored: &StoredVerdict) -> Vec<Incident> {
     };
     let anomalies = &stored.verdict.anomalies;
 
-    let Some(incidents) = &stored.incidents else {
-        let named = |anomaly| Symptom { name: symptom::name(anomaly), ..Symptom::of(anomaly) };
-        return anomalies.iter().map(|anomaly| of_anomaly(anomaly, named(anomaly))).collect();
-    };
-
-    let mut all = Vec::from_iter(incidents.iter().filter(|one| one.standing == Standing::Violation).cloned());
+    let mut all =
+        Vec::from_iter(stored.incidents.iter().filter(|one| one.standing == Standing::Violation).cloned());
     let listed = BTreeSet::from_iter(all.iter().map(|incident| incident.symptom.clone()));
     for incident in all.iter_mut().filter(|one| covers(checker::commands::FAILED, &one.symptom.kind)) {
         // It tells a failure without a name from one that a released version recorded.

@@ -76,8 +76,7 @@ impl SystemFiles {
         if now.is_ok_and(|now| now == self.target_files) {
             return self.target_file.clone();
         }
-        // Older runs have the copy at the top in any case.
-        let folder = Some(self.copies(run)).filter(|folder| folder.is_dir()).unwrap_or(run.join(FOLDER));
+        let folder = formats::run::stored::open_copies(self.copies(run), run.join(FOLDER));
 
         // The copy is of no use without its private key.
         let is_withheld = |name: &PathBuf| {

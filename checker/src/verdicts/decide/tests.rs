@@ -56,8 +56,6 @@ fn events_decide_a_run_without_findings() {
     let info = RunInfo { nemesis: Vec::new(), ..info() };
     let restart = |time| RunEvent::RestartFailed { time, node: NodeId::numbered(1), detail: String::new() };
     let searched = || RunEvent::LogsSearched { time, lines: 1 };
-    let detail = "less than 16 MiB are free on the disk of store".to_owned();
-    let full_disk = RunEvent::Infrastructure { time, detail };
     for (mut events, outcome) in [
         // Nodes that ran before the test have no logs to search.
         (vec![], RunOutcome::Valid),
@@ -69,7 +67,6 @@ fn events_decide_a_run_without_findings() {
         // The load ended at a violation that the checks do not confirm.
         (vec![searched(), RunEvent::FailedFast { time }], RunOutcome::Unknown),
         (vec![searched(), restart(time)], RunOutcome::Violation),
-        (vec![searched(), restart(time), full_disk], RunOutcome::Infrastructure),
     ] {
         events.extend([RunEvent::FirstAcknowledged { time }, RunEvent::Recovered { time, after: time }]);
         let verdict = decide(&info, &History::default(), &events, Ok(Vec::new()), &Requirements::default());

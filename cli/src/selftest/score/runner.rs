@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use checker::raft_trace::{self, situations};
 use checker::{CheckOutcome, RunOutcome, Verdict};
-use harness::store::{Record, read_json, write_json};
+use harness::store::{Record, write_json};
 use harness::{campaign, exit, files, judge};
 use history::{RunPaths, read_history, read_run_events};
 use machine::procfs;
@@ -206,7 +206,7 @@ fn run_folders(folder: &Path) -> Vec<PathBuf> {
 }
 
 fn scored(case: &Case, paths: &RunPaths) -> anyhow::Result<Scored> {
-    let verdict: Verdict = read_json(&paths.verdict())?;
+    let verdict: Verdict = formats::run::stored::read_verdict(paths)?;
     let failed = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
     let mut checks: Vec<String> = failed.map(|check| check.name.clone()).collect();
     checks.dedup();

@@ -12,7 +12,6 @@ use history::MissingFault;
 
 use super::quotes::beginning;
 use crate::campaign::finding::title;
-use crate::failure::released;
 use crate::text::plural;
 
 const REASON_CHARACTERS: usize = 200;
@@ -248,7 +247,7 @@ fn reason(row: &Row) -> String {
     match (result.unexplained_lack(), &result.headline) {
         (Some(lack), _) => clause(lack),
         (None, Some(headline)) => clause(headline),
-        (None, None) => clause(released::headline(&result.reason)),
+        (None, None) => clause(crate::text::first_sentences(&result.reason, 1).0),
     }
 }
 
