@@ -375,6 +375,7 @@ mod tests {
         assert_eq!(Errors::of(&history).total(), "1 of 4 operations did not succeed");
         let time = history::Nanos::default();
         let events = [
+            history::RunEvent::LogsSearched { time, lines: 1 },
             history::RunEvent::FirstAcknowledged { time },
             history::RunEvent::Recovered { time, after: time },
         ];

@@ -193,6 +193,11 @@ impl Args for Typed {
 pub fn explained(error: &clap::Error) -> anyhow::Error {
     let text = error.to_string();
     let first = text.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
+
+    // Clap's nearest spelling would be `--nemesis-interval`.
+    if error.get(ContextKind::InvalidArg) == Some(&ContextValue::String("--nemesis".to_owned())) {
+        return usage(format!("{first}; did you mean `--faults`?"));
+    }
     usage(wrong_value(error).unwrap_or(first))
 }
 
