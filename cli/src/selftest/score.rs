@@ -87,7 +87,7 @@ struct Scored {
     seconds: Option<f64>,
     /// How often the run reached situations in which mistakes matter.
     situations: BTreeMap<String, u64>,
-    /// Including the nodes. Results of earlier versions lack it.
+    /// Including the nodes. `None` where it was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cpu_seconds: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
