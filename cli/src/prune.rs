@@ -2,13 +2,12 @@
 //! interrupted `prune` has left is removed in any case.
 //!
 //! Runs that are being written are left alone, and so is the newest one that has ended. A run directory gets another name before it
-//! is deleted, so that other processes see either all of it or nothing.
+//! is deleted, so that other processes see either all of it or nothing. Files that the user has added to it stay in their place.
 //!
 //! The user's unpacked images belong to no store, so only the limit of age applies to them.
 
 use std::cmp::Reverse;
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -16,9 +15,8 @@ use anyhow::{Context, ensure};
 use checker::RunOutcome;
 use checker::incident::Incident;
 use harness::exit::{self, usage};
-use harness::plan::ID_DIGITS;
-use harness::store::{PARTIAL, is_being_written, read_json};
-use harness::{duration, files};
+use harness::store::{PARTIAL, REMOVED, is_being_written, is_run_name, read_json};
+use harness::{duration, files, own_files};
 use history::RunPaths;
 use images::{Cache, Entry};
 use internal::text;
@@ -28,8 +26,6 @@ use serde::Deserialize;
 const DEPTH: usize = 5;
 /// How many times as old a run with a violation or a doubt may become.
 const PATIENCE: u32 = 4;
-/// The end of the name of a directory that is being deleted.
-const REMOVED: &str = ".removed";
 /// What takes the place of a report to which the page of a campaign may link.
 const NOTICE: &str = "<!doctype html>\n<meta charset=\"utf-8\">\n<title>Removed</title>\n\
                       <p><code>shakedown prune</code> has removed this run. The page of the campaign has the command that repeats it.</p>\n";
@@ -167,6 +163,7 @@ struct Stored {
 /// The part of `verdict.json` that is needed here.
 #[derive(Deserialize)]
 struct Ended {
+    run_id: Option<String>,
     outcome: RunOutcome,
     #[serde(default)]
     incidents: Vec<Incident>,
@@ -195,22 +192,20 @@ fn stored(run: &RunPaths, is_removed: bool, is_partial: bool) -> Option<Stored> 
     let has_doubt = ended.iter().flat_map(|ended| &ended.incidents).any(|one| one.standing.is_doubt());
 
     let (state, changed) = match ended {
-        _ if (is_removed || is_partial) && !is_of_run(run) => return None,
+        // Other programs use the same suffixes.
+        _ if (is_removed || is_partial) && !is_run_name(files::name(&run.dir)) => return None,
         _ if is_removed => (State::Removed, run.dir.clone()),
         _ if is_partial && is_being_written(&run.dir) => return None,
+        // The user has copied or renamed it.
+        Ok(Ended { run_id: Some(id), .. }) if files::name(&run.dir).trim_end_matches(PARTIAL) != id => {
+            return None;
+        }
         Ok(Ended { outcome, .. }) => (State::Ended(outcome), run.verdict()),
         Err(_) if is_partial => (State::Killed, run.dir.clone()),
         Err(_) => return None,
     };
     let (bytes, ended) = (disk_usage(&run.dir), files::modified(&changed)?);
     Some(Stored { path: run.dir.clone(), state, has_doubt, bytes, ended })
-}
-
-/// Whether a directory is named as a run is: `TARGET-WORKLOAD-DIGEST-NUMBER.SUFFIX`. Other programs use the same suffixes.
-fn is_of_run(run: &RunPaths) -> bool {
-    let id = files::name(&run.dir).trim_end_matches(REMOVED).trim_end_matches(PARTIAL);
-    let [number, digest, _] = Vec::from_iter(id.rsplitn(3, '-'))[..] else { return false };
-    number.parse::<u32>().is_ok() && digest.len() == ID_DIGITS && u64::from_str_radix(digest, 16).is_ok()
 }
 
 fn disk_usage(path: &Path) -> u64 {
@@ -250,20 +245,22 @@ fn surplus(runs: Vec<Stored>, limits: Limits, now: SystemTime) -> Vec<Stored> {
 }
 
 fn remove(run: &Stored) -> anyhow::Result<()> {
-    let mut name = run.path.clone().into_os_string();
+    let mut path = run.path.clone();
     if run.state != State::Removed {
-        name.push(REMOVED);
-        fs::rename(&run.path, &name).with_context(|| format!("cannot rename {}", run.path.display()))?;
-    }
-
-    // The data of a finding keeps its modes, so a directory may be read-only.
-    match machine::disk::tree::remove(Path::new(&name)) {
-        // Another process removes the same.
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(error).with_context(|| format!("cannot remove {}", Path::new(&name).display()))
+        if let Some(added) = own_files::added_to_run(&path).first() {
+            println!(
+                "{:>12} {} has files that shakedown did not write, such as {}",
+                "kept:",
+                path.display(),
+                files::name(added)
+            );
+            return own_files::remove_run(&path);
         }
-        _ => Ok(()),
+
+        path.as_mut_os_string().push(REMOVED);
+        fs::rename(&run.path, &path).with_context(|| format!("cannot rename {}", run.path.display()))?;
     }
+    own_files::remove_entry(&path)
 }
 
 /// A campaign has its runs at `runs/0001-…/RUN`.

@@ -2,6 +2,8 @@
 
 use std::ffi::OsStr;
 use std::fs;
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -63,9 +65,15 @@ pub fn read_input(path: &Path, limit_mib: u64) -> anyhow::Result<String> {
 
 /// Writes a file, and creates its folder. If that fails, an existing file is unchanged.
 pub fn write(path: &Path, text: &str) -> anyhow::Result<()> {
-    let new = path.with_file_name(format!("{}.new", name(path)));
-    let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
-    let written = folder.and_then(|()| fs::write(&new, text)).and_then(|()| fs::rename(&new, path));
-    let written = written.inspect_err(|_| _ = fs::remove_file(&new));
-    written.with_context(|| format!("cannot write {}", path.display()))
+    let write = || {
+        let folder = path.parent().unwrap_or(path);
+        fs::create_dir_all(folder)?;
+
+        // The user may have a file of any fixed name. The mode is that of any new file, to which the umask applies.
+        let mut new =
+            tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o666)).tempfile_in(folder)?;
+        new.as_file_mut().write_all(text.as_bytes())?;
+        new.persist(path).map(drop).map_err(std::io::Error::from)
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
 }

@@ -31,6 +31,7 @@ mod interrupts;
 pub mod judge;
 mod load;
 mod logs;
+pub mod own_files;
 pub mod perform;
 pub mod plan;
 mod progress;

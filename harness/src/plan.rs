@@ -90,8 +90,6 @@ pub(crate) const CONCURRENCY_LIMIT: u32 = 1000;
 /// What options call the folder of the file that describes the system.
 pub(crate) const HERE: &str = "{here}";
 
-/// The length of the digest in the id of a plan.
-pub const ID_DIGITS: usize = 12;
 /// The time limit for the first acknowledged write after healing.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(15);
 /// How long all nodes are down after the load.
@@ -403,7 +401,7 @@ impl Plan {
         planned.schedule.retain(|fault| fault.at < Nanos::from(self.time_limit()));
         let planned = serde_json::to_value(&planned).context("cannot serialize the plan")?.to_string();
         let digest = digest::of_texts([&[&*planned], digests].concat());
-        Ok(format!("{}-{}-{}", self.target.name(), self.workload.name(), &digest[..ID_DIGITS]))
+        Ok(format!("{}-{}-{}", self.target.name(), self.workload.name(), &digest[..crate::store::ID_DIGITS]))
     }
 }
 

@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 pub(crate) use self::record::{Demand, Evidence, Offer, RecordedAccess, TypedOption};
 pub use self::record::{Record, RecordedOptions, SweepOptions};
 pub use self::redact::directory as redact_directory;
-use crate::files;
+use crate::{files, own_files};
 
 /// The maximum size of the kept data directories of a run, in bytes. Larger ones are removed, with a note.
 pub(crate) const DATA_LIMIT_BYTES: u64 = 256 << 20;
@@ -45,8 +45,21 @@ pub fn history_by_now(path: &Path) -> PathBuf {
 
 /// The suffix of the directory of an unfinished run.
 pub const PARTIAL: &str = ".partial";
-/// The file in such a directory that the process of the run keeps locked.
+/// The suffix of the directory of a run that is being deleted.
+pub const REMOVED: &str = ".removed";
+/// The link to the newest run of a store.
+pub(crate) const LATEST: &str = "latest";
+/// The length of the digest in the id of a plan, in hexadecimal digits.
+pub(crate) const ID_DIGITS: usize = 12;
+/// The file in the directory of an unfinished run that its process keeps locked.
 pub(crate) const LOCK: &str = "lock";
+
+/// Whether a directory is named as a run is: `TARGET-WORKLOAD-DIGEST-NUMBER`, with or without a suffix.
+pub fn is_run_name(name: &str) -> bool {
+    let id = name.trim_end_matches(REMOVED).trim_end_matches(PARTIAL);
+    let [number, digest, _] = Vec::from_iter(id.rsplitn(3, '-'))[..] else { return false };
+    number.parse::<u32>().is_ok() && digest.len() == ID_DIGITS && u64::from_str_radix(digest, 16).is_ok()
+}
 
 /// Whether a process still writes to the directory of an unfinished run.
 pub fn is_being_written(partial: &Path) -> bool {
@@ -112,7 +125,7 @@ impl OpenRun {
     /// Renames the directory to its final name and points `latest` at it. If `latest` cannot be changed, the run is complete all
     /// the same, and the second value is the reason.
     pub(crate) fn finish(self) -> anyhow::Result<(RunPaths, Option<String>)> {
-        let (whole, latest) = (self.store.join(&self.run_id), self.store.join("latest"));
+        let (whole, latest) = (self.store.join(&self.run_id), self.store.join(LATEST));
         // A process id is not unique if machines or containers share the store.
         let link = self.store.join(format!(".latest.{}", self.run_id));
         let _absent = fs::remove_file(&link);
@@ -122,11 +135,19 @@ impl OpenRun {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => bail!(cannot(&error)),
             linked => linked,
         };
+        // Without its list, a run is known by the usual names of its files.
+        let _optional = own_files::list_run(&self.paths.dir);
         let _absent = fs::remove_file(self.paths.dir.join(LOCK));
         fs::rename(&self.paths.dir, &whole)
             .with_context(|| format!("cannot rename {} to {}", self.paths.dir.display(), whole.display()))?;
-        let pointed =
-            linked.and_then(|()| fs::rename(&link, &latest)).inspect_err(|_| _ = fs::remove_file(&link));
+
+        let point = |()| {
+            if latest.symlink_metadata().is_ok() && !own_files::is_link_to_run(&latest) {
+                return Err(io::Error::other("shakedown did not write it, so it is kept"));
+            }
+            fs::rename(&link, &latest)
+        };
+        let pointed = linked.and_then(point).inspect_err(|_| _ = fs::remove_file(&link));
         Ok((RunPaths::new(whole), pointed.err().map(|error| cannot(&error))))
     }
 }

@@ -21,6 +21,8 @@ use super::plan::CampaignPlan;
 use super::shard::Shard;
 use crate::exit::usage;
 use crate::files;
+use crate::own_files::{self, Kind};
+use crate::store::is_run_name;
 
 pub(super) const PLAN: &str = "plan.jsonl";
 /// The beginning of the name of a shard's directory.
@@ -31,8 +33,22 @@ pub(super) const UNFINISHED: &str = "unfinished";
 const SHARD_FILE: &str = "shard";
 /// The folder with the texts of new bugs.
 pub(super) const BUGS: &str = "bugs";
+/// The folder with the stores of the runs.
+const RUNS: &str = "runs";
 /// The longest readable part of the name of a run's store.
 const NAME_CHARACTERS: usize = 60;
+
+/// The files of a campaign and of its report, in the order of their removal: each is recognized without those before it.
+const FILES: [(&str, Kind); 8] = [
+    ("index.html", Kind::Page),
+    ("junit.xml", Kind::Junit),
+    ("summary.md", Kind::SummaryText),
+    ("summary.json", Kind::Summary),
+    (UNFINISHED, Kind::Marker),
+    (RESULTS, Kind::Results),
+    (SHARD_FILE, Kind::Shard),
+    (PLAN, Kind::Plan),
+];
 
 /// The directory of a campaign that is running.
 #[derive(Debug)]
@@ -46,6 +62,7 @@ impl Directory {
     /// Creates the directory, or opens it again after an interruption. If another process runs this campaign, that is an error,
     /// unless this one `waits` for its end.
     pub fn open(path: &Path, plan: CampaignPlan, waits: bool) -> anyhow::Result<Self> {
+        claim(path)?;
         let file = path.join(PLAN);
         ensure!(!file.exists() || CampaignPlan::read(&file)? == plan, has_another(path));
         plan.write(&file)?;
@@ -74,7 +91,7 @@ impl Directory {
                 self.path.display()
             ))),
             (None, Some(wanted)) if self.plan.header.is_open_ended() => {
-                files::write(&self.path.join(SHARD_FILE), &format!("{wanted}\n"))
+                own_files::write(&self.path.join(SHARD_FILE), &format!("{wanted}\n"), Kind::Shard)
             }
             _ => Ok(()),
         }
@@ -90,27 +107,37 @@ impl Directory {
             return Ok(());
         }
 
-        let _locked = Self::open(path, CampaignPlan::read(&path.join(PLAN))?, false)?;
-        let own = [
-            "runs",
-            BUGS,
-            "summary.json",
-            "summary.md",
-            "junit.xml",
-            "index.html",
-            UNFINISHED,
-            RESULTS,
-            SHARD_FILE,
-            PLAN,
-        ];
-        for entry in own.map(|name| path.join(name)) {
-            if entry.is_dir() {
-                machine::disk::tree::remove(&entry)?;
-            } else if entry.exists() {
-                fs::remove_file(&entry).with_context(|| format!("cannot remove {}", entry.display()))?;
-            }
+        let locked = Self::open(path, CampaignPlan::read(&path.join(PLAN))?, false)?;
+        let stores = locked.stores();
+
+        // The next campaign would take what a link leads to for its own results.
+        let mut removed = stores.iter().cloned().chain(FILES.map(|(name, _)| path.join(name)));
+        if let Some(link) = removed.find(|entry| entry.is_symlink()) {
+            return Err(usage(format!(
+                "{} is a link that shakedown did not make; remove it",
+                link.display()
+            )));
         }
-        Ok(())
+
+        stores.iter().try_for_each(|store| own_files::remove_store(store))?;
+        for text in files::entries(&path.join(BUGS)) {
+            own_files::remove(&text, Kind::Bug)?;
+        }
+        for folder in [RUNS, BUGS] {
+            let _has_other_files = fs::remove_dir(path.join(folder));
+        }
+        FILES.iter().try_for_each(|(name, kind)| own_files::remove(&path.join(name), *kind))
+    }
+
+    /// The stores that the campaign has made. That of a retest has a number that the plan lacks.
+    fn stores(&self) -> Vec<PathBuf> {
+        let cells = BTreeSet::from_iter(self.plan.runs.iter().map(cell_name));
+        let is_store = |path: &PathBuf| {
+            let Some((number, cell)) = files::name(path).split_once('-') else { return false };
+            let has_run = || files::folders(path).any(|run| is_run_name(files::name(&run)));
+            number.parse::<u32>().is_ok() && (cells.contains(cell) || has_run())
+        };
+        files::entries(&self.path.join(RUNS)).into_iter().filter(is_store).collect()
     }
 
     /// The numbers of the runs that have a result.
@@ -132,6 +159,11 @@ impl Directory {
     }
 }
 
+/// Refuses a directory in which a campaign or its report would replace a file of the user's.
+pub(super) fn claim(path: &Path) -> anyhow::Result<()> {
+    FILES.iter().try_for_each(|(name, kind)| own_files::check(&path.join(name), *kind))
+}
+
 /// The error for a directory that is taken.
 pub(super) fn has_another(path: &Path) -> anyhow::Error {
     usage(format!("{} has another campaign; choose another directory with --out", path.display()))
@@ -139,11 +171,15 @@ pub(super) fn has_another(path: &Path) -> anyhow::Error {
 
 /// The store of a run, relative to the directory of its campaign.
 pub(crate) fn store(run: &PlannedRun) -> String {
+    format!("{RUNS}/{:04}-{}", run.run, cell_name(run))
+}
+
+fn cell_name(run: &PlannedRun) -> String {
     let cell = &run.cell;
     let text = format!("{}-{}-{}", cell.target, cell.workload, cell.faults());
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     let name: String = text.chars().map(plain).take(NAME_CHARACTERS).collect();
-    format!("runs/{:04}-{}", run.run, name.trim_matches('-'))
+    name.trim_matches('-').to_owned()
 }
 
 /// The shard of an open-ended plan that a directory has.
