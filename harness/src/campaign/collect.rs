@@ -361,10 +361,8 @@ pub(crate) fn lacked_space(store: &Path) -> bool {
 
 /// Removes what an interrupted run has left.
 pub fn clear(store: &Path) {
-    for entry in files::entries(store) {
-        // What cannot be removed does no harm: the next run has a directory of its own.
-        let _kept = machine::disk::tree::remove(&entry).or_else(|_| fs::remove_file(&entry));
-    }
+    // What cannot be removed does no harm: the next run has a directory of its own.
+    let _kept = crate::own_files::remove_store(store);
 }
 
 fn figures(verdict: &Verdict, metrics: &Value, sweep: Option<&Sweep>) -> Figures {

@@ -28,7 +28,8 @@ const CLI: &str = "cli";
 
 /// The crates that start and control nodes, and the modules that may use them.
 const NODE_CRATES: [&str; 3] = ["machine", "nemesis", "targets"];
-const NODE_MODULES: [&str; 12] = [
+const NODE_MODULES: [&str; 13] = [
+    "own_files",
     "interrupts",
     "plan",
     "recorder",
