@@ -129,7 +129,7 @@ fn draw(verdict: &Verdict, folder: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(folder).with_context(|| cannot_write(folder))?;
     for (name, text) in reports::cycles(verdict) {
         let path = folder.join(name);
-        fs::write(&path, text).with_context(|| cannot_write(&path))?;
+        harness::own_files::write(&path, &text, harness::own_files::Kind::Drawing)?;
         eprintln!("{:>12} {}", "drawing:", path.display());
     }
     Ok(())

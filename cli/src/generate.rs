@@ -8,6 +8,7 @@ use checker::simulation::{
     Database, SimulatedModel, Simulation, Summary, THINK_TIME_LIMIT, UNIT_NS, simulate_paced,
 };
 use harness::exit::{self, usage};
+use harness::own_files::{Kind, SIMULATED_CLOCK};
 use history::event::FORMAT_VERSION;
 use history::{Header, HistoryWriter, Nanos};
 
@@ -58,7 +59,7 @@ fn isolation_help() -> String {
 pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let simulation = simulation(args).map_err(usage)?;
     let think_time = think_time(args.think).map_err(usage)?;
-    let written = output::write(&args.out, Existing::Replaced, |output| {
+    let written = output::write(&args.out, Existing::Replaced(Kind::GeneratedHistory), |output| {
         write_to(output, &simulation, think_time).with_context(|| cannot_write(&args.out))
     })?;
     let Some(summary) = written else { return Ok(exit::VALID) };
@@ -123,7 +124,7 @@ fn header(simulation: &Simulation) -> Header {
         shakedown_history: FORMAT_VERSION,
         claim: claim.into(),
         workload: simulation.model.to_string(),
-        clock: "simulated".into(),
+        clock: SIMULATED_CLOCK.into(),
         ..Header::default()
     }
 }

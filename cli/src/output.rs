@@ -8,11 +8,13 @@ use anyhow::Context;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use harness::exit::usage;
+use harness::own_files::{self, Kind};
 
 /// What happens to an existing file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Existing {
-    Replaced,
+    /// It is replaced if it is of this kind.
+    Replaced(Kind),
     /// It is kept, which is an error. A new file that cannot be completed is removed.
     Kept,
 }
@@ -52,7 +54,10 @@ pub(super) fn cannot_write(out: &Path) -> String {
 }
 
 fn create(out: &Path, existing: Existing) -> anyhow::Result<File> {
-    let file = if existing == Existing::Kept { File::create_new(out) } else { File::create(out) };
+    let file = match existing {
+        Existing::Replaced(kind) => own_files::check(out, kind).map(|()| File::create(out))?,
+        Existing::Kept => File::create_new(out),
+    };
     file.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
             usage(format!("{} exists and is not overwritten; remove it, or name another file", out.display()))

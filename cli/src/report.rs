@@ -1,25 +1,19 @@
 //! `shakedown report`: write the report of a run again, or for the first time if the run was killed; or the report of any history
 //! that `check` reads.
 
-use std::fs::{self, File};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use checker::Budget;
 use harness::check::{CheckReport, run_of};
 use harness::exit::{self, usage};
+use harness::own_files::{self, Kind};
 use harness::plan::NodeVariable;
 use harness::{Progress, judge, perform, store};
 use history::RunPaths;
 use reports::HistoryInfo;
 
 use super::check;
-
-/// The text that identifies a report of a history, near its beginning.
-const MARK: &str = "<meta name=\"generator\" content=\"shakedown report\">";
-/// The part of a file that is searched for it, in bytes.
-const MARK_WITHIN_BYTES: u64 = 512;
 
 #[derive(Debug, clap::Args)]
 #[group(id = "report")]
@@ -94,7 +88,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
 
 fn of_history(path: &Path, args: &Args) -> anyhow::Result<u8> {
     let page = page_path(path, args.out.as_deref());
-    refuse_others(&page)?;
+    own_files::check(&page, Kind::HistoryPage)?;
     let CheckReport { verdict, reason, remarks, how_checked, .. } = args.check.judge_alone(path)?;
     let how_checked = how_checked
         .ok_or_else(|| usage(format!("{} is part of a run; name its directory", path.display())))?;
@@ -102,10 +96,8 @@ fn of_history(path: &Path, args: &Args) -> anyhow::Result<u8> {
     let recording = how_checked.recording();
     let info = HistoryInfo { reason, remarks, ..how_checked.info };
     let html = reports::history_page(&verdict, &info, &proof, recording)?;
-    let folder = page.parent().map_or(Ok(()), fs::create_dir_all);
-    folder.and_then(|()| fs::write(&page, html)).map_err(|error| {
-        usage(format!("cannot write {}: {error}; choose another file with --out", page.display()))
-    })?;
+    own_files::write(&page, &html, Kind::HistoryPage)
+        .map_err(|error| usage(format!("{error:#}; choose another file with --out")))?;
     print!("{}", reports::headline(&verdict));
     println!("{:>12} {}", "report:", page.display());
     Ok(exit::VALID)
@@ -119,16 +111,4 @@ fn page_path(history: &Path, out: Option<&Path>) -> PathBuf {
         Some(folder) => folder.join(name),
         None => history.with_file_name(name),
     }
-}
-
-/// Overwrites reports only, and no other file.
-fn refuse_others(page: &Path) -> anyhow::Result<()> {
-    let Ok(file) = File::open(page) else { return Ok(()) };
-    let mut beginning = Vec::new();
-    let is_ours = file.take(MARK_WITHIN_BYTES).read_to_end(&mut beginning).is_ok()
-        && String::from_utf8_lossy(&beginning).contains(MARK);
-    if is_ours {
-        return Ok(());
-    }
-    Err(usage(format!("{} exists and is not a report; choose another file with --out", page.display())))
 }

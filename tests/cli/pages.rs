@@ -73,7 +73,7 @@ fn report_overwrites_only_reports() {
     assert!(page(&dir, name).len().abs_diff(first.len()) < 20, "it is written again");
     dir.save("notes.html", &["<!doctype html>my notes"]);
     expect![[r#"
-        2> error: notes.html exists and is not a report; choose another file with --out
+        2> error: notes.html exists and is not a report that shakedown wrote; move it away, or choose another place
     "#]]
     .assert_eq(&dir.run(2, "report no-times.edn --out notes.html"));
     assert_eq!(dir.read("notes.html"), "<!doctype html>my notes\n");

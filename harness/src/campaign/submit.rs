@@ -11,10 +11,11 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use serde_json::{Value, json};
 
-use super::directory::{PLAN, SHARD};
+use super::directory::{self, PLAN, SHARD};
 use super::plan::CampaignPlan;
 use crate::exit::{self, usage};
 use crate::files;
+use crate::own_files::{self, Kind};
 use crate::shell::quoted_path;
 
 /// The exit codes of a shard that has done its work, or never will. Kubernetes does not start it again.
@@ -43,12 +44,13 @@ impl Job {
     /// Only the results say how the campaign ended: `sbatch --wait` exits with 0 if the task was cancelled before it began, and
     /// with 1 if it was killed.
     pub fn submit_to_slurm(&self, folder: &Path, wait: bool) -> anyhow::Result<()> {
+        directory::claim(folder)?;
         self.plan.write(&folder.join(PLAN))?;
         let folder = folder.canonicalize().with_context(|| format!("cannot open {}", folder.display()))?;
         let own = files::this_executable()?;
         self.check_earlier_shards(&folder)?;
-        files::write(&folder.join("array.sh"), &self.array(&own, &folder))?;
-        files::write(&folder.join("merge.sh"), &merge(&own, &folder))?;
+        own_files::write(&folder.join("array.sh"), &self.array(&own, &folder), Kind::JobScript)?;
+        own_files::write(&folder.join("merge.sh"), &merge(&own, &folder), Kind::JobScript)?;
         let array = sbatch(&[], &folder.join("array.sh"))?;
         let mut options = vec![format!("--dependency=afterany:{array}")];
         options.extend(wait.then(|| "--wait".to_owned()));
@@ -137,7 +139,8 @@ impl Job {
 /// The script that merges what there is. Runs of a shard without a directory count as not run.
 fn merge(own: &Path, folder: &Path) -> String {
     format!(
-        "#!/bin/sh\n#SBATCH --job-name=shakedown-merge\n#SBATCH --output=merge.log\nexec {} campaign merge {}\n",
+        "#!/bin/sh\n#SBATCH --job-name=shakedown-merge\n#SBATCH --open-mode=append\n#SBATCH --output=merge.log\n\
+         exec {} campaign merge {}\n",
         quoted_path(own),
         quoted_path(folder)
     )
