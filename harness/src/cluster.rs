@@ -178,6 +178,7 @@ pub(crate) struct RunCluster {
     /// Set if the workload is commands.
     commands: Option<Commands>,
     pub(crate) own_outage: Option<Nemesis>,
+    keeps_quorum: bool,
     /// Kept, so that no other run uses them.
     addresses: AddressBlock,
 }
@@ -291,6 +292,7 @@ impl RunCluster {
             stop_faults,
             commands: plan.commands.clone(),
             own_outage: plan.own_outage().cloned(),
+            keeps_quorum: plan.keeps_existing_quorum(),
             addresses,
         };
         cluster.register_nodes(plan, builds).await?;

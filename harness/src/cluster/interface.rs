@@ -245,6 +245,14 @@ impl Cluster for RunCluster {
         Some(self.probe_of(node).replica(*self.direct.get(node)?).await?.applied)
     }
 
+    fn reports_progress(&self, node: &NodeId) -> bool {
+        self.reports_of(self.role_of(node)).progress
+    }
+
+    fn keeps_quorum(&self) -> bool {
+        self.keeps_quorum
+    }
+
     async fn is_healthy(&self, node: &NodeId) -> bool {
         self.health_of(node).await.is_none_or(|health| health.is_ok())
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use history::{Role, ScheduledFault};
-use nemesis::queue::{Quorum, Setting, Timing};
+use nemesis::queue::{CustomLimits, Quorum, Setting, Timing};
 use nemesis::scripts::{SHIPPED, Scripts, UnknownScenario};
 use nemesis::{Event, ForCommands, Kind, Nemesis, UnknownNemesis};
 use serde::Serializer;
@@ -306,6 +306,14 @@ impl Plan {
             )));
         }
         if let Some(nemesis) = self.nemesis.iter().find(|nemesis| !setting.allows(nemesis)) {
+            if nemesis.kind() == Kind::Custom && setting.custom.keep_quorum {
+                return Err(usage(format!(
+                    "--faults {nemesis}: `{}` is an existing cluster of {}, so this fault would take its quorum; to allow that, add \
+                     --quorum at-most",
+                    self.target.name(),
+                    internal::text::count(self.nodes.len(), "node")
+                )));
+            }
             let spares = setting.timing.quorum == Quorum::Never;
             let quorum = if spares { " and --quorum never" } else { "" };
             if nemesis.aim().is_some() || !setting.roles.is_uniform() {
@@ -375,7 +383,26 @@ impl Plan {
             timing: self.fault_timing(),
             rotates: self.options.as_defaults,
             scripts: Scripts::load(&self.nemesis).map_err(no_scenario)?,
+            custom: CustomLimits {
+                losing_data: self.faults_losing_data(),
+                keep_quorum: self.keeps_existing_quorum(),
+            },
         })
+    }
+
+    /// Whether the faults of the user leave an existing cluster its quorum. Others depend on it, so that is the default.
+    pub(crate) fn keeps_existing_quorum(&self) -> bool {
+        let is_lifted = matches!(self.options.quorum.as_deref(), Some(Quorum::AtMost | Quorum::Break));
+        self.nodes.iter().any(|node| node.server.is_none()) && !is_lifted
+    }
+
+    fn faults_losing_data(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for control in applicable::controls(self) {
+            let losing = control.custom_faults().into_iter().filter(|name| control.loses_data(name));
+            names.extend(losing.map(str::to_owned));
+        }
+        names
     }
 }
 
@@ -442,6 +469,40 @@ mod tests {
         let of = |line| short(super::joined(&plan_of(line).unwrap().nemesis));
         assert!(of("redis --net links --test true --accept-missing power").contains(of_clients));
         assert_eq!(of("etcd --at 127.0.0.1:1 --dry-run --test true"), "");
+    }
+
+    /// The selectors that a run draws for the fault of an existing cluster.
+    fn selectors_of(nodes: u16, keys: &str, options: &str) -> anyhow::Result<String> {
+        let dir = tempfile::tempdir().unwrap();
+        let addresses = Vec::from_iter((1..=nodes).map(|port| format!("127.0.0.1:{port}")));
+        let file = description(
+            dir.path(),
+            &format!("nodes = {addresses:?}\nfault.own = {{ start = ['true'], {keys} }}"),
+        );
+
+        let plan = plan_of(&format!("{} --dry-run --time-limit 10m --seed 1 {options}", file.display()))?;
+        let selectors = super::BTreeSet::from_iter(plan.schedule.iter().map(|fault| fault.selector.as_str()));
+        Ok(Vec::from_iter(selectors).join(" "))
+    }
+
+    #[test]
+    fn existing_cluster_keeps_its_quorum_and_loses_data_on_one_node_only() {
+        for (nodes, loses_data, options, expected) in [
+            (5, false, "", "minority one"),
+            (5, false, "--quorum at-most", "all majority minority one"),
+            (5, true, "", "one"),
+            (5, true, "--quorum at-most", "one"),
+            (5, true, "--quorum break", "one"),
+            (1, false, "--quorum at-most", "all majority one"),
+        ] {
+            let selectors = selectors_of(nodes, &format!("loses_data = {loses_data}"), options).unwrap();
+            assert_eq!(selectors, expected, "{nodes} nodes, {options}");
+        }
+
+        for nodes in [1, 2] {
+            let refusal = selectors_of(nodes, "loses_data = false", "").unwrap_err().to_string();
+            assert!(refusal.ends_with("add --quorum at-most"), "{refusal}");
+        }
     }
 
     #[test]

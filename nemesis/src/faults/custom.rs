@@ -9,7 +9,9 @@
 //! see its simulated disk.
 //!
 //! The commands may kill a started node or stop it in order, and with `ends_node` end it in any way. It is started
-//! again after `heal`.
+//! again after `heal`. [`precautions`] has the limits for `loses_data` and for existing clusters.
+
+mod precautions;
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -23,6 +25,7 @@ use history::NodeId;
 use internal::cluster::CustomFault;
 use internal::text::last_lines;
 use machine::guardian::{ExitStatus, SpawnCommand};
+use machine::process::Place;
 use machine::procfs::Identity;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::time::{Instant, sleep, timeout};
@@ -77,7 +80,10 @@ impl Fault for Custom {
         let name = request.argument.ok_or_else(|| Skip("it names no fault".into()))?;
         let has_it =
             |node: &NodeId| cluster.processes().is_active(node) && cluster.custom_fault(name, node).is_some();
+        let fixed = precautions::fixed_selector(request, cluster, name).await?;
+        let request = &Request { selector: fixed.as_deref().unwrap_or(request.selector), ..*request };
         let victims = Victims::choose(request, cluster, &has_it).await?;
+
         let mut nodes = Vec::new();
         for node in &victims.nodes {
             let commands = cluster.custom_fault(name, node);
@@ -90,6 +96,14 @@ impl Fault for Custom {
                 process: cluster.processes().identity(node),
             });
         }
+
+        if cluster.keeps_quorum() {
+            precautions::quorum_is_kept(cluster, &victims.nodes)?;
+        }
+        if nodes.iter().any(|node| node.commands.loses_data) {
+            precautions::can_lose_data(cluster, &victims.only_one()?).await?;
+        }
+
         let scope = Scope::of_nodes(request, cluster, &victims.nodes, &victims.nodes);
         Ok((
             scope,
@@ -143,8 +157,20 @@ impl Fault for Custom {
                 error = node.serves(cluster).await.err();
             }
         }
-        self.victims.nodes.iter().for_each(|node| cluster.processes().set_affected(node, false));
-        error.map_or(Ok(format!("serving again: {}", list(&self.victims.nodes))), Err)
+
+        // An existing node that was not healed still counts as down, so that further faults leave a quorum.
+        if let Some(error) = error {
+            return Err(error);
+        }
+
+        let mut evidence = format!("serving again: {}", list(&self.victims.nodes));
+        for Affected { node, commands, .. } in &self.nodes {
+            if commands.loses_data {
+                evidence += &precautions::catch_up(cluster, node).await;
+            }
+            cluster.processes().set_affected(node, false);
+        }
+        Ok(evidence)
     }
 }
 
@@ -191,6 +217,9 @@ impl Affected {
     fn begin(&self, cluster: &dyn Cluster) {
         let processes = cluster.processes();
         processes.set_affected(&self.node, true);
+        if self.commands.loses_data {
+            processes.set_place(&self.node, Place::Returning);
+        }
 
         match self.process {
             Some(_) if self.commands.ends_node => processes.expose(&self.node),

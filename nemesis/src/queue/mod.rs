@@ -50,7 +50,7 @@ use self::times::Times;
 use crate::runner::Outcome;
 use crate::{Kind, Nemesis};
 
-pub use crate::setting::{CaseQuota, Offers, Setting};
+pub use crate::setting::{CaseQuota, CustomLimits, Offers, Setting};
 pub use crate::terms::timing::{Interval, Quiet, Quorum, Timing};
 pub use dependents::{dependents_time, missed_dependents, restarts_dependent};
 pub use driver::{After, DrivenSystem, Driver, Examined, Examiner, Gate, LiveSystem, Status, drive};

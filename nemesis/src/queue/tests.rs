@@ -29,7 +29,7 @@ pub(super) fn random_faults(nemeses: &[Nemesis], setting: &Setting) -> Vec<Sched
 }
 
 pub(super) fn setting(seed: u64, time_limit: Duration, election_timeout: Duration, nodes: usize) -> Setting {
-    let (timing, scripts) = Default::default();
+    let (timing, scripts, custom) = Default::default();
     let (has_leader, cuts_clients) = (true, true);
     let roles = history::Roles::uniform((1..=nodes).map(history::NodeId::numbered).collect());
     let offers = std::collections::BTreeMap::new();
@@ -46,6 +46,7 @@ pub(super) fn setting(seed: u64, time_limit: Duration, election_timeout: Duratio
         timing,
         rotates: false,
         scripts,
+        custom,
     }
 }
 

@@ -119,7 +119,7 @@ impl Setting {
         if self.timing.quorum == Quorum::Never {
             selectors.retain(|selector| removed(kind, selector, role.nodes.len()) <= role.spare());
         }
-        selectors
+        self.within_limits(nemesis, role, selectors)
     }
 }
 

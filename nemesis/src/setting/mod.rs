@@ -9,7 +9,7 @@ mod visits;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use history::Roles;
+use history::{Role, Roles};
 
 use crate::faults::description::Removes;
 use crate::scripts::{Script, Scripts};
@@ -47,6 +47,16 @@ pub struct Setting {
     /// Whether the seed chooses among the kinds if they do not all fit. Otherwise they get shorter than their least length.
     pub rotates: bool,
     pub scripts: Scripts,
+    pub custom: CustomLimits,
+}
+
+/// What limits the number of nodes that a fault of the user hits.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct CustomLimits {
+    /// The names of the faults that delete data. They hit one node.
+    pub losing_data: Vec<String>,
+    /// Whether all of them have to leave a quorum, whatever other faults may do.
+    pub keep_quorum: bool,
 }
 
 /// How much of a load is for generated scenarios.
@@ -81,7 +91,32 @@ impl Setting {
     }
 
     pub(crate) fn selectors(&self, nemesis: &Nemesis) -> Vec<&'static str> {
-        nemesis.aim().map_or_else(|| self.unaimed_selectors(nemesis), |aim| self.selectors_at(nemesis, aim))
+        match (nemesis.aim(), self.roles.main()) {
+            (Some(aim), _) => self.selectors_at(nemesis, aim),
+            (None, Some(main)) => self.within_limits(nemesis, main, self.unaimed_selectors(nemesis)),
+            (None, None) => self.unaimed_selectors(nemesis),
+        }
+    }
+
+    /// Replaces the selectors with which a fault of the user would hit too many nodes of a role. None is left if one is too many.
+    fn within_limits(
+        &self,
+        nemesis: &Nemesis,
+        role: &Role,
+        selectors: Vec<&'static str>,
+    ) -> Vec<&'static str> {
+        let Some(name) = nemesis.argument().filter(|_| nemesis.kind() == Kind::Custom) else {
+            return selectors;
+        };
+        let loses_data = self.custom.losing_data.iter().any(|losing| losing == name);
+        let most = if self.custom.keep_quorum { role.spare() } else { usize::MAX };
+
+        let fits = |selector: &str| {
+            let is_single = matches!(selector, "one" | "leader");
+            (is_single || !loses_data) && removed(Kind::Custom, selector, role.nodes.len()) <= most
+        };
+        let narrowed = selectors.into_iter().map(|selector| if fits(selector) { selector } else { "one" });
+        narrowed.filter(|selector| fits(selector)).collect()
     }
 
     /// The selectors of a kind that fit the cluster and the quorum option.

@@ -33,6 +33,7 @@ fn setting(nodes: usize) -> Setting {
         rotates: false,
         timing: Timing::default(),
         scripts: Scripts::default(),
+        custom: crate::setting::CustomLimits::default(),
     }
 }
 

@@ -189,6 +189,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// The commands of a fault that the user describes, for a node; `None` if there is no such fault.
     fn custom_fault(&self, name: &str, node: &NodeId) -> Option<CustomFault>;
 
+    /// Whether those faults have to leave a quorum, whatever other faults may do.
+    fn keeps_quorum(&self) -> bool {
+        false
+    }
+
     /// Performs an operation on a node; returns a description of what it did.
     ///
     /// # Errors
@@ -251,6 +256,9 @@ pub trait Cluster: Send + Sync + 'static {
     async fn applied(&self, _node: &NodeId) -> Option<u64> {
         None
     }
+
+    /// Whether the role of a node reports that index. Otherwise [`Self::settle`] shows only that the cluster serves.
+    fn reports_progress(&self, node: &NodeId) -> bool;
 
     /// Whether a node passes its health check, or has none.
     async fn is_healthy(&self, _node: &NodeId) -> bool {

@@ -7,7 +7,7 @@ use history::RunEvent;
 use nemesis::CustomFault;
 
 use crate::common::{LIMIT, eventually, n};
-use crate::scene::{Scene, at_once, details, record};
+use crate::scene::{A_WHILE, NODES, Scene, at_once, details, fault, record};
 
 /// Runs a fault of the leader whose steps `start`, `heal` and `check` are shell scripts.
 async fn run(scene: &mut Scene, steps: [&str; 3], timeout: Duration) -> Vec<RunEvent> {
@@ -69,4 +69,66 @@ async fn command_that_does_not_end_is_a_failed_fault() {
     let has_ended =
         || std::fs::read(format!("/proc/{}/cmdline", child.trim())).unwrap_or_default().is_empty();
     eventually("its child ends too", has_ended).await;
+}
+
+/// A scene whose fault does nothing, and says that it deletes data.
+async fn with_losses(reports_progress: bool) -> Scene {
+    let scene = Scene::new().await;
+    let start = vec!["true".to_owned()];
+    let directory = scene.directory.clone();
+    scene.system().custom =
+        Some(CustomFault { start, directory, timeout: LIMIT, loses_data: true, ..CustomFault::default() });
+    scene.system().applied = (1..=NODES).filter(|_| reports_progress).map(|node| (n(node), 0)).collect();
+    scene
+}
+
+/// The nodes that a fault with this selector has hit; nothing if it was skipped.
+async fn hit(scene: &mut Scene, selector: &str) -> String {
+    let events = scene.run_whole(&[at_once("custom:empty", selector)]).await;
+    let injected = details(&events, Injected).concat();
+    injected.rsplit("nodes ").next().unwrap_or_default().to_owned()
+}
+
+#[tokio::test]
+async fn data_is_lost_on_one_node_and_on_the_next_only_after_it_has_caught_up() {
+    let mut scene = with_losses(true).await;
+    for selector in ["all", "majority", "nodes n1 n2"] {
+        assert_eq!(hit(&mut scene, selector).await, "", "{selector}");
+    }
+
+    scene.system().behind = Some(n(1));
+    assert_eq!(hit(&mut scene, "nodes n1").await, "n1");
+    assert_eq!(hit(&mut scene, "nodes n2").await, "");
+
+    scene.system().behind = None;
+    assert_eq!(hit(&mut scene, "nodes n2").await, "n2");
+    assert_eq!(hit(&mut scene, "nodes n3").await, "n3");
+}
+
+#[tokio::test]
+async fn only_one_node_ever_loses_its_data_if_progress_is_not_reported() {
+    let mut scene = with_losses(false).await;
+    scene.system().leader = Some(n(2));
+    assert_eq!(hit(&mut scene, "leader").await, "n1");
+    assert_eq!(hit(&mut scene, "one").await, "n1");
+    assert_eq!(hit(&mut scene, "nodes n2").await, "");
+}
+
+#[tokio::test]
+async fn overlapping_faults_do_not_add_up_to_two_losses_or_to_a_lost_quorum() {
+    for loses_data in [true, false] {
+        let mut scene = with_losses(true).await;
+        scene.system().custom.as_mut().unwrap().loses_data = loses_data;
+        scene.system().keeps_quorum = !loses_data;
+
+        let both = [("custom:a", "nodes n1"), ("custom:b", "nodes n2")]
+            .map(|(kind, selector)| fault(Duration::ZERO, A_WHILE, kind, selector));
+        let events = scene.run_whole(&both).await;
+
+        let phases = events.iter().filter_map(|event| match event {
+            RunEvent::Fault { phase: phase @ (Injected | Healed), .. } => Some(*phase),
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(phases), [Injected, Healed, Injected, Healed], "{}", record(&events));
+    }
 }

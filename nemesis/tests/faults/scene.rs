@@ -90,6 +90,9 @@ pub(crate) struct Behaviour {
     /// Whether the reads that are sent to its nodes are lost.
     pub(crate) loses_reads: bool,
     pub(crate) custom: Option<CustomFault>,
+    pub(crate) keeps_quorum: bool,
+    /// The node that does not catch up.
+    pub(crate) behind: Option<NodeId>,
     /// The number of requests for the leader.
     pub(crate) asked: usize,
     /// Instead of the usual one.
@@ -241,7 +244,8 @@ impl Cluster for FakeCluster {
     }
 
     async fn settle(&self, nodes: &[NodeId], _limit: Duration) -> Result<(), String> {
-        let down = nodes.iter().find(|node| !self.processes.is_active(node));
+        let behind = self.system().behind.clone();
+        let down = nodes.iter().find(|node| !self.processes.is_active(node) || behind.as_ref() == Some(node));
         down.map_or(Ok(()), |down| Err(format!("{down} does not answer")))
     }
 
@@ -268,6 +272,14 @@ impl Cluster for FakeCluster {
 
     async fn applied(&self, node: &NodeId) -> Option<u64> {
         self.system().applied.get(node).copied()
+    }
+
+    fn reports_progress(&self, node: &NodeId) -> bool {
+        self.system().applied.contains_key(node)
+    }
+
+    fn keeps_quorum(&self) -> bool {
+        self.system().keeps_quorum
     }
 
     async fn accepts_write(&self, _node: &NodeId) -> bool {
@@ -543,6 +555,7 @@ pub(crate) fn plan(nemeses: &[Nemesis], seed: u64, seconds: u64, timing: Timing)
         timing,
         rotates: false,
         scripts: Scripts::default(),
+        custom: nemesis::queue::CustomLimits::default(),
     };
     Queue::new(nemeses, &setting, &Demands::default()).forecast(Duration::ZERO).faults
 }

@@ -97,6 +97,10 @@ impl Control for System {
         self.own_faults().map(|(name, _)| name).collect()
     }
 
+    fn loses_data(&self, fault: &str) -> bool {
+        self.own_faults().any(|(name, table)| name == fault && table.loses_data)
+    }
+
     fn fault_commands(
         &self,
         fault: &str,

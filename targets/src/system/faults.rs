@@ -45,9 +45,9 @@ pub(super) struct FaultTable {
     #[serde(default)]
     ends_node: bool,
     /// Whether the commands delete the data of the node. The node then starts with `join`, and its terms may begin
-    /// again.
+    /// again. The fault hits one node at a time, and another one only after `applied` in `[status]` shows that the first has caught up.
     #[serde(default)]
-    loses_data: bool,
+    pub(super) loses_data: bool,
 }
 
 impl Description {

@@ -76,6 +76,11 @@ pub trait Control: Send + Sync {
         Vec::new()
     }
 
+    /// Whether such a fault deletes the data of a node.
+    fn loses_data(&self, _fault: &str) -> bool {
+        false
+    }
+
     /// The commands of such a fault, for a node that clients reach at an address.
     fn fault_commands(
         &self,

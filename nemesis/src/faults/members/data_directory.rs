@@ -4,6 +4,8 @@ use std::fs::{self, Metadata};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use walkdir::WalkDir;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
 #[display("{files} files of {bytes} bytes")]
 pub(crate) struct Contents {
@@ -34,13 +36,11 @@ pub(crate) fn contents(directory: &Path) -> io::Result<Contents> {
 /// All files in a directory and below, including everything else that is no directory.
 pub(crate) fn files(directory: &Path) -> io::Result<Vec<(PathBuf, Metadata)>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(directory)? {
+    for entry in WalkDir::new(directory).min_depth(1) {
         let entry = entry?;
-        let metadata = entry.metadata()?;
-        if metadata.is_dir() {
-            found.extend(files(&entry.path())?);
-        } else {
-            found.push((entry.path(), metadata));
+        if !entry.file_type().is_dir() {
+            let metadata = entry.metadata()?;
+            found.push((entry.into_path(), metadata));
         }
     }
     Ok(found)

@@ -159,7 +159,7 @@ async fn make_dispensable(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Fa
     Ok(())
 }
 
-fn others_are_whole(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Skip> {
+pub(crate) fn others_are_whole(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Skip> {
     let others = others(cluster, node);
     let skip = |what| Err(Skip(format!("{what}, and only a node that all others can do without is wiped")));
     if let Some(down) = others.iter().find(|other| !cluster.processes().is_active(other)) {
@@ -172,6 +172,6 @@ fn others_are_whole(cluster: &dyn Cluster, node: &NodeId) -> Result<(), Skip> {
     others.iter().find_map(held).map_or(Ok(()), |link| skip(format!("{link} is cut")))
 }
 
-fn others(cluster: &dyn Cluster, node: &NodeId) -> Vec<NodeId> {
+pub(crate) fn others(cluster: &dyn Cluster, node: &NodeId) -> Vec<NodeId> {
     peers_of(cluster, node).into_iter().filter(|other| other != node).collect()
 }

@@ -169,6 +169,10 @@ impl Control for PartControl {
         self.described.custom_faults()
     }
 
+    fn loses_data(&self, fault: &str) -> bool {
+        self.described.loses_data(fault)
+    }
+
     fn fault_commands(
         &self,
         fault: &str,
