@@ -20,7 +20,7 @@ use crate::shell::quoted_path;
 
 /// The exit codes of a shard that has done its work, or never will. Kubernetes does not start it again.
 const FINAL_CODES: [u8; 4] = [exit::VIOLATION, exit::USAGE, exit::UNKNOWN, exit::INFRASTRUCTURE];
-/// How often Kubernetes starts a shard again that was ended from outside.
+/// How often Kubernetes starts a shard again that was evicted or killed.
 const RESTARTS: u32 = 3;
 /// What a shard gets beyond its budget: for pulling its image, and for the runs that heal and report when the budget ends.
 const MARGIN: Duration = Duration::from_mins(10);
@@ -110,10 +110,11 @@ impl Job {
                 "completions": self.shards,
                 "parallelism": self.shards,
                 "backoffLimitPerIndex": RESTARTS,
-                "podFailurePolicy": { "rules": [{
-                    "action": "FailIndex",
-                    "onExitCodes": { "operator": "In", "values": FINAL_CODES },
-                }] },
+                // The first rule that matches decides. An evicted shard gets SIGTERM, and exits with one of the final codes.
+                "podFailurePolicy": { "rules": [
+                    { "action": "Count", "onPodConditions": [{ "type": "DisruptionTarget", "status": "True" }] },
+                    { "action": "FailIndex", "onExitCodes": { "operator": "In", "values": FINAL_CODES } },
+                ] },
                 "template": { "spec": {
                     "restartPolicy": "Never",
                     "containers": [{
@@ -204,6 +205,14 @@ mod tests {
         job().check_earlier_shards(folder.path()).unwrap();
         let other = Job { shards: 4, ..job() };
         assert!(other.check_earlier_shards(folder.path()).unwrap_err().to_string().contains("--shards 8"));
+    }
+
+    #[test]
+    fn eviction_decides_before_the_exit_code() {
+        let manifest = job().manifest("", "");
+        let first = &manifest["spec"]["podFailurePolicy"]["rules"][0];
+        assert_eq!(first["onPodConditions"][0]["type"], "DisruptionTarget");
+        assert_eq!(first["action"], "Count");
     }
 
     #[test]
