@@ -17,6 +17,7 @@ use anyhow::{Context, ensure};
 use formats::campaign::{PlannedRun, RunResult};
 use parking_lot::Mutex;
 
+use super::changes;
 use super::plan::CampaignPlan;
 use super::shard::Shard;
 use crate::exit::usage;
@@ -64,7 +65,12 @@ impl Directory {
     pub fn open(path: &Path, plan: CampaignPlan, waits: bool) -> anyhow::Result<Self> {
         claim(path)?;
         let file = path.join(PLAN);
-        ensure!(!file.exists() || CampaignPlan::read(&file)? == plan, has_another(path));
+        let stored = file.exists().then(|| CampaignPlan::read(&file)).transpose()?;
+        if let Some(stored) = stored.filter(|stored| *stored != plan) {
+            let changes = changes::since(&stored, &file, &plan);
+            let advice = "choose another directory with --out";
+            return Err(usage(format!("{} has another campaign: {changes}; {advice}", path.display())));
+        }
         plan.write(&file)?;
         let results = path.join(RESULTS);
         let cannot = || format!("cannot write {}", results.display());

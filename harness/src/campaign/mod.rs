@@ -16,6 +16,7 @@ mod baseline;
 mod blocks;
 mod capacity;
 mod cells;
+mod changes;
 pub(crate) mod collect;
 pub(crate) mod directory;
 mod explore;

@@ -14,6 +14,7 @@ use targets::system::{Missing, is_description};
 use targets::{Container, Executable, Node, NotFound, Target, by_role};
 
 use super::Plan;
+use super::build_digest::{self, Reach};
 use super::upgrade::TwoBuilds;
 use crate::digest;
 use crate::exit::{self, usage};
@@ -106,7 +107,19 @@ impl Binaries {
 
     /// The digest of all files of a described target, if its command says which these are.
     pub(crate) fn described_digest(&self, target: &dyn Target) -> anyhow::Result<Option<String>> {
-        let Some(mut all) = super::build_digest::of_target(target)? else { return Ok(None) };
+        self.digest_within(target, Reach::Loaded)
+    }
+
+    /// The same with the files that its scripts only mention; `None` if there are none.
+    pub(crate) fn wider_digest(&self, target: &dyn Target) -> anyhow::Result<Option<String>> {
+        if build_digest::files(target, Reach::Loaded) == build_digest::files(target, Reach::Mentioned) {
+            return Ok(None);
+        }
+        self.digest_within(target, Reach::Mentioned)
+    }
+
+    fn digest_within(&self, target: &dyn Target, reach: Reach) -> anyhow::Result<Option<String>> {
+        let Some(mut all) = build_digest::of_target(target, reach)? else { return Ok(None) };
         for program in &self.replaced {
             all = digest::of_texts([&*all, &digest::of_file(program)?]);
         }

@@ -1,17 +1,19 @@
-//! The digest of a tested build: of every file that the command of a node names, and of those that scripts among them name.
+//! The digest of a tested build: of every file that the command of a node names, and of those that scripts among them load.
 //!
 //! The program of a command is often an interpreter, and stays the same when the server changes. What a script loads is found by
-//! names in its text: `import store`, `require("./store")`, `exec "$here/build/server"`. A file that happens to have the name of a
-//! word is included too, which does no harm unless it changes. Files are compared by content, so the place of a build does not
-//! matter.
+//! [`names`] in its text: `import store`, `require("./store")`, `exec "$here/build/server"`. A file that is no code counts only if
+//! the nodes can find it, and if it is not named as output is. Files are compared by content, so the place of a build does not matter.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod names;
+
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use targets::{Container, Executable, Target};
 
+use super::code::{is_code, is_result, is_shell_script};
 use super::containers;
 use crate::store::system_files::SystemFiles;
 use crate::{digest, files};
@@ -31,25 +33,54 @@ const SCRIPT_BYTES: u64 = 1 << 20;
 /// With more files the build counts as unknown.
 const FILE_LIMIT: usize = 2000;
 
+/// Which files count as a part of a build.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reach {
+    Loaded,
+    /// Also output, and any file whose name is a word of a script. A stored bug may have the digest of these.
+    Mentioned,
+}
+
 /// The digest of a target that is described by a file; `None` for the others, and if its command does not say which files it runs.
-pub(crate) fn of_target(target: &dyn Target) -> anyhow::Result<Option<String>> {
-    let Some(kept) = system_files(target)? else { return Ok(None) };
-    let described = kept.digest();
+pub(crate) fn of_target(target: &dyn Target, reach: Reach) -> anyhow::Result<Option<String>> {
+    let Some(folder) = target.configuration().folder() else { return Ok(None) };
+    let Some(named) = files_of_commands(target, reach) else { return Ok(None) };
+    let described = SystemFiles::read(folder, kept_files(target, reach))?.digest();
 
     // In the order of their digests, because paths differ between machines.
     let mut contents = BTreeSet::new();
     contents.extend(containers::of_target(target).iter().map(|container| of_container(container, target)));
-
-    let here = target.configuration().folder_of_nodes().unwrap_or(kept.here());
-    let other_roles = target.parts().into_iter().skip(1).map(|(_, part)| part);
-    let is_program = |role: &&dyn Target| !matches!(role.provider().executable(), Executable::Image(_));
-    for role in std::iter::once(target).chain(other_roles).filter(is_program) {
-        let Some(named) = files_of_command(role, here)? else { return Ok(None) };
-        contents.extend(named.digests.into_values());
+    for path in named {
+        contents.insert(if path.is_dir() { String::new() } else { digest::of_file(&path)? });
     }
 
     let all = contents.iter().map(String::as_str).chain([described.as_str()]);
     Ok(Some(digest::of_texts(all)))
+}
+
+/// The files and folders of that digest.
+pub(crate) fn files(target: &dyn Target, reach: Reach) -> BTreeSet<PathBuf> {
+    let Some(folder) = target.configuration().folder() else { return BTreeSet::new() };
+    let kept = kept_files(target, reach).into_iter().filter_map(|name| folder.join(name).canonicalize().ok());
+    kept.chain(files_of_commands(target, reach).unwrap_or_default()).collect()
+}
+
+fn kept_files(target: &dyn Target, reach: Reach) -> Vec<PathBuf> {
+    let configuration = target.configuration();
+    let folder = configuration.folder().unwrap_or(Path::new(""));
+
+    let mut names = configuration.kept_files();
+    let description = names.first().cloned();
+    names.retain(|name| Some(name) == description.as_ref() || !reach.leaves_out(&folder.join(name)));
+    names
+}
+
+impl Reach {
+    /// Whether a file or folder is output, wherever it is named.
+    fn leaves_out(self, path: &Path) -> bool {
+        self == Self::Loaded
+            && (is_result(path) || path.is_file() && names::is_output(path) && !is_code(path))
+    }
 }
 
 /// The image, and how it is run. A digest of a short secret would give the secret away.
@@ -63,67 +94,119 @@ fn of_container(container: &Container, target: &dyn Target) -> String {
     digest::of_texts([&container.image.id].into_iter().chain(public).map(String::as_str))
 }
 
-/// The files that the nodes of one role run; `None` if its command does not say.
-fn files_of_command(target: &dyn Target, root: &Path) -> anyhow::Result<Option<NamedFiles>> {
-    let words = target.configuration().command_words();
-    let program = words.first().map(String::as_str).unwrap_or_default();
-    let name = files::name(Path::new(program)).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-    if TOOLS.contains(&name) || words.is_empty() {
-        return Ok(None);
+/// The files that the nodes of all roles run; `None` if a command does not say.
+fn files_of_commands(target: &dyn Target, reach: Reach) -> Option<BTreeSet<PathBuf>> {
+    let configuration = target.configuration();
+    let folder = configuration.folder()?;
+    let root = configuration.folder_of_nodes().unwrap_or(folder);
+
+    // The nodes may get the folder as an argument, a variable or their working directory.
+    let description =
+        fs::read_to_string(folder.join(configuration.kept_files().first()?)).unwrap_or_default();
+    let is_given = root != folder || description.split("{here}").skip(1).any(|rest| !is_inner_path(rest));
+
+    let mut all = BTreeSet::new();
+    let other_roles = target.parts().into_iter().skip(1).map(|(_, part)| part);
+    let is_program = |role: &&dyn Target| !matches!(role.provider().executable(), Executable::Image(_));
+    for role in std::iter::once(target).chain(other_roles).filter(is_program) {
+        let named =
+            NamedFiles { root, reach, found: BTreeSet::new(), data: BTreeSet::new(), knows_place: is_given };
+        all.extend(named.of_command(role)?);
     }
-    let mut named = NamedFiles { root: root.to_owned(), digests: BTreeMap::new() };
-    let paths: Vec<PathBuf> = words.iter().skip(1).flat_map(|word| named.paths(word)).collect();
-    paths.into_iter().chain(target.configuration().server_path()).try_for_each(|path| named.add(&path))?;
-    if INTERPRETERS.contains(&name) && named.digests.is_empty() || named.digests.len() > FILE_LIMIT {
-        return Ok(None);
-    }
-    target.provider().executable().locate().map_or(Ok(()), |program| named.add(&program))?;
-    Ok(Some(named))
+    Some(all)
+}
+
+/// Whether the text after `{here}` names something in that folder.
+fn is_inner_path(rest: &str) -> bool {
+    rest.strip_prefix('/').is_some_and(|name| name.starts_with(|c: char| c.is_alphanumeric() || c == '_'))
 }
 
 /// The files that a command names.
-struct NamedFiles {
+struct NamedFiles<'a> {
     /// The folder of the description.
-    root: PathBuf,
-    digests: BTreeMap<PathBuf, String>,
+    root: &'a Path,
+    reach: Reach,
+    found: BTreeSet<PathBuf>,
+    /// The files that scripts name, and that are no code.
+    data: BTreeSet<PathBuf>,
+    /// Whether the nodes can find these.
+    knows_place: bool,
 }
 
-impl NamedFiles {
+impl NamedFiles<'_> {
+    /// The files that the nodes of one role run; `None` if its command does not say.
+    fn of_command(mut self, target: &dyn Target) -> Option<BTreeSet<PathBuf>> {
+        let words = target.configuration().command_words();
+        let name =
+            files::name(Path::new(words.first()?)).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+        if TOOLS.contains(&name) {
+            return None;
+        }
+
+        let paths: Vec<PathBuf> = words.iter().skip(1).flat_map(|word| self.paths(word)).collect();
+        for path in paths.into_iter().chain(target.configuration().server_path()) {
+            self.add(&path);
+        }
+        if INTERPRETERS.contains(&name) && self.found.is_empty() || self.found.len() > FILE_LIMIT {
+            return None;
+        }
+
+        if let Ok(program) = target.provider().executable().locate() {
+            self.add(&program);
+        }
+        while self.knows_place
+            && let Some(file) = self.data.pop_first()
+        {
+            self.add(&file);
+        }
+        Some(self.found)
+    }
+
     /// What a word of a command can name: itself, the value of an option, or the parts of a search path such as `classes:lib/*`.
     fn paths(&self, word: &str) -> Vec<PathBuf> {
         let parts = word.split(['=', ':', ',']).map(|part| part.trim_end_matches("/*"));
         let paths = parts.filter(|part| !part.is_empty()).map(|part| self.root.join(part));
         // The folder of the description also has the results of runs, and others may have anything.
-        let is_inner = |path: &Path| path != self.root && path.starts_with(&self.root) && path.is_dir();
+        let is_inner = |path: &Path| path != self.root && path.starts_with(self.root) && path.is_dir();
         paths.filter(|path| path.is_file() || is_inner(path)).collect()
     }
 
-    fn add(&mut self, path: &Path) -> anyhow::Result<()> {
-        let Ok(path) = path.canonicalize() else { return Ok(()) };
-        if self.digests.len() > FILE_LIMIT || self.digests.contains_key(&path) {
-            return Ok(());
+    fn add(&mut self, path: &Path) {
+        let Ok(path) = path.canonicalize() else { return };
+        let is_usable = path.is_dir() || path.is_file();
+        if !is_usable || self.found.len() > FILE_LIMIT || self.reach.leaves_out(&path) {
+            return;
         }
-        if path.is_dir() {
-            // A link may lead back to it.
-            self.digests.insert(path.clone(), String::new());
-            let is_kept = |path: &PathBuf| !path.ends_with("__pycache__");
-            return files::entries(&path).into_iter().filter(is_kept).try_for_each(|path| self.add(&path));
+
+        // A link may lead back to a folder.
+        if !self.found.insert(path.clone()) {
+            return;
         }
-        if !path.is_file() {
-            return Ok(());
+        for inner in files::entries(&path).iter().filter(|inner| !inner.ends_with("__pycache__")) {
+            self.add(inner);
         }
-        self.digests.insert(path.clone(), digest::of_file(&path)?);
-        self.loaded_by(&path).iter().try_for_each(|loaded| self.add(loaded))
+
+        let Some(text) = text_of(&path) else { return };
+        self.knows_place |= names::knows_its_place(&text);
+        for named in self.named_by(&path, &text) {
+            let is_absolute = text.contains(&*named.to_string_lossy());
+            if self.reach == Reach::Mentioned || is_code(&named) || is_absolute {
+                self.add(&named);
+            } else {
+                self.data.insert(named);
+            }
+        }
     }
 
     /// The files that a script names, relative to itself or to the description.
-    fn loaded_by(&self, script: &Path) -> BTreeSet<PathBuf> {
-        let Some(text) = text_of(script) else { return BTreeSet::new() };
+    fn named_by(&self, script: &Path, text: &str) -> BTreeSet<PathBuf> {
         let ending = script.extension().and_then(OsStr::to_str).unwrap_or_default();
-        let folders = [script.parent().unwrap_or(&self.root), &self.root];
-        let is_part_of_name = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
-        let names: BTreeSet<&str> =
-            text.split(|c| !is_part_of_name(c)).filter(|name| !name.is_empty()).collect();
+        let folders = [script.parent().unwrap_or(self.root), self.root];
+        let names = match self.reach {
+            Reach::Loaded => names::loadable(text, is_shell_script(script, text)),
+            Reach::Mentioned => names::words(text).collect(),
+        };
+
         let mut found = BTreeSet::new();
         for name in names {
             // The beginning may be the name of a variable: `$HERE/build/server`.
@@ -167,10 +250,14 @@ mod tests {
 
     /// The digest of a system with this command, and these files beside its description.
     fn digest(command: &str, files: &[(&str, &str)]) -> Option<String> {
+        digest_of(command, files, Reach::Loaded)
+    }
+
+    fn digest_of(command: &str, files: &[(&str, &str)], reach: Reach) -> Option<String> {
         let dir = tempfile::tempdir().unwrap();
         files.iter().for_each(|(name, text)| files::write(&dir.path().join(name), text).unwrap());
         let file = description(dir.path(), &format!("command = {command}\nport = 80"));
-        of_target(&System::read(&file, None).unwrap()).unwrap()
+        of_target(&System::read(&file, None).unwrap(), reach).unwrap()
     }
 
     #[test]
@@ -212,6 +299,55 @@ mod tests {
             changes(r#"["java", "-cp", "build/kv.jar:lib/*", "Main"]"#),
             ["build/kv.jar", "lib/a.jar"]
         );
+    }
+
+    /// Whether a file beside a script is a part of the build.
+    fn counts(command: &str, script: (&str, &str), file: &str) -> bool {
+        digest(command, &[script, (file, "a")]).unwrap() != digest(command, &[script, (file, "b")]).unwrap()
+    }
+
+    #[test]
+    fn file_is_part_of_the_build_only_if_a_script_can_load_it() {
+        const PLACE: &str = "here = Path(__file__).parent\n";
+        for (text, file, expected) in [
+            ("log = open(os.path.join(data, 'log'))", "log", false),
+            ("open(os.path.join(data, 'journal'))", "journal", false),
+            (&format!("{PLACE}open(data / 'log')"), "log", false),
+            (&format!("{PLACE}open(data / 'server.log.1')"), "server.log.1", false),
+            (&format!("{PLACE}values = 1"), "values", false),
+            (&format!("{PLACE}values = 1"), "values.py", false),
+            (&format!("{PLACE}# See notes.txt.\nx = 1  # or notes.txt"), "notes.txt", false),
+            (&format!("{PLACE}open(here / 'settings')"), "settings", true),
+            (&format!("{PLACE}open(here / 'log.conf')"), "log.conf", true),
+            ("import log", "log.py", true),
+            ("importlib.import_module('plugin')", "plugin.py", true),
+        ] {
+            assert_eq!(counts("['python3', 'server.py']", ("server.py", text), file), expected, "{text}");
+        }
+
+        let relative = ("server.py", "open('settings.json')");
+        assert!(!counts("['python3', 'server.py']", relative, "settings.json"));
+        assert!(counts("['python3', 'server.py']\nworkdir = '{here}'", relative, "settings.json"));
+        assert!(!counts("['python3', 'server.py', '{here}/kv.log']", relative, "kv.log"));
+
+        let launcher =
+            ("start.sh", "cd \"$(dirname \"$0\")\"\n. ./settings\nexec kv > trace 2>&1 --config kv.conf");
+        let counted =
+            ["settings", "trace", "kv.conf"].map(|file| counts("['sh', 'start.sh']", launcher, file));
+        assert_eq!(counted, [true, false, true]);
+    }
+
+    #[test]
+    fn digest_with_mentioned_files_differs_only_if_there_are_any() {
+        let both = |file| {
+            let files = [("server.py", "log = 1"), (file, "")];
+            [Reach::Loaded, Reach::Mentioned]
+                .map(|reach| digest_of("['python3', 'server.py']", &files, reach))
+        };
+        let ([loaded, mentioned], [loaded_beside_log, mentioned_with_log]) = (both("other"), both("log"));
+
+        assert_eq!([&mentioned, &loaded_beside_log], [&loaded; 2]);
+        assert_ne!(mentioned_with_log, loaded);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use targets::search::is_executable;
+use walkdir::WalkDir;
 
 use super::Roots;
 use crate::{digest, files};
@@ -29,7 +30,7 @@ pub(super) fn has_ending(path: &Path, endings: &[&str]) -> bool {
     path.extension().is_some_and(|ending| endings.iter().any(|known| ending == *known))
 }
 
-pub(super) fn is_code(file: &Path) -> bool {
+pub(in crate::plan) fn is_code(file: &Path) -> bool {
     let is_library = files::name(file).contains(".so.");
     has_ending(file, &SCRIPT_ENDINGS)
         || has_ending(file, &COMPILED_ENDINGS)
@@ -44,7 +45,7 @@ pub(super) fn script(file: &Path) -> Option<String> {
     (has_ending(file, &SCRIPT_ENDINGS) || text.starts_with("#!")).then_some(text)
 }
 
-pub(super) fn is_shell_script(file: &Path, text: &str) -> bool {
+pub(in crate::plan) fn is_shell_script(file: &Path, text: &str) -> bool {
     let first = text.lines().next().filter(|line| line.starts_with("#!")).unwrap_or_default();
     has_ending(file, &SHELL_ENDINGS) || first.split_whitespace().any(|word| word.ends_with("sh"))
 }
@@ -59,51 +60,57 @@ pub(super) fn library(folder: &Path) -> Option<PathBuf> {
     versions.map(|version| version.join("site-packages")).find(|packages| packages.is_dir())
 }
 
-/// The entries of a folder that belong to a build. Links to folders are left out, because they can form cycles.
-fn entries(folder: &Path, other_build: &Path) -> Vec<PathBuf> {
-    let is_kept = |path: &PathBuf| {
-        let name = files::name(path);
-        if !path.is_dir() {
-            let counts = is_code(path) || has_ending(path, &DATA_ENDINGS);
-            return counts && path.is_file() && !name.starts_with('.');
+/// Whether a folder is that of a run or a campaign.
+pub(in crate::plan) fn is_result(folder: &Path) -> bool {
+    RESULT_FILES.iter().any(|file| folder.join(file).exists())
+}
+
+/// Whether an entry of a folder belongs to a build. Links to folders are left out, because they can form cycles.
+fn belongs(path: &Path, other_build: &Path) -> bool {
+    let name = files::name(path);
+    if !path.is_dir() {
+        let counts = is_code(path) || has_ending(path, &DATA_ENDINGS);
+        return counts && path.is_file() && !name.starts_with('.');
+    }
+
+    // pnpm keeps the packages in a hidden folder.
+    let is_hidden = name.starts_with('.') && name != ".pnpm" && library(path).is_none();
+    !(is_hidden
+        || is_result(path)
+        || path.is_symlink()
+        || PRODUCED_FOLDERS.contains(&name)
+        || path == other_build)
+}
+
+/// The files and folders of a build below a folder, by name. With `is_whole` false, the contents of a [`library`] are left out.
+fn walk(folder: &Path, other_build: &Path, is_whole: bool, depth: usize) -> Vec<PathBuf> {
+    let tree = WalkDir::new(folder).min_depth(1).max_depth(depth).sort_by_file_name();
+    let mut entries = tree.into_iter().filter_entry(|entry| belongs(entry.path(), other_build));
+
+    let mut all = Vec::new();
+    while let Some(entry) = entries.next() {
+        let Ok(entry) = entry else { continue };
+        if !is_whole && entry.file_type().is_dir() && library(entry.path()).is_some() {
+            entries.skip_current_dir();
         }
-
-        // pnpm keeps the packages in a hidden folder.
-        let is_hidden = name.starts_with('.') && name != ".pnpm" && library(path).is_none();
-        let is_result = RESULT_FILES.iter().any(|file| path.join(file).exists());
-        !(is_hidden
-            || is_result
-            || path.is_symlink()
-            || PRODUCED_FOLDERS.contains(&name)
-            || path == other_build)
-    };
-
-    let mut entries = files::entries(folder);
-    entries.retain(is_kept);
-    entries.sort();
-    entries
+        all.push(entry.into_path());
+    }
+    all
 }
 
 /// The files below a folder. With `is_whole` false, a [`library`] stands for its files.
 pub(super) fn below(folder: &Path, other_build: &Path, is_whole: bool) -> Vec<PathBuf> {
-    let of_entry = |path: PathBuf| match path.is_dir().then(|| library(&path).filter(|_| !is_whole)) {
-        None => vec![path],
-        Some(Some(library)) => vec![library],
-        Some(None) => below(&path, other_build, is_whole),
-    };
-    entries(folder, other_build).into_iter().flat_map(of_entry).collect()
+    let of_entry =
+        |path: PathBuf| if path.is_dir() { library(&path).filter(|_| !is_whole) } else { Some(path) };
+    walk(folder, other_build, is_whole, usize::MAX).into_iter().filter_map(of_entry).collect()
 }
 
 /// The files and folders of a checkout that an installation may have copied.
 pub(super) fn sources(roots: &Roots) -> Vec<PathBuf> {
-    let mut all = Vec::new();
-    let mut level = vec![roots.own.clone()];
-    for _ in 0..SOURCE_DEPTH {
-        let folders = level.iter().filter(|path| path.is_dir() && library(path).is_none());
-        level = folders.flat_map(|folder| entries(folder, &roots.other)).collect();
-        all.extend_from_slice(&level);
+    if library(&roots.own).is_some() {
+        return Vec::new();
     }
-    all
+    walk(&roots.own, &roots.other, false, SOURCE_DEPTH)
 }
 
 /// Whether a file equals another, or a folder has a file in common with another.
