@@ -61,6 +61,10 @@ pub struct Origin {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub build_digest: Option<String>,
 
+    /// The same with the files that its scripts mention and do not load, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wider_digest: Option<String>,
+
     /// How its seed became faults; see [`crate::campaign::seed_version`].
     #[serde(skip_serializing_if = "is_zero")]
     pub seed_version: u32,

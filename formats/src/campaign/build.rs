@@ -25,6 +25,9 @@ pub struct Build {
     /// The digest of all files that the command of a node names.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub digest: String,
+    /// That of a run, with the files that its scripts only mention. A stored bug may have this one as its `digest`.
+    #[serde(skip)]
+    pub wider_digest: Option<String>,
     /// The digest of the executable alone, which may be an interpreter.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub executable: String,
@@ -92,7 +95,12 @@ impl Build {
     pub fn of(planned: &PlannedRun, result: &RunResult, commit: &str) -> Self {
         let options = Vec::from_iter(planned.stored_options());
         let build = Self::new(commit, &result.target_version, &result.build_digest, &result.target_digest);
-        Self { options: options.join(" "), seed_version: result.seed_version, ..build }
+        Self {
+            options: options.join(" "),
+            seed_version: result.seed_version,
+            wider_digest: result.wider_digest.clone(),
+            ..build
+        }
     }
 
     /// A build as a run recorded it, without options.
@@ -131,7 +139,8 @@ impl Build {
         let has_other_version = same(|build| &build.version) == Some(false)
             && !may_be_earlier_form(&self.version, &later.version);
 
-        match (same(|build| &build.commit), same(|build| &build.digest)) {
+        let is_wider = later.wider_digest.as_ref() == Some(&self.digest);
+        match (same(|build| &build.commit), same(|build| &build.digest).map(|is_same| is_same || is_wider)) {
             // The digest includes all that the build prints about its version.
             (_, None | Some(false)) if has_other_version => Change::Build,
             (Some(true), Some(false)) => {
@@ -160,6 +169,13 @@ mod tests {
     fn build(commit: &str, version: &str, digest: &str) -> Build {
         let [commit, version, digest] = [commit, version, digest].map(str::to_owned);
         Build { commit, version, digest, executable: "python3".into(), ..Build::default() }
+    }
+
+    #[test]
+    fn stored_digest_with_unloaded_files_is_the_same_build() {
+        let later = Build { wider_digest: Some("with log".into()), ..build("", "", "without log") };
+        assert_eq!(build("", "", "with log").change(&later), Change::Nothing);
+        assert_eq!(build("", "", "other").change(&later), Change::Build);
     }
 
     #[test]

@@ -439,6 +439,9 @@ pub struct RunResult {
     /// The SHA-256 digest of all files that the command of a node names, if they are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build_digest: Option<String>,
+    /// The same with the files that its scripts mention and do not load, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wider_digest: Option<String>,
     /// How its seed became faults; see [`super::seed_version`].
     #[serde(default, skip_serializing_if = "is_zero")]
     pub seed_version: u32,

@@ -55,6 +55,10 @@ pub(super) async fn begin(
     };
     if let (Some(build), Some(version)) = (build.as_deref(), version.as_deref()) {
         record.origin.build_digest = Some(digest::of_texts([build, version]));
+
+        // A file that the system does not load may be unreadable, or gone.
+        let wider = binaries.wider_digest(&*plan.target).ok().flatten();
+        record.origin.wider_digest = wider.map(|wider| digest::of_texts([wider.as_str(), version]));
     }
     record.origin.report = Some(about::place(&final_dir.join("report.html")));
 

@@ -123,6 +123,7 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         target_version: "3.4.23".into(),
         target_digest: "7".repeat(64),
         build_digest: None,
+        wider_digest: None,
         seed_version: 0,
         machine: String::new(),
         repro: format!("shakedown run {}", planned.arguments.join(" ")),
