@@ -131,6 +131,7 @@ struct StoredSummary<'a> {
 
 /// Writes the report to a directory, with the plan and the reports of all runs that did not pass.
 pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
+    directory::claim(out)?;
     let plan = out.join(PLAN);
     let has_other_plan =
         CampaignPlan::read(&plan).is_ok_and(|plan| plan.header.digest != summary.plan.digest);
@@ -156,10 +157,8 @@ pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::
     files::write(&out.join("junit.xml"), &rendered.junit)?;
     files::write(&out.join("summary.md"), &rendered.markdown)?;
     for (id, text) in &rendered.bugs {
-        // The id of a bug that has returned comes from a file.
-        let name = id.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
-        files::create_folder(&out.join(BUGS))?;
-        files::write(&out.join(BUGS).join(name + ".md"), text)?;
+        let file = out.join(BUGS).join(crate::own_files::bug_file(id));
+        crate::own_files::write(&file, text, crate::own_files::Kind::Bug)?;
     }
     files::write(&out.join("index.html"), &rendered.html)
 }
