@@ -229,7 +229,7 @@ fn replace(directory: &Path, by: &Path) -> io::Result<()> {
 fn cut_tail(data: &Path, seed: u64) -> io::Result<String> {
     let mut files = data_directory::files(data)?;
     files.retain(|(_, metadata)| metadata.is_file());
-    let age = |(path, metadata): (PathBuf, fs::Metadata)| (metadata.modified().ok(), path);
+    let age = |(path, metadata): (PathBuf, walkdir::Metadata)| (metadata.modified().ok(), path);
     let mut files: BinaryHeap<_> = files.into_iter().map(age).collect();
     while let Some((_, path)) = &files.pop() {
         let bytes = fs::read(path)?;

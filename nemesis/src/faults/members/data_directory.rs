@@ -1,10 +1,10 @@
 //! Measures and empties data directories.
 
-use std::fs::{self, Metadata};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use walkdir::WalkDir;
+use walkdir::{Metadata, WalkDir};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, derive_more::Display)]
 #[display("{files} files of {bytes} bytes")]
