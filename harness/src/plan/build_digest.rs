@@ -13,8 +13,9 @@ use std::path::{Path, PathBuf};
 
 use targets::{Container, Executable, Target};
 
-use super::code::{is_code, is_result, is_shell_script};
+use super::code::{is_code, is_shell_script};
 use super::containers;
+use crate::store::is_run_name;
 use crate::store::system_files::SystemFiles;
 use crate::{digest, files};
 
@@ -78,8 +79,9 @@ fn kept_files(target: &dyn Target, reach: Reach) -> Vec<PathBuf> {
 impl Reach {
     /// Whether a file or folder is output, wherever it is named.
     fn leaves_out(self, path: &Path) -> bool {
-        self == Self::Loaded
-            && (is_result(path) || path.is_file() && names::is_output(path) && !is_code(path))
+        let is_result = is_run_name(files::name(path))
+            || path.join("results.jsonl").exists() && path.join("plan.jsonl").exists();
+        self == Self::Loaded && (is_result || path.is_file() && names::is_output(path) && !is_code(path))
     }
 }
 

@@ -10,7 +10,7 @@ mod search;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-pub(super) use self::contents::{is_code, is_result, is_shell_script};
+pub(super) use self::contents::{is_code, is_shell_script};
 #[cfg(test)]
 pub(super) use self::loaders::linked;
 pub(super) use self::search::Entry;

@@ -61,7 +61,7 @@ pub(super) fn library(folder: &Path) -> Option<PathBuf> {
 }
 
 /// Whether a folder is that of a run or a campaign.
-pub(in crate::plan) fn is_result(folder: &Path) -> bool {
+fn is_result(folder: &Path) -> bool {
     RESULT_FILES.iter().any(|file| folder.join(file).exists())
 }
 
