@@ -15,6 +15,7 @@ mod install;
 mod interrupt;
 mod logs;
 mod new_machine;
+mod own_files;
 mod pages;
 mod rerun;
 mod secrets;
