@@ -255,9 +255,14 @@ pub fn remove_run(run: &Path) -> anyhow::Result<()> {
         return remove_entry(run);
     }
 
+    // Without a list, a second removal would take the folders that remain for those of a killed run.
+    let list = run.join(LIST);
+    let is_kept = |path: &PathBuf| *path == list || kept.contains(path.as_path());
+
     let kept_folders = kept.iter().filter(|path| path.starts_with(run) && !path.is_symlink());
     let entries = kept_folders.flat_map(|folder| files::entries(folder));
-    entries.filter(|path| !kept.contains(path.as_path())).try_for_each(|path| remove_entry(&path))
+    entries.filter(|path| !is_kept(path)).try_for_each(|path| remove_entry(&path))?;
+    store::write_json(&list, &List { schema: LIST_SCHEMA, paths: BTreeSet::new() })
 }
 
 /// Removes the runs of a store that a campaign has made, and the store if it has nothing else.
@@ -323,6 +328,7 @@ mod tests {
         create(&run, &["report.html", "notes.md", "grep.log", "nodes/n1/notes.md", "mine/run.json"]);
         symlink("../elsewhere", run.join("link")).unwrap();
         remove_run(&run).unwrap();
+        remove_run(&run).unwrap();
 
         assert_eq!(
             remaining(store.path()),
@@ -332,7 +338,8 @@ mod tests {
                 "run/link",
                 "run/mine/run.json",
                 "run/nodes/n1/notes.md",
-                "run/notes.md"
+                "run/notes.md",
+                "run/written.json"
             ]
         );
     }
@@ -342,7 +349,7 @@ mod tests {
         let run = tempfile::tempdir().unwrap();
         create(run.path(), &["run.json", "history.jsonl", "init.log", "nodes/n1/data/log", "notes.md"]);
         remove_run(run.path()).unwrap();
-        assert_eq!(remaining(run.path()), ["notes.md"]);
+        assert_eq!(remaining(run.path()), ["notes.md", LIST]);
     }
 
     #[test]

@@ -162,7 +162,7 @@ fn generated_histories_and_drawings_replace_only_their_like() {
 #[test]
 fn refusal_to_continue_a_campaign_names_what_changed() {
     let dir = Folder::new();
-    let client = "[client.http]\nread = 'GET /{key}'\nwrite = { send = 'PUT /{key}', body = '{value}' }";
+    let client = "[client.http]\nread = { send = 'GET /{key}', absent = 404 }\nwrite = { send = 'PUT /{key}', body = '{value}' }";
     dir.write(
         "kv.toml",
         &format!("name = 'kv'\nnodes = 1\nport = 8001\ncommand = ['sh', 'start.sh']\n{client}"),
