@@ -78,8 +78,13 @@ struct Affected {
 impl Fault for Custom {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let name = request.argument.ok_or_else(|| Skip("it names no fault".into()))?;
-        let has_it =
-            |node: &NodeId| cluster.processes().is_active(node) && cluster.custom_fault(name, node).is_some();
+        let has_it = |node: &NodeId| {
+            // A random choice must not fall on a node that the quorum needs while another one could be hit.
+            let is_needed = request.selector == "one"
+                && cluster.keeps_quorum()
+                && !precautions::leaves_quorum(cluster, std::slice::from_ref(node));
+            cluster.processes().is_active(node) && cluster.custom_fault(name, node).is_some() && !is_needed
+        };
         let fixed = precautions::fixed_selector(request, cluster, name).await?;
         let request = &Request { selector: fixed.as_deref().unwrap_or(request.selector), ..*request };
         let victims = Victims::choose(request, cluster, &has_it).await?;

@@ -112,6 +112,12 @@ async fn only_one_node_ever_loses_its_data_if_progress_is_not_reported() {
     assert_eq!(hit(&mut scene, "leader").await, "n1");
     assert_eq!(hit(&mut scene, "one").await, "n1");
     assert_eq!(hit(&mut scene, "nodes n2").await, "");
+
+    // A quorum cannot count on that node either.
+    scene.system().custom.as_mut().unwrap().loses_data = false;
+    scene.system().keeps_quorum = true;
+    assert_eq!(hit(&mut scene, "nodes n2").await, "");
+    assert_eq!(hit(&mut scene, "one").await, "n1");
 }
 
 #[tokio::test]

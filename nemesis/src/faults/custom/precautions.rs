@@ -72,15 +72,22 @@ pub(super) async fn catch_up(cluster: &dyn Cluster, node: &NodeId) -> String {
     }
 }
 
-/// Makes sure that the roles of these nodes have a quorum without them. Faults of the clients' links do not count, because other
-/// users of a cluster do not notice them.
-pub(super) fn quorum_is_kept(cluster: &dyn Cluster, victims: &[NodeId]) -> Result<(), Skip> {
-    no_loss_beside(cluster, victims)?;
+/// Whether the roles of these nodes have a quorum without them. A node that is not known to have caught up counts as down.
+/// Faults of the clients' links do not count, because other users of a cluster do not notice them.
+pub(super) fn leaves_quorum(cluster: &dyn Cluster, victims: &[NodeId]) -> bool {
+    let processes = cluster.processes();
+    let is_gone =
+        |node: &&NodeId| victims.contains(node) || !processes.is_active(node) || !processes.is_settled(node);
 
-    let is_gone = |node: &&NodeId| victims.contains(node) || !cluster.processes().is_active(node);
     let roles = cluster.roles();
     let mut hit = victims.iter().filter_map(|node| roles.of(node));
-    if hit.any(|role| role.nodes.iter().filter(is_gone).count() > role.spare()) {
+    hit.all(|role| role.nodes.iter().filter(is_gone).count() <= role.spare())
+}
+
+/// Makes sure of that, and that no other node is losing its data.
+pub(super) fn quorum_is_kept(cluster: &dyn Cluster, victims: &[NodeId]) -> Result<(), Skip> {
+    no_loss_beside(cluster, victims)?;
+    if !leaves_quorum(cluster, victims) {
         return Err(Skip(
             "the existing cluster would lose its quorum; --quorum at-most allows that".to_owned(),
         ));
