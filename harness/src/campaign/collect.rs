@@ -189,6 +189,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         target_version: info.target_version,
         target_digest: info.target_digest,
         build_digest: origin.build_digest,
+        wider_digest: origin.wider_digest,
         seed_version: origin.seed_version,
         machine,
         starved_share,
@@ -332,6 +333,7 @@ pub fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, how: &st
         target_version: String::new(),
         target_digest: String::new(),
         build_digest: None,
+        wider_digest: None,
         seed_version: planned.cell.seed_version(),
         machine: String::new(),
         starved_share: None,
@@ -360,10 +362,8 @@ pub(crate) fn lacked_space(store: &Path) -> bool {
 
 /// Removes what an interrupted run has left.
 pub fn clear(store: &Path) {
-    for entry in files::entries(store) {
-        // What cannot be removed does no harm: the next run has a directory of its own.
-        let _kept = machine::disk::tree::remove(&entry).or_else(|_| fs::remove_file(&entry));
-    }
+    // What cannot be removed does no harm: the next run has a directory of its own.
+    let _kept = crate::own_files::remove_store(store);
 }
 
 fn figures(verdict: &Verdict, metrics: &Value, sweep: Option<&Sweep>) -> Figures {

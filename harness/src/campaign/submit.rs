@@ -12,14 +12,15 @@ use anyhow::{Context, bail};
 use internal::shell::quoted_path;
 use serde_json::{Value, json};
 
-use super::directory::{PLAN, SHARD};
+use super::directory::{self, PLAN, SHARD};
 use super::plan::CampaignPlan;
 use crate::exit::{self, usage};
 use crate::files;
+use crate::own_files::{self, Kind};
 
 /// The exit codes of a shard that has done its work, or never will. Kubernetes does not start it again.
 const FINAL_CODES: [u8; 4] = [exit::VIOLATION, exit::USAGE, exit::UNKNOWN, exit::INFRASTRUCTURE];
-/// How often Kubernetes starts a shard again that was ended from outside.
+/// How often Kubernetes starts a shard again that was evicted or killed.
 const RESTARTS: u32 = 3;
 /// What a shard gets beyond its budget: for pulling its image, and for the runs that heal and report when the budget ends.
 const MARGIN: Duration = Duration::from_mins(10);
@@ -43,12 +44,13 @@ impl Job {
     /// Only the results say how the campaign ended: `sbatch --wait` exits with 0 if the task was cancelled before it began, and
     /// with 1 if it was killed.
     pub fn submit_to_slurm(&self, folder: &Path, wait: bool) -> anyhow::Result<()> {
+        directory::claim(folder)?;
         self.plan.write(&folder.join(PLAN))?;
         let folder = folder.canonicalize().with_context(|| format!("cannot open {}", folder.display()))?;
         let own = files::this_executable()?;
         self.check_earlier_shards(&folder)?;
-        files::write(&folder.join("array.sh"), &self.array(&own, &folder))?;
-        files::write(&folder.join("merge.sh"), &merge(&own, &folder))?;
+        own_files::write(&folder.join("array.sh"), &self.array(&own, &folder), Kind::JobScript)?;
+        own_files::write(&folder.join("merge.sh"), &merge(&own, &folder), Kind::JobScript)?;
         let array = sbatch(&[], &folder.join("array.sh"))?;
         let mut options = vec![format!("--dependency=afterany:{array}")];
         options.extend(wait.then(|| "--wait".to_owned()));
@@ -108,10 +110,11 @@ impl Job {
                 "completions": self.shards,
                 "parallelism": self.shards,
                 "backoffLimitPerIndex": RESTARTS,
-                "podFailurePolicy": { "rules": [{
-                    "action": "FailIndex",
-                    "onExitCodes": { "operator": "In", "values": FINAL_CODES },
-                }] },
+                // The first rule that matches decides. An evicted shard gets SIGTERM, and exits with one of the final codes.
+                "podFailurePolicy": { "rules": [
+                    { "action": "Count", "onPodConditions": [{ "type": "DisruptionTarget", "status": "True" }] },
+                    { "action": "FailIndex", "onExitCodes": { "operator": "In", "values": FINAL_CODES } },
+                ] },
                 "template": { "spec": {
                     "restartPolicy": "Never",
                     "containers": [{
@@ -137,7 +140,8 @@ impl Job {
 /// The script that merges what there is. Runs of a shard without a directory count as not run.
 fn merge(own: &Path, folder: &Path) -> String {
     format!(
-        "#!/bin/sh\n#SBATCH --job-name=shakedown-merge\n#SBATCH --output=merge.log\nexec {} campaign merge {}\n",
+        "#!/bin/sh\n#SBATCH --job-name=shakedown-merge\n#SBATCH --open-mode=append\n#SBATCH --output=merge.log\n\
+         exec {} campaign merge {}\n",
         quoted_path(own),
         quoted_path(folder)
     )
@@ -201,6 +205,14 @@ mod tests {
         job().check_earlier_shards(folder.path()).unwrap();
         let other = Job { shards: 4, ..job() };
         assert!(other.check_earlier_shards(folder.path()).unwrap_err().to_string().contains("--shards 8"));
+    }
+
+    #[test]
+    fn eviction_decides_before_the_exit_code() {
+        let manifest = job().manifest("", "");
+        let first = &manifest["spec"]["podFailurePolicy"]["rules"][0];
+        assert_eq!(first["onPodConditions"][0]["type"], "DisruptionTarget");
+        assert_eq!(first["action"], "Count");
     }
 
     #[test]
