@@ -98,6 +98,9 @@ pub enum Kind {
     GeneratedHistory,
     #[strum(to_string = "a job script")]
     JobScript,
+    /// The page of `selftest --score`.
+    #[strum(to_string = "a page")]
+    ScorePage,
 }
 
 impl Kind {
@@ -146,6 +149,7 @@ impl Kind {
                 serde_json::from_str::<Header>(first_line).is_ok_and(|header| header.clock == SIMULATED_CLOCK)
             }
             Self::JobScript => text.starts_with("#!/bin/sh\n#SBATCH --job-name=shakedown"),
+            Self::ScorePage => first_line == "# Detection rate",
         }
     }
 }

@@ -15,6 +15,7 @@ use anyhow::Context;
 use checker::{Expect, RunOutcome, raft_trace};
 use harness::exit::{self, usage};
 use harness::files;
+use harness::own_files::{self, Kind};
 use harness::perform::environment;
 use harness::store::read_json;
 use serde::{Deserialize, Serialize};
@@ -212,13 +213,17 @@ impl Score {
 /// Makes the runs that are missing in the file, and writes the page.
 pub(super) fn measure(args: &Args, file: &Path, variants: &[Variant]) -> anyhow::Result<u8> {
     let servers = select(args, variants)?;
+    if let Some(page) = &args.page {
+        own_files::check(page, Kind::ScorePage)?;
+    }
+
     let runs = if file.exists() { read_json::<Score>(file)?.runs } else { Vec::new() };
     let mut score = Score { schema: 1, environment: environment(), runs };
 
     // The results so far took long, so the page is written even after an error.
     let code = runner::run(args, &mut score, file, &|score| score.due(args, &servers, variants));
     if let Some(page) = &args.page {
-        files::write(page, &score.page(variants))?;
+        own_files::write(page, &score.page(variants), Kind::ScorePage)?;
     }
 
     let mut safe = servers.iter().filter(|server| server.is_safe(variants));
