@@ -18,7 +18,7 @@ use harness::exit::{self, usage};
 use internal::text::count;
 use serde::Serialize;
 
-use self::measures::{MEASURES, Measure, MeasuredFrom, is_of_older_version, mean};
+use self::measures::{MEASURES, Measure, mean};
 
 /// Smaller changes are rounding errors.
 const UNCHANGED: f64 = 5e-4;
@@ -100,21 +100,15 @@ fn print(comparison: &Comparison) {
         println!("{:>12} {}", "differs:", reports::printable(difference));
     }
     if comparison.differences.is_empty() {
+        comparison.notes.iter().for_each(|note| println!("{note}"));
         return;
     }
 
     println!("\n{:<16} {:>10} {:>10} {:>8} {:>8}", "measurement", "before", "after", "change", "noise");
     comparison.differences.iter().for_each(print_difference);
 
-    match comparison.differences.iter().find_map(|difference| difference.measured_from) {
-        Some(MeasuredFrom::Invocation) => {
-            println!("\nLatency is response time outside of faults, from the invocation to the completion.");
-        }
-        Some(MeasuredFrom::ScheduledStart) => println!(
-            "\nLatency counts from the scheduled start, because some runs have no response time in their results.\n\
-             It includes the time that clients were behind their schedule."
-        ),
-        None => {}
+    if comparison.differences.iter().any(|difference| difference.is_latency) {
+        println!("\nLatency is response time outside of faults, from the invocation to the completion.");
     }
     comparison.notes.iter().for_each(|note| println!("{note}"));
     println!("{DRIFT}");
@@ -158,8 +152,6 @@ impl FromStr for Limit {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 struct Difference {
     measurement: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    measured_from: Option<MeasuredFrom>,
     /// Geometric means over the cells that both campaigns measured.
     before: f64,
     after: f64,
@@ -172,6 +164,8 @@ struct Difference {
     /// Whether a latency counts operations that were not served as timeouts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     counts_unserved: bool,
+    #[serde(skip)]
+    is_latency: bool,
     #[serde(skip)]
     worse: f64,
     #[serde(skip)]
@@ -216,7 +210,7 @@ struct Comparison {
     differences: Vec<Difference>,
     /// What the measurements include or lack.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    notes: Vec<&'static str>,
+    notes: Vec<String>,
     exit_code: u8,
     /// Whether a run of the later side passed or failed.
     #[serde(skip)]
@@ -245,16 +239,11 @@ impl Comparison {
             is_decided: !tested.is_empty(),
         };
         if comparison.differences.iter().any(|difference| difference.counts_unserved) {
-            comparison
-                .notes
-                .push("Where more operations failed or timed out than before, each counts as a timeout.");
-        }
-        if before.iter().chain(after).any(is_of_older_version) {
             comparison.notes.push(
-                "Some runs are from an older version. So latency lacks the operations that failed or timed out, and \
-                 `without-service` and `recovery` count only writes.",
+                "Where more operations failed or timed out than before, each counts as a timeout.".to_owned(),
             );
         }
+        comparison.notes.extend(one_sided(before, after, &comparison.differences));
         if !comparison.unlike.is_empty() {
             let called =
                 comparison.differences.iter_mut().filter(|one| ["worse", "better"].contains(&&*one.remark));
@@ -284,6 +273,15 @@ impl Comparison {
         difference.remark += &format!("; past the limit of {:.0} %", limit.most * 100.0);
         if is_clear { exit::VIOLATION } else { exit::UNKNOWN }
     }
+}
+
+/// A note on the measurements that are missing from the table, although one side has them.
+fn one_sided(before: &[Row], after: &[Row], differences: &[Difference]) -> Option<String> {
+    let is_listed = |measure: &Measure| differences.iter().any(|one| one.measurement == measure.name);
+    let missing = MEASURES.iter().filter(|one| one.is_in(before) != one.is_in(after) && !is_listed(one));
+
+    let names = Vec::from_iter(missing.map(|measure| measure.name)).join(", ");
+    (!names.is_empty()).then(|| format!("Not compared, because only one side has the figure: {names}."))
 }
 
 fn decided_cells(runs: &[Row]) -> BTreeSet<&str> {
@@ -363,7 +361,6 @@ fn difference(measure: &Measure, before: &[Row], after: &[Row]) -> Option<Differ
     };
     Some(Difference {
         measurement: measure.name,
-        measured_from: values.measured_from,
         before: old.exp(),
         after: (old + change).exp(),
         change: change_share,
@@ -371,6 +368,7 @@ fn difference(measure: &Measure, before: &[Row], after: &[Row]) -> Option<Differ
         cells,
         remark: remark.to_owned(),
         counts_unserved: values.counts_unserved,
+        is_latency: measure.is_latency(),
         worse,
         unit: measure.unit,
         blind_spot: values.blind_spot,
@@ -467,27 +465,6 @@ pub(super) mod tests {
         expect!["1 [] worse; past the limit of 10 %"].assert_eq(&compared("--rate=100", ""));
     }
 
-    #[test]
-    fn latency_is_response_time_only_if_both_sides_have_it() {
-        let measured = |p50_ms, response_p50_ms| {
-            let mut row = row("set", 1.0, None);
-            row.result.as_mut().unwrap().figures =
-                Figures { p50_ms: Some(p50_ms), response_p50_ms, ..Figures::default() };
-            side(vec![row; 2])
-        };
-        let compared = |before, after| {
-            let found =
-                Comparison::of(&measured(100.0, before), &measured(900.0, after), &limits("latency=10%"));
-            let latency = &found.differences[0];
-            (latency.measured_from.unwrap(), latency.after.round(), found.exit_code)
-        };
-
-        assert_eq!(compared(Some(5.0), Some(5.0)), (MeasuredFrom::Invocation, 5.0, 0));
-        assert_eq!(compared(Some(5.0), Some(7.0)), (MeasuredFrom::Invocation, 7.0, 1));
-        assert_eq!(compared(None, Some(5.0)), (MeasuredFrom::ScheduledStart, 900.0, 1));
-        assert_eq!(compared(Some(5.0), None), (MeasuredFrom::ScheduledStart, 900.0, 1));
-    }
-
     fn measured(figures: Figures) -> Side {
         let mut row = row("set", 1.0, None);
         row.result.as_mut().unwrap().figures = figures;
@@ -523,15 +500,17 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn service_has_reads_too_unless_a_run_is_older() {
-        let run = |unserved_ms| measured(Figures { gap_ms: Some(50.0), unserved_ms, ..Figures::default() });
-        let compared = |before| {
-            let found = Comparison::of(&run(before), &run(Some(2000.0)), &limits("without-service=10%"));
-            (found.exit_code, found.notes.len())
+    fn figure_that_one_side_lacks_decides_no_limit() {
+        let with = |unserved_ms| measured(Figures { unserved_ms, ..Figures::default() });
+        let compared = |before, after| {
+            let found = Comparison::of(&with(before), &with(after), &limits("without-service=10%"));
+            format!("{} {:?}", found.exit_code, found.notes)
         };
 
-        assert_eq!(compared(Some(50.0)), (1, 0));
-        assert_eq!(compared(None), (0, 1));
+        expect!["1 []"].assert_eq(&compared(Some(50.0), Some(2000.0)));
+        expect![[r#"3 ["Not compared, because only one side has the figure: without-service."]"#]]
+            .assert_eq(&compared(None, Some(2000.0)));
+        assert_eq!(compared(Some(50.0), None), compared(None, Some(2000.0)));
     }
 
     #[test]

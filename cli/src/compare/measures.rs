@@ -1,12 +1,11 @@
 //! What is compared, and by which figures of the runs.
 //!
 //! A figure must not hide a regression. So a latency includes the operations that were not served where their share has
-//! changed, and a figure that only some runs have is replaced by an older one, with a note.
+//! changed. A figure that one side lacks is not compared, and no other takes its place.
 
 use std::collections::BTreeMap;
 
 use formats::campaign::{Figures, Row};
-use serde::Serialize;
 
 /// Smaller values count as this one, because zero has no logarithm.
 const LEAST: f64 = 1e-3;
@@ -25,8 +24,6 @@ pub(super) struct Measure {
     pub(super) unit: &'static str,
     pub(super) higher_is_better: bool,
     get: Figure,
-    /// Takes the place of `get` unless a run has only this one.
-    older: Option<Figure>,
     latency: Option<Latency>,
 }
 
@@ -39,8 +36,8 @@ struct Latency {
 }
 
 impl Measure {
-    const fn of_time(name: &'static str, get: Figure, older: Figure) -> Self {
-        Self { name, unit: " ms", higher_is_better: false, get, older: Some(older), latency: None }
+    const fn of_time(name: &'static str, get: Figure) -> Self {
+        Self { name, unit: " ms", higher_is_better: false, get, latency: None }
     }
 }
 
@@ -50,43 +47,32 @@ pub(super) const MEASURES: [Measure; 6] = [
         unit: "/s",
         higher_is_better: true,
         get: |run| run.ok_per_s,
-        older: None,
         latency: None,
     },
     Measure {
         latency: Some(Latency { tail: 0.5, of_all: |run| run.all_p50_ms }),
-        ..Measure::of_time("latency", |run| run.response_p50_ms, |run| run.p50_ms)
+        ..Measure::of_time("latency", |run| run.response_p50_ms)
     },
     Measure {
         latency: Some(Latency { tail: 0.01, of_all: |run| run.all_p99_ms }),
-        ..Measure::of_time("latency-p99", |run| run.response_p99_ms, |run| run.p99_ms)
+        ..Measure::of_time("latency-p99", |run| run.response_p99_ms)
     },
-    Measure::of_time("without-service", |run| run.unserved_ms, |run| run.gap_ms),
-    Measure::of_time("recovery", |run| run.served_after_heal_ms, |run| run.recovery_ms),
+    Measure::of_time("without-service", |run| run.unserved_ms),
+    Measure::of_time("recovery", |run| run.served_after_heal_ms),
     Measure {
         name: "unserved",
         unit: " %",
         higher_is_better: false,
         get: |run| Some((run.unserved_share? * 100.0).max(LEAST_PERCENT)),
-        older: None,
         latency: None,
     },
 ];
-
-/// Where a latency begins.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum MeasuredFrom {
-    Invocation,
-    ScheduledStart,
-}
 
 /// The values of a measure in the cells that both sides have.
 #[derive(Default)]
 pub(super) struct Values {
     /// The logarithms before and after, for each cell.
     pub(super) cells: Vec<[Vec<f64>; 2]>,
-    pub(super) measured_from: Option<MeasuredFrom>,
     /// Whether a latency has operations that were not served.
     pub(super) counts_unserved: bool,
     /// Whether a lower latency may be due to such operations.
@@ -96,24 +82,25 @@ pub(super) struct Values {
 }
 
 impl Measure {
+    pub(super) fn is_latency(&self) -> bool {
+        self.latency.is_some()
+    }
+
+    /// Whether any of the runs has measured it.
+    pub(super) fn is_in(&self, runs: &[Row]) -> bool {
+        runs.iter().flat_map(|row| &row.result).any(|result| (self.get)(&result.figures).is_some())
+    }
+
     pub(super) fn values(&self, before: &[Row], after: &[Row]) -> Values {
         let before = by_cell(before);
         let after = by_cell(after);
 
-        let runs = || before.values().chain(after.values()).flatten();
-        let is_needed = |older: &Figure| runs().any(|run| older(run).is_some() && (self.get)(run).is_none());
-        let older = self.older.filter(is_needed);
-        let figure = older.unwrap_or(self.get);
-
-        let measured_from =
-            if older.is_some() { MeasuredFrom::ScheduledStart } else { MeasuredFrom::Invocation };
-        let mut values =
-            Values { measured_from: self.latency.as_ref().map(|_| measured_from), ..Values::default() };
+        let mut values = Values::default();
         for (cell, before) in &before {
             let Some(after) = after.get(cell) else { continue };
             let sides = [&before[..], &after[..]];
 
-            let mut pair = sides.map(|runs| logarithms(figure, runs));
+            let mut pair = sides.map(|runs| logarithms(self.get, runs));
             if let Some(latency) = &self.latency {
                 latency.count_unserved(sides, &mut pair, &mut values);
             }
@@ -132,7 +119,7 @@ impl Latency {
     fn count_unserved(&self, sides: [&[Figures]; 2], pair: &mut [Vec<f64>; 2], values: &mut Values) {
         let shares = sides.map(|runs| Vec::from_iter(runs.iter().filter_map(|run| run.unserved_share)));
         if shares.iter().any(Vec::is_empty) {
-            // An older run may have served all of its operations.
+            // A run without that share may have served all of its operations.
             if shares[1].iter().any(|share| *share > RISE) {
                 values.has_more_unserved = true;
                 values.blind_spot = Some("the earlier runs did not count unserved operations");
@@ -162,12 +149,6 @@ impl Latency {
             values.counts_unserved = true;
         }
     }
-}
-
-/// Whether a run was measured by a version that counted only acknowledged operations, and only writes as service.
-pub(super) fn is_of_older_version(row: &Row) -> bool {
-    let figures = row.result.as_ref().map(|result| result.figures.clone()).unwrap_or_default();
-    figures.unserved_ms.is_none() && figures.gap_ms.or(figures.p50_ms).is_some()
 }
 
 fn by_cell(runs: &[Row]) -> BTreeMap<&str, Vec<Figures>> {

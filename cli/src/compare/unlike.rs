@@ -18,7 +18,7 @@ pub(super) fn between(before: &[Row], after: &[Row]) -> Vec<String> {
     let options =
         (old != new).then(|| format!("options: {} before, {} after", only(&old, &new), only(&new, &old)));
 
-    // Earlier versions have not stored the machine.
+    // A machine that is not known differs from none.
     let [old, new] = shared.each_ref().map(|rows| machines(rows));
     let differs = old != new && !old.is_empty() && !new.is_empty();
     let machines = differs.then(|| format!("machine: {} before, {} after", listed(old), listed(new)));
