@@ -1,6 +1,7 @@
 //! The files of a campaign: `plan.jsonl`, `results.jsonl` and `summary.json`. The code calls a combination a *cell*.
 //!
 //! Start reading at `plan`, then `summary`. `night` decides the outcome, and `past` follows bugs from night to night.
+//! Only `stored` reads the files.
 
 mod age;
 mod baseline;
@@ -14,6 +15,7 @@ mod goals;
 mod list;
 mod night;
 mod old_build;
+mod outline;
 mod parts;
 mod past;
 mod plan;
@@ -23,7 +25,7 @@ mod retests;
 mod seeds;
 mod sought;
 mod speed;
-mod stored;
+pub mod stored;
 mod summary;
 mod symptom;
 

@@ -67,7 +67,7 @@ fn interrupt_ends_the_wait_for_a_cluster_that_does_not_answer() {
 fn undecided_run_of_an_interrupted_campaign_has_no_result() {
     let dir = Folder::new();
     dir.save("server", &["#!/bin/sh", &format!("touch {:?}", dir.join("started")), "exec sleep 3600"]);
-    dir.save("campaign.toml", &["[[cells]]", "nemesis = 'none'", "options.binary = './server'"]);
+    dir.save("campaign.toml", &["[[cells]]", "faults = 'none'", "options.binary = './server'"]);
     let campaign =
         Running(dir.command("campaign --config campaign.toml --seed 1 --out night").spawn().unwrap());
     wait_for("the node", || dir.join("started").exists().then_some(()));

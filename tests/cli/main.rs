@@ -16,6 +16,7 @@ mod interrupt;
 mod logs;
 mod new_machine;
 mod pages;
+mod released_nights;
 mod rerun;
 mod secrets;
 mod transcripts;

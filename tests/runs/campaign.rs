@@ -19,14 +19,14 @@ known = [{ issue = "none", cell = "broken/counter", kind = "nonlinearizable", un
 [[cells]]
 target = "liar"
 workload = "counter"
-nemesis = "none"
+faults = "none"
 options = { rate = 50, extend = "60s" }
 
 [[cells]]
 target = "liar"
 label = "broken"
 workload = "counter"
-nemesis = "none"
+faults = "none"
 # A lost update needs operations that overlap, and a known failure ends no load.
 time-limit = "3s"
 options = { node-arg = ["--lie=lost-update", "--one-in=5"], rate = 0, extend = "60s" }
@@ -166,7 +166,7 @@ time-limit = "1s"
 [[cells]]
 target = "sync.toml"
 workload = "register"
-nemesis = "none"
+faults = "none"
 options = { nodes = 1, rate = 50, concurrency = 2, extend = "60s" }
 "#;
 const SERVER: &str = include_str!("../../examples/python-kv/mykv.py");
@@ -195,7 +195,7 @@ fn socket_fits_into_the_data_directory_and_lines_about_runs_are_escaped() {
     let script = r#"python3 -c 'import socket, sys; socket.socket(socket.AF_UNIX).bind(sys.argv[1])' "$1/admin.sock" &&
         echo "bound in $1"; exit 1"#;
     let dir = server_after(script, "");
-    let cell = r#"cells = [{ target = "kv.toml", nemesis = "none", label = "a\u001b[2J\n::error::b" }]"#;
+    let cell = r#"cells = [{ target = "kv.toml", faults = "none", label = "a\u001b[2J\n::error::b" }]"#;
     dir.write("campaign.toml", cell);
 
     let text =

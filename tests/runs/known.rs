@@ -74,7 +74,7 @@ fn new_kinds_come_first_everywhere_and_copied_entries_tolerate_them() {
 
     // Earlier versions stored the sentence of the known kind alone.
     let mut stored: Value = serde_json::from_str(&dir.read("first/results.jsonl")).unwrap();
-    stored.as_object_mut().unwrap().remove("anomalies");
+    stored.as_object_mut().unwrap().retain(|key, _| key != "anomalies" && key != "schema");
     stored["kind"] = "old-bug".into();
     stored["reason"] = "Old case.".into();
     dir.write("first/results.jsonl", &format!("{stored}\n"));

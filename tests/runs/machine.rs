@@ -50,7 +50,8 @@ fn campaign_stops_at_a_full_disk_and_continues_with_space() {
     // The working directory is small/night/runs/CELL/RUN/nodes/n1.
     let script = "small=../../../../../..; mkdir $small/once && fallocate -l 30M $small/other";
     let dir = server_after(script, "");
-    let cell = "{ target = 'kv.toml', nemesis = 'none', time-limit = '1s', options = { extend = '60s', rate = 20 } }";
+    let cell =
+        "{ target = 'kv.toml', faults = 'none', time-limit = '1s', options = { extend = '60s', rate = 20 } }";
     dir.write("campaign.toml", &format!("cells = [{cell}]"));
 
     let campaign =

@@ -18,7 +18,7 @@ use crate::common::{Folder, assert_has};
 const CAMPAIGN: &str = r#"
 known = [
     { issue = "1", cell = "known", kind = "nonlinearizable", until = 2099-01-01 },
-    { issue = "2", cell = "known", kind = "command-failed", name = "known #", until = 2099-01-01 },
+    { issue = "2", cell = "known", kind = "command-failed:known", until = 2099-01-01 },
     { issue = "3", cell = "known", kind = "unlisted-failures", until = 2099-01-01 },
 ]
 
@@ -59,8 +59,7 @@ options = { node-arg = ["--lie=lost-update", "--one-in=5"], rate = 500, fail-fas
 const NIGHT: &str = "campaign run plan.jsonl --out night --jobs 2";
 
 fn incident(kind: &str, name: &str, standing: Standing) -> Incident {
-    let short_name = kind.starts_with("command-failed").then(|| checker::symptom::shortened(name));
-    let symptom = Symptom { name: name.into(), short_name, ..Symptom::of_kind(kind) };
+    let symptom = Symptom { name: name.into(), ..Symptom::of_kind(kind) };
     Incident::new(symptom, standing, "The added failure.".into()).on(Some(&NodeId::numbered(3)))
 }
 
@@ -71,7 +70,7 @@ fn add(stored: &mut StoredVerdict, failure: &Incident, others: usize) {
     for number in 0..others {
         incidents.add(incident("crash", &number.to_string(), Standing::Excused(Excuse::Restart)));
         if stored.verdict.outcome == RunOutcome::Violation {
-            let mut known = incident("command-failed:run", &format!("known {number}"), Standing::Violation);
+            let mut known = incident("command-failed:known", &format!("known {number}"), Standing::Violation);
             known.explanation = "A known failure.".into();
             incidents.add(known);
         }

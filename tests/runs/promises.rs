@@ -209,7 +209,7 @@ fn known_failure_follows_a_changed_default_workload() {
         format!("[[known]]\nissue = '1'\ncell = 'store/register'\nkind = '{kind}'\nuntil = 2030-01-01\n")
     };
     let cells =
-        "time-limit = '1s'\n[[cells]]\ntarget = 'store.toml'\nnemesis = 'none'\noptions.extend = '5s'\n";
+        "time-limit = '1s'\n[[cells]]\ntarget = 'store.toml'\nfaults = 'none'\noptions.extend = '5s'\n";
     dir.write("campaign.toml", &(cells.to_owned() + &String::from_iter(kinds.iter().map(known))));
 
     // No transaction of this client sees another, so isolation stays untested beside the known failures.

@@ -187,7 +187,7 @@ fn runs_on_the_same_cluster_take_turns() {
     signal(&trial.0, Signal::INT);
     assert_eq!(trial.0.wait().unwrap().code(), Some(130));
 
-    let cell = "target = 'staging.toml'\nnemesis = 'none'\noptions = { extend = '60s', rate = 20 }";
+    let cell = "target = 'staging.toml'\nfaults = 'none'\noptions = { extend = '60s', rate = 20 }";
     dir.write("campaign.toml", &format!("seeds = 2\ntime-limit = '1s'\n[[cells]]\n{cell}"));
     let mut campaign = start(
         "campaign --config campaign.toml --date 2027-01-01 --jobs 2 --out night",

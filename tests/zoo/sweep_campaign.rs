@@ -9,7 +9,7 @@ const SWEEP: &str = "
 [[cells]]
 target = 'store.toml'
 workload = 'register'
-nemesis = 'power'
+faults = 'power'
 crashes = true
 budget = '2m'
 time-limit = '1s'
@@ -28,7 +28,7 @@ fn sweep_without_fuse_is_planned_but_left_out_only_on_request() {
     }
     let machine = Machine::new(Rights::Container, "", "");
     machine.dir.write("alone.toml", SWEEP);
-    machine.dir.write("both.toml", &format!("{SWEEP}[[cells]]\nnemesis = 'kill'"));
+    machine.dir.write("both.toml", &format!("{SWEEP}[[cells]]\nfaults = 'kill'"));
 
     assert_has(&machine.run(5, "campaign --config both.toml"), &["FUSE", "--accept-missing power"]);
     assert_has(&machine.run(0, "campaign plan --config both.toml"), &["cannot run here", "2 runs"]);

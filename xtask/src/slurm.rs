@@ -80,7 +80,7 @@ const CONFIGURATION: &str = r#"
 time-limit = "3s"
 [[cells]]
 workload = "register"
-nemesis = "none"
+faults = "none"
 nodes = 3
 options = { rate = 50 }
 "#;

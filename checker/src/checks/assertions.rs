@@ -25,7 +25,7 @@ pub const NAME: &str = "assertions";
 pub const FAILED: &str = "assertion-failed";
 
 /// How much of an assertion's id is part of the kind.
-const KIND_CHARS: usize = 60;
+pub const KIND_CHARS: usize = 60;
 /// How much of the details is part of the explanation.
 const DETAILS_CHARS: usize = 300;
 /// How many assertions or faults a sentence names.
@@ -134,30 +134,7 @@ pub fn anomaly_kind(id: &str) -> String {
 /// assertions, or all commands.
 pub fn covers(named: &str, found: &str) -> bool {
     let is_family = named == FAILED || named == crate::commands::FAILED;
-    is_same_kind(named, found) || is_family && found.split_once(':').is_some_and(|(first, _)| first == named)
-}
-
-/// Whether a kind that was written down is this one. Released versions kept the keys and ids of an assertion in its kind.
-pub(crate) fn is_same_kind(written: &str, found: &str) -> bool {
-    if written == found || written.contains('#') || !found.starts_with(FAILED) || !found.contains('#') {
-        return written == found;
-    }
-
-    let mut parts = without_hash(found).split('#');
-    let first = parts.next().unwrap_or_default();
-    let last = parts.next_back().unwrap_or_default();
-    let fits = |written: &str| {
-        let between = written.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
-        between
-            .and_then(|between| parts.clone().try_fold(between, |rest, part| Some(rest.split_once(part)?.1)))
-            .is_some()
-    };
-    fits(written) || fits(without_hash(written))
-}
-
-fn without_hash(kind: &str) -> &str {
-    let is_hash = |(_, end): &(&str, &str)| end.len() == 8 && end.chars().all(|c| c.is_ascii_hexdigit());
-    kind.rsplit_once('-').filter(is_hash).map_or(kind, |(rest, _)| rest)
+    named == found || is_family && found.split_once(':').is_some_and(|(first, _)| first == named)
 }
 
 /// Users write kinds into their files, so the hash must never change.

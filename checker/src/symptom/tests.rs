@@ -1,4 +1,4 @@
-//! The names of lines of real loggers, of tests, and of stored anomalies.
+//! The names of lines of real loggers, and of tests.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -153,42 +153,10 @@ fn name_of_a_test_loses_only_generated_parts() {
 }
 
 #[test]
-fn symptom_is_recognized_in_the_form_that_released_versions_stored() {
-    let stored = |name: &str| Symptom { name: name.into(), ..Symptom::of_kind("forbidden-log") };
-    let today = Symptom::of_line("10:02 compaction failed, error: timeout after 3s");
-    assert_eq!(today.name, "compaction failed, error: timeout after #");
-
-    assert!(today.was_stored_as(&stored("error: timeout after #s")));
-    assert!(today.was_stored_as(&today));
-    assert!(!today.was_stored_as(&stored("error: refused")));
-    assert!(!today.was_stored_as(&Symptom::of_line("10:02 replication failed, error: timeout after 3s")));
-
-    let test = |name: &str| Symptom {
-        name: name.into(),
-        short_name: Some("test[#]".into()),
-        ..Symptom::of_kind("command-failed:run")
-    };
-    assert!(test("test[#]").was_stored_as(&test("test[1b6d3586]")));
-    assert!(!test("test[1]").was_stored_as(&test("test[2]")));
-}
-
-fn of(kind: &str, explanation: String) -> String {
-    name(&Anomaly { kind: kind.into(), explanation, ..Anomaly::default() })
-}
-
-fn of_crash(line: &str) -> String {
-    of(
-        "crash",
-        format!("Node n1 crashed. {LOG_SAYS}{line} (nodes/n1/stderr.log:7). It had just been stopped."),
-    )
-}
-
-#[test]
-fn stored_name_is_the_panic_or_the_test() {
-    assert_eq!(of_crash("Sat 10:02 panic: index out of range [12]"), "panic: index out of range [#]");
-    assert_eq!(of_crash("KeyError: '/tmp/xq/wal'"), "KeyError: wal'");
-    assert_eq!(of_crash("became follower"), "");
-    assert_eq!(of("command-failed:run", format!("{FIRST_FAILURE}TestGet/empty: got x`.")), "TestGet/empty");
+fn crash_is_named_only_after_a_panic() {
+    let name = |line| Symptom::of_panic("crash", line).name;
+    assert_eq!(name("10:02:03 panic: index 12 is out of range"), "panic: index # is out of range");
+    assert_eq!(name("became follower"), "");
 }
 
 proptest! {
@@ -197,7 +165,6 @@ proptest! {
     #[test]
     fn numbers_and_addresses_make_no_difference(text in "\\PC{0,40}", one: u32, other: u32) {
         let line = |number: u32| format!("{number} panic: at {number:#x} on n{number} {text}");
-        prop_assert_eq!(of_crash(&line(one)), of_crash(&line(other)));
         prop_assert_eq!(name_of_line(&line(one)), name_of_line(&line(other)));
     }
 

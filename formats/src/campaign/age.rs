@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::outline::may_be;
 use super::plan::PlanHeader;
 use super::rate::Rate;
 use super::requirements::Fulfilment;
@@ -163,11 +164,8 @@ impl<'a> Sample<'a> {
         }
     }
 
-    /// A campaign that a released version has begun has runs with the names of both versions.
     fn has(&self, symptom: &Symptom) -> bool {
-        let was_named = |today: &Symptom, stored| today.was_stored_as(stored) || today.has_message_of(stored);
-        let mut alike = self.failures.iter().filter(|own| own.kind == symptom.kind);
-        alike.any(|own| was_named(own, symptom) || was_named(symptom, own))
+        self.failures.iter().any(|own| may_be(own, symptom) || may_be(symptom, own))
     }
 }
 

@@ -9,6 +9,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use super::build::{Build, Change, OTHER_OPTIONS};
+use super::outline::may_be;
 use super::past::{REMEMBERED_DAYS, is_within};
 use super::plan::{Earlier, PlanHeader, PlannedRun, RunResult, is_zero};
 use super::rate::Rate;
@@ -23,7 +24,6 @@ const RISK: f64 = 0.05;
 const OTHER_FAULTS: &str =
     "; its seed gives other faults in this version of shakedown, so only runs with different seeds count";
 
-/// Earlier versions stored the fields up to `build`, once for each cell and kind.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Bug {
     /// The cell of its smallest run.
@@ -60,7 +60,7 @@ pub struct Bug {
     pub fixed_before: Option<Date>,
     /// The build that had it last.
     pub build: Build,
-    /// It never changes. Empty in records of earlier versions.
+    /// It never changes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub id: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -68,9 +68,6 @@ pub struct Bug {
     /// The worst first. No other bug of the target has any of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symptoms: Vec<Symptom>,
-    /// Whether it stands for all symptoms of its kinds, because an earlier version did not tell them apart.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub covers_kinds: bool,
     /// Its smallest run in the last campaign that had it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<PlannedRun>,
@@ -170,22 +167,16 @@ impl Bug {
             ..Self::default()
         };
         bug.add_symptom(&first.symptom);
-
-        // The oldest versions remember only which runs had failed before.
-        let earlier = first.row.planned.earlier.as_ref().filter(|_| plan.past.is_empty());
-        if let Some(earlier) = earlier.filter(|run| run.date < plan.date && run.kinds.contains(&bug.kind)) {
-            bug.first_commit.clear();
-            return Self { since: earlier.date, last: earlier.date, nights: 1, is_new: false, ..bug };
-        }
         bug
     }
 
     pub fn has(&self, one: &RunSymptom<'_>) -> bool {
-        self.target == one.cell().target && self.covers(&one.symptom)
+        self.target == one.cell().target && self.symptoms.contains(&one.symptom)
     }
 
+    /// Whether it has the symptom, or an outline of it.
     pub(super) fn covers(&self, symptom: &Symptom) -> bool {
-        self.has_symptom(symptom) || self.covers_kinds && self.has_kind(&symptom.kind)
+        self.symptoms.iter().any(|own| may_be(own, symptom))
     }
 
     /// Without the run that found it, and without runs whose seeds gave other faults.
@@ -214,10 +205,6 @@ impl Bug {
         self.rate().failed == 0 && self.passing_nights < 2
     }
 
-    fn has_symptom(&self, symptom: &Symptom) -> bool {
-        self.symptoms.iter().any(|own| symptom.was_stored_as(own))
-    }
-
     pub fn has_kind(&self, kind: &str) -> bool {
         self.symptoms.iter().any(|symptom| symptom.kind == kind)
     }
@@ -228,7 +215,7 @@ impl Bug {
             let text = format!("{} {} {} {}", self.target, self.since, symptom.kind, symptom.words());
             self.id = format!("{:08x}", checker::assertions::fnv1a(&text));
         }
-        if self.has_symptom(symptom) {
+        if self.symptoms.contains(symptom) {
             return;
         }
 
@@ -385,8 +372,7 @@ impl Bug {
     }
 
     fn own<'a>(&self, runs: &'a [Row]) -> impl Iterator<Item = &'a Row> {
-        runs.iter()
-            .filter(|row| row.planned.cell.has_had_name(&self.cell) || self.is_repeated_by(&row.planned))
+        runs.iter().filter(|row| row.planned.cell.name == self.cell || self.is_repeated_by(&row.planned))
     }
 
     /// The runs that show that it does not always appear. Another failure beside it may stay for months.
@@ -425,8 +411,8 @@ impl Bug {
 
     /// What is different in these runs, if there are any.
     fn change(&self, plan: &PlanHeader, rows: &[&Row]) -> Option<Change> {
-        let row = rows.iter().min_by_key(|row| !row.planned.cell.has_had_name(&self.cell))?;
-        if !row.planned.cell.has_had_name(&self.cell) {
+        let row = rows.iter().min_by_key(|row| row.planned.cell.name != self.cell)?;
+        if row.planned.cell.name != self.cell {
             return Some(Change::Unknown(OTHER_OPTIONS));
         }
         Some(self.build.change(&row.build(plan.commit())?))

@@ -22,6 +22,9 @@ pub struct Build {
     /// The version that the target reported.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub version: String,
+    /// Set if `version` may be only a part of what the target reported. The whole ends with this text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version_end: Option<String>,
     /// The digest of all files that the command of a node names.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub digest: String,
@@ -52,23 +55,17 @@ impl PlannedRun {
         comparable(self.stored_options())
     }
 
-    fn stored_options(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn stored_options(&self) -> impl Iterator<Item = &str> {
         let counts = |option: &&str| !IGNORED.iter().any(|ignored| option.starts_with(ignored));
         self.arguments.iter().skip(1).map(String::as_str).filter(counts)
     }
 }
 
-/// Each option once, sorted by name. Earlier versions stored options in the order in which they were written, the
-/// values of a list one by one, `--nemesis` for `--faults`, and `-v` for `--verbose`.
+/// Each option once, sorted by name, with all its values.
 fn comparable<'a>(words: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut options: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for word in words.map(|word| word.trim_start_matches('-')) {
         let (name, value) = word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
-        let name = match name {
-            "nemesis" => "faults",
-            "v" => "verbose",
-            name => name,
-        };
         options.entry(name).or_default().extend(value);
     }
 
@@ -79,20 +76,17 @@ fn comparable<'a>(words: impl Iterator<Item = &'a str>) -> Vec<String> {
     options.into_iter().map(word).collect()
 }
 
-/// Released commits stored the end of the first line that a build prints: `tls]` of `kv 2.2.0 [features: tls]`, a banner, or a
-/// line with colours.
-fn may_be_earlier_form(stored: &str, version: &str) -> bool {
-    let has_digit = |text: &str| text.contains(|c: char| c.is_ascii_digit());
-    let is_end = version.rsplit(": ").next().map(str::trim) == Some(stored);
-    is_end || !has_digit(stored) && has_digit(version) || stored.contains('\x1b')
-}
-
 impl Build {
     /// The build of a run. `commit` is that of its campaign.
     pub fn of(planned: &PlannedRun, result: &RunResult, commit: &str) -> Self {
         let options = Vec::from_iter(planned.stored_options());
         let build = Self::new(commit, &result.target_version, &result.build_digest, &result.target_digest);
-        Self { options: options.join(" "), seed_version: result.seed_version, ..build }
+        Self {
+            options: options.join(" "),
+            seed_version: result.seed_version,
+            version_end: result.version_end.clone(),
+            ..build
+        }
     }
 
     /// A build as a run recorded it, without options.
@@ -109,12 +103,7 @@ impl Build {
 
     /// What is different in `later`, and in its options.
     pub fn change(&self, later: &Self) -> Change {
-        // Earlier versions could store an argument of the nodes as a word of its own.
-        let options = |build: &Self| {
-            let line = build.options.replace("--node-arg -", "--node-arg=-");
-            let words = Vec::from_iter(line.split(' ').map(|word| if word == "-v" { "--v" } else { word }));
-            comparable(words.join(" ").split(" --"))
-        };
+        let options = |build: &Self| comparable(build.options.split(" --"));
         match options(self) == options(later) {
             true => self.change_of_build(later),
             false => Change::Unknown(OTHER_OPTIONS),
@@ -129,7 +118,7 @@ impl Build {
             (!before.is_empty() && !after.is_empty()).then_some(before == after)
         };
         let has_other_version = same(|build| &build.version) == Some(false)
-            && !may_be_earlier_form(&self.version, &later.version);
+            && self.version_end.as_ref().is_none_or(|end| !later.version.ends_with(end));
 
         match (same(|build| &build.commit), same(|build| &build.digest)) {
             // The digest includes all that the build prints about its version.
@@ -163,13 +152,11 @@ mod tests {
     }
 
     #[test]
-    fn spelling_and_order_of_options_make_no_difference() {
+    fn order_of_options_makes_no_difference() {
         let with = |options: &str| Build { options: options.to_owned(), ..build("a", "", "1") };
         let today = with("--faults=kill --node-arg=-v --verbose");
 
-        for before in ["-v --nemesis=kill --node-arg=-v", "--node-arg -v -v --nemesis=kill"] {
-            assert_eq!(with(before).change(&today), Change::Nothing, "{before}");
-        }
+        assert_eq!(with("--verbose --node-arg=-v --faults=kill").change(&today), Change::Nothing);
         assert!(matches!(with("--faults=kill --node-arg=-v").change(&today), Change::Unknown(_)));
     }
 
@@ -186,10 +173,7 @@ mod tests {
             (build("a", "1.0", "1"), build("a", "1.1", "2"), Some(Other)),
             (build("a", "1.0", ""), build("a", "1.1", ""), Some(Other)),
             (build("", "-Dx=1.5", "1"), build("", "17.0.15", "1"), Some(Nothing)),
-            (build("a", "1a2b)", ""), build("a", "kv 7 (commit: 1a2b)", ""), Some(Nothing)),
-            (build("", "tls]", ""), build("", "kv 2.2.0 [features: tls]", ""), None),
-            (build("", "tls]", "1"), build("", "kv 2.3.0 [features: tls]", "2"), Some(Other)),
-            (build("a", "TiKV", ""), build("a", "7.5.0", ""), Some(Nothing)),
+            (build("a", "dev", ""), build("a", "7.5.0", ""), Some(Other)),
             (build("", "1.0", ""), build("", "1.0", ""), None),
             (build("", "", ""), build("", "", "1"), None),
         ];

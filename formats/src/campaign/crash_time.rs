@@ -50,7 +50,7 @@ impl CrashTime {
         Self {
             date: self.date,
             verdict_ms: figures.sweep.and_then(|sweep| sweep.verdict_ms).or(self.verdict_ms),
-            recovery_ms: figures.recovery_ms.map(|ms| ms as u64).or(self.recovery_ms),
+            recovery_ms: figures.served_after_heal_ms.map(|ms| ms as u64).or(self.recovery_ms),
         }
     }
 
@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn crash_test_says_more_than_a_recovery() {
         let unseen = CrashTime { date: Date::default(), verdict_ms: None, recovery_ms: None };
-        let run = Figures { recovery_ms: Some(5000.0), ..Figures::default() };
+        let run = Figures { served_after_heal_ms: Some(5000.0), ..Figures::default() };
         let crash_test = |state_ms| {
             let sweep = Sweep { recording_ms: 20_000, state_ms, ..Sweep::default() };
             Figures { sweep: Some(sweep.figures()), ..Figures::default() }

@@ -56,7 +56,6 @@ pub fn summarize(
     let row = |planned: &PlannedRun| row(&plan, planned, by_run.remove(&planned.run).unwrap_or_default());
     let (compared, mut runs): (Vec<Row>, Vec<Row>) =
         runs.iter().chain(&retests).map(row).partition(Row::only_compares);
-    plan.past.migrate(&runs);
 
     blame_baseline(&plan, &mut runs, &compared);
     let symptoms = SymptomAge::all(&plan, runs.iter().chain(&compared));

@@ -38,16 +38,8 @@ impl Bug {
             let tested = tested_by_kind
                 .entry(symptom.kind.clone())
                 .or_insert_with(|| Vec::from_iter(rows.iter().map(|row| row.could_show(&symptom.kind))));
-
-            // An earlier version has recorded only the kind of what appears here under its own name.
-            let has_successor = self.covers_kinds && own.iter().any(|one| one.symptom.kind == symptom.kind);
-            if !runs.is_empty() || !has_successor {
-                by_runs.entry((runs, tested.clone())).or_default().push(symptom);
-            }
+            by_runs.entry((runs, tested.clone())).or_default().push(symptom);
         }
-
-        // Each would otherwise cover the symptoms of the others.
-        self.covers_kinds &= by_runs.len() == 1;
         by_runs.into_values().map(|symptoms| self.with_symptoms(symptoms)).collect()
     }
 

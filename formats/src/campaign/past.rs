@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::RunOutcome;
-use checker::assertions::covers;
 use checker::run_health::NOT_STARTED;
 use internal::lists::Order;
 use jiff::ToSpan;
@@ -16,9 +15,10 @@ use serde::{Deserialize, Serialize};
 use super::bug::{Bug, Gone, Pass};
 use super::build::{Build, Change};
 use super::crash_time::CrashTime;
+use super::outline::may_be;
 use super::plan::{PlanHeader, PlannedRun};
 use super::summary::{Row, Status, by_cell};
-use super::symptom::{RunSymptom, Symptom, is_same};
+use super::symptom::{RunSymptom, Symptom};
 
 /// For how many days a closed bug is remembered, and every failed run is repeated.
 pub const REMEMBERED_DAYS: i64 = 14;
@@ -36,7 +36,7 @@ pub struct Past {
     /// The date of the last campaign in which a cell passed, by its name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub passed: BTreeMap<String, Date>,
-    /// The commit of that campaign. Earlier versions did not record it.
+    /// The commit of that campaign.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub passed_commits: BTreeMap<String, String>,
     /// The last build of which nodes started, by the name of the target.
@@ -120,11 +120,10 @@ impl Past {
 
         let mut found = RunSymptom::all(plan, runs);
         found.retain(RunSymptom::is_recorded);
-        past.complete_names(plan, &found);
+        past.fill_outlines(plan, &found);
         past.assign(plan, &found);
         past.bugs = past.bugs.into_iter().flat_map(|part| part.split(&found, runs)).collect();
 
-        let has_decided = runs.iter().any(|row| row.status.is_decided());
         for bug in &mut past.bugs {
             let own = Vec::from_iter(found.iter().filter(|one| bug.has(one)));
             if own.is_empty() {
@@ -135,7 +134,6 @@ impl Past {
             if bug.is_new {
                 bug.remark = plan.past.on_same_build(bug, &own).unwrap_or_default();
             }
-            bug.covers_kinds &= !has_decided;
         }
 
         past.bugs = Bug::joined(past.bugs);
@@ -150,7 +148,8 @@ impl Past {
     }
 
     pub fn bug_with(&self, target: &str, symptom: &Symptom) -> Option<&Bug> {
-        self.parts().find(|part| part.target == target && part.covers(symptom))
+        let own = || self.parts().filter(|part| part.target == target);
+        own().find(|part| part.symptoms.contains(symptom)).or_else(|| own().find(|part| part.covers(symptom)))
     }
 
     /// The parts of the bugs with their smallest runs: first those that were not retested, and last the closed ones.
@@ -160,54 +159,6 @@ impl Past {
             (bug.state != Some(Gone::NotRetested), bug.closed.is_some(), bug.retests)
         });
         all
-    }
-
-    /// Gives today's names to the symptoms that released versions recorded. One recorded name can fit several symptoms. It goes to the
-    /// first that fits best. The others are other bugs, unless they are lines of the very build that had the bug.
-    fn complete_names(&mut self, plan: &PlanHeader, found: &[RunSymptom<'_>]) {
-        let stored = Vec::from_iter(self.bugs.iter().map(|bug| bug.symptoms.clone()));
-        let fits: [fn(&Symptom, &Symptom) -> bool; 4] = [
-            is_same,
-            Symptom::was_stored_as,
-            Symptom::has_message_of,
-            // They could not read the names of some runners.
-            |test, recorded| {
-                let is_unread =
-                    recorded.short_name.is_none() && !recorded.name.contains(char::is_alphanumeric);
-                is_unread && recorded.kind == test.kind && covers(checker::commands::FAILED, &test.kind)
-            },
-        ];
-
-        let mut seen = BTreeSet::new();
-        let mut open =
-            Vec::from_iter(found.iter().filter(|one| seen.insert((&one.cell().target, &one.symptom))));
-        for fits in fits {
-            open.retain(|one| {
-                let of_target = self.bugs.iter_mut().filter(|bug| bug.target == one.cell().target);
-                let recorded =
-                    of_target.flat_map(|bug| &mut bug.symptoms).find(|recorded| fits(&one.symptom, recorded));
-                recorded.map(|recorded| recorded.clone_from(&one.symptom)).is_none()
-            });
-        }
-
-        for (bug, stored) in self.bugs.iter_mut().zip(stored) {
-            open.retain(|one| {
-                let is_line = !covers(checker::commands::FAILED, &one.symptom.kind);
-                let has_build = |build: Build| bug.build.change_of_build(&build) == Change::Nothing;
-                let is_own = is_line
-                    && bug.target == one.cell().target
-                    && stored.iter().any(|recorded| one.symptom.was_stored_as(recorded))
-                    && one.row.build(plan.commit()).is_some_and(has_build);
-                if is_own {
-                    bug.add_symptom(&one.symptom);
-                }
-                !is_own
-            });
-
-            // Several recorded lines can be one symptom today. The others would seem to be gone.
-            let all = bug.symptoms.clone();
-            bug.symptoms.retain(|recorded| !all.iter().any(|own| own.has_message_of(recorded)));
-        }
     }
 
     /// Gives each symptom to a bug. New symptoms are one bug if they resemble each other, or have the same smallest run. Its retests count
@@ -231,7 +182,10 @@ impl Past {
                     .run
                     .as_ref()
                     .is_some_and(|run| plan.origin_of(run) == plan.origin_of(&one.row.planned));
-                let is_alike = || bug.symptoms.iter().any(|symptom| symptom.resembles(&one.symptom));
+                let resembles = |own: &Symptom| {
+                    own.resembles(&one.symptom) || may_be(own, &one.symptom) || may_be(&one.symptom, own)
+                };
+                let is_alike = || bug.symptoms.iter().any(resembles);
                 let keeps_id = fixed.is_none_or(|fixed| fixed.id == bug.id);
                 *status == one.status
                     && bug.target == one.cell().target
@@ -319,8 +273,7 @@ impl PlanHeader {
     /// The last campaign before this plan in which a cell passed.
     pub(super) fn last_pass(&self, cell: &str) -> Option<Pass> {
         let date = *self.past.passed.get(cell)?;
-        let of_night = || self.nights.iter().rfind(|night| night.date == date).map(|night| &night.commit);
-        let commit = self.past.passed_commits.get(cell).or_else(of_night);
+        let commit = self.past.passed_commits.get(cell);
         Some(Pass { date, commit: commit.cloned().unwrap_or_default() })
     }
 }

@@ -20,7 +20,8 @@ use super::speed::Measure;
 use super::symptom::{IncidentSummary, Symptom, is_same};
 use crate::text::{commit, fault_name, plural, prefixed};
 
-pub const SCHEMA: u32 = 1;
+/// The format of plans, results and summaries.
+pub const SCHEMA: u32 = 2;
 
 /// The `kind` of a known failure begins with this if the entry also accepts it as a regression.
 const REGRESSION: &str = "regression:";
@@ -28,7 +29,7 @@ const REGRESSION: &str = "regression:";
 /// The first line of a plan: everything that its runs have in common.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct PlanHeader {
-    /// The version of the format: 1.
+    /// The number of its format.
     pub schema: u32,
     /// A digest of what was asked for, without earlier campaigns: the same command on the same day has the same one.
     pub id: String,
@@ -145,9 +146,6 @@ pub struct Cell {
     /// How its data and clients vary, and whether its runs are mostly scenarios.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variant: Vec<String>,
-    /// The workload that it had as long as the default was another. Known failures and bugs may still have that name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub former_workload: Option<String>,
 }
 
 impl Cell {
@@ -161,7 +159,6 @@ impl Cell {
             nodes,
             is_sweep: false,
             variant: Vec::new(),
-            former_workload: None,
         }
     }
 
@@ -211,20 +208,7 @@ impl Cell {
 
     /// Whether a name, or the beginning of one such as `etcd/register`, means this cell.
     pub fn is_meant_by(&self, name: &str) -> bool {
-        let is_meant =
-            |own: &str| own.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        is_meant(&self.name) || self.former().is_some_and(|former| is_meant(&former.name))
-    }
-
-    /// The same cell with its former workload.
-    pub fn former(&self) -> Option<Self> {
-        let workload = self.former_workload.clone()?;
-        Some(Self { workload, former_workload: None, ..self.clone() }.renamed())
-    }
-
-    /// Whether this is its name, or was.
-    pub fn has_had_name(&self, name: &str) -> bool {
-        self.name == name || self.former().is_some_and(|former| former.name == name)
+        self.name.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 }
 
@@ -304,9 +288,6 @@ pub struct Known {
     /// The same for the name of a test or a panic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Whether `name` is only the whole name of a symptom, and not also a shortened one.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub exact: bool,
     /// The last date on which it is tolerated.
     pub until: Date,
     /// For how many campaigns in a row its cells ran without it.
@@ -319,7 +300,7 @@ impl Known {
         !symptom.is_unlisted()
             && covers(self.anomaly_kind(), &symptom.kind)
             && self.title.as_ref().is_none_or(|title| *title == symptom.title)
-            && self.covers_name(symptom)
+            && self.name.as_ref().is_none_or(|name| *name == symptom.name && !symptom.is_unnamed_test())
     }
 
     pub fn anomaly_kind(&self) -> &str {
@@ -335,20 +316,6 @@ impl Known {
     #[must_use]
     pub fn accepting_regression(self) -> Self {
         Self { kind: format!("{REGRESSION}{}", self.anomaly_kind()), ..self }
-    }
-
-    fn covers_name(&self, symptom: &Symptom) -> bool {
-        let Some(name) = &self.name else { return true };
-        match symptom.short_name {
-            // It stands for the tests that the list of an execution may lack.
-            Some(_) if symptom.name.is_empty() => false,
-            _ => *name == symptom.name || symptom.is_test_named(name) || self.has_short_name_of(symptom),
-        }
-    }
-
-    /// Whether it names a symptom in a way that can mean others too.
-    pub fn has_short_name_of(&self, symptom: &Symptom) -> bool {
-        !self.exact && self.name.is_some() && self.name == symptom.short_name
     }
 }
 
@@ -366,7 +333,7 @@ pub struct Night {
     /// The tested commit, if it is known.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub commit: String,
-    /// The new and the ongoing bugs; `None` if an earlier version has made the campaign.
+    /// The new and the ongoing bugs; `None` if they were not counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bugs: Option<usize>,
     /// The number of runs with each status; see [`super::Status`].
@@ -390,7 +357,7 @@ pub struct RunResult {
     pub code: u8,
     /// The reason for the outcome, in one sentence.
     pub reason: String,
-    /// The same in a few words, if it has not passed. Results of earlier versions lack it.
+    /// The same in a few words, if it has not passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<String>,
     /// The kind of the failure that `reason` describes.
@@ -402,13 +369,13 @@ pub struct RunResult {
     /// The kinds of its violations, in alphabetical order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
-    /// Its violations, one for each symptom, the unknown ones first. Results of earlier versions lack them.
+    /// Its violations, one for each symptom, the unknown ones first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub anomalies: Vec<IncidentSummary>,
     /// What the judge could neither excuse nor prove, one for each symptom.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<IncidentSummary>,
-    /// Set if it has a violation. Results of earlier versions lack it.
+    /// Set if it has a violation, and its verdict says what else it has tested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requirements: Option<Fulfilment>,
     /// What a crash test has found only on a strict disk, which the user has not asked for.
@@ -435,6 +402,9 @@ pub struct RunResult {
     pub directory: Option<String>,
     /// The version that the target reported.
     pub target_version: String,
+    /// See [`super::Build::version_end`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version_end: Option<String>,
     pub target_digest: String,
     /// The SHA-256 digest of all files that the command of a node names, if they are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -457,6 +427,9 @@ pub struct RunResult {
     /// Only a run of an exploration has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<RunCoverage>,
+    /// The number of its format. A campaign that is continued after an upgrade has results of two.
+    #[serde(default)]
+    pub schema: u32,
 }
 
 impl RunResult {
@@ -501,7 +474,7 @@ impl RunResult {
         self.anomaly(kind).map_or(of_run, |anomaly| anomaly.detected_s)
     }
 
-    /// Makes the result describe a kind that is not known, if it has one. Earlier versions did not.
+    /// Makes the result describe a kind that is not known, if it has one.
     pub fn put_unknown_first(&mut self, is_tolerated: &dyn Fn(&Symptom) -> bool) {
         self.anomalies.order_by_key(|anomaly| is_tolerated(&anomaly.symptom));
 
@@ -526,20 +499,11 @@ pub struct Figures {
     pub ok: u64,
     /// Acknowledged operations per second of load.
     pub ok_per_s: Option<f64>,
-    /// The median latency of acknowledged operations outside of faults in milliseconds, from their
-    /// intended start.
-    pub p50_ms: Option<f64>,
-    /// The 99th percentile of the same latency.
-    pub p99_ms: Option<f64>,
-    /// The same two quantiles of response time, which counts from the invocation.
+    /// Two quantiles of the response time of acknowledged operations outside of faults, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub response_p50_ms: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub response_p99_ms: Option<f64>,
-    /// The longest time without an acknowledged write, in milliseconds.
-    pub gap_ms: Option<f64>,
-    /// The median time from the end of a fault to the next acknowledged write, in milliseconds.
-    pub recovery_ms: Option<f64>,
     /// The two quantiles of response time again, where an operation that was not served counts as a timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub all_p50_ms: Option<f64>,

@@ -46,10 +46,8 @@ impl RunResult {
 
     /// Whether it may have had a symptom of this kind that it does not name.
     pub(super) fn may_omit(&self, kind: &str) -> bool {
-        self.anomalies.iter().map(|one| &one.symptom).any(|symptom| {
-            let is_unnamed_test = symptom.short_name.is_some() && symptom.name.is_empty();
-            symptom.is_unlisted() || is_unnamed_test && symptom.kind == kind
-        })
+        let mut symptoms = self.anomalies.iter().map(|one| &one.symptom);
+        symptoms.any(|symptom| symptom.is_unlisted() || symptom.is_unnamed_test() && symptom.kind == kind)
     }
 }
 

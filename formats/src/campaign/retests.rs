@@ -143,7 +143,7 @@ impl Bug {
             Some(Gone::NotSeen) => {
                 let row = ended.iter().find(|row| self.is_repeated_by(&row.planned))?;
 
-                // A plan of an earlier version would repeat one seed, which counts once.
+                // A plan that was made for another seed version would repeat one seed, which counts once.
                 let can_count = self.other_seeds.is_none() || row.planned.needs_other_seeds();
                 can_count.then(|| (&row.planned, self.passes_left(plan, ended)))
             }

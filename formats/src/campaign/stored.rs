@@ -1,83 +1,198 @@
-//! Converts what earlier versions have stored, where it is read. The code that decides knows only the present form.
+//! The door for stored campaigns: plans, results and summaries are parsed here, and those of earlier releases are converted.
+//!
+//! All other code knows only the present form. A conversion changes no status, bug or id, and writes no file. Format 1 stands for
+//! seven releases, so its conversion has to look at what a file has and lacks. Later formats are told apart by their numbers.
 
-use internal::lists::Order;
+mod known;
+mod options;
+mod record;
+mod result;
+mod symptom;
 
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use self::known::Entries;
 use super::age::SymptomAge;
-use super::bug::Bug;
-use super::past::Past;
-use super::summary::{Row, Summary};
-use super::symptom::Symptom;
+use super::plan::{PlanHeader, PlannedRun, RunResult, SCHEMA};
+use super::summary::{Row, Status, Summary};
+use crate::ReadError;
 
-impl Summary {
-    /// The same summary in the present form. Its statuses and its outcome stay.
-    #[must_use]
-    pub fn converted(mut self) -> Self {
-        self.plan.past = self.record();
+/// A wrong name, such as that of a disk image, must not use up the memory.
+const LIMIT_MIB: u64 = 256;
 
-        // Earlier versions compared only whole bugs.
-        if let Some(comparison) = self.comparison.as_mut().filter(|own| own.symptoms.is_empty()) {
-            comparison.symptoms = SymptomAge::all(&self.plan, self.runs.iter().chain(&comparison.runs));
-        }
-        self
+/// The header and the runs of the text of `plan.jsonl`. The digest stays that of this text.
+pub fn open_plan(text: &str) -> Result<(PlanHeader, Vec<PlannedRun>), ReadError> {
+    if is_first_format(first_line(text))? {
+        return first_plan(text, &[]);
     }
 
-    /// Its record in the present form, whichever version has written it.
-    pub fn record(&self) -> Past {
-        let Self { plan, runs, .. } = self;
-        let mut past = plan.past.clone();
+    let runs = text.lines().skip(1).map(parsed).collect::<Result<_, _>>()?;
+    Ok((parsed(first_line(text))?, runs))
+}
 
-        if past.is_empty() {
-            past = Past::after(plan, runs);
-            for bug in &mut past.bugs {
-                bug.covers_kinds = true;
-                bug.parts.iter_mut().for_each(|part| part.covers_kinds = true);
-            }
-        } else if past.migrate(runs) {
-            let absent = past.bugs.iter_mut().filter(|bug| bug.is_gone || bug.last < plan.date);
-            absent.for_each(|bug| bug.update_state(plan, runs));
+/// The results in the directory of a campaign, in the order in which the runs ended.
+pub fn read_results(directory: &Path) -> Result<Vec<RunResult>, ReadError> {
+    Ok(results_in(directory)?.into_iter().map(|(result, _)| result).collect())
+}
+
+/// The results in the directories of a campaign, to be summarized with `header`, which is that of the text `plan`.
+///
+/// What an old header says of known failures and bugs depends on the results, so this completes it.
+pub fn read_results_of(
+    header: &mut PlanHeader,
+    plan: &str,
+    directories: &[PathBuf],
+) -> Result<Vec<RunResult>, ReadError> {
+    let mut results = Vec::new();
+    for directory in directories {
+        results.extend(results_in(directory)?);
+    }
+
+    if is_first_format(first_line(plan))? {
+        *header = first_plan(plan, &results)?.0;
+    }
+    Ok(results.into_iter().map(|(result, _)| result).collect())
+}
+
+/// The file `summary.json`.
+pub fn read_summary(path: &Path) -> Result<Summary, ReadError> {
+    let name = path.display();
+    let bytes = internal::files::read(path, LIMIT_MIB);
+    let bytes = bytes.map_err(|error| ReadError(format!("cannot read {name}: {error}")))?;
+
+    let summary = std::str::from_utf8(&bytes).map_err(invalid).and_then(open_summary);
+    summary.map_err(|error| ReadError(format!("{name} is invalid: {error}")))
+}
+
+/// The text of `summary.json`.
+pub fn open_summary(text: &str) -> Result<Summary, ReadError> {
+    if !is_first_format(text)? {
+        return parsed(text);
+    }
+
+    let mut file: Value = parsed(text)?;
+    let mut entries = Entries::take(file.get_mut("plan"));
+    let mut summary = Summary::deserialize(&file).map_err(invalid)?;
+    entries.note(&file);
+
+    let compared = summary.comparison.iter_mut().flat_map(|comparison| &mut comparison.runs);
+    let stored = items(&file["runs"]).iter().chain(items(&file["comparison"]["runs"]));
+    for (row, stored) in summary.runs.iter_mut().chain(compared).zip(stored) {
+        options::convert_run(&mut row.planned);
+        row.result.iter_mut().for_each(|result| result::convert(result, &stored["result"], None));
+    }
+
+    let Summary { plan, runs, comparison, .. } = &mut summary;
+    let compared = comparison.iter().flat_map(|comparison| &comparison.runs);
+    entries.convert(plan, runs.iter().chain(compared));
+    record::convert_of_summary(plan, &file["plan"], runs, entries.renamed_cells());
+
+    // The first releases with a baseline compared only whole bugs.
+    if let Some(comparison) = comparison.as_mut().filter(|own| own.symptoms.is_empty()) {
+        comparison.symptoms = SymptomAge::all(plan, runs.iter().chain(&comparison.runs));
+    }
+    plan.schema = SCHEMA;
+    Ok(Summary { schema: SCHEMA, ..summary })
+}
+
+/// A result, and its line if that has format 1.
+type StoredResult = (RunResult, Value);
+
+fn results_in(directory: &Path) -> Result<Vec<StoredResult>, ReadError> {
+    let path = directory.join("results.jsonl");
+    let name = path.display();
+    let bytes = match std::fs::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+        bytes => bytes.map_err(|error| ReadError(format!("cannot read {name}: {error}")))?,
+    };
+
+    let result = |line: &[u8]| {
+        let line = std::str::from_utf8(line).map_err(invalid)?;
+        let is_old = is_first_format(line)?;
+        let mut result = parsed(line)?;
+        if !is_old {
+            return Ok((result, Value::Null));
         }
-        past
+
+        let stored = parsed(line)?;
+        result::convert(&mut result, &stored, Some(directory));
+        Ok((result, stored))
+    };
+
+    // The last line is incomplete if the disk was full or the machine failed.
+    let lines = bytes.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
+    let at_line = |number: usize, error: ReadError| ReadError(format!("{name}, line {number}: {error}"));
+    (1..).zip(lines).map(|(number, line)| result(line).map_err(|error| at_line(number, error))).collect()
+}
+
+fn first_plan(text: &str, results: &[StoredResult]) -> Result<(PlanHeader, Vec<PlannedRun>), ReadError> {
+    let mut stored: Value = parsed(first_line(text))?;
+    let mut entries = Entries::take(Some(&mut stored));
+    let mut header = PlanHeader::deserialize(&stored).map_err(invalid)?;
+    entries.note(&stored);
+
+    let mut runs = Vec::new();
+    for line in text.lines().skip(1) {
+        let mut run = parsed(line)?;
+        options::convert_run(&mut run);
+        entries.note(&parsed(line)?);
+        runs.push(run);
+    }
+    results.iter().for_each(|(_, stored)| entries.note(stored));
+
+    let mut rows = rows(&header, &runs, results);
+    entries.convert(&mut header, &rows);
+    for row in &mut rows {
+        row.status = Status::of(&header, &row.planned, row.result.as_ref());
+    }
+    record::convert_of_plan(&mut header, &stored, &rows, entries.renamed_cells());
+    Ok((PlanHeader { schema: SCHEMA, ..header }, runs))
+}
+
+/// A row for each result, and then one without a result for each planned run. They have no status yet.
+fn rows(header: &PlanHeader, runs: &[PlannedRun], results: &[StoredResult]) -> Vec<Row> {
+    let row = |planned, result| Row { planned, status: Status::NotRun, flaky: false, result };
+    let planned = |number: u32| match header.retested_by(number) {
+        Some(origin) => Some(header.retest(runs.get(origin as usize - 1)?, number)),
+        None => runs.get((number as usize).checked_sub(1)?).cloned(),
+    };
+
+    let ended =
+        results.iter().filter_map(|(result, _)| Some(row(planned(result.run)?, Some(result.clone()))));
+    ended.chain(runs.iter().map(|run| row(run.clone(), None))).collect()
+}
+
+/// Whether a JSON object has format 1, in which results have no number. A format after the present one is an error.
+fn is_first_format(text: &str) -> Result<bool, ReadError> {
+    #[derive(Deserialize)]
+    struct Numbered {
+        schema: Option<u32>,
+    }
+
+    match parsed::<Numbered>(text)?.schema {
+        None | Some(1) => Ok(true),
+        Some(SCHEMA) => Ok(false),
+        Some(other) => Err(ReadError(format!(
+            "it has format {other}, and this version of shakedown reads 1 to {SCHEMA}; use a later version"
+        ))),
     }
 }
 
-impl Past {
-    /// Merges the entries of an earlier version, which are one for each cell and kind. Returns whether there were any.
-    pub(super) fn migrate(&mut self, runs: &[Row]) -> bool {
-        let mut old = Vec::from_iter(self.bugs.extract_if(.., |bug| bug.id.is_empty()));
-        for bug in &mut old {
-            let of_cell = runs.iter().filter(|row| row.planned.cell.name == bug.cell);
-            let has_it = |row: &Row| row.result.iter().any(|result| result.kinds.contains(&bug.kind));
-            let row = of_cell.min_by_key(|row| (!has_it(row), row.planned.earlier.is_none()));
-            let first_part = bug.cell.split('/').next().unwrap_or_default();
+fn first_line(text: &str) -> &str {
+    text.lines().next().unwrap_or_default()
+}
 
-            bug.target = row.map_or(first_part, |row| &row.planned.cell.target).to_owned();
-            bug.run = row.map(|row| row.planned.clone());
-            bug.covers_kinds = true;
-            bug.add_symptom(&Symptom {
-                kind: bug.kind.clone(),
-                title: bug.title.clone(),
-                ..Symptom::default()
-            });
-        }
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
 
-        let has_old = !old.is_empty();
-        old.order_by_key(|bug| (bug.fixed.is_some(), bug.run.is_none(), bug.is_gone, bug.cell.len()));
-        for bug in old {
-            let has_kind = |other: &Bug| other.target == bug.target && other.has_kind(&bug.kind);
-            let course = |one: &Bug| (one.since, one.last, one.fixed);
-            let is_beside = |other: &Bug| other.cell == bug.cell && course(other) == course(&bug);
+fn parsed<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, ReadError> {
+    serde_json::from_slice(text.as_bytes()).map_err(invalid)
+}
 
-            match self.bugs.iter().position(has_kind).or_else(|| self.bugs.iter().position(is_beside)) {
-                None => self.bugs.push(bug),
-                Some(at) => {
-                    let same = &mut self.bugs[at];
-                    same.add_symptom(&bug.symptoms[0]);
-                    same.since = same.since.min(bug.since);
-                    same.nights = same.nights.max(bug.nights);
-                    same.is_new &= bug.is_new;
-                }
-            }
-        }
-        has_old
-    }
+fn invalid(error: impl std::fmt::Display) -> ReadError {
+    ReadError(error.to_string())
 }

@@ -128,7 +128,7 @@ impl Row {
 /// The content of `summary.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
-    /// The version of the format: 1.
+    /// The number of its format.
     pub schema: u32,
     /// The worst status of all runs; at best `unknown` if the plan lacks a required fault, or if an exploration has
     /// covered too little.

@@ -27,7 +27,6 @@ pub struct IncidentSummary {
     /// That of its anomaly in the report of the run. Several failed tests can have the same, and a doubt has none.
     #[serde(default)]
     pub id: String,
-    /// Each failure of a command and each line has a `short_name`, except in results of released versions. There the `name` is shortened.
     #[serde(flatten)]
     pub symptom: Symptom,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -46,7 +45,7 @@ pub struct IncidentSummary {
     /// The time from the start of the load to its earliest proof, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detected_s: Option<f64>,
-    /// Results of earlier versions lack them.
+    /// See [`RunResult::abridge`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proofs: Option<Proofs>,
     /// The record in the verdict of its run. The machine that merges a campaign may not have that run.
@@ -183,7 +182,7 @@ pub struct RunSymptom<'a> {
     pub symptom: Symptom,
     /// That of the run, unless this symptom is known or a doubt.
     pub status: Status,
-    /// Results of earlier versions lack it.
+    /// `None` if the judge has not reported it, as with a run that has no result.
     pub incident: Option<&'a IncidentSummary>,
 }
 
@@ -236,7 +235,7 @@ impl<'a> RunSymptom<'a> {
         self.incident.is_some_and(|incident| incident.because.is_some())
     }
 
-    /// Results of earlier versions lack it, and a missing fault is no failure.
+    /// A missing fault is no failure, and has none.
     pub fn record(&self) -> Option<&'a Failure> {
         self.incident?.failure.as_deref().filter(|_| self.missing_fault().is_none())
     }

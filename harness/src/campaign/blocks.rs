@@ -15,7 +15,7 @@ use serde::{Deserialize, Deserializer};
 use targets::access::AddressList;
 use targets::misplaced::{keys_in_tables, keys_of};
 use toml::Value;
-use toml::de::DeTable;
+use toml::de::{DeTable, DeValue};
 use toml::value::Datetime;
 
 use crate::exit::usage;
@@ -69,9 +69,6 @@ pub struct Block {
     /// faults of `shakedown run`, together.
     #[serde(deserialize_with = "names")]
     pub faults: Vec<String>,
-    /// Another name for `faults`. A block can have only one of the two.
-    #[serde(deserialize_with = "names")]
-    pub nemesis: Vec<String>,
     /// The numbers of nodes; with roles, of the main role. Default: as for `shakedown run`.
     #[serde(deserialize_with = "names")]
     pub nodes: Vec<usize>,
@@ -128,12 +125,9 @@ fn known<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Known>, D::Error> {
         kind: String,
         /// Only anomalies with this title, such as `stale read`. Default: all titles of the kind.
         title: Option<String>,
-        /// Only this failed test, panic or log line, as the page of a campaign names it. Each also matches by its
-        /// shortened name, such as `test_issue_#`. Default: all.
+        /// Only this failed test, panic or log line, with the whole name that the page of a campaign gives it.
+        /// Default: all.
         name: Option<String>,
-        /// Whether `name` matches only a whole name. Default: `false`.
-        #[serde(default)]
-        exact: bool,
         /// The last day on which the failure is tolerated, such as `2027-03-01`.
         #[serde(deserialize_with = "date")]
         until: Date,
@@ -145,11 +139,7 @@ fn known<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Known>, D::Error> {
     #[derive(Deserialize)]
     struct Entry(#[serde(with = "Fields")] Known);
 
-    let all: Vec<Known> = Vec::deserialize(from)?.into_iter().map(|Entry(known)| known).collect();
-    if all.iter().any(|known| known.exact && known.name.is_none()) {
-        return Err(D::Error::custom("an entry with `exact` needs the `name` of a test"));
-    }
-    Ok(all)
+    Ok(Vec::deserialize(from)?.into_iter().map(|Entry(known)| known).collect())
 }
 
 fn date<'de, D: Deserializer<'de>>(from: D) -> Result<Date, D::Error> {
@@ -166,7 +156,17 @@ impl Campaign {
         let wrong = |why: &dyn Display| usage(format!("{}: {why}", path.display()));
         let text = files::read_input(path, internal::files::TEXT_LIMIT_MIB)?;
 
-        let campaign = toml::from_str::<Self>(&text);
+        let mut file = DeTable::parse(&text).map_err(|error| wrong(&error))?;
+        if let Some(start) = key_in_list(file.get_ref(), "cells", "nemesis") {
+            let line = line_at(&text, start);
+            return Err(usage(format!("{}:{line}: unknown key `nemesis`; write `faults`", path.display())));
+        }
+        drop_exact(file.get_mut());
+
+        let campaign = Self::deserialize(toml::de::Deserializer::from(file)).map_err(|mut error| {
+            error.set_input(Some(&text));
+            error
+        });
         if let Some(mistake) = misplaced_key(&text, campaign.as_ref().err()) {
             return Err(usage(format!("{}:{mistake}", path.display())));
         }
@@ -175,6 +175,26 @@ impl Campaign {
         let campaign = Self { file: Some(path.to_owned()), ..campaign };
         if campaign.cells.is_empty() { Err(wrong(&"it has no [[cells]]")) } else { Ok(campaign) }
     }
+}
+
+/// Where the first table of a list has a key.
+fn key_in_list(file: &DeTable<'_>, list: &str, key: &str) -> Option<usize> {
+    let tables = file.get(list)?.get_ref().as_array()?.iter().filter_map(|item| item.get_ref().as_table());
+    tables.filter_map(|table| table.get_key_value(key)).map(|(key, _)| key.span().start).next()
+}
+
+/// A name matches only itself, so `exact` in a known entry has no effect. Users have copied it from pages, so it is no error.
+fn drop_exact(file: &mut DeTable<'_>) {
+    let Some(DeValue::Array(entries)) = file.get_mut("known").map(toml::Spanned::get_mut) else { return };
+    for entry in entries.iter_mut() {
+        if let DeValue::Table(keys) = entry.get_mut() {
+            keys.remove("exact");
+        }
+    }
+}
+
+fn line_at(text: &str, position: usize) -> usize {
+    text[..position].matches('\n').count() + 1
 }
 
 /// The line and the explanation of a top-level key that its table does not take.
@@ -192,20 +212,11 @@ fn misplaced_key(text: &str, error: Option<&toml::de::Error>) -> Option<String> 
         _ => span.as_ref().is_some_and(|span| key.is_at(span)),
     })?;
 
-    let line = text[..key.key.span().start].matches('\n').count() + 1;
+    let line = line_at(text, key.key.span().start);
     Some(format!("{line}: {}: {}", key.name(), key.explanation()))
 }
 
 impl Block {
-    /// Its sets of faults, under either key.
-    pub(super) fn fault_sets(&self) -> anyhow::Result<&[String]> {
-        ensure!(
-            self.faults.is_empty() || self.nemesis.is_empty(),
-            usage("a block has both `faults` and `nemesis`, which mean the same; keep only `faults`")
-        );
-        Ok(if self.faults.is_empty() { &self.nemesis } else { &self.faults })
-    }
-
     /// The options that all its combinations have.
     pub(super) fn arguments(&self, campaign: &Campaign) -> anyhow::Result<Arguments> {
         let mut further = campaign.typed.over(&self.further_options(campaign)?);
@@ -314,6 +325,34 @@ mod tests {
         let block: Block = toml::from_str(text).unwrap();
         let typed = block.arguments(&Campaign::default()).unwrap().words();
         assert_eq!(typed, ["--rate=5.5", "--node-arg=--a", "--node-arg=b c", "--extend=0", "--fail-fast"]);
+    }
+
+    fn read(text: &str) -> anyhow::Result<Campaign> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        Campaign::read(file.path())
+    }
+
+    #[test]
+    fn key_nemesis_is_refused_with_its_successor() {
+        for text in ["[[cells]]\nnemesis = 'kill'", "cells = [{},\n{ nemesis = ['kill'] }]"] {
+            let error = read(text).unwrap_err().to_string();
+            assert!(error.ends_with(":2: unknown key `nemesis`; write `faults`"), "{error}");
+        }
+    }
+
+    #[test]
+    fn key_exact_has_no_effect() {
+        let known = |more: &str| {
+            let entry = "issue = 'a'\ncell = 'b'\nkind = 'crash'\nname = 'c'\nuntil = 2027-03-01";
+            read(&format!("[[cells]]\n[[known]]\n{entry}\n{more}")).map(|campaign| campaign.known)
+        };
+
+        assert_eq!(known("exact = true").unwrap(), known("").unwrap());
+        assert_eq!(known("exact = false").unwrap(), known("").unwrap());
+
+        let error = known("exakt = true").unwrap_err().to_string();
+        assert!(error.contains("line 8") && !error.contains("`exact`"), "{error}");
     }
 
     #[test]

@@ -54,9 +54,6 @@ impl PlannedCell {
         let cell = if plan.sweep.is_some() { cell.swept() } else { cell };
         let cell = cell.varied(plan.options.vary.iter().map(ToString::to_string));
         let cell = cell.varied(plan.options.chosen_values.iter().map(ToString::to_string));
-        let is_default = arguments.over(&described(&*plan.target)?).workload.is_none();
-        let former_workload = plan.former_default_workload().filter(|_| is_default).map(str::to_owned);
-        let cell = Cell { former_workload, ..cell };
 
         let sweep = plan.sweep.map(|options| PlannedSweep {
             budget_ms: options.budget_ms,
@@ -293,8 +290,6 @@ fn combinations(
     let mut of_block = block.arguments(campaign)?;
     of_block.options.baseline = None;
 
-    let fault_sets = block.fault_sets()?;
-
     let mut all = Vec::new();
     for target in or_default(&block.target) {
         let target = target.map_or(TARGET, String::as_str);
@@ -310,7 +305,7 @@ fn combinations(
                     nodes: nodes.map(|count| NodeCounts::Main(*count).into()),
                     ..Arguments::default()
                 })?;
-                for set in or_default(fault_sets) {
+                for set in or_default(&block.faults) {
                     let names = [
                         Some(target.to_owned()),
                         workload.cloned(),
@@ -416,7 +411,7 @@ mod tests {
 
     #[test]
     fn block_is_the_product_of_its_names() {
-        let block = "workload = ['register', 'set']\nnemesis = ['kill+pause', 'none']\nnodes = 3";
+        let block = "workload = ['register', 'set']\nfaults = ['kill+pause', 'none']\nnodes = 3";
         let found = cells(&format!("seeds = 3\n[[cells]]\n{block}")).unwrap();
         expect!["raft/register/kill+pause/3 raft/register/none/3 raft/set/kill+pause/3 raft/set/none/3"]
             .assert_eq(&names(&found).join(" "));
@@ -426,12 +421,12 @@ mod tests {
 
     #[test]
     fn all_faults_are_cells_of_their_own() {
-        let found = cells("[[cells]]\nnemesis = 'all'\nnodes = 3").unwrap();
+        let found = cells("[[cells]]\nfaults = 'all'\nnodes = 3").unwrap();
         assert!(found.all.len() > 5, "{:?}", names(&found));
         assert!(found.all.iter().all(|cell| cell.cell.nemesis.len() == 1));
-        let overlapping = cells("[[cells]]\nnemesis = ['all', 'kill']\nnodes = 3").unwrap();
+        let overlapping = cells("[[cells]]\nfaults = ['all', 'kill']\nnodes = 3").unwrap();
         assert_eq!(names(&overlapping), names(&found));
-        let of_disks = cells("[[cells]]\nnemesis = 'all'\noptions.disk = 'strict'").unwrap();
+        let of_disks = cells("[[cells]]\nfaults = 'all'\noptions.disk = 'strict'").unwrap();
         assert!(of_disks.all.len() > 1 && of_disks.left_out.is_empty(), "{:?}", of_disks.left_out);
     }
 
@@ -448,16 +443,16 @@ mod tests {
         let found = cells("[[cells]]\nworkload = 'all'\ntarget = ['raft', 'postgres']").unwrap();
         let has = |name: &str| names(&found).iter().any(|cell| cell.starts_with(name));
         assert!(has("raft/exactly-once/") && has("postgres/bank/") && !has("postgres/exactly-once/"));
-        let found = cells("[[cells]]\nnemesis = 'scenario:all'").unwrap();
+        let found = cells("[[cells]]\nfaults = 'scenario:all'").unwrap();
         assert_eq!(found.all.len(), SHIPPED.len(), "{:?}", names(&found));
     }
 
     #[test]
     fn impossible_combinations_are_left_out_but_not_names_without_any() {
-        let found = cells("[[cells]]\nnemesis = ['kill', 'partition']\nnodes = [1, 3]").unwrap();
+        let found = cells("[[cells]]\nfaults = ['kill', 'partition']\nnodes = [1, 3]").unwrap();
         assert_eq!(found.all.len(), 3);
         expect!["raft  partition 1: --faults partition: this fault is impossible with --nodes 1; it needs at least 2 nodes. 'partition clients' affects the links of clients"].assert_eq(&found.left_out[0]);
-        let error = cells("[[cells]]\nnemesis = ['kill', 'partition']\nnodes = 1").unwrap_err();
+        let error = cells("[[cells]]\nfaults = ['kill', 'partition']\nnodes = 1").unwrap_err();
         expect!["--faults partition: this fault is impossible with --nodes 1; it needs at least 2 nodes. 'partition clients' affects the links of clients"]
             .assert_eq(&error.to_string());
         expect!["--workload: unknown workload `regster`; did you mean `register`?"]
@@ -466,27 +461,18 @@ mod tests {
 
     #[test]
     fn sweep_is_another_cell_than_the_run_with_its_faults() {
-        let block = "[[cells]]\nworkload = 'set'\nnemesis = 'kill'\nnodes = 1\n";
+        let block = "[[cells]]\nworkload = 'set'\nfaults = 'kill'\nnodes = 1\n";
         let found = cells(&format!("{block}{block}crashes = true")).unwrap();
         assert_eq!(names(&found), ["raft/set/kill/1", "raft/set/crashes:kill/1"]);
 
-        assert_eq!(cells("[[cells]]\ncrashes = true\nnemesis = 'all'").unwrap().all.len(), 1);
+        assert_eq!(cells("[[cells]]\ncrashes = true\nfaults = 'all'").unwrap().all.len(), 1);
         expect!["`budget` needs `crashes = true` in its block; the time of the whole campaign is --budget"]
             .assert_eq(&cells(&format!("{block}budget = '1m'")).unwrap_err().to_string());
     }
 
     #[test]
-    fn faults_and_nemesis_are_the_same_key() {
-        let with = |keys: &str| cells(&format!("[[cells]]\n{keys}")).map(|cells| cells.all);
-        let sets = "['kill', 'kill+pause']";
-        assert_eq!(with(&format!("faults = {sets}")).unwrap(), with(&format!("nemesis = {sets}")).unwrap());
-        expect!["a block has both `faults` and `nemesis`, which mean the same; keep only `faults`"]
-            .assert_eq(&with("faults = 'kill'\nnemesis = 'pause'").unwrap_err().to_string());
-    }
-
-    #[test]
     fn cells_of_one_name_need_a_label() {
-        let block = "[[cells]]\nnemesis = 'kill'\n";
+        let block = "[[cells]]\nfaults = 'kill'\n";
         expect!["the combination raft/mixed/kill/5 is there twice; give one of its blocks a `label`"]
             .assert_eq(&cells(&block.repeat(2)).unwrap_err().to_string());
         let found = cells(&format!("{block}{block}label = 'raft-fast'\noptions.rate = 10")).unwrap();

@@ -7,8 +7,8 @@ use std::time::Duration;
 use checker::assertions::covers;
 use checker::{Expect, RunOutcome, Verdict, run_health};
 use formats::campaign::{
-    Cell, Figures, Fulfilment, Goal, PlanHeader, PlannedRun, Purpose, Row, RunCoverage, RunResult, Status,
-    Symptom,
+    Cell, Figures, Fulfilment, Goal, PlanHeader, PlannedRun, Purpose, Row, RunCoverage, RunResult, SCHEMA,
+    Status, Symptom,
 };
 use formats::crash_test::Sweep;
 use formats::run::StoredVerdict;
@@ -188,6 +188,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         seconds: rounded(elapsed.map_or(recorded, |time| time.as_secs_f64())),
         directory: None,
         target_version: info.target_version,
+        version_end: None,
         target_digest: info.target_digest,
         build_digest: origin.build_digest,
         seed_version: origin.seed_version,
@@ -200,6 +201,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         reason: verdict.reason,
         headline: stored.headline.filter(|_| verdict.outcome != RunOutcome::Valid),
         private_values: Vec::new(),
+        schema: SCHEMA,
     };
     Some(RunResult { private_values: private_values(paths, &result), ..result })
 }
@@ -272,18 +274,6 @@ pub(super) fn cut_off(result: RunResult) -> RunResult {
     }
 }
 
-/// Completes a result of an earlier version, which describes only one of its kinds, if its run is still there.
-pub(super) fn with_anomalies(campaign: &Path, mut result: RunResult) -> RunResult {
-    let is_incomplete = result.anomalies.is_empty() && result.kinds.len() > 1;
-    if let Some(directory) = result.directory.as_ref().filter(|_| is_incomplete) {
-        let paths = RunPaths::new(campaign.join(directory));
-        if let Ok(verdict) = read_json(&paths.verdict()) {
-            result.anomalies = incidents::violations(&paths, &verdict);
-        }
-    }
-    result
-}
-
 /// The kind of the failure that the verdict begins with, and its name in words.
 fn shown_failure(paths: &RunPaths, verdict: &Verdict) -> Option<(String, String)> {
     if !matches!(verdict.outcome, RunOutcome::Violation | RunOutcome::Infrastructure) {
@@ -331,6 +321,7 @@ pub fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, how: &st
         detected_s: None,
         directory: None,
         target_version: String::new(),
+        version_end: None,
         target_digest: String::new(),
         build_digest: None,
         seed_version: planned.cell.seed_version(),
@@ -340,6 +331,7 @@ pub fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, how: &st
         figures: Figures::default(),
         assertions: Vec::new(),
         coverage: None,
+        schema: SCHEMA,
     }
 }
 
@@ -369,18 +361,11 @@ pub fn clear(store: &Path) {
 
 fn figures(verdict: &Verdict, metrics: &Value, sweep: Option<&Sweep>) -> Figures {
     let availability = &metrics["availability"];
-    let faults = metrics["faults"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let mut recoveries: Vec<f64> = faults.iter().filter_map(|fault| fault["recovery_ms"].as_f64()).collect();
-    recoveries.sort_by(f64::total_cmp);
     Figures {
         ok: verdict.operations.ok,
         ok_per_s: metrics["ok_per_s"].as_f64(),
-        p50_ms: availability["outside_faults"]["p50_ms"].as_f64(),
-        p99_ms: availability["outside_faults"]["p99_ms"].as_f64(),
         response_p50_ms: metrics["response_time"]["outside_faults"]["p50_ms"].as_f64(),
         response_p99_ms: metrics["response_time"]["outside_faults"]["p99_ms"].as_f64(),
-        gap_ms: availability["longest_without_ok_write_ms"].as_f64(),
-        recovery_ms: recoveries.get(recoveries.len() / 2).copied(),
         all_p50_ms: metrics["response_time"]["all_outside_faults"]["p50_ms"].as_f64(),
         all_p99_ms: metrics["response_time"]["all_outside_faults"]["p99_ms"].as_f64(),
         unserved_share: metrics["response_time"]["unserved_share_outside_faults"].as_f64(),
@@ -406,7 +391,7 @@ mod tests {
 
     #[test]
     fn run_that_is_cut_off_keeps_what_it_has_seen() {
-        let CampaignPlan { header, runs } = CampaignPlan::new(&inputs(1, &[(2, 1)], &[]));
+        let CampaignPlan { header, runs, .. } = CampaignPlan::new(&inputs(1, &[(2, 1)], &[]));
         let status = |result| Status::of(&header, &runs[0], Some(&cut_off(result)));
 
         let nothing = broken("".as_ref(), &runs[0], Duration::ZERO, "");

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::Anomaly;
-use checker::assertions::covers;
 use checker::incident::{Excuse, Incident, Standing};
 use checker::symptom::{self, Symptom};
 use formats::campaign::{IncidentSummary, Proofs};
@@ -123,11 +122,6 @@ fn with_anomalies(stored: &StoredVerdict) -> Vec<Incident> {
 
     let mut all = Vec::from_iter(incidents.iter().filter(|one| one.standing == Standing::Violation).cloned());
     let listed = BTreeSet::from_iter(all.iter().map(|incident| incident.symptom.clone()));
-    for incident in all.iter_mut().filter(|one| covers(checker::commands::FAILED, &one.symptom.kind)) {
-        // It tells a failure without a name from one that a released version recorded.
-        let Symptom { name, short_name, .. } = &mut incident.symptom;
-        short_name.get_or_insert_with(|| symptom::shortened(name));
-    }
 
     let unnamed = anomalies.iter().filter(|anomaly| !symptom::can_have_name(&anomaly.kind));
     let further = unnamed.map(|anomaly| of_anomaly(anomaly, Symptom::of(anomaly)));

@@ -4,13 +4,14 @@
 //!
 //! From the campaign before, a plan takes failures that come first, known failures, and the trend.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use formats::campaign::{
-    Earlier, Known, PlanHeader, PlannedRun, Purpose, REMEMBERED_DAYS, Row, SCHEMA, Status, Summary,
+    Earlier, Known, PlanHeader, PlannedRun, Purpose, REMEMBERED_DAYS, Row, RunResult, SCHEMA, Status,
+    Summary, stored,
 };
 use jiff::civil::Date;
 use jiff::tz::Offset;
@@ -45,6 +46,8 @@ pub struct Inputs {
 pub struct CampaignPlan {
     pub header: PlanHeader,
     pub runs: Vec<PlannedRun>,
+    /// The file as it was first written. The digest is of these bytes, so every copy has them, whatever their format.
+    text: String,
 }
 
 /// A run without its number.
@@ -75,42 +78,29 @@ impl CampaignPlan {
             inputs.header.past.choose_seeds(run);
         }
 
-        let header = PlanHeader {
+        let mut header = PlanHeader {
             schema: SCHEMA,
+            digest: String::new(),
             id: id[..ID_DIGITS].to_owned(),
             suite_version: env!("CARGO_PKG_VERSION").to_owned(),
             runs: u32::try_from(runs.len()).unwrap_or(u32::MAX),
             estimated_s: timing::estimate(&runs, 1).as_secs(),
             ..inputs.header.clone()
         };
-        let mut plan = Self { header, runs };
-        plan.header.digest = plan.digest();
-        plan
-    }
-
-    /// The digest of everything else.
-    fn digest(&self) -> String {
-        let header = PlanHeader { digest: String::new(), ..self.header.clone() };
-        digest::of_texts([Self { header, runs: self.runs.clone() }.text().as_str()])
-    }
-
-    fn text(&self) -> String {
-        let header = serde_json::to_string(&self.header);
-        let runs = self.runs.iter().map(serde_json::to_string);
-        let line = |line: serde_json::Result<String>| line.expect("invariant: plans are plain values") + "\n";
-        std::iter::once(header).chain(runs).map(line).collect()
+        header.digest = digest::of_texts([text_of(&header, &runs).as_str()]);
+        Self { text: text_of(&header, &runs), header, runs }
     }
 
     /// Writes the file, unless it is there with the same content.
     pub fn write(&self, path: &Path) -> anyhow::Result<()> {
-        let text = self.text();
+        let text = &self.text;
         if !path.exists() {
-            return files::write(path, &text);
+            return files::write(path, text);
         }
 
         // Nothing is lost in a pipe, a device or an empty file, and reading one of the first two would block.
         if fs::metadata(path).is_ok_and(|found| found.len() == 0) {
-            return match fs::write(path, &text) {
+            return match fs::write(path, text) {
                 Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
                 written => written.with_context(|| format!("cannot write {}", path.display())),
             };
@@ -125,28 +115,36 @@ impl CampaignPlan {
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let text = files::read_input(path, files::RECORD_LIMIT_MIB)?;
-        let mut lines = text.lines().map(str::as_bytes);
-        let wrong = |error: serde_json::Error| usage(format!("{shown} is not a plan: {error}"));
-        let header: PlanHeader = serde_json::from_slice(lines.next().unwrap_or_default()).map_err(wrong)?;
-        if header.schema != SCHEMA {
-            let schema = header.schema;
-            return Err(usage(format!("{shown} has schema {schema}; this version reads {SCHEMA}")));
-        }
-        let runs = lines.map(|line| serde_json::from_slice(line).map_err(wrong)).collect::<Result<_, _>>()?;
-        let plan = Self { header, runs };
-        if plan.digest() != plan.header.digest {
+        let text = String::from_iter(text.lines().flat_map(|line| [line, "\n"]));
+        let opened = stored::open_plan(&text);
+        let (header, runs) = opened.map_err(|error| usage(format!("{shown} is not a plan: {error}")))?;
+
+        let without_digest = text.replacen(&format!(r#""digest":"{}""#, header.digest), r#""digest":"""#, 1);
+        if digest::of_texts([without_digest.as_str()]) != header.digest {
             let again = "write a new one with `shakedown campaign plan`";
             return Err(usage(format!("{shown} was changed after it was written; {again}")));
         }
-        Ok(plan)
+        Ok(Self { header, runs, text })
+    }
+
+    /// The results in directories that have this plan, and the header to summarize them with.
+    pub(super) fn with_results(
+        &self,
+        directories: &[PathBuf],
+    ) -> anyhow::Result<(PlanHeader, Vec<RunResult>)> {
+        let mut header = self.header.clone();
+        let results = stored::read_results_of(&mut header, &self.text, directories).map_err(usage)?;
+        Ok((header, results))
     }
 }
 
+fn text_of(header: &PlanHeader, runs: &[PlannedRun]) -> String {
+    let lines = std::iter::once(serde_json::to_string(header)).chain(runs.iter().map(serde_json::to_string));
+    lines.map(|line| line.expect("invariant: plans are plain values") + "\n").collect()
+}
+
 fn drafts(inputs: &Inputs) -> Vec<Draft<'_>> {
-    let named = |name: &str| {
-        let cells = inputs.cells.iter().filter(|cell| cell.cell.has_had_name(name));
-        cells.min_by_key(|cell| cell.cell.name != name)
-    };
+    let named = |name: &str| inputs.cells.iter().find(|cell| cell.cell.name == name);
     let again = inputs
         .earlier
         .iter()
@@ -231,17 +229,27 @@ pub fn add_previous(Inputs { header, cells, earlier, .. }: &mut Inputs, previous
     header.past.clone_from(&previous.plan.past);
     for known in &mut header.known {
         let is_same = |other: &&Known| {
-            (&other.cell, &other.kind, &other.title, &other.name, other.exact)
-                == (&known.cell, &known.kind, &known.title, &known.name, known.exact)
+            (&other.cell, &other.kind, &other.title, &other.name)
+                == (&known.cell, &known.kind, &known.title, &known.name)
         };
         known.absent = previous.plan.known.iter().find(is_same).map_or(0, |same| same.absent);
     }
+
+    // A cell gets another name if the default of its workload or its faults changes.
+    let names = BTreeSet::from_iter(cells.iter().map(|cell| &cell.cell.name));
+    let by_options =
+        cells.iter().map(|cell| ((&cell.cell.target, planned((cell, 0, None)).options()), &cell.cell.name));
+    let by_options = BTreeMap::from_iter(by_options);
+    let cell_of = |run: &PlannedRun| {
+        let renamed = || by_options.get(&(&run.cell.target, run.options()));
+        names.get(&run.cell.name).or_else(renamed).map_or(&run.cell.name, |name| name).clone()
+    };
 
     // Open bugs that the last campaign did not show come before its failed runs.
     for (bug, run) in header.past.to_repeat() {
         let is_known = bug.symptoms.iter().all(|symptom| header.tolerates(&run.cell, symptom));
         if bug.state.is_some() && bug.closed.is_none() && !is_known {
-            earlier.push((bug.cell.clone(), run.seed, bug.earlier()));
+            earlier.push((cell_of(run), run.seed, bug.earlier()));
         }
     }
 
@@ -250,7 +258,7 @@ pub fn add_previous(Inputs { header, cells, earlier, .. }: &mut Inputs, previous
         |row: &&Row| previous.plan.retested_by(row.planned.run).is_some() && row.status == Status::Failed;
     for row in planned_rows(previous).chain(previous.runs.iter().filter(is_failed_retest)) {
         let failure = failure(row, previous.plan.date, header.date);
-        earlier.extend(failure.map(|failure| (row.planned.cell.name.clone(), row.planned.seed, failure)));
+        earlier.extend(failure.map(|failure| (cell_of(&row.planned), row.planned.seed, failure)));
     }
 }
 
@@ -289,7 +297,7 @@ fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
 #[cfg(test)]
 pub(crate) mod tests {
     use checker::RunOutcome;
-    use formats::campaign::{Cell, RunResult, summarize};
+    use formats::campaign::{Cell, summarize};
     use proptest::prelude::*;
 
     use super::*;
@@ -395,7 +403,7 @@ pub(crate) mod tests {
 
         let first = CampaignPlan::new(&inputs(1, &[(1, 1)], &[]));
         let released = RunResult { seed_version: 0, ..lost(&first.runs[0]) };
-        let CampaignPlan { header, runs } = after(&summarize(&first.header, &first.runs, [released]));
+        let CampaignPlan { header, runs, .. } = after(&summarize(&first.header, &first.runs, [released]));
 
         let ended = summarize(&header, &runs, runs.iter().map(passed)).runs;
         let retest = header.next_retest(&ended, &[], |_| true).unwrap();
@@ -405,6 +413,29 @@ pub(crate) mod tests {
         let third = after(&summarize(&header, &runs, runs.iter().map(passed).chain([lost(&retest)])));
         let again = third.runs.iter().find(|run| run.seed == retest.seed).unwrap();
         assert!(!again.earlier.as_ref().unwrap().needs_other_seeds);
+    }
+
+    #[test]
+    fn failed_run_is_repeated_in_its_cell_after_the_default_workload_has_changed() {
+        let night = |default: &str| {
+            let mut night = inputs(1, &[(1, 1), (1, 1)], &[]);
+            night.cells[0].cell = Cell::new("raft", default, vec!["kill".into()], 3);
+            night.cells[0].arguments = Arguments { target: Some("raft".into()), ..Arguments::default() };
+            night.cells[1].arguments.target = Some("raft".into());
+            night
+        };
+        let first = CampaignPlan::new(&night("register"));
+        let failed = first.runs.iter().find(|run| run.cell.workload == "register").unwrap();
+        let rest = collect::broken("".as_ref(), failed, std::time::Duration::ZERO, "");
+        let lost = RunResult { outcome: RunOutcome::Violation, code: 1, kinds: vec!["lost".into()], ..rest };
+
+        let mut next = night("mixed");
+        add_previous(&mut next, &summarize(&first.header, &first.runs, [lost]));
+        let again = &CampaignPlan::new(&next).runs[0];
+        assert_eq!(
+            (&*again.cell.workload, again.seed, again.earlier.is_some()),
+            ("mixed", failed.seed, true)
+        );
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::RunOutcome;
-use formats::campaign::{Build, Change, PlannedRun, RunResult, summarize};
+use formats::campaign::{Build, Cell, Change, PlannedRun, RunResult, summarize};
 
 use super::blocks::Campaign;
 use super::cells::Cells;
@@ -79,4 +79,19 @@ fn exploration_repeats_each_variant_of_the_release_under_its_name() {
         assert_eq!((&after.cell, after.seed), (&before.cell, before.seed));
         assert_eq!(change(before, after), Change::Nothing, "{:?}", after.arguments);
     }
+}
+
+#[test]
+fn exploration_repeats_a_run_whose_default_workload_was_another() {
+    let mut released = CampaignPlan::read(&file("exploration.jsonl")).unwrap();
+    let campaign = toml::from_str("[[cells]]\nfaults = 'kill+pause'").unwrap();
+
+    let before = &mut released.runs[0];
+    let today = before.cell.clone();
+    before.cell = Cell { workload: "register".to_owned(), ..today.clone() }.varied([]);
+    before.step.as_mut().unwrap().base = "raft/register/kill+pause/5".to_owned();
+
+    let night = summarize(&released.header, &released.runs, [lost_write(&released.runs[0])]);
+    let next = explore::plan(inputs(&campaign, &released), Some(&night), Length::Rounds(0)).unwrap();
+    assert_eq!((&next.runs[0].cell, next.runs[0].seed), (&today, released.runs[0].seed));
 }

@@ -57,7 +57,8 @@ pub fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
     let is_mine = |run: &&PlannedRun| settings.shard.is_none_or(|shard| shard.has(run));
     let mine: Vec<&PlannedRun> = directory.plan.runs.iter().filter(is_mine).collect();
     let header = &directory.plan.header;
-    let summary = summarize(header, &directory.plan.runs, directory::results(&directory.path)?);
+    let (completed, results) = directory.plan.with_results(std::slice::from_ref(&directory.path))?;
+    let summary = summarize(&completed, &directory.plan.runs, results);
     let violations = summary.runs.iter().filter(|row| is_violation(row.status)).cloned().collect();
     let mut rows = summary.runs;
     rows.retain(|row| row.result.is_some());

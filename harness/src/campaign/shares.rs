@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn crash_test_that_took_long_leaves_no_time_for_the_next() {
-        let CampaignPlan { header, runs } = CampaignPlan::new(&inputs(1, &[(1, 1)], &[]));
+        let CampaignPlan { header, runs, .. } = CampaignPlan::new(&inputs(1, &[(1, 1)], &[]));
         let step = Step { turn: 0, approach: Approach::Crashes, ..Step::default() };
         let crash_test = PlannedRun { step: Some(step), ..runs[0].clone() };
 
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn retests_get_half_of_a_budget_and_nothing_without_one() {
-        let CampaignPlan { header, runs } = CampaignPlan::new(&inputs(1, &[(1, 1)], &[]));
+        let CampaignPlan { header, runs, .. } = CampaignPlan::new(&inputs(1, &[(1, 1)], &[]));
         let retest = PlannedRun { run: 2, ..runs[0].clone() };
         assert!(!Shares::of(&header, None, 1).has_retests());
 

@@ -50,10 +50,10 @@ pub fn has_ended(path: &Path) -> anyhow::Result<bool> {
 /// The runs of one shard, with their outcome. Only all shards together have to cover enough, and are compared with a baseline.
 pub fn shard_summary(directory: &Directory, shard: Shard) -> anyhow::Result<Summary> {
     let own = Vec::from_iter(directory.plan.runs.iter().filter(|run| shard.has(run)).cloned());
-    let mut header = directory.plan.header.clone();
+    let (mut header, results) = directory.plan.with_results(std::slice::from_ref(&directory.path))?;
     header.exploration.iter_mut().for_each(|exploration| exploration.aspects.clear());
 
-    let mut summary = summarize(&header, &own, directory::results(&directory.path)?);
+    let mut summary = summarize(&header, &own, results);
     summary.outcome = summary.outcome_of_runs();
     if !header.is_open_ended() {
         return Ok(summary);

@@ -133,7 +133,6 @@ pub(super) struct Failure {
     pub(super) anomaly: Anomaly,
     /// See [`Symptom`].
     pub(super) name: String,
-    pub(super) short_name: Option<String>,
     pub(super) node: Option<NodeId>,
     /// What the server or the client has said, without numbers.
     pub(super) message: String,
@@ -147,7 +146,6 @@ impl Failure {
             proof,
             anomaly: anomaly.clone(),
             name: incident.symptom.name.clone(),
-            short_name: incident.symptom.short_name.clone(),
             node: incident.node.clone(),
             message: without_paths(message),
             quote: message.to_owned(),
@@ -159,11 +157,7 @@ impl Failure {
     }
 
     pub(super) fn incident(&self, standing: Standing) -> Incident {
-        let symptom = Symptom {
-            name: self.name.clone(),
-            short_name: self.short_name.clone(),
-            ..Symptom::of(&self.anomaly)
-        };
+        let symptom = Symptom { name: self.name.clone(), ..Symptom::of(&self.anomaly) };
         Incident::new(symptom, standing, self.anomaly.explanation.clone()).on(self.node.as_ref())
     }
 
@@ -180,7 +174,6 @@ impl Failure {
         kind.clone_into(&mut self.anomaly.kind);
         self.anomaly.title = kind.replace('-', " ");
         self.name.clear();
-        self.short_name = None;
     }
 
     /// The data that it calls lost has appeared, as the sentence says. The kind stays, because users match it.

@@ -222,7 +222,6 @@ impl Job<'_> {
             has_died_of_stop_signal,
             anomaly: failure.anomaly.clone(),
             name: Some(failure.name.clone()),
-            short_name: failure.short_name.clone(),
             node: failure.node.clone(),
             circumstances: format!(
                 "This happened {first}{}.{}",

@@ -222,8 +222,11 @@ fn description(occurrences: &[RunSymptom<'_>], mut others: &str) -> String {
     let mut described = BTreeSet::new();
     for one in occurrences.iter().take(MAX_RUNS) {
         let row = one.row;
-        let test =
-            if one.symptom.short_name.is_some() { prefixed(", ", &one.symptom.name) } else { String::new() };
+        let test = if checker::symptom::can_have_name(&one.symptom.kind) {
+            prefixed(", ", &one.symptom.name)
+        } else {
+            String::new()
+        };
 
         // The smallest run of each symptom has its whole record.
         let record = one.record().filter(|_| described.insert(&one.symptom));

@@ -9,7 +9,7 @@ use formats::campaign::{Known, PlanHeader, RunSymptom, Status, Summary, Symptom}
 use jiff::ToSpan;
 
 use super::accepting;
-use super::finding::{Finding, Topic};
+use super::finding::Finding;
 use crate::text::is_unprintable;
 
 /// For how long a copied entry tolerates its failure.
@@ -22,29 +22,23 @@ pub(crate) struct KnownEntry {
     pub(crate) table: String,
     /// For the list `known = [ … ]`.
     pub(crate) item: String,
-    /// Whether it replaces an entry that has a shortened name.
-    pub(crate) is_replacement: bool,
     /// Whether it tolerates every failure of a command.
     pub(crate) covers_all_tests: bool,
 }
 
 impl KnownEntry {
-    /// `None` unless the finding is a violation that fails the campaign, or that is known by a shortened name.
+    /// `None` unless the finding is a violation that fails the campaign.
     pub(crate) fn of(finding: &Finding<'_>, summary: &Summary) -> Option<Self> {
         let plan = &summary.plan;
         let mut offered = Vec::new();
         for one in &finding.occurrences {
             let has_entry = plan.known_in(one.cell()).any(|known| known.covers(&one.symptom));
-            match one.status {
-                Status::Failed if !has_entry => offered.extend(tolerating(one, plan)),
-                Status::Known => offered.extend(replacement(one, plan)),
-                _ => {}
+            if one.status == Status::Failed && !has_entry {
+                offered.extend(tolerating(one, plan));
             }
             offered.extend(accepting::entries(summary, one));
         }
-
-        let is_replacement = finding.topic == Topic::Runs(Status::Known);
-        (!offered.is_empty()).then(|| Self { is_replacement, ..Self::of_entries(offered) })
+        (!offered.is_empty()).then(|| Self::of_entries(offered))
     }
 
     /// Each of them once.
@@ -80,37 +74,18 @@ fn tolerating(one: &RunSymptom<'_>, plan: &PlanHeader) -> Vec<Known> {
         .collect()
 }
 
-/// A new entry for one symptom.
+/// A new entry that covers as little as possible besides the symptom.
 pub(super) fn entry_for(symptom: &Symptom, cell: &str, plan: &PlanHeader) -> Known {
-    let rest = Known {
-        issue: "link to the issue".to_owned(),
-        cell: cell.to_owned(),
-        until: plan.date.saturating_add(TOLERATED_DAYS.days()),
-        ..Known::default()
-    };
-    narrowed(&rest, symptom)
-}
-
-/// The exact entry for a symptom that is known by its shortened name, unless the campaign has that entry too.
-fn replacement(one: &RunSymptom<'_>, plan: &PlanHeader) -> Option<Known> {
-    let covering = || plan.known_in(one.cell()).filter(|known| known.covers(&one.symptom));
-    let shortened = covering().find(|known| known.has_short_name_of(&one.symptom))?;
-    covering().all(|known| !known.exact).then(|| {
-        let exact = narrowed(shortened, &one.symptom);
-        if shortened.accepts_regression() { exact.accepting_regression() } else { exact }
-    })
-}
-
-/// An entry that covers as little as possible besides the symptom.
-fn narrowed(rest: &Known, symptom: &Symptom) -> Known {
     // An empty name keeps a crash without a message from covering every panic. It does not cover tests without names.
     let has_name = !symptom.name.is_empty() || can_have_name(&symptom.kind) && !is_of_command(&symptom.kind);
     Known {
+        issue: "link to the issue".to_owned(),
+        cell: cell.to_owned(),
         kind: symptom.kind.clone(),
         title: Some(symptom.title.clone()).filter(|title| !title.is_empty()),
         name: has_name.then(|| symptom.name.clone()),
-        exact: has_name && symptom.short_name.is_some(),
-        ..rest.clone()
+        until: plan.date.saturating_add(TOLERATED_DAYS.days()),
+        absent: 0,
     }
 }
 
@@ -125,7 +100,6 @@ fn fields(known: &Known) -> Vec<String> {
         vec![field("issue", &known.issue), field("cell", &known.cell), field("kind", &known.kind)];
     fields.extend(known.title.iter().map(|title| field("title", title)));
     fields.extend(known.name.iter().map(|name| field("name", name)));
-    fields.extend(known.exact.then(|| "exact = true".to_owned()));
     fields.push(format!("until = {}", known.until));
     fields
 }

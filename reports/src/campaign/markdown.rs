@@ -157,7 +157,7 @@ fn entry(finding: &Finding<'_>, max_lines: usize) -> String {
     entry
 }
 
-/// The path of its run in the campaign, and the text of its record. `None` for a result of an earlier version.
+/// The path of its run in the campaign, and the text of its record. `None` if the result has no record.
 fn record(one: &RunSymptom<'_>, max_lines: usize) -> Option<String> {
     let mut record = one.record()?.clone();
     record.commands.repeat = repro(one.row);

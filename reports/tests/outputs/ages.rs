@@ -151,10 +151,11 @@ fn regression_beside_an_old_line_is_proven_and_is_what_retest_looks_for() {
 #[test]
 fn old_line_is_no_regression_because_a_released_version_has_named_it_on_one_build() {
     let today = Symptom::of_line("10:02:03 ERROR the cache is cold");
-    let stored = Symptom { name: today.short_name.clone().unwrap(), short_name: None, ..today.clone() };
+    let name = "#:#:# ERROR the cache is cold".to_owned();
+    let stored = Symptom { outline: vec![name.clone()], name, ..today.clone() };
 
     for names in [[&stored, &today], [&today, &stored]] {
-        let summary = release(&[entry(&stored)]).night(None, |cell, build| {
+        let summary = release(&[entry(&stored), entry(&today)]).night(None, |cell, build| {
             let result = Passed.result(false)?;
             Some(if cell == 2 { with_violation(result, names[build].clone()) } else { result })
         });

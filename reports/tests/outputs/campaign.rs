@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use checker::RunOutcome;
 use checker::run_health::NOT_STARTED;
 use expect_test::expect;
+use formats::campaign::stored::open_summary;
 use formats::campaign::{
     Build, Cell, Earlier, Gone, IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Started, Status,
     Summary, Symptom, summarize,
@@ -187,7 +188,7 @@ fn record_of_a_run_is_in_every_text_after_the_summary_was_stored() {
         RunResult { kinds: vec!["lost".into()], anomalies: vec![incident], ..lost_write(&results[0]) };
 
     let stored = serde_json::to_string(&summarize(&header, &planned, [result])).unwrap();
-    let files = render(&serde_json::from_str::<Summary>(&stored).unwrap().converted(), "").unwrap();
+    let files = render(&open_summary(&stored).unwrap(), "").unwrap();
     let of_bug = files.junit.split("<testsuite name=\"bugs\"").nth(1).unwrap();
     for text in [&files.markdown, &files.bugs[0].1, of_bug] {
         assert_eq!(text.matches("OPERATION").count(), 6, "{text}");
@@ -390,18 +391,16 @@ const OLD: &str = include_str!("campaigns/summary-1.json");
 
 #[test]
 fn summary_of_an_older_version_is_complete_and_can_be_continued() {
-    let old: Summary = serde_json::from_str(OLD).unwrap();
-    let written = serde_json::to_string(&old).unwrap();
-    assert_eq!(written + "\n", OLD, "nothing is lost or added");
+    let old = open_summary(OLD).unwrap();
+    assert_eq!((old.outcome, old.runs.len(), old.plan.known.len()), (Status::Failed, 4, 1));
     let page = render(&old, "").unwrap().html;
     expect![[r#"
-        <h3><span class="tag">lost</span></h3>
+        <h3><span class="tag">lost</span> <span class="since">since 2026-12-20, seen on 2 days</span></h3>
         <p>The read of process 1 (via n2) did not return 896. Element 896 is lost.</p>"#]]
     .assert_eq(&lines_with(&page, &["Element 896", "class=\"tag\">lost<"]));
 
     let mut header = old.plan.clone();
     header.date = date(2026, 12, 22);
-    header.past = old.record();
     let planned: Vec<PlannedRun> = old.runs.iter().map(|row| row.planned.clone()).collect();
     let again = summarize(&header, &planned, old.runs.iter().filter_map(|row| row.result.clone()));
     expect!["1 ongoing bug: lost. 4 runs: 1 failed, 1 unknown, 2 passed"].assert_eq(&headline(&again));

@@ -1,8 +1,10 @@
 //! Failed tests and doubts in a campaign: which entries cover them, what the record makes of them, and how they are shown.
 
 use checker::RunOutcome;
+use checker::assertions::anomaly_kind;
 use checker::incident::Doubt;
 use expect_test::expect;
+use formats::campaign::stored::open_summary;
 use formats::campaign::{
     IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Status, Summary, Symptom, summarize,
 };
@@ -10,19 +12,23 @@ use history::NodeId;
 use jiff::civil::date;
 use reports::campaign::{all_doubts, headline, render};
 
-use crate::campaigns::campaign;
+use crate::campaigns::{as_released, campaign};
 use crate::news;
 use crate::snapshot::lines_with;
 
 const KIND: &str = "command-failed:final";
 
-/// As released versions recorded a test.
-fn released(name: &str) -> Symptom {
+fn test(name: &str) -> Symptom {
     Symptom { name: name.into(), ..Symptom::of_kind(KIND) }
 }
 
-fn test(name: &str) -> Symptom {
-    Symptom { short_name: Some(checker::symptom::short_name_of_test(name)), ..released(name) }
+fn line(name: &str) -> Symptom {
+    Symptom { name: name.into(), ..Symptom::of_kind("forbidden-log") }
+}
+
+/// A night of a release that gave these names to its symptoms.
+fn released(symptoms: &[Symptom]) -> Summary {
+    as_released(&night(None, &[], &[failed(symptoms)]), |_| ())
 }
 
 fn entry(name: Option<&str>) -> Known {
@@ -71,7 +77,7 @@ fn night(before: Option<&Summary>, known: &[Known], results: &[RunResult]) -> Su
     let (mut header, planned, _) = campaign(1);
     if let Some(before) = before {
         let date = before.plan.date.tomorrow().unwrap();
-        header = PlanHeader { date, past: before.record(), ..before.plan.clone() };
+        header = PlanHeader { date, ..before.plan.clone() };
     }
     header.known = known.to_vec();
     header.about.insert("commit".into(), header.date.to_string());
@@ -109,17 +115,25 @@ pub(crate) fn offered(summary: &Summary) -> Vec<Known> {
 
 #[test]
 fn run_is_known_only_if_each_of_its_tests_is() {
-    let shortened = entry(Some("test_issue_#"));
-    assert!(is_known(&shortened, &[test("test_issue_101"), test("test_issue_202")]));
-    assert!(!is_known(&shortened, &[test("test_issue_101"), test("test_total")]));
-    assert!(!is_known(&entry(Some("test_issue_101")), &[test("test_issue_202")]));
+    let known = entry(Some("test_issue_101"));
+    assert!(is_known(&known, &[test("test_issue_101")]));
+    assert!(!is_known(&known, &[test("test_issue_101"), test("test_issue_202")]));
+}
+
+#[test]
+fn name_of_an_entry_matches_only_itself() {
+    assert!(!is_known(&entry(Some("test_issue_#")), &[test("test_issue_101")]));
+    assert!(!is_known(&entry(Some("API")), &[test("API: keeps the total")]));
+    assert!(!is_known(&entry(Some("keys/seed_1799090407")), &[test("keys/seed_#")]));
+
+    let timeout = Symptom::of_line("compaction failed, error: timeout");
+    assert!(!is_known(&Known { kind: timeout.kind.clone(), ..entry(Some("error: timeout")) }, &[timeout]));
 }
 
 #[test]
 fn incomplete_list_needs_an_entry_without_a_name_and_a_limit_has_none() {
     assert!(!is_known(&entry(Some("a")), &[test("a"), test("")]));
     assert!(!is_known(&entry(Some("")), &[test("")]));
-    assert!(is_known(&entry(Some("")), &[released("")]), "a stored result keeps its status");
 
     let unnamed = night(None, &[], &[failed(&[test("")])]);
     assert!(is_known(&offered(&unnamed)[0], &[test("")]));
@@ -143,34 +157,105 @@ fn offered_entry_covers_its_test_and_no_other() {
 }
 
 #[test]
-fn page_offers_exact_entries_in_place_of_a_shortened_one() {
-    let run = [failed(&[test("test_101"), test("test_202")])];
-    let exact = offered(&night(None, &[entry(Some("test_#"))], &run));
+fn stored_entry_gets_the_names_that_it_has_tolerated() {
+    let tolerated = |is_exact: bool| {
+        let stored = night(
+            None,
+            &[entry(Some("test_#"))],
+            &[failed(&[test("test_101"), test("test_202"), test("b")])],
+        );
+        let opened = as_released(&stored, |file| {
+            file["plan"]["known"][0]["exact"] = is_exact.into();
+            for anomaly in file["runs"][0]["result"]["anomalies"].as_array_mut().unwrap() {
+                anomaly["short_name"] = if anomaly["name"] == "b" { "b" } else { "test_#" }.into();
+            }
+        });
+        Vec::from_iter(opened.plan.known.into_iter().map(|known| known.name.unwrap()))
+    };
 
-    let title = Some(test("").title);
-    let expected = |name| Known { exact: true, title: title.clone(), ..entry(Some(name)) };
-    assert_eq!(exact, ["test_101", "test_202"].map(expected));
+    assert_eq!(tolerated(false), ["test_101", "test_202"]);
+    assert_eq!(tolerated(true), ["test_#"]);
+}
 
-    let replaced = night(None, &exact, &run);
-    assert_eq!(replaced.outcome, Status::Known);
-    assert_eq!(offered(&replaced), []);
+#[test]
+fn stored_entry_and_bug_follow_a_cell_whose_default_workload_had_changed() {
+    let former = "etcd/set/kill/3";
+    let stored = night(None, &[Known { cell: "etcd/set".into(), ..entry(None) }], &[failed(&[test("a")])]);
+    let opened = as_released(&stored, |file| {
+        file["runs"][0]["former_workload"] = "set".into();
+        file["plan"]["past"]["failures"][0]["cell"] = former.into();
+    });
+
+    let cell = &opened.runs[0].planned.cell;
+    assert!(opened.plan.tolerates(cell, &test("a")) && !stored.plan.tolerates(cell, &test("a")));
+    assert_eq!(opened.plan.past.bugs[0].cell, cell.name);
+}
+
+#[test]
+fn stored_assertion_with_a_key_in_its_kind_is_the_one_of_today() {
+    let assertion = |message: &str| Symptom { kind: anomaly_kind(message), ..test("") };
+    let stored = |kind: &str| Symptom { kind: format!("assertion-failed:{kind}"), ..test("") };
+
+    for (kind, message) in [("key-k7-is-kept", "key k9 is kept"), ("key-k7-0-1a2b3c4d", "key=k9 > 0")] {
+        let first = released(&[stored(kind)]);
+        let second = night(Some(&first), &[], &[failed(&[assertion(message)])]);
+        assert_eq!(news(&second), [0, 1, 0], "{kind}");
+        assert_eq!(second.plan.past.bugs[0].id, first.plan.past.bugs[0].id);
+
+        let other = night(Some(&first), &[], &[failed(&[assertion("key k7 is new")])]);
+        assert_eq!(news(&other), [1, 0, 0], "{kind}");
+
+        let known = Known { kind: stored(kind).kind, ..entry(None) };
+        let with_entry = night(None, &[known], &[failed(&[assertion(message)])]);
+        assert_eq!(with_entry.outcome, Status::Failed);
+        assert_eq!(as_released(&with_entry, |_| ()).plan.known[0].kind, assertion(message).kind);
+    }
+}
+
+#[test]
+fn stored_assertion_that_was_cut_at_another_word_is_the_one_of_today() {
+    let kind = "assertion-failed:the-value-of-key-k7123-is-kept-by-every-replica-after-a-resta-1a2b3c4d";
+    let first = released(&[Symptom { kind: kind.into(), ..test("") }]);
+
+    let kind = anomaly_kind("the value of key k9 is kept by every replica after a restart of the leader");
+    assert_eq!(news(&night(Some(&first), &[], &[failed(&[Symptom { kind, ..test("") }])])), [0, 1, 0]);
 }
 
 #[test]
 fn recorded_bug_keeps_its_id_when_its_name_grows_and_another_test_is_another_bug() {
-    for recorded in ["test_issue_#", "", "."] {
-        let first = night(None, &[], &[failed(&[released(recorded)])]);
-        let second = night(Some(&first), &[], &[failed(&[test("test_issue_101")])]);
+    for recorded in ["test_issue_#", ".", "assertion failed: total == #"] {
+        let first = released(&[test(recorded)]);
+        let second = night(Some(&first), &[], &[failed(&[test("a.py::test_issue_101")])]);
         assert!(news(&second) == [0, 1, 0], "{recorded}");
 
         for before in [&first, &second] {
-            let both = night(Some(before), &[], &[failed(&[test("test_issue_101"), test("test_issue_202")])]);
+            let tests = ["a.py::test_issue_101", "a.py::test_issue_202"].map(test);
+            let both = night(Some(before), &[], &[failed(&tests)]);
             assert!(news(&both) == [1, 1, 0], "{recorded}");
 
             let old = &both.plan.past.bugs[0];
             assert_eq!(old.id, first.plan.past.bugs[0].id);
-            assert_eq!(old.symptoms, [test("test_issue_101")]);
+            assert_eq!(old.symptoms, tests[..1]);
         }
+    }
+}
+
+#[test]
+fn each_stored_bug_of_a_kind_gets_its_own_test_even_after_a_night_without_it() {
+    let before = night(None, &[], &[failed(&[test("test_total")])]);
+    let stored =
+        night(Some(&before), &[], &[failed(&[test("test_total"), test("test_total_of_#_accounts")])]);
+    let first = as_released(&stored, |_| ());
+    let text =
+        serde_json::to_string(&night(Some(&first), &[], &[failed(&[test("a.py::test_order")])])).unwrap();
+    let second = open_summary(&text).unwrap();
+    assert_eq!(news(&second), [1, 0, 0]);
+
+    let tests = ["a.py::test_total", "a.py::test_total_of_10_accounts"].map(test);
+    let third = night(Some(&second), &[], &[failed(&[tests[1].clone(), tests[0].clone()])]);
+    assert_eq!(news(&third), [0, 2, 0]);
+    for (before, test) in first.plan.past.bugs.iter().zip(&tests) {
+        assert_eq!(third.plan.past.bug_with("etcd", test).unwrap().id, before.id);
     }
 }
 
@@ -188,27 +273,25 @@ fn offered_entry_covers_its_line_with_any_key_and_no_other_line() {
     assert!(!is_known(entry, &[json_line("apple", "wrong checksum")]));
 }
 
-#[test]
-fn line_keeps_the_entry_and_the_bug_that_a_released_version_gave_it() {
-    let slow = json_line("apple", "the peer is slow");
-    let stored = stored_line(&slow);
-    let written = Known { kind: stored.kind.clone(), ..entry(Some(&stored.name)) };
-    assert!(is_known(&written, std::slice::from_ref(&slow)));
+/// The first 100 characters of each [`json_line`].
+fn cut_json_line() -> Symptom {
+    line(&format!(r#"{{"level":"error","logger":"{}"#, "storage.replication.follower".repeat(3))[..100])
+}
 
-    let first = night(None, &[], &[failed(&[stored])]);
-    let second = night(Some(&first), &[], &[failed(&[slow, json_line("apple", "wrong checksum")])]);
+#[test]
+fn line_keeps_the_bug_that_a_released_version_gave_it() {
+    let first = released(&[cut_json_line()]);
+    let lines = ["the peer is slow", "wrong checksum"].map(|message| json_line("apple", message));
+    let second = night(Some(&first), &[], &[failed(&lines)]);
     assert!(news(&second) == [1, 1, 0], "{}", headline(&second));
     assert_eq!(second.plan.past.bugs[0].id, first.plan.past.bugs[0].id);
 }
 
-fn stored_line(today: &Symptom) -> Symptom {
-    Symptom { name: today.short_name.clone().unwrap(), short_name: None, ..today.clone() }
-}
-
 #[test]
 fn stored_lines_that_differ_in_a_key_are_one_ongoing_symptom() {
+    let stored = |key: &str| line(&format!("#-#-#T#:#:#Z ERROR cannot flush key={key}"));
     let line = |key: &str| Symptom::of_line(&format!("2027-01-04T10:02:03Z ERROR cannot flush key={key}"));
-    let first = night(None, &[], &[failed(&["apple", "pear"].map(|key| stored_line(&line(key))))]);
+    let first = released(&["apple", "pear"].map(stored));
 
     for key in ["pear", "plum"] {
         let second = night(Some(&first), &[], &[failed(&[line(key)])]);
@@ -220,7 +303,7 @@ fn stored_lines_that_differ_in_a_key_are_one_ongoing_symptom() {
 #[test]
 fn lines_with_one_stored_name_stay_one_bug_on_the_same_build() {
     let lines = ["the peer is slow", "wrong checksum"].map(|message| json_line("apple", message));
-    let mut first = night(None, &[], &[failed(&[stored_line(&lines[0])])]);
+    let mut first = released(&[cut_json_line()]);
 
     let build = &mut first.plan.past.bugs[0].build;
     build.commit = first.plan.date.tomorrow().unwrap().to_string();
@@ -232,14 +315,17 @@ fn lines_with_one_stored_name_stay_one_bug_on_the_same_build() {
 
 #[test]
 fn crash_without_a_message_in_the_record_is_no_panic_of_today() {
-    let first = night(None, &[], &[failed(&[Symptom::of_kind("crash")])]);
+    let first = released(&[Symptom::of_kind("crash")]);
     let second = night(Some(&first), &[], &[failed(&[Symptom::of_panic("crash", "panic: new")])]);
     assert!(news(&second) == [1, 0, 0], "{}", headline(&second));
+
+    let exit = Symptom { name: "status 1".into(), ..Symptom::of_kind("crash") };
+    assert_eq!(news(&night(Some(&first), &[], &[failed(&[exit])])), [0, 1, 0]);
 }
 
 #[test]
 fn recorded_name_goes_to_the_test_that_has_it_as_its_whole_name() {
-    let first = night(None, &[], &[failed(&[released("API")])]);
+    let first = released(&[test("API")]);
     let second = night(Some(&first), &[], &[failed(&[test("API: lists"), test("API")])]);
     assert_eq!(second.plan.past.bugs[0].symptoms, [test("API")]);
 }

@@ -10,7 +10,7 @@ use formats::campaign::{
 use proptest::prelude::*;
 use reports::campaign::{headline, render};
 
-use crate::campaigns::campaign;
+use crate::campaigns::{as_released, campaign};
 use crate::news;
 
 /// Kind, title and name; the fault that the bug needs; and in one of how many runs it appears.
@@ -34,7 +34,10 @@ struct Project {
 
 fn anomaly(bug: usize) -> IncidentSummary {
     let [kind, title, name] = BUGS[bug].0.map(str::to_owned);
-    IncidentSummary { symptom: Symptom { kind, title, name, short_name: None }, ..IncidentSummary::default() }
+    IncidentSummary {
+        symptom: Symptom { kind, title, name, outline: Vec::new() },
+        ..IncidentSummary::default()
+    }
 }
 
 impl Project {
@@ -42,11 +45,7 @@ impl Project {
         let mut header = PlanHeader::default();
         if let Some(last) = &self.last {
             let stored: Summary = serde_json::from_str(&serde_json::to_string(last).unwrap()).unwrap();
-            header = PlanHeader {
-                past: stored.record(),
-                date: stored.plan.date.tomorrow().unwrap(),
-                ..stored.plan
-            };
+            header = PlanHeader { date: stored.plan.date.tomorrow().unwrap(), ..stored.plan };
         }
 
         let entry = |IncidentSummary { symptom: one, .. }| Known {
@@ -167,8 +166,8 @@ fn bug_of_a_released_version_covers_its_kind_for_one_night() {
     let stored = r#"{"failures":[{"cell":"kv/set/term/3","kind":"crash","title":"crash","since":"0000-01-01",
         "last":"0000-01-01","nights":1,"failed":1,"runs":1,"build":{}}]}"#;
     let mut project = Project::default();
-    project.night(&[None; 3]);
-    project.last.as_mut().unwrap().plan.past = serde_json::from_str(stored).unwrap();
+    let (first, _) = project.night(&[None; 3]);
+    project.last = Some(as_released(&first, |file| file["plan"]["past"] = stored.parse().unwrap()));
 
     for (bug, expected) in [(3, [0, 1, 0]), (4, [1, 1, 0])] {
         project.has_bug[bug] = true;

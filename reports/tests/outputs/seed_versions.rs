@@ -36,7 +36,8 @@ const PASSING: Night = Night { commit: "b", seed_version: RELEASED + 1, fails: |
 impl Night {
     fn after(self, last: Option<&Summary>) -> Summary {
         let stored = last.map(|last| serde_json::from_value::<Summary>(json!(last)).unwrap());
-        let before = stored.map(|last| PlanHeader { past: last.record(), ..last.plan }).unwrap_or_default();
+        let before =
+            stored.map(|last| PlanHeader { past: last.plan.past.clone(), ..last.plan }).unwrap_or_default();
         let about = [("commit".into(), self.commit.into())].into();
         let header = PlanHeader { date: before.date.tomorrow().unwrap(), runs: 1, about, ..before };
 

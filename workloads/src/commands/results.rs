@@ -12,8 +12,6 @@ const SHOWN_CHARS: usize = 200;
 pub struct FailedTest {
     /// With its file, package, class or suite, as far as the runner gives them.
     pub name: String,
-    /// The name under which released versions recorded it.
-    pub short_name: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
 }

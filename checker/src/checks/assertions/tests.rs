@@ -125,17 +125,13 @@ fn kinds_tell_assertions_apart() {
 }
 
 #[test]
-fn assertions_that_differ_in_a_key_are_one_anomaly_that_an_old_kind_covers() {
+fn assertions_that_differ_in_a_key_are_one_anomaly_that_only_its_kind_covers() {
     let failed = |number| entry(Kind::Always, State::Failed, &format!("key k{number} is kept"));
     let finding = check(&Vec::from_iter((0..1000).map(failed)), &[], false).0.unwrap();
 
     let [Anomaly { kind, .. }] = &finding.anomalies[..] else { panic!("{:?}", finding.anomalies.len()) };
     assert_eq!(kind, "assertion-failed:key-#-is-kept");
-    assert!(covers("assertion-failed:key-k7-is-kept", kind));
-    assert!(!covers("assertion-failed:key-k7-is-new", kind));
-
-    let written = format!("assertion-failed:key-k7-0-{:08x}", fnv1a("key=k7 > 0"));
-    assert!(covers(&written, &anomaly_kind("key=k7 > 0")));
+    assert!(covers(kind, kind) && !covers("assertion-failed:key-k7-is-kept", kind));
     assert_ne!(anomaly_kind("invariant 1"), anomaly_kind("invariant 2"));
 }
 

@@ -201,8 +201,7 @@ fn crash(node: &NodeId, name: &str, crashes: &[Crash<'_>], events: &[RunEvent]) 
 
     let symptom = match crashes[0].line.filter(|line| line.panic.name == name) {
         Some(line) => line.panic.clone(),
-        // Released versions gave a crash without a panic no name.
-        None => Symptom { name: name.to_owned(), short_name: Some(String::new()), ..Symptom::of(&crashed) },
+        None => Symptom { name: name.to_owned(), ..Symptom::of(&crashed) },
     };
     failure(Anomaly { details: quotes(&lines), ..crashed }, node, symptom, &times)
 }

@@ -248,13 +248,25 @@ impl Planner<'_> {
         // The faults are part of the name of a cell.
         let is_same = |space: &&Space<'_>| space.base.cell.name == step.base;
         let is_alike = |space: &&Space<'_>| {
-            let Cell { target, workload, former_workload, .. } = &space.base.cell;
-            let mut workloads = std::iter::once(workload).chain(former_workload);
-            space.base.cell.has_had_name(&step.base)
-                || run.step.is_some()
-                    && workloads.any(|workload| step.base.starts_with(&format!("{target}/{workload}/")))
+            let Cell { target, workload, .. } = &space.base.cell;
+            run.step.is_some() && step.base.starts_with(&format!("{target}/{workload}/"))
         };
-        let space = self.spaces.iter().find(is_same).or_else(|| self.spaces.iter().find(is_alike))?;
+
+        // So is the workload, whose default can change.
+        let names_workload = |words: &[String]| words.iter().any(|word| word.starts_with("--workload="));
+        let had_default = !names_workload(&run.arguments) || names_workload(&step.options);
+        let has_default = |space: &&Space<'_>| {
+            let base = space.base;
+            let is_of_base = run.step.is_some() || planned((base, 0, None)).options() == run.options();
+            had_default
+                && is_of_base
+                && base.cell.target == run.cell.target
+                && base.arguments.workload.is_none()
+        };
+
+        let all = || self.spaces.iter();
+        let space =
+            all().find(is_same).or_else(|| all().find(is_alike)).or_else(|| all().find(has_default))?;
 
         let options = space.promised(Arguments::parse_options(&step.options).ok()?)?;
         let step = Step {

@@ -16,7 +16,7 @@ const SERVER: &str = "command = ['true', '{data}']\nport = 8001\nnodes = 3\npeer
 fn night(block: &str, previous: Option<&Summary>, length: Length) -> CampaignPlan {
     let cells = Cells::of(&toml::from_str(&format!("[[cells]]\n{block}")).unwrap()).unwrap().all;
     let seed = previous.map_or(1, |night| night.plan.seed + 1);
-    let past = previous.map(Summary::record).unwrap_or_default();
+    let past = previous.map(|night| night.plan.past.clone()).unwrap_or_default();
     let header = PlanHeader { seed, past, ..PlanHeader::default() };
     plan(Inputs { header, cells, ..Inputs::default() }, previous, length).unwrap()
 }
@@ -62,13 +62,13 @@ fn store_with_stale_reads_is_held_only_to_durability() {
 
 #[test]
 fn only_the_smallest_run_of_a_bug_is_repeated_also_after_it_has_passed() {
-    let first = night("nemesis = 'kill'", None, Length::Rounds(1));
+    let first = night("faults = 'kill'", None, Length::Rounds(1));
     let varied = first.runs.iter().find(|run| step(run).approach == Approach::Data).unwrap();
     let default = first.runs.iter().find(|run| step(run).approach == Approach::Default).unwrap();
 
     let mut summary = ended(&first, first.runs.len(), &[varied.run, default.run]);
     for _ in 0..2 {
-        let next = night("nemesis = 'kill'", Some(&summary), Length::Rounds(1));
+        let next = night("faults = 'kill'", Some(&summary), Length::Rounds(1));
         let again = Vec::from_iter(next.runs.iter().filter(|run| run.earlier.is_some()));
         assert_eq!(Vec::from_iter(again.iter().map(|run| &run.arguments)), [&default.arguments]);
 
@@ -109,7 +109,7 @@ fn faults_in_the_options_of_a_description_are_all_that_it_promises() {
 
 #[test]
 fn what_the_campaign_names_is_in_every_run() {
-    let plan = described("", "workload = 'register'\nnemesis = 'pause'", 3);
+    let plan = described("", "workload = 'register'\nfaults = 'pause'", 3);
     assert!(plan.runs.iter().all(|run| run.cell.workload == "register" && run.cell.nemesis == ["pause"]));
     assert!(plan.runs.iter().any(|run| !run.cell.variant.is_empty()));
 }
@@ -155,7 +155,7 @@ fn bug_is_repeated_after_an_empty_night_and_without_a_withdrawn_fault() {
 
 #[test]
 fn runs_wait_if_they_have_all_that_the_runs_of_a_bug_share() {
-    let plan = night("nemesis = 'kill'", None, Length::Rounds(1));
+    let plan = night("faults = 'kill'", None, Length::Rounds(1));
     let varied = plan.runs.iter().find(|run| step(run).approach == Approach::Data).unwrap();
     let default = &plan.runs[0];
 
@@ -180,7 +180,7 @@ fn extension_ends_within_the_time_that_is_left() {
 
 #[test]
 fn first_round_crashes_the_described_cluster_and_one_node_and_interrupts_recoveries() {
-    let plan = night("nemesis = 'kill,partition'\nnodes = 5", None, Length::Rounds(1));
+    let plan = night("faults = 'kill,partition'\nnodes = 5", None, Length::Rounds(1));
     let recovery = plan.runs.iter().find(|run| step(run).approach == Approach::Recovery).unwrap();
     let schedule = Arguments::parse(&recovery.arguments).unwrap().plan().unwrap().schedule;
     let kinds = schedule.iter().filter_map(|fault| fault.kind.strip_prefix(internal::situations::PREFIX));

@@ -174,7 +174,7 @@ fn failure_in_every_run_ends_no_comparison() {
     let rows = simulation.run(Vec::new());
     assert_eq!(simulation.course(&rows), USUAL.whole_course());
 
-    let CampaignPlan { header, runs } = simulation.plan();
+    let CampaignPlan { header, runs, .. } = simulation.plan();
     let summary = summarize(&header, &runs, rows.into_iter().filter_map(|row| row.result));
     assert_eq!(summary.comparison.unwrap().speeds[0].all.interval, Some([2.0; 2]));
 }
@@ -193,7 +193,7 @@ fn continued_campaign_counts_its_earlier_pairs_and_repeats_no_deciding_run() {
 #[test]
 fn budget_that_the_answer_names_is_enough() {
     let needed = |simulation: Simulation| {
-        let CampaignPlan { header, runs } = simulation.plan();
+        let CampaignPlan { header, runs, .. } = simulation.plan();
         let results = simulation.run(Vec::new()).into_iter().filter_map(|row| row.result);
         summarize(&header, &runs, results).comparison.unwrap().needed_budget_min
     };

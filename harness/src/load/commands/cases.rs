@@ -3,7 +3,6 @@
 use std::collections::HashSet;
 
 use checker::commands::failure;
-use checker::symptom::short_name_of_test;
 use internal::text::shortened;
 use workloads::commands::results::{FailedTest, TestResults};
 
@@ -17,15 +16,12 @@ const MESSAGE_CHARS: usize = 1000;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Case {
     pub(super) name: String,
-    /// What released versions took for its name, and for its message. Users have the shortened form in their known failures.
-    pub(super) old_name: String,
     pub(super) message: String,
 }
 
 impl Case {
-    pub(super) fn new(name: &str, old_name: &str) -> Self {
-        let name = shortened(name, NAME_CHARS);
-        Self { name, old_name: shortened(old_name, NAME_CHARS), message: String::new() }
+    pub(super) fn new(name: &str) -> Self {
+        Self { name: shortened(name, NAME_CHARS), message: String::new() }
     }
 
     pub(super) fn with_message(mut self, message: &str) -> Self {
@@ -66,7 +62,7 @@ impl Cases {
         cases.iter().map(|case| &case.name).collect::<HashSet<_>>().len()
     }
 
-    /// `clean` removes secrets. That comes before a name is shortened, which would leave a secret in a form that is not found.
+    /// `clean` removes secrets. That comes before a message is shortened, which would leave a secret in a form that is not found.
     pub(super) fn recorded(self, clean: impl Fn(&mut String)) -> TestResults {
         let mut is_complete = !self.is_partial && !self.failed.is_empty();
         let mut names = HashSet::new();
@@ -79,9 +75,8 @@ impl Cases {
             }
             is_complete &= case.name.chars().count() <= NAME_CHARS;
 
-            [&mut case.name, &mut case.old_name, &mut case.message].into_iter().for_each(&clean);
-            let short_name = short_name_of_test(&failure(&case.old_name, ""));
-            failed.push(FailedTest { name: case.name, short_name, message: failure("", &case.message) });
+            [&mut case.name, &mut case.message].into_iter().for_each(&clean);
+            failed.push(FailedTest { name: case.name, message: failure("", &case.message) });
         }
         TestResults { failed, has_failure: self.has_failure, is_complete, passed: self.passed, unread: None }
     }

@@ -10,7 +10,7 @@ use workloads::{Feature, Workload};
 
 use super::Arguments;
 use crate::exit::usage;
-use crate::plan::{Named, Plan, applicable, combination, commands, own_workload, sweep};
+use crate::plan::{Named, applicable, combination, commands, own_workload, sweep};
 
 impl Arguments {
     /// The workload, and its commands if it has any.
@@ -98,24 +98,4 @@ fn default_workload(target: &dyn Target, combinable: &[Feature]) -> anyhow::Resu
 
 fn is_possible(target: &dyn Target, workload: &dyn Workload) -> bool {
     target.lacks(workload).is_empty() && applicable::is_judged(target, workload)
-}
-
-impl Plan {
-    /// The default of earlier versions, if that was another workload. Campaigns of that time know its runs by this name.
-    pub(crate) fn former_default_workload(&self) -> Option<&'static str> {
-        if self.own_workload().is_some() || self.commands.is_some() {
-            return None;
-        }
-
-        // It was the first possible one, and `mixed` needed registers and a set.
-        let had_mixed =
-            [Feature::Registers, Feature::Set].iter().all(|one| self.target.offers().contains(one));
-        let is_first = |workload: &&dyn Workload| {
-            is_possible(&*self.target, *workload) && (had_mixed || !workload.has_parts())
-        };
-        let former = workloads::all().iter().map(|workload| &**workload).find(is_first)?.name();
-
-        let has_changed = self.workload.name() != former && self.workload.name() != Sessions.name();
-        (has_changed && !self.workload.properties().reads_back).then_some(former)
-    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use checker::RunOutcome;
 use formats::campaign::{
-    Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA, Status,
+    Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA, Status, Summary, stored,
 };
 
 const TARGETS: [&str; 2] = ["etcd", "raft"];
@@ -16,6 +16,14 @@ pub(crate) fn campaign(runs: u32) -> (PlanHeader, Vec<PlannedRun>, Vec<RunResult
     let planned: Vec<PlannedRun> = (1..=runs).map(planned).collect();
     let results = planned.iter().filter_map(result).collect();
     (header(runs), planned, results)
+}
+
+/// Opens a summary as one of format 1, in which a name without a `short_name` beside it is a shortened one.
+pub(crate) fn as_released(summary: &Summary, change: impl FnOnce(&mut serde_json::Value)) -> Summary {
+    let mut file = serde_json::json!(summary);
+    file["schema"] = 1.into();
+    change(&mut file);
+    stored::open_summary(&file.to_string()).unwrap()
 }
 
 fn header(runs: u32) -> PlanHeader {
@@ -122,10 +130,12 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         directory: Some(format!("runs/{run:04}-{}/{}-1", planned.cell.target, planned.cell.target)),
         target_version: "3.4.23".into(),
         target_digest: "7".repeat(64),
+        version_end: None,
         build_digest: None,
         seed_version: 0,
         machine: String::new(),
         repro: format!("shakedown run {}", planned.arguments.join(" ")),
         figures: Figures { ok: 9000 + u64::from(run * 31 % 4000), ..Figures::default() },
+        schema: SCHEMA,
     })
 }

@@ -202,11 +202,12 @@ impl File {
     fn test_of(&self, element: &BytesStart<'_>) -> Test {
         let class = attribute(element, "classname");
         let name = attribute(element, "name");
-        let old_name = Vec::from_iter(class.iter().chain(&name).map(String::as_str)).join(".");
 
         let whole = match &class {
             Some(class) if name.as_ref() == Some(class) => class.clone(),
-            Some(class) if class != NO_CLASS => old_name.clone(),
+            Some(class) if class != NO_CLASS => {
+                Vec::from_iter([class].into_iter().chain(&name).map(String::as_str)).join(".")
+            }
             _ => Vec::from_iter(
                 self.open.iter().filter_map(|open| open.suite.as_ref()).chain(&name).map(String::as_str),
             )
@@ -217,7 +218,7 @@ impl File {
         Test {
             is_skipped: has_state(&["notrun", "disabled", "skipped"]),
             has_failed_status: has_state(&["fail", "failed", "failure", "error", "errored"]),
-            case: Case::new(&whole, &old_name),
+            case: Case::new(&whole),
             ..Test::default()
         }
     }

@@ -86,7 +86,7 @@ impl Package {
             self.timeout = Some(line.to_owned());
         } else if let Some(panic) = self.timeout.take() {
             if let Some(test) = line.strip_prefix("\t\t").and_then(before_time) {
-                self.fail(Case::new(test, &panic).with_message(&panic));
+                self.fail(Case::new(test).with_message(&panic));
             }
             self.timeout = (line.starts_with('\t') || line == "running tests:").then_some(panic);
         } else if !self.current.is_empty() && self.messages.len() < MOST_ENTRIES {
@@ -100,7 +100,7 @@ impl Package {
 
     fn end_test(&mut self, result: &str, test: &str) {
         if result == "FAIL" {
-            self.fail(Case::new(test, test));
+            self.fail(Case::new(test));
             test.clone_into(&mut self.current);
         } else {
             if self.failed.iter().all(|case| case.name != test) {
@@ -125,7 +125,7 @@ impl Package {
         }
         for case in without_parents(self.failed) {
             let name = if package.is_empty() { case.name } else { format!("{package}.{}", case.name) };
-            log.fail(Case::new(&name, &case.old_name).with_message(&case.message));
+            log.fail(Case::new(&name).with_message(&case.message));
         }
 
         log.is_partial |= has_failed && (self.is_partial || !self.has_ended);
@@ -188,8 +188,6 @@ pub(super) struct Gotestsum {
     /// Each with the number of its rerun.
     attempts: Vec<(u64, Case, Messages)>,
     is_in_failure: bool,
-    /// Whether packages are shown as `✖ NAME`, which released versions took for a test.
-    marks_packages: bool,
 }
 
 impl Gotestsum {
@@ -204,7 +202,7 @@ impl Gotestsum {
         log.is_partial |= !self.is_in_failure || test.is_empty() || rest.ends_with("(unknown)");
         if self.is_in_failure {
             let name = format!("{package}.{test}");
-            let case = Case::new(name.trim_matches('.'), if self.marks_packages { package } else { test });
+            let case = Case::new(name.trim_matches('.'));
             self.attempts.push((rerun.unwrap_or(0), case, Messages::default()));
         }
     }
@@ -248,9 +246,9 @@ impl Runner for Gotestsum {
         } else if line == "=== Failed" {
             // Some formats have shown each failure when it happened.
             self.attempts.clear();
-        } else if line.starts_with("✖ ") {
-            self.marks_packages = true;
-        } else if let Some((.., messages)) = self.attempts.last_mut().filter(|_| self.is_in_failure) {
+        } else if !line.starts_with("✖ ")
+            && let Some((.., messages)) = self.attempts.last_mut().filter(|_| self.is_in_failure)
+        {
             log.is_partial |= line.starts_with("panic: ");
             messages.read(line);
         }

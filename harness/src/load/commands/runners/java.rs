@@ -33,7 +33,7 @@ impl Runner for Surefire {
                 text.split_once("Time elapsed:").filter(|_| !text.starts_with("Tests run:"))
             {
                 let name = name.trim_end_matches([' ', '-']);
-                log.fail(Case::new(name, name));
+                log.fail(Case::new(name));
                 self.awaits_message = true;
             }
         } else if text.starts_with("--- ") && text.contains(" @ ") {
@@ -70,7 +70,7 @@ impl Runner for Gradle {
         let is_summary = |counts: &Counts<'_>| matches!(counts.0[0].1, "tests completed" | "test completed");
 
         if let Some(name) = line.strip_suffix(" FAILED").filter(|name| name.contains(" > ")) {
-            log.fail(Case::new(name.trim(), name));
+            log.fail(Case::new(name.trim()));
             self.awaits_message = true;
         } else if let Some(counts) = Counts::of(line, ", ").filter(is_summary) {
             let failed = counts.sum(&["failed"]);

@@ -28,7 +28,7 @@ impl Runner for Jest {
         } else if let Some(test) = line.strip_prefix("  ● ").filter(|test| *test != "Console") {
             let name = self.file.as_ref().map_or(test.to_owned(), |file| format!("{file} › {test}"));
             log.is_partial |= test == "Test suite failed to run";
-            log.fail(Case::new(&name, before_time(test).unwrap_or(test)));
+            log.fail(Case::new(&name));
             self.awaits_message = true;
         } else if let Some(files) = line.strip_prefix("Test Suites: ").and_then(|rest| Counts::of(rest, ", "))
         {
@@ -77,7 +77,7 @@ impl Runner for Vitest {
             // Any other name is that of a file which could not be loaded.
             let is_test = name.contains(" > ");
             log.is_partial |= !is_test;
-            log.fail(Case::new(name, if is_test { name } else { "" }));
+            log.fail(Case::new(name));
             self.unexplained += 1;
             return;
         }
@@ -116,13 +116,12 @@ pub(super) struct Mocha {
 impl Runner for Mocha {
     fn read(&mut self, line: &str, log: &mut Log) {
         let text = line.trim_start();
-        if let Some(Case { name, old_name, .. }) = self.titles.take() {
+        if let Some(Case { name, .. }) = self.titles.take() {
             if indent(line) >= TITLE_INDENT {
-                self.titles = Some(Case::new(&format!("{name} › {text}"), text));
+                self.titles = Some(Case::new(&format!("{name} › {text}")));
             } else {
                 let name = name.strip_suffix(':').unwrap_or(&name);
-                let old_name = old_name.strip_suffix(':').unwrap_or(&old_name);
-                log.amend(Case::new(name, old_name).with_message(text));
+                log.amend(Case::new(name).with_message(text));
             }
             return;
         }
@@ -141,7 +140,7 @@ impl Runner for Mocha {
             }
             _ if !self.unlisted.is_empty() && first == format!("{})", self.unlisted.start) => {
                 self.unlisted.start += 1;
-                self.titles = Some(Case::new(rest, rest));
+                self.titles = Some(Case::new(rest));
             }
             _ => {}
         }

@@ -60,7 +60,7 @@ impl Tap {
         self.is_listed = !is_ok && !is_ignored;
         if self.is_listed {
             self.has_failure |= indent == 0;
-            log.fail(Case::new(&self.suites.name_of(&unescaped(name)), name.trim_start_matches([' ', '-'])));
+            log.fail(Case::new(&self.suites.name_of(&unescaped(name))));
         }
 
         // A parent follows its subtests, and passes even if they are all skipped.
@@ -133,9 +133,14 @@ pub(super) struct Spec {
 
 impl Spec {
     fn list(&mut self, test: &str, log: &mut Log) {
-        self.awaited = log.latest().iter().position(|case| case.old_name == test && case.message.is_empty());
+        // The list names a test without its suites.
+        let is_meant = |case: &Case| {
+            case.name.strip_suffix(test).is_some_and(|suites| suites.is_empty() || suites.ends_with(" › "))
+        };
+
+        self.awaited = log.latest().iter().position(|case| is_meant(case) && case.message.is_empty());
         if self.awaited.is_none()
-            && let Some(at) = self.parents.iter().position(|case| case.old_name == test)
+            && let Some(at) = self.parents.iter().position(is_meant)
         {
             self.awaited = Some(log.latest().len());
             log.amend(self.parents.remove(at));
@@ -181,7 +186,7 @@ impl Runner for Spec {
             ("✖", Some(test)) if self.is_in_list => self.list(test, log),
             ("✖", Some(test)) => {
                 let is_parent = self.suites.leave(indent(line));
-                let case = Case::new(&self.suites.name_of(test), test);
+                let case = Case::new(&self.suites.name_of(test));
                 self.seen += 1;
                 if !is_parent {
                     log.fail(case);

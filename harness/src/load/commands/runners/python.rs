@@ -37,7 +37,7 @@ impl Pytest {
         let is_outside_brackets = |at: &usize| !rest[..*at].contains('[') || rest[..*at].ends_with(']');
         let end = rest.match_indices(" - ").map(|(at, _)| at).find(is_outside_brackets);
         let (id, message) = end.map_or((rest, ""), |at| (&rest[..at], &rest[at + " - ".len()..]));
-        let mut case = Case::new(id, rest.split(" - ").next().unwrap_or(id));
+        let mut case = Case::new(id);
 
         let heading = id.split_once("::").map_or(id.to_owned(), |(_, test)| with_separator(test, "::", "."));
         if let Some(section) = self.sections.iter_mut().find(|one| !one.is_listed && one.case.name == heading)
@@ -55,7 +55,7 @@ impl Pytest {
             let phases = ["ERROR at setup of ", "ERROR at teardown of ", "ERROR collecting "];
             let name = phases.iter().find_map(|phase| heading.strip_prefix(phase)).unwrap_or(heading);
             if self.sections.len() < MOST_ENTRIES {
-                self.sections.push(Section { case: Case::new(name, ""), file: None, is_listed: false });
+                self.sections.push(Section { case: Case::new(name), file: None, is_listed: false });
             }
             return;
         }
@@ -86,7 +86,7 @@ impl Pytest {
                 Some(file) => format!("{file}::{}", with_separator(&case.name, ".", "::")),
                 None => case.name,
             };
-            log.fail(Case::new(&name, "").with_message(&case.message));
+            log.fail(Case::new(&name).with_message(&case.message));
         }
         *self = Self::default();
     }
@@ -189,8 +189,7 @@ impl Runner for Unittest {
         };
 
         if let Some(name) = heading.filter(is_test) {
-            let was_read = name.starts_with("test") && name.ends_with(')');
-            log.fail(Case::new(name, if was_read { name } else { "" }));
+            log.fail(Case::new(name));
         } else if let Some((ran, _)) = line.strip_prefix("Ran ").and_then(|rest| rest.split_once(" test")) {
             self.ran = ran.parse().ok();
         } else if line.starts_with("Traceback (") {

@@ -47,8 +47,6 @@ pub(super) struct Cargo {
     is_in_list: bool,
     /// The test whose captured output these lines are.
     section: Option<String>,
-    /// Whether a line has named a failed test in a way that released versions read.
-    is_verbose: bool,
     failed: Vec<String>,
     panics: Panics,
 }
@@ -64,8 +62,7 @@ impl Cargo {
         for test in &self.failed {
             let message = self.panics.of(test);
             let name = format!("{} {test}", self.binary);
-            let old_name = if self.is_verbose { test } else { message };
-            log.fail(Case::new(name.trim_start(), old_name).with_message(message));
+            log.fail(Case::new(name.trim_start()).with_message(message));
         }
         log.is_partial |= self.is_running;
         *self = Self {
@@ -110,7 +107,6 @@ impl Runner for Cargo {
         } else if let Some(test) =
             line.strip_prefix("test ").and_then(|rest| rest.strip_suffix(" ... FAILED"))
         {
-            self.is_verbose = true;
             self.fail(
                 test.trim_end_matches(" - should panic")
                     .trim_end_matches(" - compile fail")
@@ -119,7 +115,6 @@ impl Runner for Cargo {
         } else if let Some(test) =
             line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----"))
         {
-            self.is_verbose = true;
             self.section = Some(test.to_owned());
         } else if let Some((test, error)) = self.section.as_ref().zip(line.strip_prefix("Error: ")) {
             self.panics.note(test, error);
@@ -166,7 +161,7 @@ impl Runner for Nextest {
             let name =
                 rest.strip_prefix('(').and_then(|rest| rest.split_once(") ")).map_or(rest, |(_, name)| name);
             let test = name.split_once(' ').map_or(name, |(_, test)| test.trim_start());
-            log.amend(Case::new(name, test).with_message(self.panics.of(test)));
+            log.amend(Case::new(name).with_message(self.panics.of(test)));
         }
     }
 }

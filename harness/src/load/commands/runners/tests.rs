@@ -26,7 +26,7 @@ fn each_runner_gives_its_finally_failed_tests_whatever_the_status() {
 
         writeln!(all, "{command}: passed {:?}, complete {}", found.passed, found.is_complete).unwrap();
         for test in found.failed {
-            writeln!(all, "  {} | {} | {}", test.name, test.short_name, test.message).unwrap();
+            writeln!(all, "  {} | {}", test.name, test.message).unwrap();
         }
     }
     expect_test::expect_file!["results.txt"].assert_eq(&all);
