@@ -266,9 +266,6 @@ pub struct CrashFinding {
     /// See [`Symptom::name`]. Released versions have it only in the explanation.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "panic")]
     pub name: Option<String>,
-    /// See [`Symptom::short_name`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub short_name: Option<String>,
     /// The node that has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeId>,
@@ -334,7 +331,7 @@ impl CrashFinding {
 
         let name = self.name.clone().unwrap_or_else(|| symptom::name(anomaly));
         let explanation = format!("{} {}{end}", anomaly.explanation, self.circumstances_and_damage());
-        let symptom = Symptom { name, short_name: self.short_name.clone(), ..Symptom::of(anomaly) };
+        let symptom = Symptom { name, ..Symptom::of(anomaly) };
         let incident = Incident::new(symptom, standing, explanation);
         let incident = Incident { count: self.states.max(1), ..incident.on(self.node.as_ref()) };
         self.cut.iter().fold(incident, |incident, cut| incident.at(cut.time))

@@ -159,18 +159,7 @@ pub(super) fn shard(path: &Path) -> anyhow::Result<Option<Shard>> {
 
 /// The results of a directory, in the order in which the runs ended.
 pub fn results(path: &Path) -> anyhow::Result<Vec<RunResult>> {
-    let file = path.join(RESULTS);
-    let text = match fs::read_to_string(&file) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-        text => text.with_context(|| format!("cannot read {}", file.display()))?,
-    };
-    // The last line is incomplete if the disk was full or the machine failed.
-    let complete = &text[..text.rfind('\n').map_or(0, |end| end + 1)];
-    let parse = |(number, line): (usize, &str)| {
-        serde_json::from_slice(line.as_bytes())
-            .map_err(|error| usage(format!("{}, line {}: {error}", file.display(), number + 1)))
-    };
-    complete.lines().enumerate().map(parse).collect()
+    formats::campaign::stored::read_results(path).map_err(usage)
 }
 
 /// Removes an incomplete last line, so that the next one begins on its own.

@@ -5,18 +5,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use formats::campaign::{PlanHeader, Status, Summary, summarize};
+use formats::campaign::{PlanHeader, Status, Summary, stored, summarize};
 use reports::campaign::{Answer, annotations, doubts, headline, limits, tested};
 use serde::Serialize;
 
 use super::directory::{self, BUGS, Directory, PLAN, RESULTS, SHARD};
 use super::plan::CampaignPlan;
-use super::{artifact, baseline, collect, sharing};
+use super::{artifact, baseline, sharing};
 use crate::exit::usage;
 use crate::files;
 use crate::perform::private_values::PrivateValues;
 use crate::plan::about;
-use crate::store::read_json;
 
 /// The directories, and the shards that a job scheduler has left in them. A task that ended before it had a plan left no results.
 pub fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
@@ -40,7 +39,6 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
         return read_summary(first);
     }
 
-    let mut results = Vec::new();
     for path in directories {
         let own = CampaignPlan::read(&path.join(PLAN))?.header;
         if own.digest != plan.header.digest {
@@ -52,11 +50,10 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
                 differences(&plan.header, &own)
             )));
         }
-        let stored = directory::results(path)?;
-        results.extend(stored.into_iter().map(|result| collect::with_anomalies(path, result)));
     }
 
-    let mut summary = summarize(&plan.header, &plan.runs, results);
+    let (header, results) = plan.with_results(directories)?;
+    let mut summary = summarize(&header, &plan.runs, results);
     let missing = sharing::missing(&plan, directories)?;
     for shard in &missing {
         sharing::add_missing(&mut summary, &plan, *shard);
@@ -99,12 +96,10 @@ fn is_only_report(path: &Path) -> bool {
     path.join("summary.json").exists() && !path.join(RESULTS).exists() && !has_shards
 }
 
-/// Reads `summary.json`, or that of a directory, whichever version has written it.
+/// Reads `summary.json`, or that of a directory.
 pub fn read_summary(path: &Path) -> anyhow::Result<Summary> {
     let file = if path.is_dir() { path.join("summary.json") } else { path.to_owned() };
-    let stored =
-        read_json(&file).map_err(|error| usage(format!("{error:#}; is it the summary of a campaign?")));
-    stored.map(Summary::converted)
+    stored::read_summary(&file).map_err(|error| usage(format!("{error}; is it the summary of a campaign?")))
 }
 
 /// The newest summary of another campaign of the same name beside `own`, whose name ends with a date and an id.

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use checker::Finding;
 use checker::commands::{FAILED, first_failure, has_failed, last_message};
 use checker::incident::{Doubt, Excuse, Incident, Incidents, Standing};
-use checker::symptom::{Symptom, short_name_of_test, without_generated};
+use checker::symptom::{Symptom, test_in, without_generated};
 use history::{EventReader, Format, History, Operation, RunPaths};
 use internal::lists::distinct;
 use serde::Deserialize;
@@ -97,11 +97,10 @@ fn standing(end: &End, commands: &Commands, has_passed_later: bool) -> Option<St
 fn failures(execution: &Operation, tests: Option<&TestResults>, standing: Standing) -> Vec<Incident> {
     let end = execution.ret.unwrap_or(execution.call);
     let status = status(execution).unwrap_or("an unknown status");
-    let incident = |name: &str, short_name: Option<&str>, evidence: String| {
+    let incident = |name: &str, evidence: String| {
         let symptom = Symptom {
             kind: format!("{FAILED}:{}", execution.f),
             name: without_generated(name),
-            short_name: short_name.map(str::to_owned),
             ..Symptom::of_kind(FAILED)
         };
         let explanation = format!("The command `{}` ended with {status} at {end}.{evidence}", execution.f);
@@ -119,23 +118,18 @@ fn failures(execution: &Operation, tests: Option<&TestResults>, standing: Standi
     };
 
     let Some(tests) = tests else {
-        let name = first.as_deref().map(short_name_of_test).filter(|name| !name.is_empty());
-        return vec![incident(name.as_deref().unwrap_or_default(), name.as_deref(), evidence)];
+        return vec![incident(first.as_deref().map_or("", test_in), evidence)];
     };
 
     let mut all = Vec::from_iter(tests.failed.iter().map(|test| {
         let message =
             if test.message.is_empty() { String::new() } else { format!(": {}", quoted(&test.message)) };
-        incident(
-            &test.name,
-            Some(&test.short_name),
-            format!(" The test {} failed{message}.", quoted(&test.name)),
-        )
+        incident(&test.name, format!(" The test {} failed{message}.", quoted(&test.name)))
     }));
     if all.is_empty() {
-        all.push(incident("", None, evidence));
+        all.push(incident("", evidence));
     } else if !tests.is_complete {
-        all.push(incident("", None, " Its list of failed tests may be incomplete.".to_owned()));
+        all.push(incident("", " Its list of failed tests may be incomplete.".to_owned()));
     }
     all
 }

@@ -109,7 +109,7 @@ fn with_tests(is_undisturbed: bool, tests: Value) -> Facts {
 
 #[test]
 fn failed_tests_count_whatever_the_status_and_are_all_named() {
-    let failed = ["a::test_1", "a::test_2"].map(|name| json!({"name": name, "short_name": "a::test_#"}));
+    let failed = ["a::test_1", "a::test_2"].map(|name| json!({"name": name}));
     let tests = json!({"failed": failed, "has_failure": true, "is_complete": true});
 
     assert_verdict(with_tests(true, tests.clone()), Violation, "Failed tests: `a::test_1`, `a::test_2`.");

@@ -193,12 +193,12 @@ mod tests {
     #[test]
     fn test_that_fails_and_passes_needs_a_sign_of_a_retry() {
         let sorted = |shown: Option<Cases>, asks_for_retry, has_status_0| {
-            let mut written = Cases { repeated: vec![Case::new("TestTotal", "")], ..Cases::default() };
+            let mut written = Cases { repeated: vec![Case::new("TestTotal")], ..Cases::default() };
             let doubt = sort_repeated(&mut written, shown.as_ref(), asks_for_retry, has_status_0);
             (written.failed.len(), doubt.is_some_and(|doubt| doubt.contains("`TestTotal`")))
         };
         let retried = || Some(Cases { has_retry: true, ..Cases::default() });
-        let failed = Some(Cases { failed: vec![Case::new("TestTotal", "")], ..Cases::default() });
+        let failed = Some(Cases { failed: vec![Case::new("TestTotal")], ..Cases::default() });
 
         assert_eq!(sorted(None, false, true), (0, true));
         assert_eq!(sorted(None, true, true), (0, false));
@@ -210,8 +210,7 @@ mod tests {
 
     #[test]
     fn list_of_a_file_is_incomplete_if_the_output_has_another_failed_test() {
-        let of =
-            |name| Some(Cases { failed: vec![Case::new(name, "")], has_failure: true, ..Cases::default() });
+        let of = |name| Some(Cases { failed: vec![Case::new(name)], has_failure: true, ..Cases::default() });
         let is_partial = |shown| combined(of("t.test_a.test_total[1]"), of(shown)).unwrap().is_partial;
 
         assert_eq!(["t/test_a.py::test_total[1]", "payments › keeps the sum"].map(is_partial), [false, true]);

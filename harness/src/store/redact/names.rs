@@ -1,7 +1,7 @@
 //! Removes secrets from the names of symptoms. A name has `#` for what can vary, so a secret with digits is not there as it is.
 
 use checker::incident::Incident;
-use checker::symptom::{name_of_line, shortened};
+use checker::symptom::name_of_line;
 
 use super::in_place;
 
@@ -13,7 +13,7 @@ pub(crate) fn forms(secret: &str) -> impl Iterator<Item = String> {
     let is_telling = move |form: &String| {
         form != secret && form.contains('#') && form.matches(char::is_alphabetic).count() >= LEAST_LETTERS
     };
-    [name_of_line(secret), shortened(secret)].into_iter().filter(is_telling)
+    std::iter::once(name_of_line(secret)).filter(is_telling)
 }
 
 /// The incidents without secrets.
@@ -23,7 +23,7 @@ pub(crate) fn incidents(mut incidents: Vec<Incident>, secrets: &[&str]) -> Vec<I
 
     for Incident { symptom, explanation, hints, .. } in &mut incidents {
         hints.iter_mut().for_each(&clean);
-        [explanation, &mut symptom.name].into_iter().chain(&mut symptom.short_name).for_each(&clean);
+        [explanation, &mut symptom.name].into_iter().for_each(&clean);
     }
     incidents
 }
@@ -42,6 +42,5 @@ mod tests {
 
         let cleaned = incidents(vec![incident], &["sesame-42-open"]).remove(0).symptom;
         assert_eq!(cleaned.name, "login with [removed] failed");
-        assert_eq!(cleaned.short_name.unwrap(), "login with [removed] failed");
     }
 }

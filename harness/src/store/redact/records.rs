@@ -96,11 +96,7 @@ fn replacement(string: &[u8], fields: &[&[u8]], is_name: bool, secrets: &Secrets
         true => &secrets.distinctive,
         false if !is_name && is_among(&TEXT_FIELDS, field) => &secrets.all,
         // The name of a symptom is free text, unlike other fields of that name.
-        false
-            if !is_name
-                && is_among(&["name", "short_name"], field)
-                && fields.contains(&&b"incidents"[..]) =>
-        {
+        false if !is_name && is_among(&["name"], field) && fields.contains(&&b"incidents"[..]) => {
             &secrets.all
         }
         false => return None,
