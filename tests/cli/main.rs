@@ -18,6 +18,7 @@ mod new_machine;
 mod own_files;
 mod pages;
 mod released_runs;
+mod released_nights;
 mod rerun;
 mod secrets;
 mod transcripts;

@@ -14,15 +14,12 @@ const MESSAGE_CHARS: usize = 1000;
 #[derive(Debug, Clone, Default)]
 pub struct Case {
     pub name: String,
-    /// What released versions took for its name, and for its message. Users have the shortened form in their known failures.
-    pub old_name: String,
     pub message: String,
 }
 
 impl Case {
-    pub fn new(name: &str, old_name: &str) -> Self {
-        let name = shortened(name, NAME_CHARS);
-        Self { name, old_name: shortened(old_name, NAME_CHARS), message: String::new() }
+    pub fn new(name: &str) -> Self {
+        Self { name: shortened(name, NAME_CHARS), message: String::new() }
     }
 
     pub fn with_message(mut self, message: &str) -> Self {

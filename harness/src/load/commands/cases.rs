@@ -4,10 +4,9 @@ use std::collections::HashSet;
 
 use checker::commands::cases::{Cases, MOST_TESTS, NAME_CHARS};
 use checker::commands::failure;
-use checker::symptom::short_name_of_test;
 use workloads::commands::results::{FailedTest, TestResults};
 
-/// `clean` removes secrets. That comes before a name is shortened, which would leave a secret in a form that is not found.
+/// `clean` removes secrets. That comes before a message is shortened, which would leave a secret in a form that is not found.
 pub(super) fn recorded(cases: Cases, clean: impl Fn(&mut String)) -> TestResults {
     let mut is_complete = !cases.is_partial && !cases.failed.is_empty();
     let mut names = HashSet::new();
@@ -20,9 +19,8 @@ pub(super) fn recorded(cases: Cases, clean: impl Fn(&mut String)) -> TestResults
         }
         is_complete &= case.name.chars().count() <= NAME_CHARS;
 
-        [&mut case.name, &mut case.old_name, &mut case.message].into_iter().for_each(&clean);
-        let short_name = short_name_of_test(&failure(&case.old_name, ""));
-        failed.push(FailedTest { name: case.name, short_name, message: failure("", &case.message) });
+        [&mut case.name, &mut case.message].into_iter().for_each(&clean);
+        failed.push(FailedTest { name: case.name, message: failure("", &case.message) });
     }
     TestResults { failed, has_failure: cases.has_failure, is_complete, passed: cases.passed, unread: None }
 }
