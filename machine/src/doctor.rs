@@ -236,10 +236,7 @@ fn idler() -> NodeId {
 }
 
 fn find_program(name: &str) -> Result<PathBuf, Failure> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut candidates = std::env::split_paths(&path).map(|directory| directory.join(name));
-    let found = candidates.find(|program| program.is_file());
-    found.ok_or_else(|| format!("there is no {name} in PATH to try with").into())
+    which::which(name).map_err(|_| format!("there is no {name} in PATH to try with").into())
 }
 
 async fn pause(guardian: &Guardian, node: Identity) -> ProbeResult {

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, FileType, Mode, SeekFrom, mknodat, seek};
 use rustix::io::Errno;
+use walkdir::WalkDir;
 
 use super::image::{PAGE_BYTES, read_up_to};
 use super::xattr;
@@ -20,16 +21,9 @@ const ZERO_PAGE: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 /// Everything below a directory, by its path from there. A directory comes before its entries.
 pub fn entries(root: &Path) -> io::Result<BTreeMap<PathBuf, Metadata>> {
     let mut all = BTreeMap::new();
-    let mut unread = vec![PathBuf::new()];
-    while let Some(directory) = unread.pop() {
-        for entry in fs::read_dir(root.join(&directory))? {
-            let entry = entry?;
-            let path = directory.join(entry.file_name());
-            let metadata = entry.metadata()?;
-
-            unread.extend(metadata.is_dir().then(|| path.clone()));
-            all.insert(path, metadata);
-        }
+    for entry in WalkDir::new(root).min_depth(1) {
+        let entry = entry?;
+        all.insert(entry.relative_path().to_owned(), fs::symlink_metadata(entry.path())?);
     }
     Ok(all)
 }
@@ -109,12 +103,11 @@ pub fn remove(root: &Path) -> io::Result<()> {
     match fs::remove_dir_all(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            let mut unread = vec![root.to_owned()];
-            while let Some(directory) = unread.pop() {
-                fs::set_permissions(&directory, Permissions::from_mode(0o700))?;
-                for entry in fs::read_dir(directory)? {
-                    let entry = entry?;
-                    unread.extend(entry.file_type()?.is_dir().then(|| entry.path()));
+            // The walk yields a directory before it opens it.
+            for entry in WalkDir::new(root) {
+                let entry = entry?;
+                if entry.file_type().is_dir() {
+                    fs::set_permissions(entry.path(), Permissions::from_mode(0o700))?;
                 }
             }
             fs::remove_dir_all(root)
