@@ -6,6 +6,9 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+#[global_allocator]
+static ALLOCATOR: cli::Allocator = cli::Allocator;
+
 fn main() -> ExitCode {
     ExitCode::from(cli::main(cli::Server {
         run: serve,

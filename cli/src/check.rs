@@ -16,6 +16,9 @@ use history::{Header, RunPaths};
 use serde_json::json;
 use tokio::sync::watch;
 
+/// 16 TiB.
+const MOST_MEMORY_MIB: u64 = 1 << 24;
+
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// Histories, plain or gzip-compressed, or run directories; `-` is the standard input
@@ -27,10 +30,10 @@ pub(super) struct Args {
     #[arg(long, default_value = "60s", value_parser = positive_duration)]
     check_time_limit: Duration,
     /// The memory limit of the search, in MiB
-    #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..=MOST_MEMORY_MIB))]
     check_memory_limit: u64,
     /// How many threads read and check a history. The result does not depend on it [default: the number of CPUs]
-    #[arg(long)]
+    #[arg(long, value_parser = crate::limits::jobs())]
     jobs: Option<NonZeroUsize>,
     /// Write an SVG drawing of each cycle of transactions that proves an anomaly into this directory
     #[arg(long, value_name = "DIR", conflicts_with = "follow")]
@@ -76,7 +79,7 @@ impl Args {
         if RunPaths::containing(file).is_some() {
             reading.format = reading.format.or(Some(Format::Jsonl));
         }
-        check(&[file.to_owned()], &reading, self.budget()).map_err(usage)
+        check(&[file.to_owned()], &reading, self.budget()).map_err(exit::unreadable)
     }
 
     fn budget(&self) -> Budget {
@@ -101,7 +104,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         [file] if args.follow => follow(file, args),
         _ if args.follow => Err(usage("--follow takes a single file")),
         files if files.len() == 1 || args.reading.merge => {
-            let checked = check(files, &args.reading, args.budget()).map_err(usage)?;
+            let checked = check(files, &args.reading, args.budget()).map_err(exit::unreadable)?;
             args.draw.as_ref().map_or(Ok(()), |folder| draw(&checked.verdict, folder))?;
             show(&checked, args)
         }
@@ -157,7 +160,8 @@ fn many(files: &[PathBuf], args: &Args) -> u8 {
         let start = Instant::now();
         let checked = check(std::slice::from_ref(file), &args.reading, args.budget());
         let took = start.elapsed();
-        let code = checked.as_ref().map_or(exit::USAGE, |checked| exit::of(checked.verdict.outcome));
+        let code =
+            checked.as_ref().map_or_else(exit::of_unreadable, |checked| exit::of(checked.verdict.outcome));
         codes.push(code);
         match checked {
             Ok(checked) => {

@@ -80,7 +80,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         guardian
     };
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    let probes = runtime.block_on(machine::doctor::examine(&guardian));
+    let probes = runtime.block_on(machine::shortage::watch(machine::doctor::examine(&guardian)))?;
     let mut is_available = true;
     let mut mechanisms = Section::begin("mechanisms");
     for probe in probes.iter().filter(|probe| !is_named || is_needed(probe)) {

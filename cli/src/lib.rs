@@ -18,6 +18,7 @@ mod generate;
 mod help;
 mod install;
 mod liar;
+mod limits;
 mod list;
 mod logs;
 mod maelstrom;
@@ -45,6 +46,8 @@ use harness::exit::{self, Failure, usage};
 use harness::plan::{Typed, wrong_value};
 pub use harness::server::{Node, Server};
 use harness::{print, server};
+pub use machine::shortage::Allocator;
+use machine::shortage::{self, Resource};
 
 /// Tests distributed systems for consistency violations under faults: starts the real server processes on this machine, runs
 /// concurrent clients, injects faults, and checks the recorded history.
@@ -137,12 +140,19 @@ enum Command {
 pub fn main(server: Server) -> u8 {
     server::contain(server);
     completions::answer_shell();
-    let result = parse().and_then(perform);
-    let code = result.unwrap_or_else(|error| {
-        let text = print::with_causes(&error);
-        print::notice("error:", &text);
-        error.downcast_ref::<Failure>().map_or(exit::INFRASTRUCTURE, |failure| failure.code)
+    let result = parse().and_then(|command| {
+        // A server that runs out of memory has crashed, and the parents of other programs report their own errors.
+        let is_child = matches!(
+            command,
+            Command::Node(_) | Command::Liar(_) | Command::Guardian | Command::ClientProgram { .. }
+        );
+        if !is_child {
+            shortage::exit_at_shortage(exit::INFRASTRUCTURE);
+        }
+        perform(command)
     });
+
+    let code = result.unwrap_or_else(|error| fail(&error));
     match print::refused() {
         Some(error) => {
             eprintln!("{:>12} cannot write to the standard output: {error}", "error:");
@@ -150,6 +160,25 @@ pub fn main(server: Server) -> u8 {
         }
         None => code,
     }
+}
+
+/// Prints the error that ends a command, and returns the exit code.
+fn fail(error: &anyhow::Error) -> u8 {
+    let text = print::with_causes(error);
+    let code = error.downcast_ref::<Failure>().map_or(exit::INFRASTRUCTURE, |failure| failure.code);
+    print::notice("error:", &text);
+
+    // An error about the input keeps its cause only as a string. Others may quote the log of a node.
+    let refused = match code {
+        exit::USAGE => Resource::named_in(&text),
+        _ => error.chain().find_map(|cause| Resource::refused_by(cause.downcast_ref()?)),
+    };
+    let Some(resource) = shortage::first().map(|first| first.resource).or(refused) else { return code };
+
+    if !error.is::<Resource>() {
+        print::notice("error:", &resource.to_string());
+    }
+    if code == exit::USAGE { exit::INFRASTRUCTURE } else { code }
 }
 
 fn parse() -> anyhow::Result<Command> {

@@ -37,6 +37,7 @@ use std::time::{Duration, Instant};
 use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::text::count;
+use machine::shortage;
 use parking_lot::Mutex;
 use targets::CrashPolicy;
 use tokio::sync::watch;
@@ -142,6 +143,8 @@ pub(crate) fn sweep(
     let result = shared.run_jobs(interrupted);
     machine::disk::tree::remove(&paths.dir.join(JOBS_FOLDER))?;
 
+    // Any other error may be its consequence.
+    let result = shortage::first().map_or(result, |shortage| Err(shortage.resource.into()));
     let error = match result {
         Err(error) if error.is::<NotStarted>() && plan.with_usual_nodes().is_some() => return Err(error),
         result => result.err().map(|error| with_causes(&error)),
@@ -164,6 +167,9 @@ impl Shared<'_> {
                 if *interrupted.borrow() && !self.stop.has(Reason::Interrupted) {
                     self.stop.request(Reason::Interrupted);
                     self.note_interrupt();
+                }
+                if shortage::first().is_some() && !self.stop.has(Reason::Broken) {
+                    self.stop.request(Reason::Broken);
                 }
                 if self.night_left() < CLOSING_TIME && !self.stop.is_load_over() {
                     self.stop.request(Reason::LoadComplete);

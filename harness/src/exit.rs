@@ -1,9 +1,11 @@
 //! The exit codes, and errors that choose one.
 
 use std::fmt::Display;
+use std::io;
 
 use checker::{Expect, RunOutcome, Verdict};
 use formats::campaign::Status;
+use history::ReadError;
 
 /// No violation, with sufficient coverage; or the expected violation was found.
 pub const VALID: u8 = 0;
@@ -33,6 +35,19 @@ pub fn with(code: u8, message: impl Display) -> anyhow::Error {
 /// Wrong usage or unreadable input.
 pub fn usage(message: impl Display) -> anyhow::Error {
     with(USAGE, message)
+}
+
+/// Input that could not be read. That is not the fault of the input if it is too large for the memory.
+pub fn unreadable(error: anyhow::Error) -> anyhow::Error {
+    with(of_unreadable(&error), error)
+}
+
+pub fn of_unreadable(error: &anyhow::Error) -> u8 {
+    let lacks_memory = error.chain().any(|cause| match cause.downcast_ref() {
+        Some(ReadError::Io { error, .. }) => error.kind() == io::ErrorKind::OutOfMemory,
+        _ => false,
+    });
+    if lacks_memory { INFRASTRUCTURE } else { USAGE }
 }
 
 /// For `--help` and the README.

@@ -446,7 +446,8 @@ pub(crate) async fn join<T: 'static>(
 ) -> anyhow::Result<Vec<T>> {
     let mut results = Vec::new();
     while let Some(joined) = tasks.join_next().await {
-        results.push(joined.context(panicked)??);
+        // The descriptors of the other tasks are closed when the error is returned.
+        results.push(joined.context(panicked)?.inspect_err(|_| machine::shortage::measure_descriptors())?);
     }
     Ok(results)
 }

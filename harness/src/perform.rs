@@ -10,10 +10,11 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use checker::{Budget, RunOutcome, Verdict};
 use history::{History, MissingFault, RunInfo, RunPaths, RunPhase};
 use internal::text::count;
+use rustix::process::{Resource, getrlimit};
 use targets::Situation;
 use tokio::sync::watch;
 
@@ -64,6 +65,7 @@ pub fn perform(plan: Plan, store: &Path, progress: Progress) -> anyhow::Result<O
     let binaries = prepare(&plan, &progress)?;
     machine::starvation::watch();
     let executed = run(&plan, &binaries, store, &progress, &interrupted)?;
+    machine::shortage::forget();
     let outcome = conclude(&plan, &binaries, executed, &progress, &interrupted);
 
     progress.clear();
@@ -84,6 +86,7 @@ fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
 
     let binaries = Binaries::find(plan)?;
     plan::missing::check(plan)?;
+    check_descriptors(plan)?;
     for warning in binaries.upgrade_notes() {
         progress.line("Warning", &warning);
     }
@@ -103,6 +106,20 @@ fn prepare(plan: &Plan, progress: &Progress) -> anyhow::Result<Binaries> {
         progress.line("Warning", plan::access::UNVERIFIED);
     }
     Ok(binaries)
+}
+
+/// The included server inherits the limit, and takes only as many connections as fit beside its files. Below this limit it would
+/// refuse clients before the harness notices a shortage.
+fn check_descriptors(plan: &Plan) -> anyhow::Result<()> {
+    const LEAST: u64 = 192;
+
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    ensure!(
+        limit >= LEAST || !plan.target.provider().executable().is_shakedown(),
+        "`{}` needs at least {LEAST} file descriptors, and the limit of open files is {limit}; raise `ulimit -n`",
+        plan.target.name()
+    );
+    Ok(())
 }
 
 /// Records the run in a new directory of the store.

@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use ::machine::shortage::EventFile;
 use anyhow::{Context, anyhow};
 use history::{
     Clock, Event, EventKind, FaultPhase, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths,
@@ -24,6 +25,7 @@ use nemesis::runner::Served;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::shell::quoted_path;
 use crate::store;
 
 /// The queue length. Clients wait if the queue is full.
@@ -80,10 +82,20 @@ impl Recorder {
         };
         let history = HistoryWriter::new(create(paths.history_plain())?, header)
             .with_context(|| format!("cannot write {}", paths.history_plain().display()))?;
-        let run_events = RunEventWriter::new(create(paths.nemesis())?);
+        let events = create(paths.nemesis())?;
+        let advice = format!("`shakedown report {}` judges what was recorded", quoted_path(&paths.dir));
+        let last_line = EventFile::register(&events, clock, advice)?;
+        let run_events = RunEventWriter::new(events);
+
         let (queue, receiver) = mpsc::channel(QUEUE_RECORDS);
         let counts = Arc::new(LiveCounts::default());
-        let mut files = Files { history, run_events, counts: counts.clone(), faults: BTreeSet::new() };
+        let mut files = Files {
+            history,
+            run_events,
+            counts: counts.clone(),
+            faults: BTreeSet::new(),
+            _last_line: last_line,
+        };
         let dir = paths.dir.clone();
         let kept = "everything before that is kept. Free some space or choose another store with --out";
         let explain = move |error| anyhow!("cannot record to {}: {error}; {kept}", dir.display());
@@ -148,6 +160,7 @@ struct Files {
     counts: Arc<LiveCounts>,
     /// The faults that reports count, by their positions in the schedule.
     faults: BTreeSet<u32>,
+    _last_line: EventFile,
 }
 
 impl Files {

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow, ensure};
 use history::Clock;
 use internal::text::count;
-use machine::EventSink;
+use machine::{EventSink, shortage};
 use strum::VariantArray;
 use targets::{ClientFinding, Target};
 use tokio::sync::{mpsc, watch};
@@ -110,9 +110,10 @@ async fn with_cluster(
         // Ctrl-C can also end client programs, which is not their bug.
         biased;
         _ = interrupted.wait_for(|is_interrupted| *is_interrupted) => Ok(exit::INTERRUPTED),
-        result = Box::pin(tested) => {
-            result.map_err(|error| anyhow!(output.without_secrets(&print::with_causes(&error))))
-        }
+        watched = shortage::watch(Box::pin(tested)) => match watched {
+            Ok(result) => result.map_err(|error| anyhow!(output.without_secrets(&print::with_causes(&error)))),
+            Err(resource) => Err(resource.into()),
+        },
     };
     let stopped = cluster.processes.shutdown().await.context("cannot stop every node");
     result.and_then(|code| stopped.map(|_| code))

@@ -160,7 +160,11 @@ pub(crate) fn in_order(
         while let Ok(true) = read {
             let useful = if batches.count == 1 + DOUBLINGS { usize::MAX } else { 1 };
             for _ in others + 1..threads::for_work(useful) {
-                scope.spawn(|| while wait_for_work().and_then(parse).is_some() {});
+                // With fewer threads it only takes longer.
+                let work = || while wait_for_work().and_then(parse).is_some() {};
+                if thread::Builder::new().spawn_scoped(scope, work).is_err() {
+                    break;
+                }
                 others += 1;
             }
             let (parsed, next) = mpsc::sync_channel(1);

@@ -33,6 +33,10 @@ pub struct RunEntry {
     /// For the start of a node that has two builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<NodeBuild>,
+    /// Marks an `infrastructure` event from whose time on shakedown itself may have made nodes and requests fail, such as a
+    /// shortage of its descriptors.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub explains_failures: bool,
 }
 
 /// The build with which a node was started, in a run with an upgrade.
@@ -76,6 +80,7 @@ impl RunEntry {
             is_restarted: false,
             failed_at: None,
             build: None,
+            explains_failures: false,
         }
     }
 

@@ -10,6 +10,7 @@
 //! | [`tap`], [`operations`] | show what links, disks and clients are doing, so that an observer can hold an event |
 //! | [`procfs`], [`wait`] | read the state of processes from the kernel, and poll for a condition |
 //! | [`resources`] | reads how much of the CPUs and memory is free, within the limits of control groups |
+//! | [`shortage`] | notices when shakedown itself runs out of descriptors, threads or memory |
 //! | [`starvation`] | measures how long other processes hold the CPUs, and lengthens time limits by that |
 //! | [`doctor`] | tells which of these mechanisms work on this machine |
 //! | [`EventSink`] | receives the events of a run, such as starts and exits |
@@ -32,6 +33,7 @@ pub mod process;
 pub mod procfs;
 pub mod resources;
 mod rng;
+pub mod shortage;
 mod sink;
 pub mod starvation;
 pub mod tap;

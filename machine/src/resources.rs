@@ -83,8 +83,7 @@ impl Resources {
 
     /// The kernel keeps the `allowed` CPUs within the cpuset.
     fn below(root: &Path, allowed: &[usize]) -> Self {
-        let groups =
-            ControlGroups { mounts: root.join("sys/fs/cgroup"), list: text(root, "proc/self/cgroup") };
+        let groups = ControlGroups::below(root);
 
         let quotas = groups.of("cpu").into_iter().filter_map(|group| groups.quota(&group));
         let cpus = allowed_cpus(&text(root, "proc/stat"), allowed).into_iter().chain(quotas).collect();
@@ -96,8 +95,43 @@ impl Resources {
         Self {
             cpus,
             free_memory_bytes: of_groups.chain(of_machine).min(),
-            free_tasks: groups.of("pids").iter().filter_map(|group| free_tasks(group)).min(),
+            free_tasks: TaskLimits::of(&groups).free(),
         }
+    }
+}
+
+/// The control groups that limit the threads and processes of this process.
+pub(crate) struct TaskLimits {
+    limited: Vec<PathBuf>,
+    /// The files that count refusals.
+    counters: Vec<PathBuf>,
+}
+
+impl TaskLimits {
+    pub(crate) fn find() -> Self {
+        Self::of(&ControlGroups::below(Path::new("/")))
+    }
+
+    fn of(groups: &ControlGroups) -> Self {
+        let mut limited = groups.of("pids");
+        let own = limited.iter().map(|group| group.join("pids.events")).find(|file| file.exists());
+        limited.retain(|group| number(group, "pids.max").is_some());
+
+        // A refusal counts in the group of the caller, or with newer kernels in the one whose limit was reached. `pids.events` of an
+        // ancestor would then include the limits of other jobs.
+        let local = limited.iter().map(|group| group.join("pids.events.local")).filter(|file| file.exists());
+        let counters = own.into_iter().filter(|_| !limited.is_empty()).chain(local).collect();
+        Self { limited, counters }
+    }
+
+    /// How many more may exist.
+    pub(crate) fn free(&self) -> Option<u64> {
+        self.limited.iter().filter_map(|group| free_tasks(group)).min()
+    }
+
+    /// A number that rises whenever a limit refuses one.
+    pub(crate) fn refusals(&self) -> Option<u64> {
+        self.counters.iter().map(|file| value(&fs::read_to_string(file).ok()?, "max")).sum()
     }
 }
 
@@ -108,6 +142,10 @@ struct ControlGroups {
 }
 
 impl ControlGroups {
+    fn below(root: &Path) -> Self {
+        Self { mounts: root.join("sys/fs/cgroup"), list: text(root, "proc/self/cgroup") }
+    }
+
     /// The folders of the process's group and its ancestors, in both versions. A container may see its own group at the mount
     /// point, and none of the folders below.
     fn of(&self, controller: &str) -> Vec<PathBuf> {
@@ -218,13 +256,17 @@ mod tests {
     ];
 
     fn read(files: &[(&str, &str)], allowed: &[usize]) -> Resources {
+        Resources::below(written(files).path(), allowed)
+    }
+
+    fn written(files: &[(&str, &str)]) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
         for (name, text) in files {
             let file = root.path().join(name.replace('@', "sys/fs/cgroup/"));
             fs::create_dir_all(file.parent().unwrap()).unwrap();
             fs::write(file, text).unwrap();
         }
-        Resources::below(root.path(), allowed)
+        root
     }
 
     fn idle(cpus: f64, ticks: u64) -> CpuLimit {
@@ -268,6 +310,20 @@ mod tests {
         let cpus = vec![idle(3.0, 770), used(1.5, 7)];
         let expected = Resources { cpus, free_memory_bytes: Some(4000), free_tasks: Some(70) };
         assert_eq!(read(&[&HOST[..], &groups].concat(), &[0, 1, 2]), expected);
+    }
+
+    #[test]
+    fn refused_tasks_of_other_jobs_do_not_count() {
+        let root = written(&[
+            ("proc/self/cgroup", "0::/pod/job\n"),
+            ("@pod/job/pids.max", "max\n"),
+            ("@pod/job/pids.events", "max 1\n"),
+            ("@pod/pids.max", "100\n"),
+            ("@pod/pids.events", "max 700\n"),
+            ("@pod/pids.events.local", "max 20\n"),
+        ]);
+
+        assert_eq!(TaskLimits::of(&ControlGroups::below(root.path())).refusals(), Some(21));
     }
 
     #[test]

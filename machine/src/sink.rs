@@ -58,6 +58,9 @@ impl EventSink {
     }
 
     pub fn record_entry(&self, entry: RunEntry) -> Answer<'_, ()> {
+        // The event may be a failure whose descriptors are about to be closed.
+        crate::shortage::measure_descriptors();
+
         self.activity.observe(&entry.event);
         Box::pin(async { _ = self.events.send(entry).await })
     }

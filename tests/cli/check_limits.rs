@@ -32,7 +32,7 @@ fn history_that_unpacks_to_more_than_the_memory_is_refused() {
             file.write_all(&[gzip(&start), filler.clone(), gzip(end)].concat()).unwrap();
         }
 
-        let text = dir.bash(2, "ulimit -c 0 -d 150000; $0 check h.gz --jobs 1");
+        let text = dir.bash(5, "ulimit -c 0 -d 150000; $0 check h.gz --jobs 1");
         assert_has(&text, &["h.gz", "too little memory for a check"]);
     }
 }

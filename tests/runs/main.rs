@@ -41,6 +41,7 @@ mod run_files;
 mod running;
 mod settle;
 mod shipped;
+mod shortage;
 mod situations;
 mod tls;
 mod tutorial;

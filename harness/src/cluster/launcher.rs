@@ -83,6 +83,16 @@ impl Launcher {
         let containers = root.map(|root| Containers::new(paths, root)).transpose()?;
         let absolute = RunPaths::new(std::path::absolute(&paths.dir)?);
 
+        let short_path = if needs_short_path {
+            ShortPath::to(paths, &plan.node_ids())
+        } else {
+            ShortPath::unchanged(paths)
+        };
+        if let Some(link) = &short_path.link {
+            // A run does not depend on it, and notices a lost guardian by itself.
+            let _may_stay = processes.guardian().remove_if_abandoned(link).await;
+        }
+
         Ok(Self {
             containers,
             host_names: HostNames::default(),
@@ -97,11 +107,7 @@ impl Launcher {
                 .collect(),
             paths: paths.clone(),
             with_stop_faults: stop_faults::is_offered(plan).then_some(absolute),
-            short_path: if needs_short_path {
-                ShortPath::to(paths, &plan.node_ids())
-            } else {
-                ShortPath::unchanged(paths)
-            },
+            short_path,
         })
     }
 

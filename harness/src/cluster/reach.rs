@@ -212,19 +212,3 @@ impl Reach {
         })
     }
 }
-
-impl RunCluster {
-    /// Records the requests that simulated disks have refused because of a limit of this process.
-    pub(crate) fn report_disk_limits(&self, sink: &EventSink) {
-        for node in &self.nodes {
-            let usage = self.processes.disk_usage(node);
-            let Some(since) = usage.and_then(|usage| usage.out_of_descriptors()) else { continue };
-
-            let time = sink.now() - since.elapsed().into();
-            let detail = format!(
-                "the simulated disk of {node} ran out of file descriptors; raise the hard limit (ulimit -n)"
-            );
-            sink.caveat(Caveat::MachineFailure { time, node: Some(node.clone()), detail });
-        }
-    }
-}

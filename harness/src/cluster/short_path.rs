@@ -15,12 +15,12 @@ const MOST_DATA_BYTES: usize = 72;
 pub(super) struct ShortPath {
     /// The run as its nodes see it.
     pub(super) paths: RunPaths,
-    _link: Option<TempPath>,
+    pub(super) link: Option<TempPath>,
 }
 
 impl ShortPath {
     pub(super) fn unchanged(run: &RunPaths) -> Self {
-        Self { paths: run.clone(), _link: None }
+        Self { paths: run.clone(), link: None }
     }
 
     /// Without a writable temporary folder the path stays long, which most servers accept.
@@ -35,7 +35,7 @@ impl ShortPath {
             Some(link.ok()?.into_temp_path()).filter(|link| is_short(link))
         };
         match [std::env::temp_dir(), "/tmp".into(), "/dev/shm".into()].into_iter().find_map(link_in) {
-            Some(link) => Self { paths: RunPaths::new(&*link), _link: Some(link) },
+            Some(link) => Self { paths: RunPaths::new(&*link), link: Some(link) },
             None => Self::unchanged(run),
         }
     }

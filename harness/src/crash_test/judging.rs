@@ -12,6 +12,7 @@ use history::operation::Pairing;
 use history::{Caveat, Event, Nanos, NodeId, RunEntry, RunEvent};
 use internal::lists::Order;
 use machine::guardian::{ExitClass, ExitStatus};
+use machine::shortage;
 
 use super::failure::{Failure, Halt, Setback};
 use super::job::Job;
@@ -186,7 +187,6 @@ impl Job<'_> {
     /// What may have made nodes fail. A trial is too short for an independent failure, so each explains all of it.
     pub(super) fn machine_failures(&self) -> Vec<Caveat> {
         let cluster = &self.cluster;
-        cluster.report_disk_limits(&self.sink);
         self.machine.measure();
 
         let mut details = cluster.clients.protocol_errors();
@@ -203,6 +203,7 @@ impl Job<'_> {
                 details.push(detail);
             }
         }
+        details.extend(shortage::first().map(|shortage| shortage.resource.to_string()));
         details
             .into_iter()
             .map(|detail| Caveat::MachineFailure { time: Nanos::default(), node: None, detail })
@@ -221,6 +222,9 @@ impl Job<'_> {
         let causes = Vec::from_iter(unexplained.iter().filter_map(|(node, time)| self.cause(*time, node)));
         let unexplained = Vec::from_iter(unexplained.into_iter().map(|(node, _)| node.clone()));
         nodes.events.extend(causes);
+
+        // Links that lack descriptors may have kept data from the node that was read.
+        let final_state = if shortage::first().is_some() { FinalState::Incomplete } else { final_state };
 
         let (verdict, incidents) = self.verdict(history, final_state, &nodes)?;
         if verdict.outcome == RunOutcome::Infrastructure {

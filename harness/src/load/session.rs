@@ -147,6 +147,10 @@ impl Session {
             }
         };
 
+        if !completion.is_ok() {
+            machine::shortage::measure_descriptors();
+        }
+
         self.observed.learn(invocation, &completion);
         load.observe(&self.home, began, invocation, &completion);
         if is_listening || matches!(completion, Completion::Info(_)) {

@@ -17,6 +17,8 @@ pub(crate) enum Reason {
     Interrupted,
     /// The harness cannot continue: the disk is full, or the guardian has died. Faults are still healed.
     Broken,
+    /// The harness has run out of descriptors, threads or memory. It comes with [`Self::Broken`], and no phase follows the heal.
+    Shortage,
 }
 
 /// The reasons so far. Clones share them.

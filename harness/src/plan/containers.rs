@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, ensure};
 use machine::doctor::{self, Root};
+use machine::shortage;
 use targets::{Container, Target};
 
 use super::machine::Mechanism;
@@ -66,6 +67,6 @@ fn root() -> anyhow::Result<Result<Root, String>> {
 
     let folder = layers_folder()?;
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-    let tested = runtime.block_on(doctor::containers(guardian()?, &folder));
+    let tested = runtime.block_on(shortage::watch(doctor::containers(guardian()?, &folder)))?;
     Ok(KNOWN.get_or_init(|| tested).clone())
 }

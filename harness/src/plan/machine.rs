@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::Context;
-use machine::doctor;
+use machine::{doctor, shortage};
 use parking_lot::Mutex;
 
 use crate::files;
@@ -35,7 +35,7 @@ impl Mechanism {
             Self::Clocks => doctor::clocks(guardian()?),
         };
         let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
-        let works = runtime.block_on(probe).is_ok();
+        let works = runtime.block_on(shortage::watch(probe))?.is_ok();
         KNOWN.lock().insert(self, works);
         Ok(works)
     }

@@ -1,4 +1,5 @@
-//! Failures of the test machine that make nodes fail: a full disk, and the kernel's OOM killer.
+//! Failures of the test machine that make nodes fail: a full disk, and the kernel's OOM killer. Each measurement includes
+//! that of [`machine::shortage`].
 //!
 //! Only measurements are evidence. A node that says "No space left" on a disk with room has crashed, and so
 //! has one that fails for another reason on a disk with little room.
@@ -99,6 +100,8 @@ impl Machine {
     }
 
     pub(crate) fn measure(&self) {
+        machine::shortage::measure();
+
         let mut evidence = self.evidence.lock();
         evidence.add(self.clock.now(), FreeSpace::of(&self.store), oom_kills(&self.oom_counter));
     }

@@ -67,6 +67,7 @@ pub(crate) async fn execute(
 ) -> Unrecorded {
     let stop = Stop::default();
     tokio::spawn(watch_interrupts(interrupted.clone(), stop.clone()));
+    tokio::spawn(watch_shortage(stop.clone()));
 
     let all_phases = async |Recording { recorder, sink, machine, steps }: &Recording| {
         let cluster = RunCluster::start(plan, binaries, paths, sink).await?;
@@ -465,7 +466,6 @@ impl Run<'_> {
         // A phase that was cut off limits the verdict, but is not an error of the run.
         let is_cut_off = result.as_ref().is_err_and(anyhow::Error::is::<CutOff>);
         let result = if is_cut_off { Ok(()) } else { result };
-        self.cluster.report_disk_limits(self.sink);
         self.report_disks_for_steps();
 
         self.record_early_end(is_cut_off).await;
@@ -502,6 +502,12 @@ async fn watch_interrupts(mut interrupted: watch::Receiver<bool>, stop: Stop) {
     if interrupted.wait_for(|is_interrupted| *is_interrupted).await.is_ok() {
         stop.request(Reason::Interrupted);
     }
+}
+
+async fn watch_shortage(stop: Stop) {
+    machine::shortage::noticed().await;
+    stop.request(Reason::Broken);
+    stop.request(Reason::Shortage);
 }
 
 async fn watch_breakage(recorder: Recorder, cluster: Arc<RunCluster>, machine: Arc<Machine>, stop: Stop) {

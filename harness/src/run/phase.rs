@@ -12,7 +12,7 @@ use crate::progress::Progress;
 /// interrupted run still finds lost writes.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The error of a phase that [`Reason::Interrupted`] or [`Reason::Reproduced`] has ended.
+/// The error of a phase that [`Reason::Interrupted`], [`Reason::Reproduced`] or [`Reason::Shortage`] has ended.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 pub(super) struct CutOff;
@@ -43,6 +43,7 @@ impl Phases {
         tokio::select! {
             biased;
             () = self.stop.wait_for(Reason::Reproduced) => Err(CutOff),
+            () = self.stop.wait_for(Reason::Shortage) => Err(CutOff),
             () = self.grace_over() => Err(CutOff),
             result = self.run_to_end(word, text, Box::pin(phase)) => Ok(result),
         }

@@ -113,10 +113,12 @@ impl Output<'_> {
         self.report(word, &if seen.is_empty() { what } else { format!("{what}\n{seen}") }, bug.advice);
     }
 
-    /// Prints a bug of any program, and counts it.
+    /// Prints a bug of any program, and counts it. After a shortage it may be none, and the test is about to end.
     pub(super) fn report(&self, word: &str, what: &str, advice: &str) {
         self.bugs.update(|bugs| bugs + 1);
-        self.line(word, &format!("BUG: {what}\nTo do: {advice}"));
+        if machine::shortage::measure().is_none() {
+            self.line(word, &format!("BUG: {what}\nTo do: {advice}"));
+        }
     }
 }
 

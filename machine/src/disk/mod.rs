@@ -30,15 +30,17 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use fuser::{BackgroundSession, Config, Session, SessionACL};
+use fuser::{Config, Session, SessionACL};
 use regex_lite::Regex;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 use crate::guardian::{Guardian, GuardianError, Mounter};
 use crate::rng::SeededRng;
+use crate::shortage::Resource;
 use filesystem::{DiskFilesystem, Purpose};
 use usage::Access;
 
@@ -96,7 +98,7 @@ pub struct Disk {
 #[derive(Debug)]
 struct Mounted {
     inodes: Arc<Inodes>,
-    session: BackgroundSession,
+    session: JoinHandle<io::Result<()>>,
     by: Mounter,
 }
 
@@ -154,7 +156,7 @@ impl Disk {
         return_large_buffers();
 
         // A separate thread serves the kernel. The mount has already decided which accounts can use the disk.
-        let serve = || Session::from_fd(filesystem, device, SessionACL::All, Config::default())?.spawn();
+        let serve = || serve(Session::from_fd(filesystem, device, SessionACL::All, Config::default())?);
         let session = blocking(serve).await.map_err(|source| self.io(source))?;
         Ok(Mounted { inodes, session, by })
     }
@@ -212,7 +214,7 @@ impl Disk {
 
         // The kernel ends the session when the last copy of the mount is gone.
         let ended =
-            tokio::time::timeout(UNMOUNT_LIMIT, blocking(move || ended_by_unmount(session.join()))).await;
+            tokio::time::timeout(UNMOUNT_LIMIT, blocking(move || ended_by_unmount(join(session)))).await;
         let ended = ended.unwrap_or_else(|_| {
             Err(io::Error::other(format!(
                 "it is still in use {} s after its unmount. A node with a mount namespace of its own keeps the disks \
@@ -254,6 +256,19 @@ impl Disk {
     fn mount_error(&self, source: GuardianError) -> DiskError {
         DiskError(format!("cannot mount or unmount {}: {source}", self.mount_point.display()))
     }
+}
+
+/// A session starts a further thread. If it gets none, `Session::spawn` would keep the device open, and requests would wait for ever.
+fn serve(session: Session<DiskFilesystem>) -> io::Result<JoinHandle<io::Result<()>>> {
+    let note = |error: &io::Error| Resource::refused_by(error).into_iter().for_each(Resource::note);
+    thread::Builder::new()
+        .name("disk".into())
+        .spawn(move || session.run().inspect_err(note))
+        .inspect_err(note)
+}
+
+fn join(session: JoinHandle<io::Result<()>>) -> io::Result<()> {
+    session.join().map_err(|_| io::Error::other("its thread panicked"))?
 }
 
 fn save_files(inodes: &Inodes) {

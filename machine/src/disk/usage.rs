@@ -64,7 +64,6 @@ struct State {
     undone: Vec<Undone>,
     /// The recorded accesses by inode, because finding a path takes several system calls.
     recorded: HashSet<(u64, Access)>,
-    out_of_descriptors: Option<Instant>,
     has_dropped_name: bool,
     writes: usize,
 }
@@ -113,11 +112,6 @@ impl Usage {
         }
     }
 
-    /// When the disk first refused a request because this process could open no more files.
-    pub fn out_of_descriptors(&self) -> Option<Instant> {
-        self.0.lock().out_of_descriptors
-    }
-
     /// Whether the node has renamed or removed a file while it served the load.
     pub fn has_dropped_name(&self) -> bool {
         self.0.lock().has_dropped_name
@@ -158,10 +152,6 @@ impl Usage {
     pub fn is_unwritten(&self) -> bool {
         let state = self.0.lock();
         state.is_under_load && !state.files.values().any(|file| file.written)
-    }
-
-    pub(super) fn record_lack_of_descriptors(&self) {
-        self.0.lock().out_of_descriptors.get_or_insert_with(Instant::now);
     }
 
     /// An inode may have another path from now on.

@@ -7,6 +7,7 @@
 //! * When the guardian is killed, nodes are killed by their parent-death signal. Their remaining processes are
 //!   inherited by the orchestrator, which is a child subreaper too and kills them. The orchestrator receives
 //!   [`GuardianEvent::Died`].
+//! * A guardian that does not answer in time is killed.
 //! * An executable is opened once and executed by descriptor: replacing the file during a run has no effect. (Writing
 //!   *into* the file has.) A script runs too, but sees `/dev/fd/N` as its own name; a script that needs files beside
 //!   itself must be an argument of its interpreter.
@@ -34,16 +35,18 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use history::NodeId;
 use internal::cluster::HostAddress;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 pub(crate) use self::sys::try_newest_call;
 use crate::procfs::Identity;
+use crate::wait::Deadline;
 use session::{Order, Session};
 use wire::{Answer, Request};
 
@@ -59,7 +62,7 @@ const ORDERS_LIMIT: usize = 64;
 /// The capacity for unread events; the guardian's socket blocks when it is exceeded.
 const EVENTS_LIMIT: usize = 256;
 /// The time limit of an answer: a fork and an exec on an overloaded machine.
-const ANSWER_LIMIT: Duration = Duration::from_secs(20);
+pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 /// The time limit for killing everything at the end.
 const END_LIMIT: Duration = Duration::from_secs(20);
 
@@ -72,7 +75,7 @@ pub enum GuardianError {
     /// The guardian has exited, with everything that it started.
     #[error("the guardian has exited; the run cannot continue")]
     Gone,
-    #[error("the guardian did not answer within {} s; is the machine paused?", ANSWER_LIMIT.as_secs())]
+    #[error("the guardian did not answer within {} s, and was killed; is the machine paused?", ANSWER_LIMIT.as_secs())]
     Silent,
 }
 
@@ -89,6 +92,8 @@ pub enum GuardianEvent {
     Spawned(NodeId, Identity),
     /// The process tree of a node has exited, its main process with this status.
     Exited(NodeId, Identity, ExitStatus),
+    /// The guardian has not answered in time, and is being killed.
+    Silent,
     /// The guardian exited unexpectedly, and everything below it was killed: its exit status, and what was cleaned up.
     Died(String),
 }
@@ -101,6 +106,8 @@ pub(crate) type Pipes = [OwnedFd; 2];
 pub struct Guardian {
     orders: mpsc::Sender<Order>,
     ended: watch::Receiver<bool>,
+    /// Tells the session to kill the guardian.
+    silence: Arc<Notify>,
     pid: i32,
 }
 
@@ -119,11 +126,13 @@ impl Guardian {
         let (end, ended) = watch::channel(false);
         let session = Session::start(command, events).map_err(GuardianError::Start)?;
         let pid = session.registration.pid;
+        let silence = Arc::new(Notify::new());
+        let served = session.run(incoming, silence.clone());
         tokio::spawn(async move {
-            session.run(incoming).await;
+            served.await;
             end.send_replace(true);
         });
-        Ok((Self { orders, ended, pid }, reported))
+        Ok((Self { orders, ended, silence, pid }, reported))
     }
 
     pub fn pid(&self) -> i32 {
@@ -188,6 +197,11 @@ impl Guardian {
         self.ask(Request::ReplaceHosts { file: file.to_owned() }).await.map(|(answer, [])| answer)
     }
 
+    /// Has a temporary file removed if this process dies before the guardian has ended.
+    pub async fn remove_if_abandoned(&self, file: &Path) -> Result<(), GuardianError> {
+        self.ask(Request::RemoveIfAbandoned { file: file.to_owned() }).await.map(|(answer, [])| answer)
+    }
+
     /// Opens a pipe. Returns its read end, and a path that commands can have as their output.
     pub(crate) async fn pipe(&self) -> Result<(OwnedFd, std::path::PathBuf), GuardianError> {
         let (write_end, [read_end]) = self.ask(Request::Pipe).await?;
@@ -243,7 +257,12 @@ impl Guardian {
         let _ = self.orders.send(Order::End).await;
         let mut ended = self.ended.clone();
         let waited = tokio::time::timeout(END_LIMIT, ended.wait_for(|&ended| ended)).await;
-        waited.map(|_| ()).map_err(|_| GuardianError::Silent)
+        waited.map(|_| ()).map_err(|_| self.give_up())
+    }
+
+    fn give_up(&self) -> GuardianError {
+        self.silence.notify_one();
+        GuardianError::Silent
     }
 
     /// Sends a request; [`Request`] names the type of its answer, and the descriptors that come with it.
@@ -261,9 +280,13 @@ impl Guardian {
         let line = serde_json::to_string(&request).context("cannot write to the guardian");
         let line = line.map_err(GuardianError::Refused)? + "\n";
         let (reply, answer) = oneshot::channel();
-        self.orders.send(Order::Ask { line, reply }).await.map_err(|_| GuardianError::Gone)?;
-        let answered = tokio::time::timeout(ANSWER_LIMIT, answer).await.map_err(|_| GuardianError::Silent)?;
-        answered.map_err(|_| GuardianError::Gone)?.map_err(GuardianError::Refused)
+        let asked = async {
+            self.orders.send(Order::Ask { line, reply }).await.ok()?;
+            answer.await.ok()
+        };
+
+        let answered = Deadline::after(ANSWER_LIMIT).allows(asked).await.ok_or_else(|| self.give_up())?;
+        answered.ok_or(GuardianError::Gone)?.map_err(GuardianError::Refused)
     }
 }
 

@@ -10,6 +10,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, IntoRawFd};
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 
 use history::NodeId;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -59,6 +60,8 @@ struct Server {
     mounts: Mounts,
     networks: Networks,
     inits: Inits,
+    /// The files that the orchestrator removes, unless it dies.
+    temporary: Vec<PathBuf>,
 }
 
 impl Server {
@@ -83,6 +86,7 @@ impl Server {
             mounts: Mounts::default(),
             networks: Networks::default(),
             inits: Inits::default(),
+            temporary: Vec::new(),
         })
     }
 
@@ -98,11 +102,20 @@ impl Server {
             self.report(exits);
         }
 
-        // An orderly end and a lost orchestrator look the same.
         let exits = self.nodes.kill_all();
         detach(&self.mounts.visible);
         self.report(exits);
+
+        if self.is_abandoned() {
+            self.temporary.iter().for_each(|file| _ = std::fs::remove_file(file));
+        }
         Ok(())
+    }
+
+    /// For an orderly end the orchestrator closes only its direction of the socket, and may go on using its files.
+    fn is_abandoned(&self) -> bool {
+        let mut socket = [PollFd::new(&self.socket, PollFlags::empty())];
+        poll(&mut socket, Some(&Timespec::default())).is_ok() && socket[0].revents().contains(PollFlags::HUP)
     }
 
     /// Waits for an event; returns whether the control socket is readable.
@@ -166,6 +179,10 @@ impl Server {
                 (json!(mounter), vec![device])
             }
             Request::Unmount { target } => (self.mounts.unmount(&target)?.into(), Vec::new()),
+            Request::RemoveIfAbandoned { file } => {
+                self.temporary.push(file);
+                (Value::Null, Vec::new())
+            }
             Request::ReplaceHosts { file } => (replace_hosts(&file)?.into(), Vec::new()),
             Request::SetMounts { node, mounts, are_present } => {
                 let main = self.nodes.main_process(&node).ok_or(NODE_HAS_ENDED)?;

@@ -12,21 +12,23 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, ExitStatus};
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustix::process::{Pid, Signal, WaitOptions, getpid, set_child_subreaper, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::process::Child;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
 use super::GuardianEvent;
 use super::mounts::detach;
 use super::wire::{Answer, Message, receive_descriptors};
 use crate::procfs::{self, Identity, own_pid, stat};
+use crate::shortage::Resource;
 
 /// The pause between two searches, in which killed processes exit.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -65,12 +67,21 @@ impl Session {
     }
 
     /// Serves until the guardian has exited, then makes sure that nothing below it is left.
-    pub(super) async fn run(mut self, orders: mpsc::Receiver<Order>) {
-        let why = self.talk(orders).await.err().map(|error| format!(", {error}")).unwrap_or_default();
-        let asked_for = self.to_guardian.take().is_none();
-        // The kernel closes the guardian's socket before it passes its children to this process, so the orphans are
-        // complete only after the guardian was waited for.
-        let status = self.child.wait().await;
+    pub(super) async fn run(mut self, orders: mpsc::Receiver<Order>, silence: Arc<Notify>) {
+        let guardian = Pid::from_raw(self.registration.pid).expect("invariant: it is a process");
+        let events = self.events.clone();
+        let kill_if_silent = async move {
+            silence.notified().await;
+            // It has not been waited for, so the pid is still its own.
+            let _ = kill_process(guardian, Signal::KILL);
+            let _ = events.send(GuardianEvent::Silent).await;
+            std::future::pending().await
+        };
+        let (why, asked_for, status) = tokio::select! {
+            ended = self.until_exit(orders) => ended,
+            never = kill_if_silent => never,
+        };
+
         drop(self.registration);
         let killed = kill_orphans().await;
         // A blocking function is not cancelled with its task.
@@ -82,6 +93,16 @@ impl Session {
             // The receiver may be closed.
             let _ = self.events.send(GuardianEvent::Died(detail)).await;
         }
+    }
+
+    /// Returns the error of the socket after a comma, whether the exit was requested, and its status.
+    async fn until_exit(&mut self, orders: mpsc::Receiver<Order>) -> (String, bool, io::Result<ExitStatus>) {
+        let why = self.talk(orders).await.err().map(|error| format!(", {error}")).unwrap_or_default();
+        let asked_for = self.to_guardian.take().is_none();
+
+        // The kernel closes the guardian's socket before it passes its children to this process, so the orphans are
+        // complete only after the guardian was waited for.
+        (why, asked_for, self.child.wait().await)
     }
 
     /// Passes requests and messages until the socket closes, which ends all pending requests.
@@ -109,6 +130,11 @@ impl Session {
                     let receive =
                         |count| receive_descriptors(&self.descriptors, count).map_err(|e| e.to_string());
                     let answer = result.and_then(|(value, count)| Ok((value, receive(count)?)));
+                    if let Some(resource) = answer.as_ref().err().and_then(|error| Resource::named_in(error))
+                    {
+                        resource.note();
+                    }
+
                     // The caller may have given up.
                     let _ = waiting.pop_front().map(|reply| reply.send(answer));
                 }

@@ -230,6 +230,10 @@ pub(super) enum Request {
         mounts: Vec<ContainerMount>,
         are_present: bool,
     },
+    /// Removes a file if the orchestrator dies.
+    RemoveIfAbandoned {
+        file: PathBuf,
+    },
     /// Mounts a file over `/etc/hosts`.
     ReplaceHosts {
         file: PathBuf,
@@ -272,9 +276,11 @@ pub(super) fn send_descriptors(socket: &UnixStream, all: &[OwnedFd]) -> Result<(
     Ok(())
 }
 
-/// Receives descriptors that were already sent.
+/// Receives descriptors that were already sent. It goes on after an error: those left in the socket would be taken for the next
+/// answer, and would block the sender once it is full.
 pub(super) fn receive_descriptors(socket: &UnixStream, count: usize) -> io::Result<Vec<OwnedFd>> {
-    (0..count).map(|_| receive_descriptor(socket)).collect()
+    let received = Vec::from_iter((0..count).map(|_| receive_descriptor(socket)));
+    received.into_iter().collect()
 }
 
 /// Receives one. Ignores output that the guardian's process printed before it began to serve.

@@ -286,7 +286,7 @@ impl Links {
             loop {
                 match listener.accept().await {
                     Ok((stream, _)) => _ = connections.spawn(serve(stream).boxed()),
-                    Err(_) => tokio::time::sleep(proxy::ACCEPT_REST).await,
+                    Err(error) => proxy::rest_after(&error).await,
                 }
                 while connections.try_join_next().is_some() {}
             }

@@ -21,6 +21,7 @@ use crate::links::switch::Switch;
 use crate::links::{Endpoint, Link};
 use crate::process::Registry;
 use crate::procfs;
+use crate::shortage;
 
 /// How often the process behind a connection is searched. A node that has just started may connect before it is
 /// registered. Attempts are counted instead of timed, because a delayed harness delays the registration too.
@@ -30,7 +31,7 @@ const OWNER_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node that does not listen is looked at.
 const DOWN_INTERVAL: Duration = Duration::from_millis(5);
 /// The pause after a failed accept, for example for lack of descriptors.
-pub(super) const ACCEPT_REST: Duration = Duration::from_millis(20);
+const ACCEPT_REST: Duration = Duration::from_millis(20);
 /// The maximum number of connections of one link that wait for the heal of a cut; more are reset.
 const WAITING_LIMIT: usize = 256;
 /// The time limit for the destination to accept; only a listener with a full backlog needs longer.
@@ -79,7 +80,7 @@ impl Proxy {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
                     Ok((stream, peer)) => _ = connections.spawn(Arc::clone(&self).admit(stream, peer)),
-                    Err(_) => sleep(ACCEPT_REST).await,
+                    Err(error) => rest_after(&error).await,
                 },
                 Some(ended) = connections.join_next() => {
                     propagate_panic(ended);
@@ -100,7 +101,7 @@ impl Proxy {
         loop {
             match TcpListener::bind(at).await {
                 Ok(listener) => return listener,
-                Err(_) => sleep(ACCEPT_REST).await,
+                Err(error) => rest_after(&error).await,
             }
         }
     }
@@ -175,6 +176,12 @@ impl Proxy {
     }
 }
 
+/// Waits before a listener is used again.
+pub(super) async fn rest_after(error: &io::Error) {
+    shortage::note(error);
+    sleep(ACCEPT_REST).await;
+}
+
 /// Makes a violated invariant in a connection visible.
 fn propagate_panic(ended: Result<(), JoinError>) {
     if let Err(error) = ended
@@ -197,7 +204,7 @@ impl Upstream {
     pub(super) async fn connect(&self) -> io::Result<TcpStream> {
         match &self.switch {
             Some(switch) => switch.connect(self.address).await,
-            None => TcpStream::connect(self.address).await,
+            None => TcpStream::connect(self.address).await.inspect_err(shortage::note),
         }
     }
 

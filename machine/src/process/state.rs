@@ -20,12 +20,14 @@ use super::on_failure::OnFailure;
 use super::tolerated::Downgrade;
 use super::upgrade::Builds;
 use super::{ProcessError, Processes};
-use crate::EventSink;
 use crate::clock::NodeClock;
 use crate::disk::{Disk, UNSUPPORTED_CALLS, unsupported};
-use crate::guardian::{ExitClass, ExitStatus, GuardianEvent, NodeSignal, SpawnCommand};
+use crate::guardian::{
+    ANSWER_LIMIT, ExitClass, ExitStatus, GuardianError, GuardianEvent, NodeSignal, SpawnCommand,
+};
 use crate::process::Registry;
 use crate::procfs::Identity;
+use crate::{EventSink, shortage};
 
 /// Log lines within this time before an exit are about its cause.
 const LAST_MESSAGE: Nanos = Nanos::from_millis(1000);
@@ -200,6 +202,12 @@ pub(super) async fn follow(
                     _ = output::mark_exit(log);
                 }
                 record_exit(&sink, &state, &node, identity, status).await;
+            }
+            GuardianEvent::Silent => {
+                // Clients of a switch have got no sockets since then.
+                let since = sink.now().saturating_sub(ANSWER_LIMIT.into());
+                let detail = GuardianError::Silent.to_string();
+                sink.record_entry(shortage::entry(since, detail)).await;
             }
             GuardianEvent::Died(detail) => {
                 sink.record(RunEvent::Infrastructure { time: sink.now(), detail }).await;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use history::RunEvent;
-use machine::guardian::{ExitStatus, Guardian, Mounter, SpawnCommand};
+use machine::guardian::{ExitStatus, Guardian, GuardianError, Mounter, SpawnCommand};
 use machine::procfs::{self, Identity};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
@@ -44,6 +44,22 @@ async fn start_and_crash_are_recorded_in_order() {
     assert!(matches!(started, RunEvent::Started { generation: 0, pid, .. } if pid == identity.pid));
     assert_eq!(host.exit().await, ("exit status 3".to_owned(), false));
     assert_eq!(host.output(&n(1)), "out\n");
+}
+
+#[tokio::test]
+async fn silent_guardian_is_killed_with_its_nodes() {
+    let mut host = TestHost::new();
+    let node = host.start_shell(&n(1), "exec sleep 7714").await;
+    procfs::identity(host.processes.guardian().pid()).unwrap().signal(Signal::STOP);
+
+    tokio::time::pause();
+    let answer = host.processes.guardian().open("/bin/sh".as_ref()).await;
+    tokio::time::resume();
+
+    assert!(matches!(answer, Err(GuardianError::Silent)), "{answer:?}");
+    host.next_event(|event| matches!(event, RunEvent::Infrastructure { .. })).await;
+    assert!(host.entries.iter().any(|entry| entry.explains_failures));
+    eventually("the node has ended", || !node.exists()).await;
 }
 
 #[tokio::test]

@@ -9,9 +9,14 @@ use crate::{Anomaly, CheckOutcome, Finding};
 
 /// The kind of failure of a run that never began, because a node ended by itself or the system did not serve.
 pub const NOT_STARTED: &str = "not-started";
-/// What a node logs if the machine, and not the node, is the reason of its end; in lower case.
-const ENVIRONMENT: [&str; 4] =
-    ["address already in use", "no space left on device", "too many open files", "cannot allocate memory"];
+/// What a node logs, or shakedown says, if the machine and not the node is the reason of its end; in lower case.
+const ENVIRONMENT: [&str; 5] = [
+    "address already in use",
+    "no space left on device",
+    "too many open files",
+    "cannot allocate memory",
+    "ran out of threads and processes",
+];
 
 /// The node that ended by itself before any write was acknowledged, and how it ended, if that is why there was no test.
 pub fn failed_start(events: &[RunEvent]) -> Option<(&NodeId, &str)> {

@@ -199,7 +199,7 @@ impl Run<'_> {
         let mut omissions = Vec::new();
         if is_cut_off && is_interrupted {
             omissions.push("The interrupt came before the checks after the load were complete.".to_owned());
-        } else if is_cut_off {
+        } else if is_cut_off && !self.stop.has(Reason::Shortage) {
             self.sink.caveat(Caveat::FinalReadsInconclusive);
         }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use formats::requirement::StepEnd;
 use history::{Caveat, Clock, Nanos, RunEntry, RunEvent, RunPaths, RunPhase};
 use internal::faults::DeclaredFaults;
+use machine::shortage::{self, Shortage};
 use machine::{EventSink, starvation};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -50,9 +51,16 @@ pub(super) async fn record(
         Recording { recorder, sink: EventSink::new(clock, events), machine, steps: Mutex::default() };
 
     recording.recorder.phase(RunPhase::Start).await;
+    let at_shortage = tokio::spawn(record_shortage(recording.sink.clone()));
     if let Err(error) = run(&recording).await {
+        error.chain().filter_map(|cause| cause.downcast_ref()).for_each(shortage::note);
         recording.recorder.infrastructure(with_causes(&error)).await;
     }
+
+    if shortage::measure().is_none() {
+        at_shortage.abort();
+    }
+    let _aborted = at_shortage.await;
 
     // Each task ends when its last sender is dropped. The others went with the tasks of the cluster.
     let Recording { recorder, sink, machine, steps } = recording;
@@ -77,6 +85,12 @@ pub(super) async fn record(
         unrecorded.events.push(broken(error));
     }
     unrecorded
+}
+
+/// The file of the events is open already, and has this line even if the run is killed later.
+async fn record_shortage(sink: EventSink) {
+    let Shortage { resource, since } = shortage::noticed().await;
+    sink.record_entry(shortage::entry(sink.time_of(since), resource.to_string())).await;
 }
 
 /// Adds the caveats that turned up during the run to those of its plan, and stores the steps. If that fails, as on a full disk,

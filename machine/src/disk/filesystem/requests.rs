@@ -16,7 +16,6 @@ use fuser::{
     ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
 use rustix::fs::{AtFlags, Gid, RenameFlags, Uid};
-use rustix::io::Errno;
 
 use super::{Attributes, DiskFilesystem, NewEntry, Purpose};
 use crate::disk::image::read_up_to;
@@ -24,27 +23,28 @@ use crate::disk::inodes::{ROOT, kind};
 use crate::disk::recording::{Change, DiskLog};
 use crate::disk::usage::Access;
 use crate::disk::xattr;
+use crate::shortage;
 
 /// How long the kernel may cache names and attributes. They only change through the kernel.
 const REMEMBERED: Duration = Duration::from_secs(3600);
 const WRITE_BYTES: u32 = 1 << 20;
 
 macro_rules! answer {
-    ($disk:ident, $reply:ident, $result:expr, $value:ident => $answer:expr) => {
+    ($reply:ident, $result:expr, $value:ident => $answer:expr) => {
         match $result {
             Ok($value) => $answer,
-            Err(error) => $reply.error($disk.refusal(error)),
+            Err(error) => $reply.error(refusal(error)),
         }
     };
 }
 
 impl DiskFilesystem {
     fn done(&self, reply: ReplyEmpty, result: io::Result<()>) {
-        answer!(self, reply, result, _done => reply.ok());
+        answer!(reply, result, _done => reply.ok());
     }
 
     fn entry(&self, reply: ReplyEntry, found: io::Result<FileAttr>) {
-        answer!(self, reply, found, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
+        answer!(reply, found, attr => reply.entry(&REMEMBERED, &attr, Generation(0)));
     }
 
     fn log(&self) -> Option<&DiskLog> {
@@ -106,7 +106,7 @@ impl DiskFilesystem {
 
         let finish = match self.begin_save(number, data_only, bytes.clone()) {
             Ok(finish) => finish,
-            Err(error) => return reply.error(self.refusal(error)),
+            Err(error) => return reply.error(refusal(error)),
         };
         let record_end = self.log().map(|log| log.sync_began(request.pid(), number.0, data_only, bytes));
 
@@ -117,17 +117,15 @@ impl DiskFilesystem {
                 }
                 reply.ok();
             }
-            Err(error) => reply.error(error.into()),
+            Err(error) => reply.error(refusal(error)),
         });
     }
+}
 
-    /// The error for the node. A lack of descriptors is recorded, because it is not the node's.
-    pub(super) fn refusal(&self, error: io::Error) -> fuser::Errno {
-        if matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) {
-            self.inodes.usage.record_lack_of_descriptors();
-        }
-        error.into()
-    }
+/// The error for the node. A shortage is recorded, because it is not the node's.
+fn refusal(error: io::Error) -> fuser::Errno {
+    shortage::note(&error);
+    error.into()
 }
 
 impl Filesystem for DiskFilesystem {
@@ -148,7 +146,7 @@ impl Filesystem for DiskFilesystem {
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        answer!(self, reply, self.attributes_of(ino), attr => reply.attr(&REMEMBERED, &attr));
+        answer!(reply, self.attributes_of(ino), attr => reply.attr(&REMEMBERED, &attr));
     }
 
     fn setattr(
@@ -183,13 +181,13 @@ impl Filesystem for DiskFilesystem {
             }
             self.attributes_of(ino)
         };
-        answer!(self, reply, change(), attr => reply.attr(&REMEMBERED, &attr));
+        answer!(reply, change(), attr => reply.attr(&REMEMBERED, &attr));
     }
 
     fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
         let read =
             self.inodes.get(ino.0).and_then(|inode| Ok(rustix::fs::readlinkat(&*inode, "", Vec::new())?));
-        answer!(self, reply, read, target => reply.data(target.as_bytes()));
+        answer!(reply, read, target => reply.data(target.as_bytes()));
     }
 
     fn mknod(
@@ -259,7 +257,7 @@ impl Filesystem for DiskFilesystem {
 
     fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         let opened = self.inodes.get(ino.0).and_then(|inode| inode.file().map(|_| ()));
-        answer!(self, reply, opened, _done => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE));
+        answer!(reply, opened, _done => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE));
     }
 
     fn create(
@@ -274,7 +272,7 @@ impl Filesystem for DiskFilesystem {
     ) {
         let file = NewEntry::File { mode, is_exclusive: flags & libc::O_EXCL != 0 };
         let made = self.make_for(request, parent, name, &file);
-        answer!(self, reply, made, attr => {
+        answer!(reply, made, attr => {
             reply.created(&REMEMBERED, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
         });
     }
@@ -295,7 +293,7 @@ impl Filesystem for DiskFilesystem {
             self.inodes.record(ino.0, &inode, Access::Read);
             read_up_to(inode.file()?, &mut bytes, offset)
         });
-        answer!(self, reply, read, count => {
+        answer!(reply, read, count => {
             self.failures.misread(ino.0, offset, &mut bytes[..count]);
             reply.data(&bytes[..count]);
         });
@@ -326,7 +324,7 @@ impl Filesystem for DiskFilesystem {
             self.note_write(request, ino, bytes, has(libc::O_DSYNC));
             Ok(count)
         });
-        answer!(self, reply, written, count => {
+        answer!(reply, written, count => {
             self.record(request, ino, || Change::Write { offset, data: data[..count].into(), is_mapped: !may_be_short, is_direct });
             reply.written(u32::try_from(count).expect("invariant: no more than was asked for"));
         });
@@ -369,7 +367,7 @@ impl Filesystem for DiskFilesystem {
         if offset == 0 || entries.is_empty() {
             match self.list(ino) {
                 Ok(listed) => *entries = listed,
-                Err(error) => return reply.error(self.refusal(error)),
+                Err(error) => return reply.error(refusal(error)),
             }
         }
         let begin = usize::try_from(offset).unwrap_or(usize::MAX).min(entries.len());
@@ -389,7 +387,7 @@ impl Filesystem for DiskFilesystem {
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         let stat = self.inodes.get(ROOT).and_then(|root| Ok(rustix::fs::statvfs(root.path())?));
-        answer!(self, reply, stat, stat => {
+        answer!(reply, stat, stat => {
             let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
             let full = self.failures.is_full();
             let free = |number: u64| if full { 0 } else { number };
@@ -408,12 +406,12 @@ impl Filesystem for DiskFilesystem {
 
     fn getxattr(&self, _: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
         let value = self.inodes.get(ino.0).and_then(|inode| xattr::get(&inode, name));
-        answer!(self, reply, value, value => xattr::send(reply, size, &value));
+        answer!(reply, value, value => xattr::send(reply, size, &value));
     }
 
     fn listxattr(&self, _: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
         let names = self.inodes.get(ino.0).and_then(|inode| xattr::list(&inode));
-        answer!(self, reply, names, names => xattr::send(reply, size, &names));
+        answer!(reply, names, names => xattr::send(reply, size, &names));
     }
 
     fn setxattr(

@@ -1,12 +1,14 @@
 //! The threads on which the fsyncs of one disk wait. They are reused, because starting a thread costs more CPU time
 //! than the rest of an fsync.
 //!
-//! Guarantee: no fsync waits for another one. The threads end with the disk.
+//! Guarantee: no fsync waits for another one, as long as there are threads. The threads end with the disk.
 
 use std::sync::{Arc, mpsc};
-use std::thread;
+use std::{io, thread};
 
 use parking_lot::Mutex;
+
+use crate::shortage::Resource;
 
 type Work = Box<dyn FnOnce() + Send>;
 
@@ -24,24 +26,27 @@ pub(super) struct SyncThreads {
 impl SyncThreads {
     pub(super) fn run(&self, work: impl FnOnce() + Send + 'static) {
         let idle = self.idle.lock().pop();
-        let sender = idle.unwrap_or_else(|| self.start_thread());
+        let Ok(sender) = idle.map_or_else(|| self.start_thread(), Ok) else {
+            Resource::Tasks.note();
+            return work();
+        };
 
         let job = Job { work: Box::new(work), sender: sender.clone() };
         sender.send(job).expect("invariant: an idle thread waits for a job");
     }
 
-    fn start_thread(&self) -> mpsc::Sender<Job> {
+    fn start_thread(&self) -> io::Result<mpsc::Sender<Job>> {
         let (sender, jobs) = mpsc::channel();
         let idle = Arc::downgrade(&self.idle);
 
-        thread::spawn(move || {
+        thread::Builder::new().spawn(move || {
             for Job { work, sender } in jobs {
                 work();
                 let Some(idle) = idle.upgrade() else { return };
                 idle.lock().push(sender);
             }
-        });
-        sender
+        })?;
+        Ok(sender)
     }
 }
 

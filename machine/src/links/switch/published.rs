@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use super::Switch;
 use crate::guardian::commands_host;
+use crate::shortage;
 
 const BACKLOG: u32 = 1024;
 
@@ -30,7 +31,7 @@ impl Switch {
 
         Ok(async move {
             let mut connections = JoinSet::new();
-            while let Ok((client, _)) = listener.accept().await {
+            while let Ok((client, _)) = listener.accept().await.inspect_err(shortage::note) {
                 while connections.try_join_next().is_some() {}
                 connections.spawn(Arc::clone(&self).serve(client, upstream));
             }

@@ -1,0 +1,48 @@
+//! Whether this process is about to run out of threads and processes. It shares their limits with its nodes and commands.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rustix::process::{Resource, getrlimit, getuid};
+
+use crate::resources::TaskLimits;
+
+/// What a run needs to end in order.
+const RESERVE: u64 = 8;
+
+static OF_GROUPS: LazyLock<TaskLimits> = LazyLock::new(TaskLimits::find);
+/// The count at the last measurement.
+static REFUSALS: AtomicU64 = AtomicU64::new(u64::MAX);
+
+pub(super) fn are_scarce() -> bool {
+    let was_refused =
+        OF_GROUPS.refusals().is_some_and(|count| count > REFUSALS.swap(count, Ordering::Relaxed));
+    was_refused || OF_GROUPS.free().is_some_and(|free| free < RESERVE) || is_user_near_limit()
+}
+
+/// `RLIMIT_NPROC` counts all threads of the user, and does not hold for root (`getrlimit(2)`).
+fn is_user_near_limit() -> bool {
+    let user = getuid();
+    let Some(limit) = getrlimit(Resource::Nproc).current.filter(|_| !user.is_root()) else { return false };
+    let is_near = |tasks: u64| tasks + RESERVE > limit;
+
+    // The first number is much cheaper, and usually far below the limit.
+    of_machine().is_some_and(is_near) && is_near(of_user(user.as_raw()))
+}
+
+/// The fourth field is `RUNNING/ALL` (`proc_loadavg(5)`).
+fn of_machine() -> Option<u64> {
+    let text = fs::read_to_string("/proc/loadavg").ok()?;
+    text.split_whitespace().nth(3)?.split_once('/')?.1.parse().ok()
+}
+
+/// The folder of a process's threads has two links, and one more for each (`proc_task_getattr` in `fs/proc/base.c`).
+fn of_user(user: u32) -> u64 {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let processes = entries.filter(|entry| entry.file_name().as_encoded_bytes()[0].is_ascii_digit());
+
+    let folders = processes.filter_map(|process| process.path().join("task").metadata().ok());
+    folders.filter(|folder| folder.uid() == user).map(|folder| folder.nlink().saturating_sub(2)).sum()
+}
