@@ -26,6 +26,7 @@ mod omissions;
 mod remainder;
 pub(crate) mod requirements;
 mod roles;
+mod shortage;
 mod starved;
 mod terms;
 #[cfg(test)]
@@ -216,7 +217,8 @@ fn load(
 
     let mut incidents = Incidents::default();
     if let Some(commands) = &record.commands {
-        let quotes = command_end::judge(commands, paths, &mut history, &mut incidents)?;
+        let shortage = shortage::first(&entries).map(|(since, _)| since);
+        let quotes = command_end::judge(commands, paths, shortage, &mut history, &mut incidents)?;
         caveats.extend(quotes.into_iter().map(|detail| Caveat::Remark { detail }));
     }
 

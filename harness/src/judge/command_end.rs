@@ -9,7 +9,7 @@ use checker::Finding;
 use checker::commands::{FAILED, first_failure, has_failed, last_message};
 use checker::incident::{Doubt, Excuse, Incident, Incidents, Standing};
 use checker::symptom::{Symptom, short_name_of_test, without_generated};
-use history::{EventReader, Format, History, Operation, RunPaths};
+use history::{EventReader, Format, History, Nanos, Operation, RunPaths};
 use internal::lists::distinct;
 use serde::Deserialize;
 use workloads::commands::Commands;
@@ -17,12 +17,14 @@ use workloads::commands::end::{Cause, End, Outcome, status};
 use workloads::commands::results::{TestResults, listed, quoted};
 
 use super::after_heal::{Quotes, about};
+use super::shortage::has_met;
 
 /// Decides which failures count. Runs of earlier versions have no exits in their history, and keep their outcomes.
 /// Returns remarks that quote the failures which were excused although no ordinary fault explains them.
 pub(super) fn judge(
     commands: &Commands,
     paths: &RunPaths,
+    shortage: Option<Nanos>,
     history: &mut History,
     incidents: &mut Incidents,
 ) -> anyhow::Result<Vec<String>> {
@@ -45,6 +47,10 @@ pub(super) fn judge(
             Some(end) => standing(end, commands, last_passed.get(&execution.f).copied() >= execution.ret),
             None => (execution.outcome == history::Outcome::Fail).then_some(Standing::Violation),
         };
+        let has_met_shortage = shortage.is_some_and(|since| has_met(&execution, since));
+        let standing =
+            standing.map(|own| if has_met_shortage { Standing::Excused(Excuse::Machine) } else { own });
+
         if let Some(standing) = standing {
             let mut failures = failures(&execution, end.and_then(|end| end.tests.as_ref()), standing);
             if let Some(circumstance) = end.and_then(|end| end.circumstance.as_ref()) {

@@ -28,7 +28,7 @@ use super::remainder::Premises;
 use super::requirements::{self, Facts};
 use super::{
     RunVerdict, backlog, commands, doubts, excuses, hints, journal, losses, not_started, omissions,
-    recorded_claim, recorded_workload, roles, starved, typed_options, upgrade, varied,
+    recorded_claim, recorded_workload, roles, shortage, starved, typed_options, upgrade, varied,
 };
 use crate::availability::Limits;
 use crate::files;
@@ -49,6 +49,8 @@ pub(crate) struct Observed {
     events: Vec<RunEvent>,
     caveats: Vec<Caveat>,
     final_state: FinalState,
+    /// When shakedown ran out of something that it needs.
+    shortage: Option<Nanos>,
     /// The results of checks that read other files: traces, terms, the replicas of further roles.
     pub(crate) other_findings: Vec<Finding>,
     /// The failures that the history and the events do not show by themselves.
@@ -68,9 +70,17 @@ impl Observed {
         entries: &[RunEntry],
         mut events: Vec<RunEvent>,
         mut caveats: Vec<Caveat>,
-        final_state: FinalState,
+        mut final_state: FinalState,
     ) -> Self {
         let operations = &history.operations;
+        let (shortage, caveat) = shortage::first(entries).unzip();
+        caveats.splice(0..0, caveat);
+        if shortage
+            .is_some_and(|since| operations.iter().any(|one| one.is_final && shortage::has_met(&one, since)))
+        {
+            final_state = FinalState::Incomplete;
+        }
+
         if final_state == FinalState::Incomplete && (0..operations.len()).any(|at| operations.is_final(at)) {
             // They count as ordinary operations: a queue that is half drained has not lost the other half.
             history.operations =
@@ -88,6 +98,7 @@ impl Observed {
             events,
             caveats,
             final_state,
+            shortage,
             other_findings: Vec::new(),
             incidents,
             recovery_hints: Vec::new(),
@@ -300,6 +311,7 @@ impl Judge {
         open.add_to(&mut incidents, &verdict, remainder.as_ref());
 
         let mut incidents = incidents.of_verdict(&verdict.anomalies, &self.locator(observed));
+        shortage::excuse_doubts(&mut incidents, observed.shortage);
         hints::attach(&mut incidents, read_hint.as_slice(), &observed.recovery_hints);
         hints::attach_workers(&mut incidents, &caveats);
         RunVerdict {
@@ -362,6 +374,13 @@ impl Judge {
             // An invalid history proves nothing.
             Err(error) => return (observed.other_findings.clone(), Some(error)),
         };
+
+        if let Some(since) = observed.shortage {
+            let (history, events) = shortage::before(run.history, run.events, since);
+            let earlier = Run { history: &history, events: &events, promised: run.promised };
+            findings.retain(|finding| finding.result.name != "availability");
+            findings.extend(earlier.availability(&self.workload.own_readers(), budget).unwrap_or_default());
+        }
 
         losses::retitle(&mut findings, operations, run.events, &self.roles);
         if self.needs_final_state {

@@ -6,6 +6,7 @@ mod commands;
 mod facts;
 mod known;
 mod requirements;
+mod shortage;
 
 use checker::RunOutcome::{self, Infrastructure, Unknown, Valid, Violation};
 use serde_json::{Value, json};

@@ -57,6 +57,14 @@ fn ordinary_test_counts_only_if_no_fault_disturbed_it_whatever_was_recorded() {
 }
 
 #[test]
+fn failure_counts_only_if_the_test_had_ended_before_a_shortage() {
+    let with_shortage = |time| with_failure("fail", exit(1, true)).with_event(shortage::at(time));
+
+    assert_verdict(with_shortage(1820), Infrastructure, shortage::CAUSE);
+    assert_verdict(with_shortage(1900), Violation, "No fault was active during it");
+}
+
+#[test]
 fn test_that_expects_faults_always_counts_unless_it_could_not_tell() {
     for (code, outcome, fragment) in [(1, Violation, "exit status 1"), (75, Valid, "could not tell")] {
         let mut facts = with_failure("info", exit(code, false));
