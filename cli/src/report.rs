@@ -76,7 +76,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         let checked = judge::with_progress(&Progress::new(), Budget::default(), |budget| {
             judge::run_as(paths, None, budget, &unrecorded)
         });
-        let (checked, recorded) = checked.map_err(usage)?;
+        let (checked, recorded) = checked.map_err(exit::unreadable)?;
         check::tell_remarks(&checked.remarks);
 
         store::redact_directory(&paths.dir, &secrets)?;

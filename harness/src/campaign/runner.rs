@@ -333,7 +333,8 @@ impl<'a> Work<'a> {
         let (status, was_stopped) = self.wait(run, child)?;
         let elapsed = began.elapsed();
         let was_killed = status.signal().is_some();
-        if was_stopped || was_killed {
+        // A shortage may end a run before it has judged what it recorded.
+        if was_stopped || was_killed || status.code() == Some(exit::INFRASTRUCTURE.into()) {
             self.judge_killed(run)?;
         }
 
