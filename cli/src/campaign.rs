@@ -20,7 +20,7 @@ use jiff::civil::Date;
 
 const FOLDER: &str = "campaigns";
 /// The most parts of a plan. Slurm accepts arrays of up to 1001 tasks by default.
-const SHARD_LIMIT: i64 = 1000;
+const SHARD_LIMIT: i64 = Shard::MOST as i64;
 /// The number of shards that `plan` and `submit` assume.
 const USUAL_SHARDS: u32 = 4;
 
@@ -120,11 +120,11 @@ struct PlanOptions {
     #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
     accept_missing: Vec<String>,
     /// The numbers of nodes, separated by commas [default: that of `run`]
-    #[arg(long, value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',', value_parser = crate::limits::nodes())]
     nodes: Vec<usize>,
     /// How many runs every combination has, each with another seed; with --explore and no --budget, how many rounds of about
     /// ten runs [default: 1]
-    #[arg(long)]
+    #[arg(long, value_parser = crate::limits::runs::<u32>())]
     seeds: Option<u32>,
     /// How long the load of every run lasts [default: 30s]
     #[arg(long, value_name = "TIME")]
@@ -157,7 +157,7 @@ struct RunOptions {
     #[arg(long, value_parser = duration, value_name = "TIME", overrides_with = "budget")]
     budget: Option<Duration>,
     /// How many runs at once [default: as many as the free CPUs and memory allow]
-    #[arg(long)]
+    #[arg(long, value_parser = crate::limits::jobs())]
     jobs: Option<NonZeroUsize>,
     /// Run only a part: `3/8` is the third of eight. `auto` takes the numbers of an array of Slurm or of GitLab's `parallel`,
     /// `auto/8` also the number of an indexed job of Kubernetes
@@ -179,7 +179,7 @@ struct SubmitArgs {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=SHARD_LIMIT))]
     shards: Option<u32>,
     /// How many runs at once in each part, and the CPUs that it gets
-    #[arg(long, default_value = "2")]
+    #[arg(long, default_value = "2", value_parser = crate::limits::jobs())]
     jobs: NonZeroUsize,
     /// Slurm: the directory of the campaign, which all machines can write to [default: a new one in `campaigns`]
     #[arg(long, value_name = "DIR")]

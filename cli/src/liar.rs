@@ -22,7 +22,7 @@ pub(super) struct Args {
     #[arg(long = "lie", value_name = "ANOMALY", value_parser = anomaly)]
     anomaly: Option<Anomaly>,
     /// Produce it once in this many requests
-    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=1_000_000_000))]
     one_in: u32,
     /// The seed that determines which requests are affected [default: random]
     #[arg(long)]

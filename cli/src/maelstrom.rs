@@ -53,7 +53,7 @@ struct Test {
     availability: Option<String>,
     #[arg(long)]
     consistency_models: Option<String>,
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = crate::limits::runs::<u32>())]
     test_count: u32,
     #[command(flatten)]
     unused: Unused,

@@ -30,7 +30,7 @@ pub(super) struct Args {
     #[arg(long)]
     shrink: bool,
     /// With --shrink: the number of attempts that must show the violation
-    #[arg(long, default_value_t = 1, requires = "shrink", value_name = "K")]
+    #[arg(long, default_value_t = 1, requires = "shrink", value_name = "K", value_parser = crate::limits::runs::<u32>())]
     at_least: u32,
     /// With --shrink: the time limit of the search
     #[arg(long, default_value = "10m", requires = "shrink", value_parser = duration)]

@@ -17,6 +17,9 @@ pub struct Server {
     pub controls: &'static [&'static str],
 }
 
+const MOST_SNAPSHOT_ENTRIES: u64 = 1_000_000_000;
+const LONGEST_TIMER_MS: u64 = 24 * 3_600_000;
+
 /// Set once, by [`contain`].
 static SERVER: OnceLock<Server> = OnceLock::new();
 
@@ -45,13 +48,13 @@ pub struct Node {
     #[arg(long)]
     pub join: bool,
     /// Take a snapshot after this many applied entries, or after 64 MiB of them
-    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..), overrides_with = "snapshot_entries")]
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=MOST_SNAPSHOT_ENTRIES), overrides_with = "snapshot_entries")]
     pub snapshot_entries: u64,
     /// The leader's heartbeat interval, in milliseconds
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=LONGEST_TIMER_MS))]
     pub heartbeat_ms: u64,
     /// The minimum election timeout, in milliseconds. The maximum is twice that
-    #[arg(long, default_value_t = 150, value_parser = clap::value_parser!(u64).range(2..))]
+    #[arg(long, default_value_t = 150, value_parser = clap::value_parser!(u64).range(2..=LONGEST_TIMER_MS))]
     pub election_ms: u64,
     /// Append protocol events to this file, for `shakedown check`
     #[arg(long, value_name = "FILE")]

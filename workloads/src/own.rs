@@ -30,6 +30,8 @@ use crate::{Feature, Properties, Request, Rng, Template, Workload};
 const TEMPLATES_EACH: u64 = 20;
 /// The most keys that are in use at the same time.
 const KEYS_LIMIT: u64 = 1000;
+/// The weights of all operations are added up.
+const WEIGHT_LIMIT: u64 = 1_000_000_000;
 /// The operations per second of all workers together.
 const RATE: f64 = 400.0;
 /// The successful operations that each function needs in 20 seconds of load.
@@ -181,6 +183,9 @@ impl Definition {
         }
         if self.operations.iter().all(|operation| operation.weight == 0) {
             return Err("operations: name at least one, with a weight above 0".to_owned());
+        }
+        if self.operations.iter().any(|operation| operation.weight > WEIGHT_LIMIT) {
+            return Err(format!("operations: a weight can be at most {WEIGHT_LIMIT}"));
         }
         let functions = self.functions();
         for operation in &self.operations {

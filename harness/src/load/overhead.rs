@@ -31,6 +31,7 @@ use super::stop::Stop;
 use super::{Load, workers};
 use crate::cluster::node_names::NodeNames;
 use crate::exit;
+use crate::plan::CONCURRENCY_LIMIT;
 use crate::recorder::{Ending, Recorder, header};
 use crate::store::Record;
 
@@ -43,13 +44,13 @@ const PROGRAM_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The number of clients
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=i64::from(CONCURRENCY_LIMIT)))]
     clients: u32,
     /// Operations per second, all clients together; 0 = as fast as possible
-    #[arg(long, default_value_t = 0.0)]
-    rate: f64,
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=10_000_000))]
+    rate: u32,
     /// The load time, in seconds
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
     /// A directory for the history. Without it, one client sends its requests in a plain loop
     #[arg(long, value_name = "DIR")]
@@ -76,12 +77,12 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
     fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
     let programs = programs(&args.program, dir)?;
     let is_concurrent = programs.as_ref().is_some_and(ClientPrograms::are_concurrent);
-    super::runtime(is_concurrent, args.rate)?.block_on(async {
+    super::runtime(is_concurrent, args.rate.into())?.block_on(async {
         if let Some(programs) = &programs {
             let prepared = programs.prepare(&NodeId::numbered(1), args.clients as usize).await;
             prepared.map_err(anyhow::Error::msg)?;
         }
-        let (mut load, ending) = load(dir, args.clients, args.rate, time)?;
+        let (mut load, ending) = load(dir, args.clients, args.rate.into(), time)?;
         if let Some(programs) = programs.clone() {
             load.connect = Box::new(move |home, _| programs.client(home));
         }

@@ -39,7 +39,7 @@ pub struct SweepArguments {
     #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(SweepOptions::MOST_JOBS)))]
     pub jobs: Option<u32>,
     /// Stop after so many distinct states, also before the end of the budget
-    #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     pub(crate) states: Option<u64>,
 }
 

@@ -32,7 +32,18 @@ pub(super) struct Crashes {
     #[serde(deserialize_with = "optional_time")]
     start_timeout: Option<Duration>,
     /// How many writes a node must miss until it needs a snapshot. Default: `600`.
+    #[serde(deserialize_with = "lag")]
     snapshot_lag: Option<u32>,
+}
+
+fn lag<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<u32>, D::Error> {
+    const MOST_WRITES: u32 = 10_000_000;
+
+    let writes = u32::deserialize(from)?;
+    if writes > MOST_WRITES {
+        return Err(serde::de::Error::custom(format!("must be at most {MOST_WRITES}")));
+    }
+    Ok(Some(writes))
 }
 
 impl System {

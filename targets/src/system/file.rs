@@ -48,7 +48,7 @@ pub(super) type Words = Vec<Spanned<Template>>;
 /// up to 1 MiB.
 ///
 /// A command is a list of strings: the program and its arguments. No shell interprets them. A duration is a string
-/// such as `"500ms"`, `"20s"` or `"1m30s"`, as on the command line. A key of the top level must stand above the first
+/// such as `"500ms"`, `"20s"` or `"1m30s"`, as on the command line, of at most 24 h. A key of the top level must stand above the first
 /// table.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -589,8 +589,14 @@ pub(super) fn seconds<const N: u64>() -> Duration {
 }
 
 pub(super) fn time<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
+    /// That of a load. Deadlines and faults last for multiples of these times.
+    const LONGEST_HOURS: u64 = 24;
+
     let text = String::deserialize(from)?;
     let time = internal::duration::parse(&text).map_err(D::Error::custom)?;
+    if time > Duration::from_hours(LONGEST_HOURS) {
+        return Err(D::Error::custom(format!("must be at most {LONGEST_HOURS} h")));
+    }
     if time.is_zero() { Err(D::Error::custom("must be positive")) } else { Ok(time) }
 }
 

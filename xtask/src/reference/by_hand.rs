@@ -77,6 +77,7 @@ pub(super) fn of_type(reader: &mut Reader<'_>, name: &str, path: &str) -> anyhow
 pub(super) fn of_function(reader: &mut Reader<'_>, function: &str, path: &str) -> anyhow::Result<Shape> {
     Ok(match function {
         "time" | "optional_time" => Shape::String.called("duration"),
+        "lag" => Shape::Integer(0, Some(10_000_000)),
         // Validators see a TOML date as a string.
         "date" => Shape::String.called("date"),
         "claim" => {
