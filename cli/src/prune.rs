@@ -53,7 +53,7 @@ struct Limits {
     #[arg(long, value_parser = duration, value_name = "TIME")]
     older_than: Option<Duration>,
     /// Keep at most so many runs; those with violations are kept longest
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = crate::limits::runs::<usize>())]
     keep: Option<usize>,
     /// Keep at most so much, such as 500M or 20G
     #[arg(long, value_parser = size, value_name = "SIZE")]

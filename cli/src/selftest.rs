@@ -61,10 +61,10 @@ pub(super) struct Args {
     #[arg(long, requires = "score", value_name = "FILE")]
     description: Option<PathBuf>,
     /// With --score: how many runs at a time each exploration makes [default: as for `campaign`, and one exploration at a time]
-    #[arg(long, requires = "score", value_name = "N")]
+    #[arg(long, requires = "score", value_name = "N", value_parser = crate::limits::jobs())]
     explore_jobs: Option<NonZeroUsize>,
     /// How many runs at a time [default: 1; with --score, twice the number of CPUs]
-    #[arg(long)]
+    #[arg(long, value_parser = crate::limits::jobs())]
     jobs: Option<NonZeroUsize>,
     /// With --score: write the results to this Markdown page
     #[arg(long, requires = "score", value_name = "FILE")]

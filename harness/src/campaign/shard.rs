@@ -14,6 +14,8 @@ pub struct Shard {
 }
 
 impl Shard {
+    pub const MOST: u32 = 1000;
+
     pub fn has(self, run: &PlannedRun) -> bool {
         // Every n-th run of an exploration could be of the same kind.
         let position = run.step.as_ref().and_then(|step| step.position_by_kind).unwrap_or(run.run - 1);
@@ -28,7 +30,7 @@ impl Shard {
         let slurm = || {
             let (id, least) = (variable("SLURM_ARRAY_TASK_ID")?, variable("SLURM_ARRAY_TASK_MIN")?);
             let step = variable("SLURM_ARRAY_TASK_STEP").unwrap_or(1).max(1);
-            Some((id.checked_sub(least)? / step + 1, variable("SLURM_ARRAY_TASK_COUNT")))
+            Some(((id.checked_sub(least)? / step).checked_add(1)?, variable("SLURM_ARRAY_TASK_COUNT")))
         };
         let kubernetes = || Some((variable("JOB_COMPLETION_INDEX")?.checked_add(1)?, None));
         let gitlab = || Some((variable("CI_NODE_INDEX")?, variable("CI_NODE_TOTAL")));
@@ -41,6 +43,9 @@ impl Shard {
     }
 
     fn checked(number: u32, of: u32) -> Result<Self, String> {
+        if of > Self::MOST {
+            return Err(format!("there can be at most {} shards, not {of}", Self::MOST));
+        }
         if (1..=of).contains(&number) {
             return Ok(Self { number, of });
         }

@@ -192,10 +192,13 @@ pub(crate) enum Span {
 }
 
 impl Span {
+    /// No load lasts longer. Many units of a long election timeout would overflow the times of a run.
+    const LONGEST: Duration = Duration::from_hours(48);
+
     /// The duration for a random fraction in [0, 1).
     pub(crate) fn length(self, unit: Duration, fraction: f64) -> Duration {
         match self {
-            Self::Units(low, high) => unit.mul_f64(low + fraction * (high - low)),
+            Self::Units(low, high) => unit.mul_f64(low + fraction * (high - low)).min(Self::LONGEST),
             Self::Exactly(length) => length,
         }
     }

@@ -8,6 +8,7 @@ use super::script::{LinkChange, MemberChange, ProcessChange, Span, Step, Ways};
 use crate::{KeyStep, Kind, Nemesis};
 
 const SLEEP_LIMIT: Duration = Duration::from_secs(3600);
+const WRITES_LIMIT: usize = 10_000_000;
 
 /// The syntax that an error names.
 type Expected = &'static str;
@@ -22,7 +23,7 @@ const A_CHANGE: Expected = "`remove F`, `remove F at M`, `add F` or `add F at M`
 const A_TRY: Expected = "`try remove F at M`, `try add F at M`, `try start F`, `try reset L -> R`, \
      `try change keys at L`, `try read keys at L`, `try ask F` or `try inject operation:NAME at L`";
 const A_KEY_STEP: Expected = "`write keys`, `write keys at L`, `change keys` or `change keys at L`";
-const A_FILL: Expected = "`write 1000 times within 3s`, with at least one write";
+const A_FILL: Expected = "`write 1000 times within 3s`, with 1 to 10000000 writes";
 const AN_INJECTION: Expected =
     "`inject clock at L`, or `slow-disk`, `disk-error` or `operation:NAME` in its place";
 const A_SPAN: Expected = "a time, such as `2 units`, `1..3 units`, `300ms` or `1.5s`";
@@ -90,7 +91,8 @@ pub(super) fn step(words: &[&str]) -> Result<Step, Expected> {
         ["inject", fault, "at", nodes @ ..] => Step::Inject(injected(fault)?, operands(nodes)?),
         ["inject", ..] => return Err(AN_INJECTION),
         ["write", writes, "times", "within", limit @ ..] => {
-            let writes = writes.parse().ok().filter(|writes| *writes > 0).ok_or(A_FILL)?;
+            let writes =
+                writes.parse().ok().filter(|writes| (1..=WRITES_LIMIT).contains(writes)).ok_or(A_FILL)?;
             Step::Fill { writes, limit: span(limit)? }
         }
         ["write", _, "times", ..] => return Err(A_FILL),

@@ -10,8 +10,6 @@ use machine::SeededRng;
 const LONGEST_MEANS: f64 = 10.0;
 /// The shortest interval that the nemesis can execute.
 const SHORTEST: Duration = Duration::from_millis(10);
-/// Multiples of a longer time could overflow.
-const LONGEST: Duration = Duration::from_hours(1_000_000_000);
 
 /// The timing options of a schedule. The default leaves a short gap after each fault, and allows everything.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -62,7 +60,7 @@ pub enum Quorum {
 
 /// A time of these options.
 fn time(text: &str) -> Option<Duration> {
-    duration::with_unit(text).ok().filter(|time| *time <= LONGEST)
+    duration::with_unit(text).ok()
 }
 
 impl Interval {
@@ -94,7 +92,7 @@ impl FromStr for Interval {
             }
             _ => None,
         });
-        let expected = "`fixed:5s`, `uniform:1s..4s` or `exp:3s`, with times of at least 10 ms";
+        let expected = "`fixed:5s`, `uniform:1s..4s` or `exp:3s`, with times from 10 ms to a year";
         interval.ok_or_else(|| format!("{text:?} is not {expected}"))
     }
 }
@@ -105,7 +103,8 @@ impl FromStr for Quiet {
     fn from_str(text: &str) -> Result<Self, String> {
         let parts = text.split_once('/').and_then(|(quiet, period)| Some((time(quiet)?, time(period)?)));
         let parts = parts.filter(|(quiet, period)| !quiet.is_zero() && quiet < period);
-        let expected = "two times such as `2s/10s`: nothing for the last 2 s of every 10 s";
+        let expected =
+            "two times such as `2s/10s`: nothing for the last 2 s of every 10 s, which may be up to a year";
         let (quiet, period) = parts.ok_or_else(|| format!("{text:?} is not {expected}"))?;
         Ok(Self { quiet, period })
     }

@@ -128,6 +128,8 @@ impl FromStr for Trigger {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        const NUMBER_LIMIT: u32 = 1_000_000;
+
         let mistake = || {
             let names = Event::VARIANTS.iter().copied().map(Event::name).collect::<Vec<_>>().join(", ");
             format!(
@@ -147,6 +149,9 @@ impl FromStr for Trigger {
 
         let number = parts.next().map_or(Some(1), |digits| digits.parse().ok());
         let number = number.filter(|number| *number > 0 && parts.next().is_none()).ok_or_else(mistake)?;
+        if number > NUMBER_LIMIT {
+            return Err(format!("{text:?}: the number of an event can be at most {NUMBER_LIMIT}"));
+        }
         Ok(Self { event, file, number })
     }
 }
