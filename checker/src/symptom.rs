@@ -4,7 +4,6 @@
 
 mod fields;
 mod line;
-mod quoted;
 #[cfg(test)]
 mod tests;
 mod variable;
@@ -15,7 +14,6 @@ use std::hash::{Hash, Hasher};
 use serde::{Deserialize, Serialize};
 
 pub use self::line::{LINE_CHARS, name_of_line, quoted_line};
-pub use self::quoted::name;
 pub use self::variable::without_generated;
 pub(crate) use self::variable::without_ids;
 use crate::Anomaly;

@@ -21,11 +21,11 @@ use history::{
     Clock, Event, EventKind, FaultPhase, Header, HistoryWriter, RunEntry, RunEvent, RunEventWriter, RunPaths,
     RunPhase,
 };
+use internal::shell::quoted_path;
 use nemesis::runner::Served;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::shell::quoted_path;
 use crate::store;
 
 /// The queue length. Clients wait if the queue is full.
