@@ -69,8 +69,8 @@ compile_commit() {
 get_shakedown() {
   [ -n "$archive$repository" ] || fail "set archive and sha256, or repository and commit, at the top of this file"
 
-  # The cache of the job may have another version.
-  pin="$archive $sha256 $repository $commit $(uname -m)"
+  # The cache of the job may have another version. It gets no address, which can have a password.
+  pin="$sha256 $commit $(uname -m)"
   if [ ! -f $out/bin/pin ] || [ "$(cat $out/bin/pin)" != "$pin" ]; then
     scratch=$(mktemp -d)
     trap 'rm -rf "$scratch"' EXIT
@@ -117,11 +117,28 @@ check_shards() {
   done
 }
 
+# Everything that the job uploads or caches of a campaign comes from here. Only a missing report is an error: a part of the
+# night has no answer, and the whole has already failed the job and written the annotations.
+publish() {
+  GITHUB_ACTIONS='' shakedown campaign merge "$1" --out "$2" >/dev/null || [ -f "$2/index.html" ]
+}
+
+# Whether a directory has the plan of this night. The first digest of a plan is its own.
+has_plan() {
+  digest=$(head -n 1 $shared/plan.jsonl 2>/dev/null | grep -o '"digest":"[0-9a-f]*"' | head -n 1)
+  [ -n "$digest" ] && head -n 1 "$1/plan.jsonl" 2>/dev/null | grep -o '"digest":"[0-9a-f]*"' | head -n 1 | grep -qF "$digest"
+}
+
 # One machine plans for all, because machines can differ in their date, their cache, and the bytes of their build.
 plan() {
-  rm -rf $shared $out/shard-* $out/campaign $advice
+  rm -rf $shared $out/plan $out/shard-* $out/campaign $advice
   shakedown campaign plan --config campaign.toml --explore --budget $budget --previous $out/last/summary.json \
-    --shards "$SHAKEDOWN_SHARDS" --out $shared/plan.jsonl "$@"
+    --shards "$SHAKEDOWN_SHARDS" --out $out/plan/plan.jsonl "$@"
+
+  # The job uploads the plan, so it gets the copy without secrets. Each shard puts them back.
+  publish $out/plan $out/plan/published
+  mkdir $shared
+  mv $out/plan/published/plan.jsonl $shared/
 
   # GitHub makes its matrix from this list.
   echo "shards=[$(seq -s , "$SHAKEDOWN_SHARDS")]" >>"${GITHUB_OUTPUT:-/dev/null}"
@@ -132,7 +149,7 @@ shard() {
   shift
 
   # A runner may keep its files from an earlier night.
-  cmp -s $shared/plan.jsonl "$out/shard-$number/plan.jsonl" || rm -rf "$out/shard-$number"
+  has_plan "$out/shard-$number" || rm -rf "$out/shard-$number"
 
   # Other shards can make up for low coverage, so the merge decides whether the night is unknown.
   trap : INT TERM
@@ -147,17 +164,13 @@ pack() {
   own=$out/shard-$1
   packed=$shared/shard-$1
   rm -rf "$packed"
-  if ! cmp -s $shared/plan.jsonl "$own/plan.jsonl"; then
+  if ! has_plan "$own"; then
     echo "Shard $1 did not start. See the log of the step that failed."
     return
   fi
 
-  # The other shards are missing here, so neither the exit code nor the answer means anything.
-  GITHUB_ACTIONS='' shakedown campaign merge "$own" --out "$packed" >/dev/null || [ -f "$packed/summary.json" ]
+  publish "$own" "$packed"
   shakedown prune "$packed" --max-size 90M
-  for file in unfinished shard results.jsonl; do
-    [ ! -f "$own/$file" ] || cp "$own/$file" "$packed/"
-  done
   rm -rf "$packed/bugs" "$packed/index.html" "$packed/junit.xml" "$packed"/summary.*
 }
 
@@ -280,8 +293,7 @@ report() {
     return
   fi
 
-  # The campaign has already failed the job and written the annotations. Only a missing report is an error here.
-  GITHUB_ACTIONS='' shakedown campaign merge $out/campaign --out $out/report || [ -f $out/report/summary.json ]
+  publish $out/campaign $out/report
   [ ! -f $advice ] || cat $advice >>$out/report/summary.md
   tee -a "${GITHUB_STEP_SUMMARY:-/dev/null}" <$out/report/summary.md
 

@@ -224,7 +224,7 @@ pub(super) fn main(args: Args) -> anyhow::Result<u8> {
             Ok(exit::VALID)
         }
         Some(Command::Run { plan: file, how }) => {
-            let plan = CampaignPlan::read(&file)?;
+            let plan = campaign::runnable(CampaignPlan::read(&file)?)?;
             let beside = file.parent().filter(|folder| folder.join("results.jsonl").exists());
             let of_shard = how.shard.map(|shard| format!("{SHARD}{}", shard.number).into());
             let folder =

@@ -55,6 +55,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
     // Removing secrets replaces files, and what the run writes to them afterwards would be lost.
     let running = format!("{} is still running, and writes its report when it ends", paths.dir.display());
     ensure!(!store::is_locked(&paths.dir), usage(running));
+    store::withheld::require_evidence(paths)?;
     let mut history = None;
     let has_verdict = paths.verdict().exists();
     if !has_verdict {

@@ -63,6 +63,7 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
     let dir = args.run_dir.canonicalize().map_err(|e| usage(format!("{}: {e}", args.run_dir.display())))?;
     let paths = RunPaths::new(&dir);
     let record = Record::read(&paths).map_err(usage)?;
+    harness::store::withheld::require_inputs(&paths, &record, args.binary.is_some())?;
 
     let files = record.files();
     files.iter().for_each(|files| files.restore_modes(&dir));

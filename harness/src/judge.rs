@@ -174,6 +174,7 @@ pub fn run_as(
     budget: &Budget,
     unrecorded: &Unrecorded,
 ) -> anyhow::Result<(RunVerdict, Recorded)> {
+    crate::store::withheld::require_evidence(paths)?;
     let mut record = Record::read(paths)?;
     if record.crashes.is_some() {
         return crash_test::report(paths, record, claim);

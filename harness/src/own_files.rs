@@ -29,7 +29,7 @@ const LIST: &str = "written.json";
 const LIST_SCHEMA: u32 = 1;
 
 /// The files of any run directory. `report` and `prune` may write some of them after the list.
-const RUN_FILES: [&str; 16] = [
+const RUN_FILES: [&str; 17] = [
     "run.json",
     "verdict.json",
     "assertions.jsonl",
@@ -42,6 +42,7 @@ const RUN_FILES: [&str; 16] = [
     "messages.jsonl",
     "metrics.json",
     "nemesis.jsonl",
+    "private.json",
     "report.html",
     "values.json",
     store::LOCK,

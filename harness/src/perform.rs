@@ -5,6 +5,7 @@
 mod log_sources;
 pub(crate) mod private_values;
 mod record;
+pub(crate) mod survey;
 
 use std::io;
 use std::path::Path;
@@ -19,6 +20,7 @@ use rustix::process::{Resource, getrlimit};
 use targets::Situation;
 use tokio::sync::watch;
 
+use self::survey::Survey;
 use crate::cluster::lock;
 use crate::judge::{self, check_progress};
 use crate::load::runtime;
@@ -29,6 +31,7 @@ use crate::run::execute;
 use crate::store::{self, OpenRun, redact};
 use crate::{crash_test, exit, interrupts, print};
 
+pub(crate) use self::log_sources::secrets as stored_secrets;
 pub use self::log_sources::{
     described as described_target, node_env, nodes as stored_nodes, render as render_report,
     render_first as render_first_report, sources as log_sources,
@@ -134,6 +137,9 @@ fn run(
     let _cluster_lock = lock::acquire(&*plan.target, progress, interrupted)?;
     let runtime = runtime(plan.target.properties().clients.is_concurrent, plan.rate)?;
     let (open, record) = runtime.block_on(record::begin(plan, binaries, store))?;
+    if plan.labels.campaign.is_some() {
+        Survey::begin(&open.paths)?;
+    }
 
     let nodes = count(plan.nodes.len(), "node");
     let ends = if plan.sweep.is_some() { String::new() } else { format!("; {}", plan.ends()) };
@@ -217,6 +223,7 @@ fn conclude(
         // A verdict that cannot be stored is still printed.
         Err(error) => remarks.push(print::with_causes(&error)),
     }
+    remarks.extend(Survey::complete(&paths, &secrets).err().map(|error| print::with_causes(&error)));
 
     progress.clear();
     for remark in remarks {

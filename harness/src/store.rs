@@ -6,6 +6,7 @@ mod record;
 pub(crate) mod redact;
 pub(crate) mod system_files;
 pub(crate) mod terms;
+pub mod withheld;
 
 use std::fs;
 use std::io::{self, Write};

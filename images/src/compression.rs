@@ -11,7 +11,7 @@ use crate::ImageError;
 const BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Compression {
+pub enum Compression {
     None,
     Gzip,
     Zstd,
@@ -20,7 +20,7 @@ pub(crate) enum Compression {
 }
 
 impl Compression {
-    pub(crate) fn of(start: &[u8]) -> Self {
+    pub fn of(start: &[u8]) -> Self {
         match start {
             [0x1f, 0x8b, 0x08, ..] => Self::Gzip,
             // The second is a skippable frame: RFC 8878, section 3.1.2.
@@ -32,7 +32,9 @@ impl Compression {
     }
 }
 
-pub(crate) fn decompressed<'a>(reader: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+/// # Errors
+/// When the beginning cannot be read, or the compression is not supported.
+pub fn decompressed<'a>(reader: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut reader = BufReader::with_capacity(BUFFER_BYTES, reader);
     match Compression::of(reader.fill_buf()?) {
         Compression::None => Ok(Box::new(reader)),

@@ -25,6 +25,7 @@ mod unpack;
 
 pub use self::account::Account;
 pub use self::cache::Cache;
+pub use self::compression::{Compression, decompressed};
 pub use self::entry::Entry;
 pub use self::error::ImageError;
 pub use self::health::{HealthCheck, HealthSettings};

@@ -7,7 +7,7 @@ use std::process::Output;
 
 use flate2::read::GzDecoder;
 
-use crate::common::{Folder, said};
+use crate::common::{Folder, assert_has, said};
 
 const DESCRIPTION: &str = r#"
 name = "kv"
@@ -232,4 +232,26 @@ fn no_rendering_has_a_secret_and_markdown_has_no_typed_one_or_key_of_the_state()
         assert!(own.any(|(_, text)| text.contains(part)), "{name} lacks {part}");
     }
     assert!(files(&dir.join("report")).iter().all(|file| !file.ends_with("state/key")));
+}
+
+#[test]
+fn published_run_is_repeated_only_with_the_files_that_git_does_not_track() {
+    let dir = Folder::in_memory();
+    dir.save(
+        "kv.toml",
+        &["name = 'kv'", "nodes = 1", "command = ['./server.sh', 'settings']", "port = 8001"],
+    );
+    dir.save("server.sh", &["#!/bin/sh", "exit 1"]);
+    dir.write("settings", "");
+    dir.run(5, "campaign --target ./kv.toml --faults none --test true --out night -- --net links");
+    dir.run(5, "campaign merge night --out report");
+
+    let rerun = "mv -n server.sh fixed.sh; $0 rerun report/runs/*/*-1 --out store --binary ./fixed.sh";
+    assert_has(
+        &dir.bash(2, rerun),
+        &["`target/settings` is withheld, because git does not track it; put the file at"],
+    );
+
+    dir.bash(0, "cp settings report/runs/*/*-1/target/");
+    assert_has(&dir.bash(5, rerun), &["1 of 1 reproduced"]);
 }

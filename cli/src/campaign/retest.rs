@@ -66,9 +66,11 @@ impl Retest {
         let bug = bugs.iter().find(|bug| bug.id == args.bug);
         let bug = bug.with_context(|| harness::unknown_name("bug", &args.bug, &ids, None))?;
 
-        let sought = summary.sought(bug).context("the campaign has not recorded a run of this bug")?;
+        let mut sought = summary.sought(bug).context("the campaign has not recorded a run of this bug")?;
+        sought.run = campaign::restored_run(&sought.run);
         let typed = Arguments::parse_options(&args.options)?;
         let arguments = typed.over(&Arguments::parse(&sought.run.arguments)?);
+        campaign::require_values(&arguments.words())?;
 
         // The baseline is the same for all commits. A name with a tag is that of an image.
         if let Some(baseline) = &arguments.options.baseline {
@@ -127,6 +129,7 @@ impl Retest {
                 _ => smallest.clone(),
             };
             let Some((row, report)) = self.attempt(run)? else { return Ok(exit::INTERRUPTED) };
+            let bug = campaign::Originals::of_results(&row.result).restored(bug);
             if bug.is_shown_by(&self.plan, &row) {
                 // The runs that passed before had the bug too.
                 write_rate(&rate_file, learned.and(Rate { failed: 1, runs: passed as u32 + 1 }));

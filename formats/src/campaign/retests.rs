@@ -43,7 +43,7 @@ impl PlanHeader {
     }
 
     /// The retest of a planned run that has this number.
-    pub(super) fn retest(&self, run: &PlannedRun, number: u32) -> PlannedRun {
+    pub fn retest(&self, run: &PlannedRun, number: u32) -> PlannedRun {
         let purpose = run.purpose.filter(|purpose| *purpose != Purpose::Speed);
         let mut retest = PlannedRun { run: number, purpose, ..run.clone() };
         if run.needs_other_seeds() {

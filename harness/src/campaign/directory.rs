@@ -31,7 +31,7 @@ pub const SHARD: &str = "shard-";
 pub(super) const RESULTS: &str = "results.jsonl";
 pub(super) const UNFINISHED: &str = "unfinished";
 /// The file that names the shard.
-const SHARD_FILE: &str = "shard";
+pub(super) const SHARD_FILE: &str = "shard";
 /// The folder with the texts of new bugs.
 pub(super) const BUGS: &str = "bugs";
 /// The folder with the stores of the runs.

@@ -1,21 +1,26 @@
 //! Merges the directories of a campaign, or of its shards, into one report, and reads the summaries of earlier ones.
+//!
+//! A report outside these directories is a *published copy*, which has no [private values](crate::perform::private_values).
 
 use std::borrow::Cow;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use formats::campaign::{PlanHeader, Status, Summary, stored, summarize};
+use formats::campaign::{PlanHeader, RunResult, Status, Summary, stored, summarize};
+use internal::text::REMOVED;
 use reports::campaign::{Answer, annotations, doubts, headline, limits, tested};
 use serde::Serialize;
 
-use super::directory::{self, BUGS, Directory, PLAN, RESULTS, SHARD};
+use super::directory::{self, BUGS, Directory, PLAN, RESULTS, SHARD, SHARD_FILE, UNFINISHED};
 use super::plan::CampaignPlan;
-use super::{artifact, baseline, sharing};
+use super::{artifact, baseline, killed, sharing, stand_ins};
 use crate::exit::usage;
 use crate::files;
+use crate::own_files::{self, Kind};
 use crate::perform::private_values::PrivateValues;
 use crate::plan::about;
+use crate::store::withheld;
 
 /// The directories, and the shards that a job scheduler has left in them. A task that ended before it had a plan left no results.
 pub fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
@@ -34,7 +39,7 @@ pub fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
 /// The summary of the campaign whose directories these are.
 pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
     let first = directories.first().ok_or_else(|| usage("name the directories of a campaign"))?;
-    let plan = CampaignPlan::read(&first.join(PLAN))?;
+    let mut plan = CampaignPlan::read(&first.join(PLAN))?;
     if directories.len() == 1 && is_only_report(first) {
         return read_summary(first);
     }
@@ -52,8 +57,10 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
         }
     }
 
-    let (header, results) = plan.with_results(directories)?;
-    let mut summary = summarize(&header, &plan.runs, results);
+    let mut results = results_of(directories, &mut plan)?;
+    stand_ins::reconcile(&mut plan, &mut results);
+
+    let mut summary = summarize(&plan.header, &plan.runs, results);
     let missing = sharing::missing(&plan, directories)?;
     for shard in &missing {
         sharing::add_missing(&mut summary, &plan, *shard);
@@ -72,6 +79,17 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
         summary.outcome = summary.outcome.min(Status::NotRun);
     }
     Ok(summary)
+}
+
+/// The results of directories, with those of the runs that were killed. The plan gets the header to summarize them with.
+fn results_of(directories: &[PathBuf], plan: &mut CampaignPlan) -> anyhow::Result<Vec<RunResult>> {
+    let (header, mut results) = plan.with_results(directories)?;
+    plan.header = header;
+
+    for path in directories {
+        results.extend(killed::results(path, plan)?);
+    }
+    Ok(results)
 }
 
 /// `dates, builds`: what machines that plan for themselves may not have in common.
@@ -127,35 +145,112 @@ struct StoredSummary<'a> {
 /// Writes the report to a directory, with the plan and the reports of all runs that did not pass.
 pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
     directory::claim(out)?;
-    let plan = out.join(PLAN);
     let has_other_plan =
-        CampaignPlan::read(&plan).is_ok_and(|plan| plan.header.digest != summary.plan.digest);
+        CampaignPlan::read(&out.join(PLAN)).is_ok_and(|plan| plan.header.digest != summary.plan.digest);
     if has_other_plan && !is_only_report(out) {
         return Err(directory::has_another(out));
     }
+
     files::create_folder(out)?;
-    if let Some(first) = directories.first().filter(|_| has_other_plan || !plan.exists()) {
-        fs::copy(first.join(PLAN), &plan).with_context(|| format!("cannot write {}", plan.display()))?;
+    let place = out.canonicalize().with_context(|| format!("cannot resolve {}", out.display()))?;
+    let is_inside = |path: &PathBuf| {
+        let is_shard = |path: &Path| files::name(path).starts_with(SHARD) && path.parent() == Some(&place);
+        path.canonicalize().is_ok_and(|path| path == place || is_shard(&path))
+    };
+    let is_published = !directories.iter().any(is_inside);
+
+    if let Some(first) = directories.first().filter(|_| has_other_plan || !out.join(PLAN).exists()) {
+        copy_records(summary, first, out, is_published, directories.len() == 1)?;
     }
-    let shown = summary.runs.iter().filter(|row| row.is_notable());
-    for name in shown.filter_map(|row| row.result.as_ref()?.directory.as_ref()) {
-        let (mut places, to) = (directories.iter().map(|path| path.join(name)), out.join(name));
-        if let Some(from) = places.find(|from| from.is_dir() && !to.exists()) {
-            artifact::copy_run(&from, &to)
+    let lacks = copy_runs(summary, directories, out)?;
+
+    if is_published {
+        render(&stand_ins::hidden_summary(summary, &PrivateValues::of_campaign(summary)), &lacks, out)
+    } else {
+        render(summary, &lacks, out)
+    }
+}
+
+/// Copies the plan. The copy of a shard that has the name of one also gets what a later merge reads.
+fn copy_records(
+    summary: &Summary,
+    from: &Path,
+    out: &Path,
+    is_published: bool,
+    is_only: bool,
+) -> anyhow::Result<()> {
+    let mut plan = CampaignPlan::read(&from.join(PLAN))?;
+    if !is_published {
+        return own_files::write(&out.join(PLAN), plan.text(), Kind::Plan);
+    }
+
+    let is_shard = is_only && files::name(out).starts_with(SHARD) && from.join(RESULTS).exists();
+    let results = if is_shard { results_of(&[from.to_owned()], &mut plan)? } else { Vec::new() };
+
+    // The summary of an exploration lacks the runs that did not start, and that of a comparison lists some apart.
+    let compared = summary.comparison.iter().flat_map(|comparison| &comparison.runs);
+    let merged = summary.runs.iter().chain(compared).flat_map(|row| &row.result);
+    let private = PrivateValues::of_records(&plan.header, &plan.runs, merged.chain(&results));
+
+    if is_shard {
+        let mut lines = String::new();
+        for result in &results {
+            lines += &(serde_json::to_string(&stand_ins::hidden_result(result, &private))? + "\n");
+        }
+        for (name, kind) in [(UNFINISHED, Kind::Marker), (SHARD_FILE, Kind::Shard)] {
+            if from.join(name).is_file() {
+                own_files::write(&out.join(name), &fs::read_to_string(from.join(name))?, kind)?;
+            }
+        }
+        own_files::write(&out.join(RESULTS), &lines, Kind::Results)?;
+    }
+
+    // A directory without a plan is not taken for a shard, so this comes last.
+    plan = stand_ins::hidden_plan(&plan, &private);
+    own_files::write(&out.join(PLAN), plan.text(), Kind::Plan)
+}
+
+/// Returns a sentence for each run whose copy lacks something because of a secret.
+fn copy_runs(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<Vec<String>> {
+    let mut lacks = Vec::new();
+    for result in summary.runs.iter().filter(|row| row.is_notable()).flat_map(|row| &row.result) {
+        let Some(name) = &result.directory else { continue };
+        let to = out.join(name);
+
+        let mut places = directories.iter().map(|path| path.join(name));
+        if let Some(from) = places.find(|from| from.is_dir() && to.symlink_metadata().is_err()) {
+            artifact::copy_run(&from, &to, &result.private_values)
                 .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;
         }
+
+        let withheld = withheld::read(&to)?;
+        let first = withheld.iter().min_by_key(|one| one.reason);
+        lacks.extend(first.map(|one| match withheld.len() - 1 {
+            0 => format!("Run {}: {one}.", result.run),
+            more => format!("Run {}: {one}. Its report names {more} more.", result.run),
+        }));
     }
-    let rendered = reports::campaign::render_with(summary, &published(summary), &about::place(out))?;
-    let stored = StoredSummary { answer: Answer::of(summary), summary };
+    Ok(lacks)
+}
+
+fn render(summary: &Summary, lacks: &[String], out: &Path) -> anyhow::Result<()> {
+    let shown = stand_ins::readable(summary);
+    let rendered = reports::campaign::render_with(&shown, &published(&shown), &about::place(out))?;
+
+    let stored = StoredSummary { answer: Answer::of(&shown), summary };
     let json = serde_json::to_string(&stored).context("cannot serialize the summary")? + "\n";
-    files::write(&out.join("summary.json"), &json)?;
-    files::write(&out.join("junit.xml"), &rendered.junit)?;
-    files::write(&out.join("summary.md"), &rendered.markdown)?;
+    own_files::write(&out.join("summary.json"), &json, Kind::Summary)?;
+    own_files::write(&out.join("junit.xml"), &rendered.junit, Kind::Junit)?;
+    own_files::write(&out.join("summary.md"), &rendered.markdown, Kind::SummaryText)?;
+
     for (id, text) in &rendered.bugs {
-        let file = out.join(BUGS).join(crate::own_files::bug_file(id));
-        crate::own_files::write(&file, text, crate::own_files::Kind::Bug)?;
+        own_files::write(&out.join(BUGS).join(own_files::bug_file(id)), text, Kind::Bug)?;
     }
-    files::write(&out.join("index.html"), &rendered.html)
+    own_files::write(
+        &out.join("index.html"),
+        &reports::published::with_notice(&rendered.html, lacks),
+        Kind::Page,
+    )
 }
 
 /// The summary for the texts that others read: the job summary, its annotations, and the texts of bugs.
@@ -164,11 +259,13 @@ fn published(summary: &Summary) -> Cow<'_, Summary> {
     if private.is_empty() {
         return Cow::Borrowed(summary);
     }
-    Cow::Owned(reports::published::hidden(summary, &|text| private.hide(text)))
+    let hide = |field: &str, text: &mut String| private.replace(field, text, &|_| REMOVED.to_owned());
+    Cow::Owned(reports::published::changed(summary, &hide))
 }
 
 /// Prints the result, and tells GitHub Actions about it.
 pub fn print(summary: &Summary, out: &Path) -> anyhow::Result<()> {
+    let summary = &*stand_ins::readable(summary);
     let mut lines = reports::campaign::answer(summary);
     lines.push(("campaign", headline(summary)));
     lines.extend(tested(summary).map(|extent| ("tested", extent)));

@@ -88,7 +88,16 @@ impl CampaignPlan {
             ..inputs.header.clone()
         };
         header.digest = digest::of_texts([text_of(&header, &runs).as_str()]);
+        Self::of_parts(header, runs)
+    }
+
+    /// A plan whose header has its digest already.
+    pub(super) fn of_parts(header: PlanHeader, runs: Vec<PlannedRun>) -> Self {
         Self { text: text_of(&header, &runs), header, runs }
+    }
+
+    pub(super) fn text(&self) -> &str {
+        &self.text
     }
 
     /// Writes the file, unless it is there with the same content.
@@ -119,8 +128,9 @@ impl CampaignPlan {
         let opened = stored::open_plan(&text);
         let (header, runs) = opened.map_err(|error| usage(format!("{shown} is not a plan: {error}")))?;
 
+        // A published plan keeps the digest of its original.
         let without_digest = text.replacen(&format!(r#""digest":"{}""#, header.digest), r#""digest":"""#, 1);
-        if digest::of_texts([without_digest.as_str()]) != header.digest {
+        if digest::of_texts([without_digest.as_str()]) != header.digest && !super::stand_ins::has_any(&text) {
             let again = "write a new one with `shakedown campaign plan`";
             return Err(usage(format!("{shown} was changed after it was written; {again}")));
         }

@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use checker::{Expect, RunOutcome};
 use formats::campaign::{CampaignLink, PlanHeader, PlannedRun, Row, RunResult, Status, summarize};
-use history::RunPaths;
 use internal::text::count;
 use parking_lot::{Condvar, Mutex};
 use rustix::process::{Pid, Signal, kill_process};
@@ -28,13 +27,15 @@ use super::lines::{finding, how, run_line, word};
 use super::order::{Queue, SoFar};
 use super::shard::Shard;
 use super::shares::Shares;
+use super::stand_ins::Originals;
 use super::timing::Overheads;
-use super::{baseline, collect, timing};
+use super::{baseline, collect, killed, timing};
 use crate::cluster::lock::ClusterAddresses;
+use crate::perform::private_values::PrivateValues;
 use crate::plan::arguments::Arguments;
 use crate::progress::Progress;
 use crate::recorder::machine::FreeSpace;
-use crate::store::{PARTIAL, SweepOptions};
+use crate::store::SweepOptions;
 use crate::{exit, files, interrupts};
 
 /// How often a running process is looked at.
@@ -278,6 +279,9 @@ impl<'a> Work<'a> {
 
         let fits =
             |run: &PlannedRun| self.can_start(run, runs) && runs.shares.allows_retest_of(run, &runs.running);
+
+        // The record of bugs may come from a published summary.
+        let header = Originals::of_results(runs.rows.iter().flat_map(|row| &row.result)).restored(header);
         header.next_retest(&runs.rows, &runs.running, fits)
     }
 
@@ -309,7 +313,7 @@ impl<'a> Work<'a> {
 
     fn perform(&self, run: &PlannedRun) -> anyhow::Result<()> {
         // A kill may have come between the end of the run and its line, or after the run had seen a failure.
-        self.judge_killed(run)?;
+        killed::complete(&self.directory.store(run))?;
         let ended = collect::result(&self.directory.path, &self.directory.plan.header, run, None)
             .filter(|result| is_decided(&self.directory.plan.header, run, result));
         if let Some(result) = ended {
@@ -336,7 +340,7 @@ impl<'a> Work<'a> {
         let was_killed = status.signal().is_some();
         // A shortage may end a run before it has judged what it recorded.
         if was_stopped || was_killed || status.code() == Some(exit::INFRASTRUCTURE.into()) {
-            self.judge_killed(run)?;
+            killed::complete(&self.directory.store(run))?;
         }
 
         // Unless it had seen a failure, a run that was killed from outside is a failure of the test.
@@ -383,26 +387,6 @@ impl<'a> Work<'a> {
 
     fn is_over(&self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
-    }
-
-    /// Gives a verdict to a run that did not end by itself. If that fails, the run has no result.
-    fn judge_killed(&self, run: &PlannedRun) -> anyhow::Result<()> {
-        for folder in files::folders(&self.directory.store(run)) {
-            let Some(name) = files::name(&folder).strip_suffix(PARTIAL) else { continue };
-            if RunPaths::new(&folder).verdict().exists() {
-                continue;
-            }
-
-            // `report` also removes the secrets.
-            let mut report = Command::new(files::this_executable()?);
-            let output =
-                report.arg("report").arg(&folder).output().context("cannot judge a run that was cut off")?;
-            if output.status.success() {
-                std::fs::rename(&folder, folder.with_file_name(name))
-                    .with_context(|| format!("cannot rename {}", folder.display()))?;
-            }
-        }
-        Ok(())
     }
 
     /// A run that has found a violation and could not store its report must not be forgotten or repeated.
@@ -516,6 +500,12 @@ impl<'a> Work<'a> {
     fn add(&self, run: &PlannedRun, mut result: RunResult) -> anyhow::Result<()> {
         let header = &self.directory.plan.header;
         result.abridge(&|symptom| header.tolerates(&run.cell, symptom));
+
+        // The merge may lack the environment, and a run that passed or left no directory can quote it too.
+        let inherited = PrivateValues::of_environment();
+        let quoted =
+            reports::published::texts(&result).into_iter().flat_map(|text| inherited.parts_of(&text));
+        result.private_values = internal::lists::distinct(quoted.chain(result.private_values.clone()));
         let result = &result;
 
         self.directory.add(result)?;
@@ -585,7 +575,7 @@ fn is_violation(status: Status) -> bool {
 }
 
 /// Whether the result counts even if the run was interrupted. An expected violation may still have come.
-fn is_decided(header: &PlanHeader, run: &PlannedRun, result: &RunResult) -> bool {
+pub(super) fn is_decided(header: &PlanHeader, run: &PlannedRun, result: &RunResult) -> bool {
     // A known failure does not make up for the part of the run that was cut off.
     let is_known = result.symptoms().iter().all(|symptom| header.tolerates(&run.cell, symptom));
     if is_known && collect::is_only_unfinished(result) {

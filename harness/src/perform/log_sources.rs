@@ -75,6 +75,15 @@ pub fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
     })
 }
 
+/// The secrets of a run, as far as its description and its options name them.
+pub(crate) fn secrets(paths: &RunPaths) -> anyhow::Result<Vec<String>> {
+    let target = described(paths).map_err(usage)?;
+    let passed = node_env(paths)?;
+
+    let of_target = target.iter().flat_map(|target| target.configuration().secrets());
+    Ok(of_target.chain(passed.iter().flat_map(NodeVariable::secrets)).map(str::to_owned).collect())
+}
+
 /// The nodes that have a directory.
 pub fn nodes(paths: &RunPaths) -> Vec<NodeId> {
     let folders = files::entries(&paths.nodes());

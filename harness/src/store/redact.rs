@@ -7,7 +7,7 @@
 //! the nodes are not, because a changed file would look like corrupted data.
 
 pub(crate) mod names;
-mod records;
+pub(crate) mod records;
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -317,7 +317,7 @@ fn first_byte(pattern: &[char]) -> u8 {
 
 /// What base64 makes of a text at each of the three positions that it can have in a longer one. Characters that also depend on its
 /// neighbours are left out.
-fn in_base64(text: &str) -> impl Iterator<Item = String> {
+pub(crate) fn in_base64(text: &str) -> impl Iterator<Item = String> {
     let json = serde_json::to_string(text).expect("invariant: a text can be written as JSON");
     let texts = [text.to_owned(), json[1..json.len() - 1].to_owned()];
     texts.into_iter().flat_map(|text| {

@@ -9,6 +9,7 @@ use std::fs;
 use std::io::Read;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
+use std::process::Command;
 
 use anyhow::Context;
 use internal::lists::Order;
@@ -17,7 +18,7 @@ use super::private_keys;
 use crate::{digest, files};
 
 /// The folder in the run directory.
-const FOLDER: &str = "target";
+pub(crate) const FOLDER: &str = "target";
 /// The most bytes of a file that is copied.
 const COPIED_BYTES: u64 = 4 << 20;
 
@@ -56,6 +57,11 @@ impl SystemFiles {
         Ok(())
     }
 
+    /// The copies that a run has.
+    pub(crate) fn kept(&self, run: &Path) -> Vec<PathBuf> {
+        self.target_files.keys().map(|name| self.copies(run).join(name)).collect()
+    }
+
     /// The folder of the description.
     pub(crate) fn here(&self) -> &Path {
         self.target_file.parent().unwrap_or(Path::new("/"))
@@ -68,6 +74,18 @@ impl SystemFiles {
         // The folders keep their names, because a path may lead down again. The root is its own parent.
         let name = |up| self.here().ancestors().nth(up).and_then(Path::file_name).unwrap_or("root".as_ref());
         (0..depth).rev().fold(run.join(FOLDER), |folder, up| folder.join(name(up)))
+    }
+
+    /// The file of which a run has the copy at `path`, which begins with [`FOLDER`].
+    fn original(&self, path: &Path) -> Option<PathBuf> {
+        let depth = self.copies("".as_ref()).iter().count() - 1;
+        Some(self.here().ancestors().nth(depth)?.join(path.strip_prefix(FOLDER).ok()?))
+    }
+
+    /// Whether the copy at this path of a run may be published. A file that git does not track may be one of secrets, such as `.env`.
+    pub(crate) fn is_public(&self, path: &Path) -> bool {
+        let Some(original) = self.original(path) else { return false };
+        original == self.target_file || original.canonicalize().is_ok_and(|file| is_tracked(&file))
     }
 
     /// The description for repeating a run: the original if nothing has changed, else the copy.
@@ -121,6 +139,13 @@ impl SystemFiles {
     pub(crate) fn at_present(&self, run: &Path) -> PathBuf {
         if self.target_file.is_file() { self.target_file.clone() } else { self.again(run) }
     }
+}
+
+fn is_tracked(file: &Path) -> bool {
+    let mut git = Command::new("git");
+    git.arg("-C").arg(file.parent().unwrap_or(file));
+    git.args(["--literal-pathspecs", "ls-files", "--error-unmatch", "--"]).arg(file);
+    git.output().is_ok_and(|output| output.status.success())
 }
 
 /// `outer` are the folders that are being kept entry by entry, to which a link may lead back.

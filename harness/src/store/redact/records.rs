@@ -42,6 +42,11 @@ const DATA_FIELDS: [&str; 11] = [
     "values",
 ];
 
+/// Whether a field has free text, or data of the user or of the server.
+pub(crate) fn is_text_or_data(field: &str) -> bool {
+    TEXT_FIELDS.contains(&field) || DATA_FIELDS.contains(&field)
+}
+
 /// The same JSON without secrets, if it has any. All other bytes stay as they are.
 pub(super) fn clean(json: &[u8], secrets: &Secrets) -> Option<Vec<u8>> {
     // Most lines have none.

@@ -1,0 +1,63 @@
+//! Where a record hides a value. A password can be `kill` or `2027`, and the record has to keep its keywords, dates and ids.
+
+use crate::store::redact::records::is_text_or_data;
+
+/// From this length on, no value occurs by chance. With letters and digits, the second length is enough.
+pub(super) const LONG_CHARS: usize = 12;
+const MIXED_CHARS: usize = 8;
+
+/// The fields by which files, cells and builds are found again. shakedown makes them from public names and digests.
+const FIXED: [&str; 13] = [
+    "base",
+    "build_digest",
+    "campaign",
+    "cell",
+    "commit",
+    "digest",
+    "directory",
+    "executable",
+    "plan_id",
+    "run_id",
+    "target",
+    "target_digest",
+    "workload",
+];
+/// The fields with texts of the user's at any depth, besides those of [`is_text_or_data`].
+const TYPED: [&str; 10] = [
+    "about",
+    "arguments",
+    "commands",
+    "location",
+    "message",
+    "own_workload",
+    "private_values",
+    "refusal",
+    "test",
+    "headline",
+];
+/// The fields whose `name` is that of a symptom.
+const SYMPTOMS: [&str; 8] =
+    ["anomalies", "doubts", "failure", "failures", "findings", "incidents", "known", "symptoms"];
+
+pub(crate) fn is_distinctive(value: &[u8]) -> bool {
+    let is_mixed = value.iter().any(u8::is_ascii_alphabetic) && value.iter().any(u8::is_ascii_digit);
+    value.len() >= if is_mixed { MIXED_CHARS } else { LONG_CHARS }
+}
+
+/// Whether `value` is hidden in the `text` of a field, which is named as `/log/text`.
+pub(super) fn hides(field: &str, text: &str, value: &str) -> bool {
+    let names = Vec::from_iter(field.split('/'));
+    let is_free = |name: &&str| is_text_or_data(name) || TYPED.contains(name);
+    let is_keyword = text
+        .bytes()
+        .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b':' | b'/' | b'.' | b'+'));
+
+    match names[..] {
+        // The next night reads the options that an exploration has chosen.
+        [.., "step", "options"] | [.., "about", "commit"] => false,
+        _ if names.iter().any(is_free) => true,
+        [.., name] if FIXED.contains(&name) => false,
+        [.., outer, "name" | "short_name"] if SYMPTOMS.contains(&outer) => true,
+        _ => !is_keyword || is_distinctive(value.as_bytes()),
+    }
+}
