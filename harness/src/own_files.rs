@@ -146,9 +146,7 @@ impl Kind {
             Self::Page => text.contains(PAGE_HEAD),
             Self::HistoryPage => text.contains("<meta name=\"generator\" content=\"shakedown report\">"),
             Self::Drawing => text.starts_with("<svg class=\"plot cycle\""),
-            Self::GeneratedHistory => {
-                serde_json::from_str::<Header>(first_line).is_ok_and(|header| header.clock == SIMULATED_CLOCK)
-            }
+            Self::GeneratedHistory => is_simulated(first_line),
             Self::JobScript => text.starts_with("#!/bin/sh\n#SBATCH --job-name=shakedown"),
             Self::ScorePage => first_line == "# Detection rate",
         }
@@ -162,6 +160,10 @@ pub(crate) fn bug_file(id: &str) -> String {
 
 /// The clock in the header of a generated history.
 pub const SIMULATED_CLOCK: &str = "simulated";
+
+fn is_simulated(header: &str) -> bool {
+    serde_json::from_str::<Header>(header).is_ok_and(|header| header.clock == SIMULATED_CLOCK)
+}
 
 const PAGE_HEAD: &str = "<meta charset=\"utf-8\">\n<meta http-equiv=\"Content-Security-Policy\" \
                          content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:\">\n";

@@ -4,17 +4,17 @@
 
 use std::time::Duration;
 
-use jiff::{Span, SpanRelativeTo};
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 
 /// The limit of every time that is waited for. Sums of many such times still fit into the nanoseconds of a history.
 pub const LIMIT: Duration = Duration::from_hours(366 * 24);
 /// The limit of the age of a file.
-const AGE_LIMIT: Duration = Duration::from_hours(100 * 366 * 24);
+const AGE_LIMIT: Duration = Duration::from_hours(50 * 366 * 24);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("`{0}` is not a duration of at most {days} days; write 20s, 500ms or 2m", days = days(.1))]
-    Malformed(String, Duration),
+    #[error("`{0}` is not a duration; write 20s, 500ms or 2m")]
+    Malformed(String),
     #[error("`{0}` is negative")]
     Negative(String),
     #[error("`{0}` is longer than {days} days", days = days(.1))]
@@ -47,14 +47,13 @@ pub fn with_unit(text: &str) -> Result<Duration, Error> {
 
 fn read(text: &str, unit: Option<Duration>, limit: Duration) -> Result<Duration, Error> {
     let number = text.parse::<f64>().ok().filter(|number| number.is_finite());
-    let (is_negative, time) = match number.zip(unit) {
-        Some((number, unit)) => (number < 0.0, Duration::try_from_secs_f64(number * unit.as_secs_f64()).ok()),
-        None => {
-            let span =
-                text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
-            let signed = span.map_err(|_| Error::Malformed(text.to_owned(), limit))?;
-            (signed.is_negative(), signed.try_into().ok())
+    let (is_negative, time) = match (number.zip(unit), signed(text)) {
+        (Some((number, unit)), _) => {
+            (number < 0.0, Duration::try_from_secs_f64(number * unit.as_secs_f64()).ok())
         }
+        (None, Some(signed)) => (signed.is_negative(), signed.try_into().ok()),
+        (None, None) if is_only_too_large(text) => (false, None),
+        (None, None) => return Err(Error::Malformed(text.to_owned())),
     };
 
     if is_negative {
@@ -63,9 +62,18 @@ fn read(text: &str, unit: Option<Duration>, limit: Duration) -> Result<Duration,
     time.filter(|time| *time <= limit).ok_or_else(|| Error::TooLong(text.to_owned(), limit))
 }
 
+fn signed(text: &str) -> Option<SignedDuration> {
+    text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours())).ok()
+}
+
+/// Whether jiff would read the text if its first number were smaller.
+fn is_only_too_large(text: &str) -> bool {
+    let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    rest != text && signed(&format!("1{rest}")).is_some()
+}
+
 #[cfg(test)]
 mod tests {
-    use jiff::SignedDuration;
     use proptest::prelude::*;
 
     use super::*;
@@ -99,20 +107,20 @@ mod tests {
         assert_eq!(parse("12.345"), Ok(Duration::from_millis(12_345)));
         assert_eq!(parse("0.30000000000000004"), Ok(Duration::from_millis(300)));
         assert_eq!(with_default_unit("10", Duration::from_mins(1)), Ok(Duration::from_secs(600)));
-        assert_eq!(with_unit("3"), Err(Error::Malformed("3".into(), LIMIT)));
+        assert_eq!(with_unit("3"), Err(Error::Malformed("3".into())));
     }
 
     #[test]
     fn error_says_what_is_wrong() {
-        for text in
-            ["", "s", "soon", "NaN", "inf", "1m-5s", "1m30", "1x", "1..2s", "1mo", "9999999999999999999s"]
-        {
-            assert_eq!(parse(text), Err(Error::Malformed(text.into(), LIMIT)));
+        for text in ["", "s", "soon", "NaN", "inf", "1m-5s", "1m30", "1x", "1..2s", "1mo"] {
+            assert_eq!(parse(text), Err(Error::Malformed(text.into())));
         }
         for text in ["-5", "-5s", "-0.5s", "-1d"] {
             assert_eq!(parse(text), Err(Error::Negative(text.into())));
         }
-        for text in ["367d", "1e99", "9999999999999999999", "2562047h47m16.854775807s"] {
+        for text in
+            ["367d", "1e99", "9999999999999999999s", "9999999999999999999", "2562047h47m16.854775807s"]
+        {
             assert_eq!(parse(text).unwrap_err().to_string(), format!("`{text}` is longer than 366 days"));
         }
         assert_eq!(age("730d"), Ok(Duration::from_hours(730 * 24)));

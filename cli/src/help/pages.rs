@@ -157,5 +157,5 @@ pub(super) const HEADINGS: &[(&str, &[&str])] = &[
         "Checks",
         &["consistency", "availability", "expect", "fail-fast", "check-time-limit", "check-memory-limit"],
     ),
-    ("Output", &["out", "verbose", "json", "draw", "page", "about"]),
+    ("Output", &["out", "verbose", "json", "draw", "about"]),
 ];

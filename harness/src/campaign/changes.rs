@@ -45,7 +45,9 @@ pub(super) fn since(old: &CampaignPlan, file: &Path, new: &CampaignPlan) -> Stri
 }
 
 fn of_values(before: &PlanHeader, after: &PlanHeader) -> Vec<String> {
-    let values: [(&str, fn(&PlanHeader) -> String); 7] = [
+    type Shown = fn(&PlanHeader) -> String;
+
+    let values: [(&str, Shown); 7] = [
         ("name", |header| header.campaign.clone()),
         ("date", |header| header.date.to_string()),
         ("seed", |header| header.seed.to_string()),

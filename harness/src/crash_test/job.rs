@@ -94,7 +94,7 @@ pub(super) fn work(shared: &Shared<'_>, number: usize) -> anyhow::Result<()> {
 
 impl<'a> Job<'a> {
     async fn run(shared: &'a Shared<'a>, paths: &RunPaths, waits: &'a Cell<Waits>) -> anyhow::Result<()> {
-        let job = Self::open(shared, paths, waits).await?;
+        let job = Box::pin(Self::open(shared, paths, waits)).await?;
         let result = tokio::select! {
             result = job.record_and_sweep() => result,
             () = shared.stop.early() => Ok(()),

@@ -83,7 +83,7 @@ mod tests {
         let nodes = "'127.0.0.1:80', '192.0.2.1:80'";
         let refused = plan_of(nodes, &[]).unwrap_err();
         assert_eq!(refused, "192.0.2.1:80 is outside of this machine: add --yes if you may test there");
-        let planned = plan_of(nodes, &["--yes", "--rate", "5", "--extend", "0"]).unwrap();
+        let planned = plan_of(nodes, &["--yes", "--quorum=at-most", "--rate", "5", "--extend", "0"]).unwrap();
         let expected = "127.0.0.1:80, 192.0.2.1:80 with 5 operations per second by 6 clients for 30 s";
         assert_eq!(load(&planned).as_deref(), Some(expected));
         assert!(planned.schedule.iter().all(|fault| fault.kind == "custom:restart"));

@@ -12,7 +12,8 @@ use history::NodeId;
 use jiff::civil::date;
 use reports::campaign::{all_doubts, headline, render};
 
-use crate::campaigns::{as_released, campaign};
+use crate::campaigns::campaign;
+use crate::first_format::as_released;
 use crate::news;
 use crate::snapshot::lines_with;
 

@@ -6,6 +6,7 @@ mod campaign;
 mod campaigns;
 mod excuses;
 mod exploration;
+mod first_format;
 mod fixture;
 mod incidents;
 mod markup;

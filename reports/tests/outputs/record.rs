@@ -10,7 +10,8 @@ use formats::campaign::{
 use proptest::prelude::*;
 use reports::campaign::{headline, render};
 
-use crate::campaigns::{as_released, campaign};
+use crate::campaigns::campaign;
+use crate::first_format::as_released;
 use crate::news;
 
 /// Kind, title and name; the fault that the bug needs; and in one of how many runs it appears.

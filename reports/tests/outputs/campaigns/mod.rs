@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use checker::RunOutcome;
 use formats::campaign::{
-    Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA, Status, Summary, stored,
+    Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA, Status,
 };
 
 const TARGETS: [&str; 2] = ["etcd", "raft"];
@@ -16,14 +16,6 @@ pub(crate) fn campaign(runs: u32) -> (PlanHeader, Vec<PlannedRun>, Vec<RunResult
     let planned: Vec<PlannedRun> = (1..=runs).map(planned).collect();
     let results = planned.iter().filter_map(result).collect();
     (header(runs), planned, results)
-}
-
-/// Opens a summary as one of format 1, in which a name without a `short_name` beside it is a shortened one.
-pub(crate) fn as_released(summary: &Summary, change: impl FnOnce(&mut serde_json::Value)) -> Summary {
-    let mut file = serde_json::json!(summary);
-    file["schema"] = 1.into();
-    change(&mut file);
-    stored::open_summary(&file.to_string()).unwrap()
 }
 
 fn header(runs: u32) -> PlanHeader {

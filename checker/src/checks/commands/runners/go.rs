@@ -119,10 +119,15 @@ impl Package {
         self.previous = (test.to_owned(), is_counted);
     }
 
-    fn close(mut self, package: &str, has_failed: bool, log: &mut Log) {
+    /// A message can follow the result of its test, so this waits for the end.
+    fn explain_failures(&mut self) {
         for case in &mut self.failed {
             case.explain(&self.messages.get(&case.name).map(Messages::text).unwrap_or_default());
         }
+    }
+
+    fn close(mut self, package: &str, has_failed: bool, log: &mut Log) {
+        self.explain_failures();
         for case in without_parents(self.failed) {
             let name = if package.is_empty() { case.name } else { format!("{package}.{}", case.name) };
             log.fail(Case::new(&name).with_message(&case.message));
@@ -171,11 +176,12 @@ impl Runner for Go {
     /// A test binary that runs without `go test` names no package.
     fn end(&mut self, log: &mut Log) {
         let text = (String::new(), std::mem::take(&mut self.text));
-        for (name, package) in std::mem::take(&mut self.json).into_iter().chain([text]) {
+        for (name, mut package) in std::mem::take(&mut self.json).into_iter().chain([text]) {
             let has_failed = !package.failed.is_empty();
             if package.has_ended && (has_failed || package.passed.is_some()) {
                 package.close(&name, has_failed, log);
             } else {
+                package.explain_failures();
                 package.failed.into_iter().for_each(|case| log.fail(case));
             }
         }
