@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::line::{LINE_CHARS, name_of_line, quoted_line};
 pub use self::variable::without_generated;
-pub(crate) use self::variable::without_ids;
+pub use self::variable::without_ids;
 use crate::Anomaly;
 use crate::assertions::covers;
 use crate::verdict::{LOST_WRITE, title};

@@ -22,7 +22,9 @@ name = "kv"
 nodes = 1
 server = "{here}/kv.py"
 command = ["python3", "{server}", "{ip}", "{port}", "{data}", "{state}", "settings", ".env", "tls.pem", "--password", "Kqzvw-described"]
-env = { ADMIN = "{env.ADMIN}" }
+env = { ADMIN = "{env.ADMIN}", CHOSEN = "{value.db_password}" }
+values = { db_password = "none" }
+files = { "site.conf" = "site.template" }
 port = 8001
 faults = ["kill"]
 forbidden_log = ["FATAL"]
@@ -36,7 +38,7 @@ write = { send = "PUT /{key}", body = "{value}" }
 const CAMPAIGN: &str = r#"
 [[cells]]
 target = "kv.toml"
-options = { node-env = ["PASSED", "DB_PASSWORD=Kqzvw typed"] }
+options = { node-env = ["PASSED", "DB_PASSWORD=Kqzvw typed"], value = ["db_password=Kqzvw-chosen"] }
 "#;
 
 /// After a restart it logs and returns the token for every key of the load.
@@ -74,6 +76,7 @@ fn repository() -> Folder {
     dir.bash(0, "git init -q && git add .");
 
     dir.write("settings", "nothing marks Kqzvw-untracked\n");
+    dir.write("site.template", "nothing marks Kqzvw-rendered\n");
     dir.write(".env", "PAYMENT_TOKEN=Kqzvw-of-a-file\n");
 
     // Nodes do not inherit the environment, so this stands for a login that a test has sent.
@@ -156,9 +159,15 @@ fn night_publishes_no_secret() {
 
     let copy = format!("shakedown-out/report/{run}");
     assert_has(&dir.read(&format!("{copy}/nodes/n1/stdout.log")), &["[removed] \"[removed]\"", "recovered"]);
-    assert_has(&dir.read(&format!("{copy}/report.html")), &["target/settings", "git does not track it"]);
+    assert_has(
+        &dir.read(&format!("{copy}/report.html")),
+        &["target/settings", "nodes/n1/site.conf", "git does not track it"],
+    );
     assert!(dir.join(&format!("{copy}/target/kv.py")).is_file());
     assert_has(&dir.run(2, &format!("rerun {copy}")), &["is a published copy, whose options lack a secret"]);
+
+    // A known entry is copied from the page, and matches only with the digest.
+    assert_has(&dir.read("shakedown-out/report/index.html"), &["cannot log in with [removed-"]);
 }
 
 mod long {

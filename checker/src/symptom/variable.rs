@@ -106,7 +106,7 @@ pub fn without_generated(name: &str) -> String {
 }
 
 /// The message of an assertion without generated parts, and without the values of keys and ids.
-pub(crate) fn without_ids(message: &str) -> String {
+pub fn without_ids(message: &str) -> String {
     without_generated(&without_named_values(message))
 }
 

@@ -100,6 +100,8 @@ struct Publication<'a> {
     /// Whether a secret of the run is known neither here nor by the survey.
     lacks_secrets: bool,
     system: Option<SystemFiles>,
+    /// The names of the files of nodes that have the content of an untracked template.
+    rendered_from_untracked: Vec<OsString>,
     /// Whether the source is a published copy too.
     is_repeated: bool,
     withheld: Vec<Withheld>,
@@ -119,13 +121,19 @@ impl<'a> Publication<'a> {
             secrets.is_err() && !is_repeated && !survey.as_ref().is_some_and(Survey::is_complete);
         let values = [values, &secrets.unwrap_or_default()].concat();
 
+        let system = Record::read(&paths).ok().and_then(|record| record.files());
+        let of_templates =
+            system.iter().filter(|_| !is_repeated).flat_map(|files| files.rendered_from_private(from));
+        let rendered_from_untracked = of_templates.collect();
+
         Ok(Self {
             from,
             to,
             private: Rc::new(PrivateValues::of_run_with(&paths, values)),
             survey: survey.unwrap_or_default(),
             lacks_secrets,
-            system: Record::read(&paths).ok().and_then(|record| record.files()),
+            system,
+            rendered_from_untracked,
             is_repeated,
             withheld: withheld::read(from)?,
             needs_rendering: false,
@@ -171,6 +179,10 @@ impl<'a> Publication<'a> {
         let path = entry.path().strip_prefix(self.from).unwrap_or(entry.path());
         if self.survey.has_secret(path) {
             return Some(Reason::Secret);
+        }
+        let is_rendered = self.rendered_from_untracked.iter().any(|name| name == entry.file_name());
+        if is_rendered && in_finding(path).starts_with("nodes") {
+            return Some(Reason::Untracked);
         }
         if self.private.is_empty() && !self.survey.had_values {
             return None;

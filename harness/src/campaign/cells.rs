@@ -53,7 +53,9 @@ impl PlannedCell {
             Cell::new(label.unwrap_or(plan.target.name()), plan.workload.name(), nemesis, plan.nodes.len());
         let cell = if plan.sweep.is_some() { cell.swept() } else { cell };
         let cell = cell.varied(plan.options.vary.iter().map(ToString::to_string));
-        let cell = cell.varied(plan.options.chosen_values.iter().map(ToString::to_string));
+        let cell = cell.varied(
+            plan.options.chosen_values.iter().map(|value| super::stand_ins::in_name(&value.to_string())),
+        );
 
         let sweep = plan.sweep.map(|options| PlannedSweep {
             budget_ms: options.budget_ms,

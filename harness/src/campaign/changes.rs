@@ -39,7 +39,7 @@ pub(super) fn since(old: &CampaignPlan, file: &Path, new: &CampaignPlan) -> Stri
 
     match changes[..] {
         [] if before.runs != after.runs => format!("it has {} runs instead of {}", before.runs, after.runs),
-        [] => "it was planned with other earlier campaigns, labels or limits of the machine".to_owned(),
+        [] => "it was planned by another build of shakedown, or with other earlier campaigns, labels or limits of the machine".to_owned(),
         _ => changes.join(", and "),
     }
 }

@@ -6,9 +6,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
+use checker::incident::Standing;
 use checker::symptom::Symptom;
 use checker::{Budget, Expect, RunOutcome};
-use formats::campaign::{IncidentSummary, PlannedRun, RunResult};
+use formats::campaign::{IncidentSummary, PlanHeader, PlannedRun, RunResult};
 use history::RunPaths;
 use internal::lists::distinct;
 
@@ -69,8 +70,8 @@ pub(super) fn results(path: &Path, plan: &CampaignPlan) -> anyhow::Result<Vec<Ru
         let is_complete = is_readable && complete(&store).is_ok();
 
         let result = is_complete.then(|| collect::result(path, header, &run, None)).flatten();
-        let result =
-            result.or_else(|| files::folders(&store).find_map(|folder| kinds_only(path, &run, folder)));
+        let result = result
+            .or_else(|| files::folders(&store).find_map(|folder| kinds_only(path, header, &run, folder)));
         if let Some(mut result) = result.filter(|result| runner::is_decided(header, &run, result)) {
             result.abridge(&|symptom| header.tolerates(&run.cell, symptom));
             results.push(result);
@@ -95,17 +96,25 @@ fn is_quotable(paths: &RunPaths) -> bool {
 }
 
 /// The result of a run with a violation that cannot get its report here. It has only words of shakedown's own.
-fn kinds_only(campaign: &Path, run: &PlannedRun, folder: PathBuf) -> Option<RunResult> {
+fn kinds_only(campaign: &Path, header: &PlanHeader, run: &PlannedRun, folder: PathBuf) -> Option<RunResult> {
     let judged =
         judge::run_as(&RunPaths::new(folder), None, &Budget::default(), &judge::Unrecorded::default());
-    let verdict = Some(judged.ok()?.0.verdict).filter(|verdict| verdict.outcome == RunOutcome::Violation)?;
+    let judge::RunVerdict { verdict, incidents, .. } = judged.ok()?.0;
+
+    // Without its name, a known failure would look like another bug.
+    let violations = incidents.iter().filter(|incident| incident.standing == Standing::Violation);
+    let unknown =
+        violations.map(|incident| &incident.symptom).filter(|one| !header.tolerates(&run.cell, one));
 
     // After a colon, a kind has the name of an assertion.
-    let symptom = |anomaly: &checker::Anomaly| match anomaly.kind.split_once(':') {
+    let without_name = |symptom: &Symptom| match symptom.kind.split_once(':') {
         Some((kind, _)) => Symptom::of_kind(kind),
-        None => Symptom::of(anomaly),
+        None => Symptom { name: String::new(), ..symptom.clone() },
     };
-    let symptoms = distinct(verdict.anomalies.iter().map(symptom));
+    let symptoms = distinct(unknown.map(without_name));
+    if verdict.outcome != RunOutcome::Violation || symptoms.is_empty() {
+        return None;
+    }
 
     let result = collect::unstored_violation(campaign, run, Duration::ZERO);
     let incident = |symptom: &Symptom| IncidentSummary {

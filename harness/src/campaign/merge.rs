@@ -2,13 +2,11 @@
 //!
 //! A report outside these directories is a *published copy*, which has no [private values](crate::perform::private_values).
 
-use std::borrow::Cow;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use formats::campaign::{PlanHeader, RunResult, Status, Summary, stored, summarize};
-use internal::text::REMOVED;
 use reports::campaign::{Answer, annotations, doubts, headline, limits, tested};
 use serde::Serialize;
 
@@ -159,7 +157,16 @@ pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::
     };
     let is_published = !directories.iter().any(is_inside);
 
-    if let Some(first) = directories.first().filter(|_| has_other_plan || !out.join(PLAN).exists()) {
+    let runs =
+        summary.results().filter_map(|(_, result)| result.directory.as_ref()).map(|name| out.join(name));
+    if let Some(run) = runs.filter(|_| is_published).find(|run| run.exists() && !withheld::is_published(run))
+    {
+        let advice = "choose another directory with --out";
+        return Err(usage(format!("{} was not searched for secrets; {advice}", run.display())));
+    }
+
+    let needs_plan = has_other_plan || !out.join(PLAN).exists() || is_published && is_only_report(out);
+    if let Some(first) = directories.first().filter(|_| needs_plan) {
         copy_records(summary, first, out, is_published, directories.len() == 1)?;
     }
     let lacks = copy_runs(summary, directories, out)?;
@@ -235,7 +242,7 @@ fn copy_runs(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::
 
 fn render(summary: &Summary, lacks: &[String], out: &Path) -> anyhow::Result<()> {
     let shown = stand_ins::readable(summary);
-    let rendered = reports::campaign::render_with(&shown, &published(&shown), &about::place(out))?;
+    let rendered = reports::campaign::render_with(&shown, &stand_ins::public(&shown), &about::place(out))?;
 
     let stored = StoredSummary { answer: Answer::of(&shown), summary };
     let json = serde_json::to_string(&stored).context("cannot serialize the summary")? + "\n";
@@ -253,19 +260,12 @@ fn render(summary: &Summary, lacks: &[String], out: &Path) -> anyhow::Result<()>
     )
 }
 
-/// The summary for the texts that others read: the job summary, its annotations, and the texts of bugs.
-fn published(summary: &Summary) -> Cow<'_, Summary> {
-    let private = PrivateValues::of_campaign(summary);
-    if private.is_empty() {
-        return Cow::Borrowed(summary);
-    }
-    let hide = |field: &str, text: &mut String| private.replace(field, text, &|_| REMOVED.to_owned());
-    Cow::Owned(reports::published::changed(summary, &hide))
-}
-
 /// Prints the result, and tells GitHub Actions about it.
 pub fn print(summary: &Summary, out: &Path) -> anyhow::Result<()> {
-    let summary = &*stand_ins::readable(summary);
+    // The log of a job has the same readers as its summary.
+    let readable = stand_ins::readable(summary);
+    let summary = &*stand_ins::public(&readable);
+
     let mut lines = reports::campaign::answer(summary);
     lines.push(("campaign", headline(summary)));
     lines.extend(tested(summary).map(|extent| ("tested", extent)));
@@ -279,7 +279,7 @@ pub fn print(summary: &Summary, out: &Path) -> anyhow::Result<()> {
     }
     println!("{:>12} {}", "report:", out.join("index.html").display());
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true") {
-        crate::print::for_runner(&annotations(&published(summary)));
+        crate::print::for_runner(&annotations(summary));
         if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY") {
             let text = fs::read_to_string(out.join("summary.md"))?;
             let file = fs::OpenOptions::new().create(true).append(true).open(&path);

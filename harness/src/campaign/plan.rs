@@ -88,11 +88,12 @@ impl CampaignPlan {
             ..inputs.header.clone()
         };
         header.digest = digest::of_texts([text_of(&header, &runs).as_str()]);
-        Self::of_parts(header, runs)
+        Self { text: text_of(&header, &runs), header, runs }
     }
 
-    /// A plan whose header has its digest already.
-    pub(super) fn of_parts(header: PlanHeader, runs: Vec<PlannedRun>) -> Self {
+    /// A plan in which values were hidden or put back. It keeps the digest of its original, by which shards are known.
+    pub(super) fn copy_of(header: PlanHeader, runs: Vec<PlannedRun>) -> Self {
+        let header = PlanHeader { is_copy: true, ..header };
         Self { text: text_of(&header, &runs), header, runs }
     }
 
@@ -128,9 +129,8 @@ impl CampaignPlan {
         let opened = stored::open_plan(&text);
         let (header, runs) = opened.map_err(|error| usage(format!("{shown} is not a plan: {error}")))?;
 
-        // A published plan keeps the digest of its original.
         let without_digest = text.replacen(&format!(r#""digest":"{}""#, header.digest), r#""digest":"""#, 1);
-        if digest::of_texts([without_digest.as_str()]) != header.digest && !super::stand_ins::has_any(&text) {
+        if digest::of_texts([without_digest.as_str()]) != header.digest && !header.is_copy {
             let again = "write a new one with `shakedown campaign plan`";
             return Err(usage(format!("{shown} was changed after it was written; {again}")));
         }

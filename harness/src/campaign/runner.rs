@@ -514,12 +514,19 @@ impl<'a> Work<'a> {
             self.progress.line("note:", &text);
         }
 
+        // The log of a job has the same readers as its summary.
+        let line = |text: &str| {
+            let mut text = text.to_owned();
+            PrivateValues::of_records(header, [run], [result]).hide(&mut text);
+            run_line(header, run, &text)
+        };
+
         let status = Status::of(header, run, Some(result));
         let row = Row { planned: run.clone(), status, flaky: false, result: Some(result.clone()) };
         let mut state = self.state.lock();
         if row.only_compares() {
             if run.on_baseline && status < Status::Unknown {
-                self.progress.line("Baseline", &run_line(header, run, &finding(header, run, result)));
+                self.progress.line("Baseline", &line(&finding(header, run, result)));
             }
             self.progress.now("Campaign", "comparing with the baseline");
             state.runs.rows.push(row);
@@ -538,9 +545,9 @@ impl<'a> Work<'a> {
             let text = run_line(header, run, &format!("expected {}, but found none", run.expect));
             self.progress.line("Missed", &text);
         } else if let (Status::Unknown, Some(doubt)) = (status, result.doubts.first()) {
-            self.progress.line(word(status), &run_line(header, run, &result.sentence_about(doubt)));
+            self.progress.line(word(status), &line(&result.sentence_about(doubt)));
         } else if status < Status::LowCoverage {
-            self.progress.line(word(status), &run_line(header, run, &finding(header, run, result)));
+            self.progress.line(word(status), &line(&finding(header, run, result)));
         } else if !self.progress.is_live() && state.last_line.elapsed() >= QUIET {
             state.last_line = Instant::now();
             self.progress.line("Campaign", &counted);

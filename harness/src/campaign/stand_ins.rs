@@ -16,6 +16,7 @@ use regex_lite::{Captures, Regex};
 use reports::published;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use targets::passwords;
 
 use super::plan::CampaignPlan;
 use crate::digest;
@@ -40,7 +41,51 @@ fn stand_in(value: &str) -> String {
     format!("{BEGINNING}{}]", &digest::of_texts([value])[..DIGITS])
 }
 
-pub(super) fn has_any(text: &str) -> bool {
+/// `NAME=VALUE` of `--value` as the name of a cell has it. Folders and the keys of records have that name, so it never has a secret.
+pub(super) fn in_name(chosen: &str) -> String {
+    let is_secret = !passwords::in_typed(&[format!("--value={chosen}")]).is_empty();
+    match chosen.split_once('=') {
+        Some((name, value)) if is_secret => format!("{name}=hidden-{}", &digest::of_texts([value])[..DIGITS]),
+        _ => chosen.to_owned(),
+    }
+}
+
+/// A record in which all names of cells are as [`in_name`] makes them. The record of bugs keeps a name for many nights.
+fn with_public_names<'a, T: Serialize + DeserializeOwned>(
+    record: T,
+    runs: impl Iterator<Item = &'a PlannedRun>,
+) -> T {
+    let chosen =
+        distinct(runs.flat_map(|run| &run.arguments).filter_map(|word| word.strip_prefix("--value=")));
+    let secret = Vec::from_iter(chosen.into_iter().filter(|chosen| in_name(chosen) != *chosen));
+    if secret.is_empty() {
+        return record;
+    }
+
+    let in_json = |text: String| {
+        let quoted = serde_json::Value::from(text).to_string();
+        quoted[1..quoted.len() - 1].to_owned()
+    };
+    let mut json = serde_json::to_string(&record).expect("invariant: records are plain values");
+    for chosen in secret {
+        for separator in ['/', '+'] {
+            let [typed, public] =
+                [chosen, &in_name(chosen)].map(|word| in_json(format!("{separator}{word}")));
+            json = json.replace(&typed, &public);
+        }
+    }
+    serde_json::from_str(&json).expect("invariant: only names have changed")
+}
+
+/// The runs of a plan, and those that its record of bugs keeps.
+fn all_runs<'a>(
+    header: &'a PlanHeader,
+    runs: impl Iterator<Item = &'a PlannedRun>,
+) -> impl Iterator<Item = &'a PlannedRun> {
+    runs.chain(header.past.parts().flat_map(|bug| &bug.run))
+}
+
+fn has_any(text: &str) -> bool {
     text.contains(BEGINNING)
 }
 
@@ -60,7 +105,8 @@ pub(super) fn hidden_result(result: &RunResult, private: &PrivateValues) -> RunR
 }
 
 pub(super) fn hidden_summary(summary: &Summary, private: &PrivateValues) -> Summary {
-    let mut summary = hidden(summary, private);
+    let runs = all_runs(&summary.plan, summary.runs.iter().map(|row| &row.planned));
+    let mut summary = hidden(&with_public_names(summary.clone(), runs), private);
     let compared = summary.comparison.iter_mut().flat_map(|comparison| &mut comparison.runs);
     for result in summary.runs.iter_mut().chain(compared).flat_map(|row| &mut row.result) {
         result.private_values.clear();
@@ -71,16 +117,17 @@ pub(super) fn hidden_summary(summary: &Summary, private: &PrivateValues) -> Summ
 
 /// It keeps its digest, by which the shards of a campaign are known.
 pub(super) fn hidden_plan(plan: &CampaignPlan, private: &PrivateValues) -> CampaignPlan {
-    // Each change has a stand-in, which tells that the digest is that of the original.
-    let hide = |field: &str, text: &mut String| private.replace(field, text, &stand_in);
-    let header = published::changed(&plan.header, &hide);
-    let runs = Vec::from_iter(plan.runs.iter().map(|run| published::changed(run, &hide)));
+    let both = (plan.header.clone(), plan.runs.clone());
+    let (header, runs) = with_public_names(both, all_runs(&plan.header, plan.runs.iter()));
 
-    // Without a stand-in, the digest has to be that of the text.
+    let hide = |field: &str, text: &mut String| private.replace(field, text, &stand_in);
+    let header = published::changed(&header, &hide);
+    let runs = Vec::from_iter(runs.iter().map(|run| published::changed(run, &hide)));
+
     if header == plan.header && runs == plan.runs {
         plan.clone()
     } else {
-        CampaignPlan::of_parts(header, runs)
+        CampaignPlan::copy_of(header, runs)
     }
 }
 
@@ -91,13 +138,33 @@ fn each_bug(past: &mut Past, mut change: impl FnMut(&mut Bug)) {
     }
 }
 
-/// A summary for people, with `[removed]` for each stand-in.
+/// Whether a known entry has the text of a field. It is copied from the page, and matches only with the digest.
+fn is_of_entry(field: &str) -> bool {
+    field.ends_with("/name") || field.ends_with("/kind") || field.ends_with("/kinds")
+}
+
+/// A summary for people. Apart from the texts of known entries, it has `[removed]` for each stand-in.
 pub(super) fn readable(summary: &Summary) -> Cow<'_, Summary> {
     if !are_in(summary) {
         return Cow::Borrowed(summary);
     }
-    Cow::Owned(published::changed(summary, &|_, text| {
-        *text = STAND_IN.replace_all(text, REMOVED).into_owned()
+    Cow::Owned(published::changed(summary, &|field, text| {
+        if !is_of_entry(field) {
+            *text = STAND_IN.replace_all(text, REMOVED).into_owned();
+        }
+    }))
+}
+
+/// The same for the texts that others read of any campaign: its output, the job summary, annotations, and the texts of bugs.
+pub(super) fn public(summary: &Summary) -> Cow<'_, Summary> {
+    let private = PrivateValues::of_campaign(summary);
+    if private.is_empty() {
+        return Cow::Borrowed(summary);
+    }
+    Cow::Owned(published::changed(summary, &|field, text| {
+        private.replace(field, text, &|value| {
+            if is_of_entry(field) { stand_in(value) } else { REMOVED.to_owned() }
+        });
     }))
 }
 
@@ -200,7 +267,7 @@ pub fn runnable(mut plan: CampaignPlan) -> anyhow::Result<CampaignPlan> {
         *run = originals.restored(run);
         require_values(&run.arguments)?;
     }
-    Ok(CampaignPlan::of_parts(plan.header, plan.runs))
+    Ok(CampaignPlan::copy_of(plan.header, plan.runs))
 }
 
 /// The arguments of a published run with the values that this machine has.
@@ -309,6 +376,38 @@ mod tests {
         assert_eq!((&copy.plan.past.bugs[0].id, &copy.plan.digest), (id, &summary.plan.digest));
         assert_eq!(copy.runs[0].planned.cell, summary.runs[0].planned.cell);
         assert_eq!(copy.runs[0].result.as_ref().unwrap().kinds, ["crash"]);
+    }
+
+    #[test]
+    fn copy_of_a_plan_is_read_without_any_stand_in() {
+        let plan = night(1, None);
+        let header = PlanHeader { known: vec![Known::default()], ..plan.header.clone() };
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("plan.jsonl");
+
+        CampaignPlan::copy_of(header, plan.runs).write(&file).unwrap();
+        assert_eq!(CampaignPlan::read(&file).unwrap().header.digest, plan.header.digest);
+    }
+
+    #[test]
+    fn recorded_name_of_a_cell_loses_its_secret() {
+        let mut run = night(1, None).runs.remove(0);
+        run.arguments.extend(["--value=db_password=Se\"same", "--value=entries=10"].map(str::to_owned));
+
+        let recorded = BTreeMap::from([("kv/set/kill/1/entries=10+db_password=Se\"same".to_owned(), 1)]);
+        let expected = format!("kv/set/kill/1/entries=10+{}", in_name("db_password=Se\"same"));
+        assert!(!expected.contains("same"));
+        assert_eq!(with_public_names(recorded, [&run].into_iter()), BTreeMap::from([(expected, 1)]));
+    }
+
+    #[test]
+    fn secret_is_hidden_in_the_kind_of_an_assertion() {
+        let private = PrivateValues::named(vec!["Kqzvw_Horse_Battery".into()]);
+        for before in ["login with", "login of the administrator is possible with"] {
+            let mut kind = checker::assertions::anomaly_kind(&format!("{before} Kqzvw_Horse_Battery works"));
+            private.replace("/kind", &mut kind, &stand_in);
+            assert!(kind.contains(BEGINNING) && !kind.contains("kqzvw"), "{kind}");
+        }
     }
 
     #[test]

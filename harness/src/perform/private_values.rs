@@ -12,6 +12,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
+use checker::assertions::KIND_CHARS;
 use formats::campaign::{PlanHeader, PlannedRun, RunResult, Summary};
 use history::RunPaths;
 use internal::lists::{Order, distinct};
@@ -156,6 +157,7 @@ impl PrivateValues {
 
         let mut values = BTreeSet::from_iter(listed.iter().filter_map(|value| in_json(value)));
         values.extend(first.iter().flat_map(|value| encoded(value)));
+        values.extend(first.iter().flat_map(|value| names::in_kinds(value)).flat_map(|form| cut_off(&form)));
         values.extend([listed, forms, first.clone()].concat());
 
         let mut beginnings = vec![false; 1 << BEGINNING_BITS];
@@ -262,6 +264,11 @@ impl PrivateValues {
         }
         lengths
     }
+}
+
+/// The beginnings of a text in ASCII that can end the kind of an assertion, which is cut without a mark.
+fn cut_off(form: &str) -> Vec<String> {
+    (fields::LONG_CHARS..form.len().min(KIND_CHARS + 1)).map(|length| form[..length].to_owned()).collect()
 }
 
 /// A hash of the first four bytes.

@@ -5,6 +5,7 @@
 //! entry.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
 use std::io::Read;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -12,6 +13,7 @@ use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context;
+use internal::files::{TEXT_LIMIT_MIB, read_text};
 use internal::lists::Order;
 
 use super::private_keys;
@@ -88,6 +90,27 @@ impl SystemFiles {
         original == self.target_file || original.canonicalize().is_ok_and(|file| is_tracked(&file))
     }
 
+    /// The names of the files that nodes get from a template which may not be published.
+    pub(crate) fn rendered_from_private(&self, run: &Path) -> Vec<OsString> {
+        let kept = self.kept(run);
+        let private =
+            self.target_files.keys().zip(&kept).filter(|(name, _)| {
+                !self.here().join(name).canonicalize().is_ok_and(|file| is_tracked(&file))
+            });
+        let private = Vec::from_iter(private.filter_map(|(name, _)| name.file_name()));
+
+        let mut descriptions =
+            Vec::from_iter(kept.iter().filter(|file| file.extension() == Some("toml".as_ref())).cloned());
+        descriptions.push(self.again(run));
+        let tables =
+            descriptions.iter().filter_map(|file| read_text(file, TEXT_LIMIT_MIB).ok()?.parse().ok());
+
+        let rendered = tables.flat_map(|table| templates(&table));
+        let secret =
+            rendered.filter(|(_, template)| template.file_name().is_some_and(|name| private.contains(&name)));
+        secret.filter_map(|(file, _)| Some(file.file_name()?.to_owned())).collect()
+    }
+
     /// The description for repeating a run: the original if nothing has changed, else the copy.
     pub(crate) fn again(&self, run: &Path) -> PathBuf {
         let now = digests(self.here(), self.target_files.keys().cloned());
@@ -139,6 +162,18 @@ impl SystemFiles {
     pub(crate) fn at_present(&self, run: &Path) -> PathBuf {
         if self.target_file.is_file() { self.target_file.clone() } else { self.again(run) }
     }
+}
+
+/// The entries of `files`, at the top level, in roles and in settings: each file with its template.
+fn templates(table: &toml::Table) -> Vec<(PathBuf, PathBuf)> {
+    let mut all = Vec::new();
+    for (key, inner) in table.iter().filter_map(|(key, value)| Some((key, value.as_table()?))) {
+        let entries =
+            inner.iter().filter_map(|(file, template)| Some((file.into(), template.as_str()?.into())));
+        all.extend(entries.filter(|_| key == "files"));
+        all.extend(templates(inner));
+    }
+    all
 }
 
 fn is_tracked(file: &Path) -> bool {

@@ -1,9 +1,11 @@
 //! Removes secrets from the names of symptoms. A name has `#` for what can vary, so a secret with digits is not there as it is.
 
 use checker::incident::Incident;
-use checker::symptom::name_of_line;
+use checker::symptom::{name_of_line, without_ids};
+use internal::lists::distinct;
 
 use super::in_place;
+use crate::perform::private_values::is_distinctive;
 
 /// A form with fewer letters says nothing about its secret, and may be that of any number.
 const LEAST_LETTERS: usize = 6;
@@ -13,7 +15,18 @@ pub(crate) fn forms(secret: &str) -> impl Iterator<Item = String> {
     let is_telling = move |form: &String| {
         form != secret && form.contains('#') && form.matches(char::is_alphabetic).count() >= LEAST_LETTERS
     };
-    std::iter::once(name_of_line(secret)).filter(is_telling)
+    std::iter::once(name_of_line(secret)).filter(is_telling).chain(in_kinds(secret))
+}
+
+/// What the kind of a failed assertion makes of a secret in its message: words in lower case, with or without `#` for ids.
+pub(crate) fn in_kinds(secret: &str) -> Vec<String> {
+    let words = |text: &str| {
+        let words =
+            text.split(|c: char| !c.is_ascii_alphanumeric() && c != '#').filter(|word| !word.is_empty());
+        Vec::from_iter(words).join("-").to_ascii_lowercase()
+    };
+    let all = [secret.replace('#', " "), secret.to_owned(), without_ids(secret)].map(|text| words(&text));
+    distinct(all.into_iter().filter(|form| form != secret && is_distinctive(form.as_bytes())))
 }
 
 /// The incidents without secrets.
