@@ -124,7 +124,7 @@ struct PlanOptions {
     nodes: Vec<usize>,
     /// How many runs every combination has, each with another seed; with --explore and no --budget, how many rounds of about
     /// ten runs [default: 1]
-    #[arg(long, value_parser = crate::limits::runs::<u32>())]
+    #[arg(long, value_parser = crate::limits::seeds())]
     seeds: Option<u32>,
     /// How long the load of every run lasts [default: 30s]
     #[arg(long, value_name = "TIME")]

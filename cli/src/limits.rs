@@ -14,6 +14,16 @@ pub(super) fn runs<T: TryFrom<u64>>() -> RangedU64ValueParser<T> {
     RangedU64ValueParser::new().range(..=MOST_RUNS)
 }
 
+/// A larger number is often a date that was meant as the seed.
+pub(super) fn seeds() -> impl TypedValueParser<Value = u32> {
+    RangedU64ValueParser::<u32>::new().try_map(|seeds| match u64::from(seeds) <= MOST_RUNS {
+        true => Ok(seeds),
+        false => {
+            Err(format!("at most {MOST_RUNS} runs per combination are possible; --seed sets the random seed"))
+        }
+    })
+}
+
 /// Each target has its own range. A campaign leaves out the combinations outside it, and names them.
 pub(super) fn nodes() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(..=MOST_NODES)
