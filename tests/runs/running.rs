@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
@@ -169,6 +169,33 @@ fn client_that_uses_the_keys_of_other_runs_is_found() {
         format!(r#"client = ["python3", "{ROOT}/tests/clients/faulty.py", "shared", "{{ip}}:{{port}}"]"#);
     cluster.folder.write("staging.toml", &format!("name = 'staging'\nnodes = [{nodes}]\n{client}\n"));
     assert_has(&ended(1, &cluster.shakedown("try staging.toml")), &["uses the data of other runs"]);
+}
+
+#[test]
+fn node_that_has_failed_by_itself_counts_for_the_quorum() {
+    let cluster = Cluster::start();
+    wait_for("the cluster", || cluster.ask("PUT", "theirs", "0").filter(|(status, _)| *status == 204));
+
+    // The fault stops another node than its own, so the run has no record of that.
+    let other = format!("{}:{}", cluster.host, PORTS[2]);
+    let fault = format!("[fault.harm]\nstart = ['sh', '-c', 'echo >>hits; ./node.sh stop {other}']\n");
+    cluster.folder.write("staging.toml", &(cluster.folder.read("staging.toml") + &fault));
+
+    let options = "--nemesis-interval fixed:500ms --time-limit 10m --rate 5";
+    let mut command = cluster.command(SHAKEDOWN);
+    command.args(["run", "staging.toml", "--faults", "custom:harm n2"]).args(options.split(' '));
+    let run = Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+
+    let reason = "n3 does not answer, so the existing cluster would lose its quorum";
+    wait_for("a skipped fault", || {
+        let mut runs = fs::read_dir(cluster.folder.join("store")).ok()?.flatten();
+        runs.find(|run| {
+            fs::read_to_string(run.path().join("nemesis.jsonl")).is_ok_and(|all| all.contains(reason))
+        })
+    });
+    drop(run);
+    cluster.node("start", PORTS[2]);
+    assert_eq!(cluster.folder.read("hits"), "\n");
 }
 
 #[test]

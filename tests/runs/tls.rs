@@ -242,8 +242,9 @@ fn name_is_followed_to_its_new_address() {
     site.folder.write("kv.toml", &description);
 
     // With `reset`, the proxy has to follow too.
-    let run =
-        format!("{with_hosts} $0 run kv.toml --faults move,reset --time-limit 3s --extend 120s --seed 1");
+    let run = format!(
+        "{with_hosts} $0 run kv.toml --faults move,reset --quorum at-most --time-limit 3s --extend 120s --seed 1"
+    );
     assert_has(&ended(2, &site.output(&run)), &["add --yes"]);
     site.shell(&format!("{run} --yes"));
 }

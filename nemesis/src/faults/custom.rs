@@ -78,13 +78,16 @@ struct Affected {
 impl Fault for Custom {
     async fn resolve(request: &Request<'_>, cluster: &dyn Cluster) -> Resolved {
         let name = request.argument.ok_or_else(|| Skip("it names no fault".into()))?;
-        let has_it = |node: &NodeId| {
-            // A random choice must not fall on a node that the quorum needs while another one could be hit.
-            let is_needed = request.selector == "one"
-                && cluster.keeps_quorum()
-                && !precautions::leaves_quorum(cluster, std::slice::from_ref(node));
-            cluster.processes().is_active(node) && cluster.custom_fault(name, node).is_some() && !is_needed
-        };
+
+        // A random choice must not fall on a node that the quorum needs while another one could be hit.
+        let is_spare = |node: &NodeId| precautions::leaves_quorum(cluster, std::slice::from_ref(node));
+        let is_possible =
+            |node: &NodeId| cluster.processes().is_active(node) && cluster.custom_fault(name, node).is_some();
+        let needs_spare = request.selector == "one"
+            && cluster.keeps_quorum()
+            && cluster.processes().nodes().iter().any(|node| is_possible(node) && is_spare(node));
+        let has_it = |node: &NodeId| is_possible(node) && (!needs_spare || is_spare(node));
+
         let fixed = precautions::fixed_selector(request, cluster, name).await?;
         let request = &Request { selector: fixed.as_deref().unwrap_or(request.selector), ..*request };
         let victims = Victims::choose(request, cluster, &has_it).await?;
@@ -103,7 +106,7 @@ impl Fault for Custom {
         }
 
         if cluster.keeps_quorum() {
-            precautions::quorum_is_kept(cluster, &victims.nodes)?;
+            precautions::quorum_is_kept(cluster, &victims.nodes).await?;
         }
         if nodes.iter().any(|node| node.commands.loses_data) {
             precautions::can_lose_data(cluster, &victims.only_one()?).await?;

@@ -3,7 +3,11 @@
 //! A schedule draws only selectors that fit (`setting::CustomLimits`), but faults overlap, heals fail, and a stored schedule may
 //! name any nodes. So these checks come right before each injection.
 
+use std::time::Duration;
+
+use futures_util::future::join_all;
 use history::NodeId;
+use internal::lists::distinct;
 use machine::process::{Place, READY_LIMIT};
 
 use crate::Cluster;
@@ -13,6 +17,8 @@ use crate::terms::skip::Skip;
 
 /// How long a loss waits for the other nodes to catch up, in election timeouts. No other fault starts meanwhile.
 const SETTLE_UNITS: u32 = 10;
+/// How long an existing node may take to show that it is up.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 /// The selector of a fault that deletes data, if it differs from the scheduled one.
 ///
@@ -37,6 +43,9 @@ pub(super) async fn can_lose_data(cluster: &dyn Cluster, node: &NodeId) -> Resul
     let processes = cluster.processes();
     no_loss_beside(cluster, std::slice::from_ref(node))?;
     others_are_whole(cluster, node)?;
+    if let Some(silent) = silent_beside(cluster, std::slice::from_ref(node)).await.first() {
+        return Err(Skip(format!("{silent} does not answer, so {node} keeps its data")));
+    }
 
     // This also covers a node that an earlier run has emptied.
     let others = others(cluster, node);
@@ -85,14 +94,27 @@ pub(super) fn leaves_quorum(cluster: &dyn Cluster, victims: &[NodeId]) -> bool {
 }
 
 /// Makes sure of that, and that no other node is losing its data.
-pub(super) fn quorum_is_kept(cluster: &dyn Cluster, victims: &[NodeId]) -> Result<(), Skip> {
+pub(super) async fn quorum_is_kept(cluster: &dyn Cluster, victims: &[NodeId]) -> Result<(), Skip> {
+    let silent = silent_beside(cluster, victims).await;
     no_loss_beside(cluster, victims)?;
-    if !leaves_quorum(cluster, victims) {
-        return Err(Skip(
-            "the existing cluster would lose its quorum; --quorum at-most allows that".to_owned(),
-        ));
+    if leaves_quorum(cluster, &[victims, &silent].concat()) {
+        return Ok(());
     }
-    Ok(())
+
+    let cause = silent.first().map(|node| format!("{node} does not answer, so ")).unwrap_or_default();
+    Err(Skip(format!("{cause}the existing cluster would lose its quorum; --quorum at-most allows that")))
+}
+
+/// The other nodes of their roles that are down although no fault has hit them. The run does not see the exit of an existing node.
+async fn silent_beside(cluster: &dyn Cluster, victims: &[NodeId]) -> Vec<NodeId> {
+    let processes = cluster.processes();
+    let mut nodes = distinct(victims.iter().flat_map(|victim| others(cluster, victim)));
+    nodes.retain(|node| {
+        !victims.contains(node) && processes.is_active(node) && processes.identity(node).is_none()
+    });
+
+    let answers = join_all(nodes.iter().map(|node| cluster.wait_ready(node, ANSWER_LIMIT))).await;
+    nodes.into_iter().zip(answers).filter(|(_, answer)| answer.is_err()).map(|(node, _)| node).collect()
 }
 
 /// A fault that takes the data of a node keeps it locked until it is healed.
