@@ -190,9 +190,16 @@ impl NamedFiles<'_> {
 
         let Some(text) = text_of(&path) else { return };
         self.knows_place |= names::knows_its_place(&text);
-        for named in self.named_by(&path, &text) {
+        let is_shell = is_shell_script(&path, &text);
+        let imported = if is_shell { BTreeSet::new() } else { self.named_by(&path, names::imported(&text)) };
+        let names = match self.reach {
+            Reach::Loaded => names::loadable(&text, is_shell),
+            Reach::Mentioned => names::words(&text).collect(),
+        };
+
+        for named in self.named_by(&path, names) {
             let is_absolute = text.contains(&*named.to_string_lossy());
-            if self.reach == Reach::Mentioned || is_code(&named) || is_absolute {
+            if self.reach == Reach::Mentioned || is_code(&named) || is_absolute || imported.contains(&named) {
                 self.add(&named);
             } else {
                 self.data.insert(named);
@@ -201,13 +208,9 @@ impl NamedFiles<'_> {
     }
 
     /// The files that a script names, relative to itself or to the description.
-    fn named_by(&self, script: &Path, text: &str) -> BTreeSet<PathBuf> {
+    fn named_by(&self, script: &Path, names: BTreeSet<&str>) -> BTreeSet<PathBuf> {
         let ending = script.extension().and_then(OsStr::to_str).unwrap_or_default();
         let folders = [script.parent().unwrap_or(self.root), self.root];
-        let names = match self.reach {
-            Reach::Loaded => names::loadable(text, is_shell_script(script, text)),
-            Reach::Mentioned => names::words(text).collect(),
-        };
 
         let mut found = BTreeSet::new();
         for name in names {
@@ -322,10 +325,15 @@ mod tests {
             (&format!("{PLACE}open(here / 'settings')"), "settings", true),
             (&format!("{PLACE}open(here / 'log.conf')"), "log.conf", true),
             ("import log", "log.py", true),
+            ("from . import (\n    disk,\n    page,\n)", "page.py", true),
+            ("from . import disk, \\\n    page", "page.py", true),
+            ("from . import (\n    disk,\n)\npage = 1", "page.py", false),
             ("importlib.import_module('plugin')", "plugin.py", true),
         ] {
             assert_eq!(counts("['python3', 'server.py']", ("server.py", text), file), expected, "{text}");
         }
+
+        assert!(counts("['node', 'server.js']", ("server.js", "require('./config.json')"), "config.json"));
 
         let relative = ("server.py", "open('settings.json')");
         assert!(!counts("['python3', 'server.py']", relative, "settings.json"));

@@ -38,16 +38,10 @@ pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
 
 /// The words of a script, without its comments, its identifiers, and the files to which a shell writes.
 pub(super) fn loadable(text: &str, is_shell: bool) -> BTreeSet<&str> {
-    let mut names = BTreeSet::new();
-    let lines = text.lines().map(str::trim_start);
-    for line in
-        lines.filter(|line| line.starts_with("#!") || !COMMENTS.iter().any(|mark| line.starts_with(mark)))
-    {
-        let line = without_comment(line);
+    let mut names = if is_shell { BTreeSet::new() } else { imported(text) };
+    for line in code_lines(text) {
         if is_shell {
             names.extend(without_redirections(line).flat_map(words));
-        } else if words(line).any(|word| IMPORTS.contains(&word)) {
-            names.extend(words(line));
         } else {
             names.extend(words(quoted(line)));
 
@@ -56,6 +50,29 @@ pub(super) fn loadable(text: &str, is_shell: bool) -> BTreeSet<&str> {
         }
     }
     names
+}
+
+/// The words of the statements that load modules. These find their files beside the script, also those with data.
+pub(super) fn imported(text: &str) -> BTreeSet<&str> {
+    let mut names = BTreeSet::new();
+    let mut is_in_list = false;
+    let mut is_continued = false;
+
+    for line in code_lines(text) {
+        let is_import = is_in_list || is_continued || words(line).any(|word| IMPORTS.contains(&word));
+        names.extend(words(line).filter(|_| is_import));
+
+        is_in_list = (is_in_list || line.contains("import (")) && !line.contains(')');
+        is_continued = is_import && line.ends_with('\\');
+    }
+    names
+}
+
+fn code_lines(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.lines().map(str::trim_start);
+    let code =
+        lines.filter(|line| line.starts_with("#!") || !COMMENTS.iter().any(|mark| line.starts_with(mark)));
+    code.map(without_comment)
 }
 
 fn is_quote(c: char) -> bool {
