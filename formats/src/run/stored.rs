@@ -6,6 +6,7 @@
 //! The lines of `nemesis.jsonl` and of histories belong to the public library `history`, which reads those of all releases itself.
 
 mod description;
+mod duration;
 mod full_disk;
 mod record;
 mod sweep;
@@ -90,9 +91,16 @@ pub fn open_copies(expected: PathBuf, top: PathBuf) -> PathBuf {
 
 /// The keys of a description that the user cannot update: that of a stored run, or of the checkout of a baseline.
 pub fn open_description(mut top: DeTable<'_>) -> DeTable<'_> {
-    description::rename_options(&mut top);
+    description::respell(&mut top);
     description::move_scratch(&mut top);
     top
+}
+
+/// An argument `--NAME=VALUE` of a stored plan or description, with a duration in its present spelling.
+pub fn read_option(word: &str) -> String {
+    let timed = word.split_once('=').filter(|(name, _)| duration::is_option(name));
+    let respelled = timed.and_then(|(name, value)| Some(format!("{name}={}", duration::respelled(value)?)));
+    respelled.unwrap_or_else(|| word.to_owned())
 }
 
 /// A run that was killed early has none.

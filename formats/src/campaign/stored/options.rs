@@ -41,7 +41,7 @@ fn respelled<'a>(mut words: impl Iterator<Item = &'a str>) -> Vec<String> {
             ("--nemesis", _) => format!("--faults={}", words.next().unwrap_or_default()),
             (_, Some(faults)) => format!("--faults={faults}"),
             ("-v", _) => "--verbose".to_owned(),
-            _ => word.to_owned(),
+            _ => crate::run::stored::read_option(word),
         });
     }
     all

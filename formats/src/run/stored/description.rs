@@ -5,13 +5,21 @@
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
 
-const SCRATCH: &str = "scratch";
+use super::{duration, read_option};
 
-/// Writes `--faults` for `--nemesis` in the `options` of every table.
-pub(super) fn rename_options(table: &mut DeTable<'_>) {
+const SCRATCH: &str = "scratch";
+/// The tables whose keys are not those of shakedown.
+const NAMED_BY_USER: [&str; 4] = ["env", "files", "headers", "values"];
+
+/// Writes `--faults` for `--nemesis` in the `options` of every table, and each duration in its present spelling.
+pub(super) fn respell(table: &mut DeTable<'_>) {
     for (key, value) in table.iter_mut() {
         match value.get_mut() {
-            DeValue::Table(inner) => rename_options(inner),
+            DeValue::Table(_) if NAMED_BY_USER.contains(&&**key.get_ref()) => {}
+            DeValue::Table(inner) => respell(inner),
+            DeValue::String(text) if duration::is_key(key.get_ref()) => {
+                duration::respelled(text).into_iter().for_each(|present| *text = present.into());
+            }
             DeValue::Array(words) if key.get_ref() == "options" => rename_in(words),
             _ => {}
         }
@@ -20,13 +28,18 @@ pub(super) fn rename_options(table: &mut DeTable<'_>) {
 
 fn rename_in(words: &mut DeArray<'_>) {
     let mut is_for_node = false;
+    let mut is_duration = false;
     for word in words.iter_mut() {
         let DeValue::String(word) = word.get_mut() else { continue };
         let value = word.strip_prefix("--nemesis").filter(|rest| rest.is_empty() || rest.starts_with('='));
 
         if let Some(value) = value.filter(|_| !is_for_node) {
             *word = format!("--faults{value}").into();
+        } else if !is_for_node {
+            let present = duration::respelled(word).filter(|_| is_duration);
+            *word = present.unwrap_or_else(|| read_option(word)).into();
         }
+        is_duration = !is_for_node && duration::is_option(word);
         is_for_node = !is_for_node && *word == "--node-arg";
     }
 }

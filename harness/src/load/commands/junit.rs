@@ -76,7 +76,9 @@ fn versions(path: &Path) -> Result<BTreeMap<PathBuf, Version>, String> {
     let base =
         path.ancestors().find(|base| base.exists() || !base.to_string_lossy().contains('*')).unwrap_or(path);
     let rest = path.strip_prefix(base).unwrap_or(path).to_string_lossy();
-    let pattern = Pattern::new(&rest).map_err(|error| error.msg.to_owned())?;
+
+    // For `glob`, `**` is a whole part of a path.
+    let pattern = Pattern::new(&rest.replace("**.", "**/*.")).map_err(|error| error.msg.to_owned())?;
     let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
     let is_named = |relative: &Path| pattern.matches_path_with(relative, options);
 
@@ -113,7 +115,9 @@ mod tests {
 
     #[test]
     fn only_new_files_count_in_a_file_a_folder_or_a_pattern() {
-        for named in ["a/b/new.xml", "a", ".", "a/*/*.xml", "**/n*.xml", "*/b", "a/**", "*/[a-c]/ne?.xml"] {
+        for named in
+            ["a/b/new.xml", "a", ".", "a/*/*.xml", "**/n*.xml", "*/b", "a/**", "**.xml", "*/[a-c]/ne?.xml"]
+        {
             let dir = tempfile::tempdir().unwrap();
             write(&dir.path().join("a/b/not-new.xml"), "old");
             let files = Files::before_execution(dir.path().join(named));
