@@ -72,6 +72,16 @@ impl Resource {
         ERRORS.into_iter().find(|(code, _)| is_named(*code)).map(|(_, resource)| resource)
     }
 
+    /// The cause of a failure. A node can take the threads that shakedown needs, so the process with the most of them is named.
+    pub fn explained(self) -> String {
+        match (self == Self::Tasks).then(tasks::largest_child).flatten() {
+            Some((name, threads)) => {
+                format!("{self}. Its child `{name}` has {threads} threads, and may leak them")
+            }
+            None => self.to_string(),
+        }
+    }
+
     /// Records that it has run out, unless another one did before.
     pub fn note(self) {
         let since = LAST_ENOUGH.lock().unwrap_or_else(Instant::now);

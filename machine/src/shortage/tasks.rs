@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustix::process::{Resource, getrlimit, getuid};
 
+use crate::procfs;
 use crate::resources::TaskLimits;
 
 /// What a run needs to end in order.
@@ -20,6 +21,20 @@ pub(super) fn are_scarce() -> bool {
     let was_refused =
         OF_GROUPS.refusals().is_some_and(|count| count > REFUSALS.swap(count, Ordering::Relaxed));
     was_refused || OF_GROUPS.free().is_some_and(|free| free < RESERVE) || is_user_near_limit()
+}
+
+/// The name of the descendant with the most threads, and their number, if it has more than all others and this process together.
+pub(super) fn largest_child() -> Option<(String, u64)> {
+    let own = procfs::own_pid();
+    let threads =
+        |pid: i32| fs::metadata(format!("/proc/{pid}/task")).map_or(0, |task| task.nlink().saturating_sub(2));
+    let others = procfs::descendants(own).into_iter().map(|process| process.pid).filter(|pid| *pid != own);
+    let counts = Vec::from_iter(others.map(|pid| (threads(pid), pid)));
+
+    let (most, pid) = *counts.iter().max()?;
+    let all = threads(own) + counts.iter().map(|(count, _)| count).sum::<u64>();
+    let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
+    (2 * most > all).then(|| (name.trim_end().to_owned(), most))
 }
 
 /// `RLIMIT_NPROC` counts all threads of the user, and does not hold for root (`getrlimit(2)`).

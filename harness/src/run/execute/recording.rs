@@ -90,7 +90,7 @@ pub(super) async fn record(
 /// The file of the events is open already, and has this line even if the run is killed later.
 async fn record_shortage(sink: EventSink) {
     let Shortage { resource, since } = shortage::noticed().await;
-    sink.record_entry(shortage::entry(sink.time_of(since), resource.to_string())).await;
+    sink.record_entry(shortage::entry(sink.time_of(since), resource.explained())).await;
 }
 
 /// Adds the caveats that turned up during the run to those of its plan, and stores the steps. If that fails, as on a full disk,
