@@ -23,6 +23,8 @@ use crate::store::{self, LATEST};
 
 /// The part of a file that shows its kind.
 const BEGINNING_BYTES: u64 = 4096;
+/// The same for a line of JSON, in which long texts can precede a key.
+const LINE_BYTES: u64 = 16 << 20;
 
 /// The file in which a run lists its files.
 const LIST: &str = "written.json";
@@ -106,7 +108,12 @@ pub enum Kind {
 
 impl Kind {
     fn describes(self, path: &Path) -> bool {
-        let Ok(text) = beginning(path) else { return false };
+        let limit = if matches!(self, Self::Plan | Self::Results | Self::Summary) {
+            LINE_BYTES
+        } else {
+            BEGINNING_BYTES
+        };
+        let Ok(text) = beginning(path, limit) else { return false };
         let first_line = text.lines().next().unwrap_or_default();
         let has_keys = |keys: &[&str]| {
             text.starts_with('{') && keys.iter().all(|key| first_line.contains(&format!("\"{key}\":")))
@@ -168,13 +175,13 @@ fn is_simulated(header: &str) -> bool {
 const PAGE_HEAD: &str = "<meta charset=\"utf-8\">\n<meta http-equiv=\"Content-Security-Policy\" \
                          content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:\">\n";
 
-fn beginning(path: &Path) -> io::Result<String> {
+fn beginning(path: &Path, limit_bytes: u64) -> io::Result<String> {
     let file = File::open(path)?;
     let is_compressed = path.extension().is_some_and(|extension| extension == "gz");
     let content: Box<dyn Read> = if is_compressed { Box::new(GzDecoder::new(file)) } else { Box::new(file) };
 
     let mut bytes = Vec::new();
-    content.take(BEGINNING_BYTES).read_to_end(&mut bytes)?;
+    content.take(limit_bytes).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -236,6 +243,15 @@ pub(crate) fn list_run(run: &Path) -> anyhow::Result<()> {
 /// The files and folders that the user has added to a run directory.
 pub fn added_to_run(run: &Path) -> Vec<PathBuf> {
     let list = store::read_json::<List>(&run.join(LIST)).ok();
+    let ended = files::modified(&RunPaths::new(run).verdict());
+
+    // Apart from its report, a run writes nothing after its verdict. A folder changes with each file that is added to it.
+    let is_later = |path: &Path| {
+        let found = run.join(path).symlink_metadata().ok().filter(|found| !found.is_dir());
+        let is_of_report = path.starts_with("plots") || files::name(path).ends_with(".removed.txt");
+        !is_of_report
+            && found.and_then(|found| found.modified().ok()).zip(ended).is_some_and(|(own, end)| own > end)
+    };
     let is_own = |path: &Path| {
         let first = path.iter().next().and_then(|name| name.to_str()).unwrap_or_default();
         let is_log = Path::new(first).extension().is_some_and(|extension| extension == "log");
@@ -245,7 +261,7 @@ pub fn added_to_run(run: &Path) -> Vec<PathBuf> {
             || path.iter().any(|name| name == "__pycache__")
             || match &list {
                 Some(list) => list.paths.contains(&*path.to_string_lossy()),
-                None => is_log || RUN_FOLDERS.contains(&first),
+                None => (is_log || RUN_FOLDERS.contains(&first)) && !is_later(path),
             }
     };
     walk(run).filter(|entry| !is_own(relative(entry, run))).map(walkdir::DirEntry::into_path).collect()
@@ -357,6 +373,21 @@ mod tests {
         create(run.path(), &["run.json", "history.jsonl", "init.log", "nodes/n1/data/log", "notes.md"]);
         remove_run(run.path()).unwrap();
         assert_eq!(remaining(run.path()), ["notes.md", LIST]);
+    }
+
+    #[test]
+    fn run_without_a_list_keeps_what_is_later_than_its_verdict() {
+        let run = tempfile::tempdir().unwrap();
+        create(run.path(), &["init.log", "nodes/n1/stdout.log", "verdict.json"]);
+
+        let later =
+            files::modified(&run.path().join("verdict.json")).unwrap() + std::time::Duration::from_secs(1);
+        for name in ["grep.log", "nodes/n1/notes.md", "plots/a.svg"] {
+            create(run.path(), &[name]);
+            File::open(run.path().join(name)).unwrap().set_modified(later).unwrap();
+        }
+        remove_run(run.path()).unwrap();
+        assert_eq!(remaining(run.path()), ["grep.log", "nodes/n1/notes.md", LIST]);
     }
 
     #[test]

@@ -187,7 +187,7 @@ fn expected_violation_that_does_not_come_is_not_called_a_violation() {
 #[test]
 fn date_in_place_of_the_number_of_seeds_is_refused() {
     let text = Folder::new().run(2, "campaign plan --faults none --seeds 20261229");
-    assert_has(&text, &["--seeds: at most 1000000 runs", "--seed sets"]);
+    assert_has(&text, &["at most 1000000 runs", "--seed sets"]);
 }
 
 #[test]

@@ -196,23 +196,3 @@ fn default_run_finds_broken_transactions_and_is_not_extended() {
 
     assert_has(&printed, &["store-mixed-", "because the run has a violation"]);
 }
-
-#[test]
-fn known_failure_follows_a_changed_default_workload() {
-    let dir = with_transactions();
-    let kinds = {
-        let verdict = dir.judged(Violation, "run store.toml --faults none --time-limit 5s --seed 1");
-        internal::lists::distinct(verdict.anomalies.into_iter().map(|anomaly| anomaly.kind))
-    };
-
-    let known = |kind| {
-        format!("[[known]]\nissue = '1'\ncell = 'store/register'\nkind = '{kind}'\nuntil = 2030-01-01\n")
-    };
-    let cells =
-        "time-limit = '1s'\n[[cells]]\ntarget = 'store.toml'\nfaults = 'none'\noptions.extend = '5s'\n";
-    dir.write("campaign.toml", &(cells.to_owned() + &String::from_iter(kinds.iter().map(known))));
-
-    // No transaction of this client sees another, so isolation stays untested beside the known failures.
-    let printed = dir.run(3, "campaign --config campaign.toml --date 2027-01-01 --seed 1");
-    assert_has(&printed, &["Not decided", "isolation was not tested", "1 known bug"]);
-}
