@@ -34,6 +34,8 @@ const EXAMINED_BYTES: usize = 4 << 10;
 const BARE_RETURNS: &str =
     "the lines end with carriage returns only; convert them to line feeds, for example with `tr '\\r' '\\n'`";
 
+const IN_ARRAY: &str =
+    "a history of shakedown has one event per line, and no array around them; convert it with `jq -c '.[]'`";
 /// The error for archives, workbooks and other encodings.
 const NOT_TEXT: &str = "this is not a text file in UTF-8, or in UTF-16 with a byte order mark; unpack it, or save it as such a text";
 
@@ -85,7 +87,10 @@ impl Start {
             _ if is_dbcop(&self.text) => Format::Dbcop,
             [] => Format::Jsonl,
             [b'{'] | [b'{', b'"', ..] => self.json().unwrap_or(Format::Jsonl),
-            [b'[', b'{', b'"'] => self.json().unwrap_or(Format::ElleJson),
+            [b'[', b'{', b'"'] => match self.json() {
+                Some(Format::Jsonl) => return Err(Stop::Invalid(1, IN_ARRAY.to_owned())),
+                format => format.unwrap_or(Format::ElleJson),
+            },
             [b'{', ..] => self.edn(),
             _ if self.text.lines().any(log::is_event) => Format::JepsenLog,
             _ if csv::heading(&self.text).is_some() => Format::Csv,

@@ -158,6 +158,12 @@ fn growing_file_may_have_a_byte_order_mark() {
 }
 
 #[test]
+fn error_for_events_in_an_array_explains_the_conversion() {
+    let message = read(b"[\n  {\"shakedown_history\": 1}\n]\n").unwrap_err();
+    assert!(message.contains("one event per line"), "{message}");
+}
+
+#[test]
 fn error_for_python_dicts_explains_the_conversion() {
     let dict = "{'process': 0, 'type': 'invoke', 'f': 'write', 'value': None}";
     let quoted = "{\"process\": 0, \"type\": \"invoke\", \"f\": \"write\", \"value\": None}";

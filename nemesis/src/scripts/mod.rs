@@ -115,6 +115,9 @@ fn load(name: &str) -> Result<Script, UnknownScenario> {
         None => internal::files::read_text(name.as_ref(), internal::files::TEXT_LIMIT_MIB)
             .map_err(|error| UnknownScenario::Unreadable { name: name.to_owned(), error })?,
     };
+
+    // With carriage returns alone, a comment in the first line would be the whole file.
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     Script::parse(name, &text).map_err(UnknownScenario::Wrong)
 }
 
