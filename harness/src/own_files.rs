@@ -225,6 +225,12 @@ struct List {
     paths: BTreeSet<String>,
 }
 
+impl List {
+    fn of(run: &Path) -> Option<Self> {
+        store::read_json(&run.join(LIST)).ok()
+    }
+}
+
 /// Everything in a folder, each folder before its contents. A server may leave folders that cannot be read.
 fn walk(folder: &Path) -> impl Iterator<Item = walkdir::DirEntry> + use<> {
     WalkDir::new(folder).min_depth(1).into_iter().flatten()
@@ -242,7 +248,7 @@ pub(crate) fn list_run(run: &Path) -> anyhow::Result<()> {
 
 /// The files and folders that the user has added to a run directory.
 pub fn added_to_run(run: &Path) -> Vec<PathBuf> {
-    let list = store::read_json::<List>(&run.join(LIST)).ok();
+    let list = List::of(run);
     let ended = files::modified(&RunPaths::new(run).verdict());
 
     // Apart from its report, a run writes nothing after its verdict. A folder changes with each file that is added to it.

@@ -138,7 +138,7 @@ fn run(
     let runtime = runtime(plan.target.properties().clients.is_concurrent, plan.rate)?;
     let (open, record) = runtime.block_on(record::begin(plan, binaries, store))?;
     if plan.labels.campaign.is_some() {
-        Survey::begin(&open.paths)?;
+        Survey::begin(&open.paths, plan, binaries.upgrade.as_deref())?;
     }
 
     let nodes = count(plan.nodes.len(), "node");

@@ -170,6 +170,29 @@ fn night_publishes_no_secret() {
     assert_has(&dir.read("shakedown-out/report/index.html"), &["cannot log in with [removed-"]);
 }
 
+#[test]
+fn entry_that_the_page_offers_tolerates_a_hidden_symptom() {
+    let dir = Folder::in_memory();
+    let logging = "print('FATAL: no login with', os.environ['API_TOKEN'], flush=True)\nstore = Store(";
+    dir.write("kv.py", &tutorial::file("kv.py").replace("store = Store(", logging));
+    let (top, client) = DESCRIPTION.split_once("port = 8001").unwrap();
+    let top = top.split_once(r#", "{state}""#).unwrap().0;
+    dir.write("kv.toml", &format!("{top}]\nenv.API_TOKEN = 'Kqzvw-horse'\nport = 8001{client}"));
+
+    let cells = "time-limit = '1s'\n[[cells]]\ntarget = 'kv.toml'\nfaults = 'none'\n";
+    let night = "campaign --config campaign.toml --date 2027-01-01 --seeds 2 --jobs 1 --fail-fast";
+    dir.write("campaign.toml", cells);
+    assert!(!dir.run(1, &format!("{night} --out first")).contains(MARKS[0]));
+
+    dir.run(1, "campaign merge first --out published");
+    let page = dir.read("published/index.html").replace("&#34;", "\"").replace("&quot;", "\"");
+    let entry = page.split_once("[[known]]\n").unwrap().1.split_once('<').unwrap().0;
+    assert_has(entry, &["no login with [removed-"]);
+
+    dir.write("campaign.toml", &format!("{cells}[[known]]\n{entry}"));
+    assert_has(&dir.run(0, &format!("{night} --out second")), &["2 known"]);
+}
+
 mod long {
     use super::*;
     use crate::common::has;
@@ -218,8 +241,18 @@ mod long {
     #[ignore = "part of `cargo xtask ci`"]
     fn release_check_publishes_no_secret() {
         let dir = repository();
-        dir.write("old.py", &dir.read("kv.py").replace("if is_restarted:", "if False:"));
-        step(&dir, 1, VARIABLES, "release --baseline old.py --time-limit 2s --jobs 1 --fail-fast");
+
+        // Its checkout has secrets of its own, and is gone before the report.
+        dir.bash(0, "mkdir old && cp -r kv.py kv.toml settings .env tls.pem site.template elsewhere old/");
+        dir.write("old/kv.py", &dir.read("kv.py").replace("if is_restarted:", "if False:"));
+        dir.write(
+            "old/kv.toml",
+            &DESCRIPTION.replace("-described", "-of-the-tag").replace("site.conf", "old.conf"),
+        );
+        dir.write("old/.env", "PAYMENT_TOKEN=Kqzvw-of-an-old-file\n");
+
+        step(&dir, 1, VARIABLES, "release --baseline old/kv.toml --time-limit 2s --jobs 1 --fail-fast");
+        dir.bash(0, "rm -r old");
 
         assert!(report(&dir).0.comparison.is_some());
     }

@@ -41,7 +41,7 @@ pub struct PlanHeader {
     pub seed: u64,
     /// The SHA-256 digest of the plan. Results of different plans are never merged.
     pub digest: String,
-    /// Whether secrets were hidden in it, or put back. The digest is then that of the original.
+    /// Whether secrets were hidden in it. The digest is then that of the original.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_copy: bool,
     pub suite_version: String,

@@ -25,6 +25,7 @@ use walkdir::{DirEntry, WalkDir};
 
 use crate::perform::private_values::PrivateValues;
 use crate::perform::survey::{self, Survey};
+use crate::store::redact::names::is_distinctive;
 use crate::store::system_files::{self, SystemFiles};
 use crate::store::withheld::{self, Reason, Withheld};
 use crate::store::{Record, private_keys};
@@ -101,7 +102,7 @@ struct Publication<'a> {
     lacks_secrets: bool,
     system: Option<SystemFiles>,
     /// The names of the files of nodes that have the content of an untracked template.
-    rendered_from_untracked: Vec<OsString>,
+    rendered_from_untracked: Vec<String>,
     /// Whether the source is a published copy too.
     is_repeated: bool,
     withheld: Vec<Withheld>,
@@ -122,9 +123,12 @@ impl<'a> Publication<'a> {
         let values = [values, &secrets.unwrap_or_default()].concat();
 
         let system = Record::read(&paths).ok().and_then(|record| record.files());
-        let of_templates =
-            system.iter().filter(|_| !is_repeated).flat_map(|files| files.rendered_from_private(from));
-        let rendered_from_untracked = of_templates.collect();
+        let own = system
+            .iter()
+            .filter(|_| !is_repeated)
+            .flat_map(|files| files.rendered_from_private(&files.kept(from)));
+        let of_other_build = survey.iter().flat_map(|survey| survey.other_build.rendered.clone());
+        let rendered_from_untracked = own.chain(of_other_build).collect();
 
         Ok(Self {
             from,
@@ -180,7 +184,7 @@ impl<'a> Publication<'a> {
         if self.survey.has_secret(path) {
             return Some(Reason::Secret);
         }
-        let is_rendered = self.rendered_from_untracked.iter().any(|name| name == entry.file_name());
+        let is_rendered = self.rendered_from_untracked.iter().any(|name| name == files::name(path));
         if is_rendered && in_finding(path).starts_with("nodes") {
             return Some(Reason::Untracked);
         }
@@ -338,8 +342,7 @@ impl<'a> Publication<'a> {
                 continue;
             }
 
-            let text =
-                self.private.without(&fs::read(entry.path())?, perform::private_values::is_distinctive);
+            let text = self.private.without(&fs::read(entry.path())?, is_distinctive);
             let mut text = String::from_utf8_lossy(&text).into_owned();
             if entry.path() == copy.report() {
                 let sentences = distinct(self.withheld.iter().map(|one| format!("{one}.")));

@@ -66,7 +66,7 @@ impl Directory {
         claim(path)?;
         let file = path.join(PLAN);
         let stored = file.exists().then(|| CampaignPlan::read(&file)).transpose()?;
-        if let Some(stored) = stored.filter(|stored| *stored != plan) {
+        if let Some(stored) = stored.filter(|stored| stored.text() != plan.text()) {
             let changes = changes::since(&stored, &file, &plan);
             let advice = "choose another directory with --out";
             return Err(usage(format!("{} has another campaign: {changes}; {advice}", path.display())));

@@ -91,7 +91,7 @@ impl CampaignPlan {
         Self { text: text_of(&header, &runs), header, runs }
     }
 
-    /// A plan in which values were hidden or put back. It keeps the digest of its original, by which shards are known.
+    /// A plan in which values were hidden. It keeps the digest of its original, by which shards are known.
     pub(super) fn copy_of(header: PlanHeader, runs: Vec<PlannedRun>) -> Self {
         let header = PlanHeader { is_copy: true, ..header };
         Self { text: text_of(&header, &runs), header, runs }

@@ -499,13 +499,15 @@ impl<'a> Work<'a> {
 
     fn add(&self, run: &PlannedRun, mut result: RunResult) -> anyhow::Result<()> {
         let header = &self.directory.plan.header;
-        result.abridge(&|symptom| header.tolerates(&run.cell, symptom));
 
-        // The merge may lack the environment, and a run that passed or left no directory can quote it too.
-        let inherited = PrivateValues::of_environment();
-        let quoted =
-            reports::published::texts(&result).into_iter().flat_map(|text| inherited.parts_of(&text));
+        // The merge may lack the environment and the hidden options, and a run that passed or left no directory can quote them too.
+        let private = PrivateValues::of_records(header, [run], []);
+        let quoted = reports::published::texts(&result).into_iter().flat_map(|text| private.parts_of(&text));
         result.private_values = internal::lists::distinct(quoted.chain(result.private_values.clone()));
+
+        // A known entry can have the digest of such a value.
+        let header = &Originals::of_results([&result]).restored(header);
+        result.abridge(&|symptom| header.tolerates(&run.cell, symptom));
         let result = &result;
 
         self.directory.add(result)?;

@@ -58,16 +58,17 @@ fn with_public_names<'a, T: Serialize + DeserializeOwned>(
     let chosen =
         distinct(runs.flat_map(|run| &run.arguments).filter_map(|word| word.strip_prefix("--value=")));
     let secret = Vec::from_iter(chosen.into_iter().filter(|chosen| in_name(chosen) != *chosen));
-    if secret.is_empty() {
-        return record;
-    }
+    if secret.is_empty() { record } else { renamed(&record, &secret) }
+}
 
+/// The keys of a record are names too, so this changes its whole text.
+fn renamed<T: Serialize + DeserializeOwned>(record: &T, secret: &[&str]) -> T {
     let in_json = |text: String| {
         let quoted = serde_json::Value::from(text).to_string();
         quoted[1..quoted.len() - 1].to_owned()
     };
-    let mut json = serde_json::to_string(&record).expect("invariant: records are plain values");
-    for chosen in secret {
+    let mut json = serde_json::to_string(record).expect("invariant: records are plain values");
+    for &chosen in secret {
         for separator in ['/', '+'] {
             let [typed, public] =
                 [chosen, &in_name(chosen)].map(|word| in_json(format!("{separator}{word}")));
@@ -252,7 +253,7 @@ pub(super) fn reconcile(plan: &mut CampaignPlan, results: &mut [RunResult]) {
     plan.runs.iter_mut().for_each(|run| *run = originals.restored(run));
 }
 
-/// A published plan with the values that its runs need.
+/// A published plan with the values that its runs need. Its text stays as it is, because a shard stores and publishes that.
 pub fn runnable(mut plan: CampaignPlan) -> anyhow::Result<CampaignPlan> {
     if !are_in(&(&plan.header.known, &plan.header.baselines, &plan.runs)) {
         return Ok(plan);
@@ -267,7 +268,7 @@ pub fn runnable(mut plan: CampaignPlan) -> anyhow::Result<CampaignPlan> {
         *run = originals.restored(run);
         require_values(&run.arguments)?;
     }
-    Ok(CampaignPlan::copy_of(plan.header, plan.runs))
+    Ok(plan)
 }
 
 /// The arguments of a published run with the values that this machine has.
@@ -379,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn copy_of_a_plan_is_read_without_any_stand_in() {
+    fn copy_of_a_plan_keeps_the_digest_of_its_original() {
         let plan = night(1, None);
         let header = PlanHeader { known: vec![Known::default()], ..plan.header.clone() };
         let folder = tempfile::tempdir().unwrap();
@@ -408,6 +409,18 @@ mod tests {
             private.replace("/kind", &mut kind, &stand_in);
             assert!(kind.contains(BEGINNING) && !kind.contains("kqzvw"), "{kind}");
         }
+    }
+
+    #[test]
+    fn shard_stores_no_value_that_it_has_put_back() {
+        let CampaignPlan { header, runs, .. } = night(1, None);
+        let value = std::env::var("PATH").unwrap();
+        let known = vec![Known { name: Some(stand_in(&value)), ..Known::default() }];
+        let published = CampaignPlan::copy_of(PlanHeader { known, ..header }, runs);
+
+        let restored = runnable(published.clone()).unwrap();
+        assert_eq!(restored.header.known[0].name, Some(value));
+        assert_eq!(restored.text(), published.text());
     }
 
     #[test]

@@ -8,7 +8,7 @@ mod fields;
 use std::collections::BTreeSet;
 use std::fs;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
@@ -20,7 +20,6 @@ use internal::text::{LEAST_SECRET_CHARS, REMOVED};
 use machine::disk::tree;
 use targets::passwords;
 
-pub(crate) use self::fields::is_distinctive;
 use super::survey::Survey;
 use crate::files;
 use crate::store::Record;
@@ -65,13 +64,13 @@ impl PrivateValues {
     /// The values of a run, and further ones.
     pub(crate) fn of_run_with(paths: &RunPaths, mut values: Vec<String>) -> Self {
         values.extend(inherited().flat_map(|(_, values)| values));
-        values.extend(Survey::read(paths).ok().flatten().unwrap_or_default().values);
+        let survey = Survey::read(paths).ok().flatten().unwrap_or_default();
+        values.extend(survey.values.into_iter().chain(survey.other_build.values));
 
         let Ok(record) = Record::read(paths) else { return Self::named(values) };
         values.extend(in_options(&record));
         if let Some(files) = record.files() {
-            values.extend(in_description(&files.again(&paths.dir)));
-            values.extend(files.kept(&paths.dir).iter().flat_map(|file| in_variables(file)));
+            values.extend(in_system(&files.again(&paths.dir), &files.kept(&paths.dir)));
         }
 
         // Each job and each finding of a crash test has a `{state}` of its own.
@@ -214,7 +213,7 @@ impl PrivateValues {
     }
 
     fn places(&self, text: &[u8]) -> Vec<Range<usize>> {
-        self.search(text, fields::LONG_CHARS)
+        self.search(text, names::LONG_CHARS)
     }
 
     /// The places of values, in ascending order and without overlaps. A word of fewer than `embedded_chars` has to stand alone.
@@ -268,7 +267,7 @@ impl PrivateValues {
 
 /// The beginnings of a text in ASCII that can end the kind of an assertion, which is cut without a mark.
 fn cut_off(form: &str) -> Vec<String> {
-    (fields::LONG_CHARS..form.len().min(KIND_CHARS + 1)).map(|length| form[..length].to_owned()).collect()
+    (names::LONG_CHARS..form.len().min(KIND_CHARS + 1)).map(|length| form[..length].to_owned()).collect()
 }
 
 /// A hash of the first four bytes.
@@ -325,6 +324,11 @@ pub(crate) fn inherited() -> impl Iterator<Item = (String, Vec<String>)> {
         let values = in_inherited(&name, &value.to_string_lossy());
         (!values.is_empty()).then_some((name, values))
     })
+}
+
+/// The values to hide of a description, and of the files that it names.
+pub(super) fn in_system(description: &Path, named: &[PathBuf]) -> Vec<String> {
+    in_description(description).into_iter().chain(named.iter().flat_map(|file| in_variables(file))).collect()
 }
 
 /// The values to hide of a file such as `.env`, in which each line sets a variable.

@@ -1,6 +1,6 @@
 //! `private.json`: where a run of a campaign has values of its environment. The step that publishes the run may lack the variables.
 //!
-//! The file tells nothing that the other files of the run do not, and is never published.
+//! It also has what the description of a baseline shows, whose checkout may be gone by then. The file is never published.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 use walkdir::{DirEntry, WalkDir};
 
 use super::private_values::{self, PrivateValues, content};
+use crate::plan::upgrade::TwoBuilds;
+use crate::plan::{Plan, build_digest};
 use crate::store::{read_json, withheld, write_json};
 use crate::{digest, files};
 
@@ -33,13 +35,39 @@ pub(crate) struct Survey {
     files: BTreeSet<String>,
     /// The same for the entries that have one in their name.
     names: BTreeSet<String>,
+    #[serde(default)]
+    pub(crate) other_build: OtherBuild,
+}
+
+/// What must not be published of the second build of an upgrade. A run keeps no copy of its files.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct OtherBuild {
+    pub(crate) values: Vec<String>,
+    /// The names of the files that its nodes get from untracked templates.
+    pub(crate) rendered: Vec<String>,
+}
+
+impl OtherBuild {
+    fn of(plan: &Plan, builds: &TwoBuilds) -> anyhow::Result<Self> {
+        let other = if plan.options.baseline.is_some() { &builds.old } else { &builds.new };
+        let files = build_digest::system_files(&*other.target)?.filter(|_| builds.are_checkouts);
+        let Some(files) = files else { return Ok(Self::default()) };
+
+        let originals = files.originals();
+        let values = private_values::in_system(files.description(), &originals);
+        Ok(Self { values, rendered: files.rendered_from_private(&originals) })
+    }
 }
 
 impl Survey {
     /// Notes the variables first, because a run can be killed at any time.
-    pub(super) fn begin(paths: &RunPaths) -> anyhow::Result<()> {
+    pub(super) fn begin(paths: &RunPaths, plan: &Plan, builds: Option<&TwoBuilds>) -> anyhow::Result<()> {
         let unsearched = Some(private_values::inherited().map(|(name, _)| name).collect());
-        write_json(&paths.dir.join(FILE), &Self { schema: SCHEMA, unsearched, ..Self::default() })
+        let other_build = builds.map(|builds| OtherBuild::of(plan, builds)).transpose()?.unwrap_or_default();
+        write_json(
+            &paths.dir.join(FILE),
+            &Self { schema: SCHEMA, unsearched, other_build, ..Self::default() },
+        )
     }
 
     /// `None` if the run belongs to no campaign, or is a published copy.
@@ -77,7 +105,8 @@ impl Survey {
         let inherited = PrivateValues::of_environment();
         let declared = PrivateValues::named(secrets.iter().map(|secret| (*secret).to_owned()).collect());
         let had_values = !inherited.is_empty() || !declared.is_empty();
-        let mut survey = Self { schema: SCHEMA, had_values, ..Self::default() };
+        let mut survey =
+            Self { schema: SCHEMA, had_values, other_build: begun.other_build, ..Self::default() };
 
         // What cannot be read is withheld in any case.
         for entry in publishable(&paths.dir).take_while(|_| had_values).flatten() {

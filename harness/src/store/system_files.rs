@@ -5,7 +5,6 @@
 //! entry.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::fs;
 use std::io::Read;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -90,25 +89,28 @@ impl SystemFiles {
         original == self.target_file || original.canonicalize().is_ok_and(|file| is_tracked(&file))
     }
 
-    /// The names of the files that nodes get from a template which may not be published.
-    pub(crate) fn rendered_from_private(&self, run: &Path) -> Vec<OsString> {
-        let kept = self.kept(run);
-        let private =
-            self.target_files.keys().zip(&kept).filter(|(name, _)| {
-                !self.here().join(name).canonicalize().is_ok_and(|file| is_tracked(&file))
-            });
-        let private = Vec::from_iter(private.filter_map(|(name, _)| name.file_name()));
+    /// The files in their own folder.
+    pub(crate) fn originals(&self) -> Vec<PathBuf> {
+        self.target_files.keys().map(|name| self.here().join(name)).collect()
+    }
 
-        let mut descriptions =
-            Vec::from_iter(kept.iter().filter(|file| file.extension() == Some("toml".as_ref())).cloned());
-        descriptions.push(self.again(run));
-        let tables =
-            descriptions.iter().filter_map(|file| read_text(file, TEXT_LIMIT_MIB).ok()?.parse().ok());
+    pub(crate) fn description(&self) -> &Path {
+        &self.target_file
+    }
+
+    /// The names of the files that nodes get from a template which may not be published. `contents` are the originals, or their copies.
+    pub(crate) fn rendered_from_private(&self, contents: &[PathBuf]) -> Vec<String> {
+        let mut private = self.originals();
+        private.retain(|file| !file.canonicalize().is_ok_and(|file| is_tracked(&file)));
+        let private = Vec::from_iter(private.iter().filter_map(|file| file.file_name()));
+
+        let descriptions = contents.iter().filter(|file| file.extension() == Some("toml".as_ref()));
+        let tables = descriptions.filter_map(|file| read_text(file, TEXT_LIMIT_MIB).ok()?.parse().ok());
 
         let rendered = tables.flat_map(|table| templates(&table));
         let secret =
             rendered.filter(|(_, template)| template.file_name().is_some_and(|name| private.contains(&name)));
-        secret.filter_map(|(file, _)| Some(file.file_name()?.to_owned())).collect()
+        secret.map(|(file, _)| files::name(&file).to_owned()).collect()
     }
 
     /// The description for repeating a run: the original if nothing has changed, else the copy.

@@ -1,10 +1,7 @@
 //! Where a record hides a value. A password can be `kill` or `2027`, and the record has to keep its keywords, dates and ids.
 
+use crate::store::redact::names::is_distinctive;
 use crate::store::redact::records::is_text_or_data;
-
-/// From this length on, no value occurs by chance. With letters and digits, the second length is enough.
-pub(super) const LONG_CHARS: usize = 12;
-const MIXED_CHARS: usize = 8;
 
 /// The fields by which files, cells and builds are found again. shakedown makes them from public names and digests.
 const FIXED: [&str; 13] = [
@@ -38,11 +35,6 @@ const TYPED: [&str; 10] = [
 /// The fields whose `name` is that of a symptom.
 const SYMPTOMS: [&str; 8] =
     ["anomalies", "doubts", "failure", "failures", "findings", "incidents", "known", "symptoms"];
-
-pub(crate) fn is_distinctive(value: &[u8]) -> bool {
-    let is_mixed = value.iter().any(u8::is_ascii_alphabetic) && value.iter().any(u8::is_ascii_digit);
-    value.len() >= if is_mixed { MIXED_CHARS } else { LONG_CHARS }
-}
 
 /// Whether `value` is hidden in the `text` of a field, which is named as `/log/text`.
 pub(super) fn hides(field: &str, text: &str, value: &str) -> bool {

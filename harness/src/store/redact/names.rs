@@ -5,10 +5,18 @@ use checker::symptom::{name_of_line, without_ids};
 use internal::lists::distinct;
 
 use super::in_place;
-use crate::perform::private_values::is_distinctive;
 
 /// A form with fewer letters says nothing about its secret, and may be that of any number.
 const LEAST_LETTERS: usize = 6;
+
+/// From this length on, no value occurs by chance. With letters and digits, the second length is enough.
+pub(crate) const LONG_CHARS: usize = 12;
+const MIXED_CHARS: usize = 8;
+
+pub(crate) fn is_distinctive(value: &[u8]) -> bool {
+    let is_mixed = value.iter().any(u8::is_ascii_alphabetic) && value.iter().any(u8::is_ascii_digit);
+    value.len() >= if is_mixed { MIXED_CHARS } else { LONG_CHARS }
+}
 
 /// What the name of a symptom makes of a secret, if that differs from the secret and is still a part of it.
 pub(crate) fn forms(secret: &str) -> impl Iterator<Item = String> {
