@@ -4,7 +4,7 @@
 //! Unmet requirements are listed as missing, and make the outcome `unknown`. A transaction counts once for each
 //! of its micro-operations, so a requirement of `r` and `append` is not met by transactions that only read.
 //!
-//! [`measure`] can also be called during a run, with the history so far: its counts never decrease.
+//! The measurement also works during a run, with the history so far: its counts never decrease.
 
 mod advice;
 mod faults;
