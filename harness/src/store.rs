@@ -128,7 +128,8 @@ impl OpenRun {
     /// Renames the directory to its final name and points `latest` at it. If `latest` cannot be changed, the run is complete all
     /// the same, and the second value is the reason.
     pub(crate) fn finish(self) -> anyhow::Result<(RunPaths, Option<String>)> {
-        let (whole, latest) = (self.store.join(&self.run_id), self.store.join(LATEST));
+        let whole = self.store.join(&self.run_id);
+        let latest = self.store.join(LATEST);
         // A process id is not unique if machines or containers share the store.
         let link = self.store.join(format!(".latest.{}", self.run_id));
         let _absent = fs::remove_file(&link);

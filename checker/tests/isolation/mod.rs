@@ -225,7 +225,8 @@ fn examples_are_allowed_by_the_models_that_they_name_and_published_ones_show_the
         let field = |prefix| text.lines().find_map(|line| line.strip_prefix(prefix)).unwrap();
         let named = Vec::from_iter(field("; Allowed by: ").split(' ').filter(|model| *model != "nothing"));
         let datatype = if text.contains("[:w ") { Datatype::Registers } else { Datatype::Lists };
-        let (imported, mut keys) = (read_history_with(file, ReadOptions::default()).unwrap().0, Vec::new());
+        let imported = read_history_with(file, ReadOptions::default()).unwrap().0;
+        let mut keys = Vec::new();
         let transactions = Vec::from_iter(imported.operations.iter().map(|row| transaction(&row, &mut keys)));
         assert_eq!(axioms::allowed(datatype, &transactions), named, "the oracle on {name}");
         let (history, mut accepted) = (recorded(datatype, &transactions), axioms::models());

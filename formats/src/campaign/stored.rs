@@ -1,7 +1,7 @@
 //! The door for stored campaigns: plans, results and summaries are parsed here, and those of earlier releases are converted.
 //!
 //! All other code knows only the present form. A conversion changes no status, bug or id, and writes no file. Format 1 stands for
-//! seven releases, so its conversion has to look at what a file has and lacks. Later formats are told apart by their numbers.
+//! seven releases, so its conversion depends on what a file has and lacks. Later formats are told apart by their numbers.
 
 mod known;
 mod options;

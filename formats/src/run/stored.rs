@@ -1,7 +1,7 @@
 //! The door for stored runs and crash tests: their files are parsed here, and those of earlier releases are converted.
 //!
 //! All other code knows only the present form. A conversion changes no outcome, anomaly or id, and writes no file. Format 1 of each
-//! file stands for eight releases, so its conversion has to look at what the file lacks. Later formats are told apart by their numbers.
+//! file stands for eight releases, so its conversion depends on what the file lacks. Later formats are told apart by their numbers.
 //!
 //! The lines of `nemesis.jsonl` and of histories belong to the public library `history`, which reads those of all releases itself.
 

@@ -15,7 +15,8 @@ const NAMED: usize = 3;
 
 /// What has changed since `old` was written to `file`, in clauses.
 pub(super) fn since(old: &CampaignPlan, file: &Path, new: &CampaignPlan) -> String {
-    let (before, after) = (&old.header, &new.header);
+    let before = &old.header;
+    let after = &new.header;
     let mut changes = of_values(before, after);
 
     for (target, build) in &after.builds {
@@ -28,7 +29,8 @@ pub(super) fn since(old: &CampaignPlan, file: &Path, new: &CampaignPlan) -> Stri
 
     // Another date or seed gives an exploration other options, too.
     if changes.is_empty() {
-        let (old_options, new_options) = (options(old), options(new));
+        let old_options = options(old);
+        let new_options = options(new);
         for (own, other, runs) in
             [(&old_options, &new_options, "its runs"), (&new_options, &old_options, "the new runs")]
         {

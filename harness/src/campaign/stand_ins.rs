@@ -359,7 +359,8 @@ mod tests {
         let status = |value: &str| {
             let result =
                 hidden_result(&refused(&plan.runs[0], value), &PrivateValues::named(vec![value.into()]));
-            let (mut plan, mut results) = (plan.clone(), vec![result]);
+            let mut plan = plan.clone();
+            let mut results = vec![result];
             reconcile(&mut plan, &mut results);
             summarize(&plan.header, &plan.runs, results).outcome
         };

@@ -290,7 +290,8 @@ mod tests {
 
     #[test]
     fn door_offers_only_functions_that_open_or_read() {
-        let (top, inner) = ("formats/src/campaign/stored.rs", "formats/src/campaign/stored/bugs.rs");
+        let top = "formats/src/campaign/stored.rs";
+        let inner = "formats/src/campaign/stored/bugs.rs";
 
         assert!(complaints(top, "impl Past { pub(super) fn migrate() {} }").contains("`migrate`"));
         assert!(complaints(inner, "pub(crate) fn migrate() {}").contains("`migrate`"));
