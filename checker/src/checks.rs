@@ -20,7 +20,6 @@ pub mod membership;
 pub mod owned_lock;
 pub mod pn_counter;
 pub mod raft_trace;
-pub mod run_health;
 pub mod set_full;
 pub mod stale_reads;
 pub mod total_queue;

@@ -61,14 +61,20 @@ impl<T: Copy> Index<usize> for Groups<T> {
 }
 
 /// A map whose keys are numbered in the order of their first use.
-pub(crate) struct Keyed<K, V = ()> {
+pub struct Keyed<K, V = ()> {
     pub(crate) numbers: FxHashMap<K, u32>,
     pub(crate) keys: Vec<K>,
     pub(crate) values: Vec<V>,
 }
 
+impl<K: Copy + Ord + Hash, V: Default> Default for Keyed<K, V> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl<K: Copy + Ord + Hash, V: Default> Keyed<K, V> {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self { numbers: FxHashMap::default(), keys: Vec::new(), values: Vec::new() }
     }
 
@@ -83,17 +89,17 @@ impl<K: Copy + Ord + Hash, V: Default> Keyed<K, V> {
     }
 
     #[inline]
-    pub(crate) fn entry(&mut self, key: K) -> &mut V {
+    pub fn entry(&mut self, key: K) -> &mut V {
         let number = self.number(key);
         &mut self.values[number as usize]
     }
 
-    pub(crate) fn into_entries(self) -> impl Iterator<Item = (K, V)> {
+    pub fn into_entries(self) -> impl Iterator<Item = (K, V)> {
         self.keys.into_iter().zip(self.values)
     }
 
     /// The entries by ascending keys, with much less machine code than a tree.
-    pub(crate) fn sorted(self) -> Vec<(K, V)> {
+    pub fn sorted(self) -> Vec<(K, V)> {
         let mut entries = Vec::from_iter(self.into_entries());
         entries.sort_by_key(|(key, _)| *key);
         entries

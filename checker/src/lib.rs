@@ -1,4 +1,4 @@
-//! Models and checkers: the only crate that makes verdicts. Pure and synchronous.
+//! Models and checkers: the only crate that checks histories. Pure and synchronous.
 //!
 //! Other projects need this crate, `history` (events and operations) and, for events as JSON, `serde_json`:
 //!
@@ -56,13 +56,13 @@ pub mod spec;
 pub use checks::{assertions, commands, wrong_bytes};
 pub use checks::{
     availability, bank, broadcast, causal_reverse, check, delivery_order, durability, echo, etcd,
-    insert_order, lease, lock, log, long_fork, membership, owned_lock, pn_counter, raft_trace, run_health,
-    set_full, stale_reads, total_queue, unique_ids, watch, write_skew,
+    insert_order, lease, lock, log, long_fork, membership, owned_lock, pn_counter, raft_trace, set_full,
+    stale_reads, total_queue, unique_ids, watch, write_skew,
 };
 pub use consistency::{claim, sequential, sessions, transactions};
 #[doc(hidden)]
-pub use verdicts::incident;
-pub use verdicts::{coverage, decide, expect, verdict};
+pub use verdicts::order;
+pub use verdicts::{expect, verdict};
 
 mod checks;
 mod consistency;
@@ -75,7 +75,8 @@ pub mod events;
 // For reports and the manual; not part of the public API.
 #[doc(hidden)]
 pub mod glossary;
-mod grouping;
+#[doc(hidden)]
+pub mod grouping;
 mod meter;
 mod monotonicity;
 #[cfg(test)]
@@ -89,7 +90,8 @@ mod rows;
 mod sentences;
 #[doc(hidden)]
 pub mod symptom;
-mod text;
+#[doc(hidden)]
+pub mod text;
 mod verdicts;
 
 pub use checks::availability::{AvailabilityLimits, availability};
@@ -125,18 +127,11 @@ pub use linearizable::stream::{Broken, Standing, Stream, StreamError};
 pub use progress::{Progress, Snapshot};
 pub use spec::Spec;
 #[doc(hidden)]
-pub use verdicts::assessment::{Assessed, Assessment};
-#[doc(hidden)]
 pub use verdicts::check_name::CheckName;
-pub use verdicts::coverage::{Measured, Need, Requirements};
-pub use verdicts::decide::decide;
-#[doc(hidden)]
-pub use verdicts::decision::Decision;
 #[doc(hidden)]
 pub use verdicts::evidence::Observations;
 pub use verdicts::expect::Expect;
-#[doc(hidden)]
-pub use verdicts::reason::{Reason, ReasonParts};
+pub use verdicts::requirements::Requirements;
 #[doc(hidden)]
 pub use verdicts::sighting::{Sighting, Sightings};
 pub use verdicts::verdict::{

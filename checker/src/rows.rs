@@ -81,10 +81,6 @@ pub(crate) fn exited(millis: u64, node: usize, is_expected: bool) -> RunEvent {
     RunEvent::Exited { time, node, pid: 7, status: "signal 9".to_owned(), licensed: is_expected }
 }
 
-pub(crate) fn replica(node: usize, applied: u64, digest: &str) -> RunEvent {
-    RunEvent::Replica { time: Nanos(0), node: NodeId::numbered(node), applied, digest: digest.to_owned() }
-}
-
 /// Asserts that a check is undecided without time and with little memory, and that it says which is missing.
 pub(crate) fn assert_limits_are_named(memory_bytes: u64, check: impl Fn(&Budget) -> Vec<Finding>) {
     let time = Budget { time: Duration::ZERO, ..Budget::default() };

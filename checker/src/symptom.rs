@@ -22,8 +22,8 @@ use crate::verdict::{LOST_WRITE, title};
 
 // How the explanation of an anomaly introduces the test or the line that it quotes.
 pub(crate) const FIRST_FAILURE: &str = "Its first failure was `";
-pub(crate) const LOG_SAYS: &str = "Its log says: ";
-pub(crate) const LOGGED: &str = "logged a forbidden line: ";
+pub const LOG_SAYS: &str = "Its log says: ";
+pub const LOGGED: &str = "logged a forbidden line: ";
 
 /// The line of a panic contains one of these.
 const MARKS: [&str; 6] = ["panic", "fatal", "assert", "exception", "sanitizer", "error:"];

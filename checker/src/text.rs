@@ -2,7 +2,7 @@
 
 use history::{Nanos, Operation, Operations, ValueId, Values};
 use internal::lists::distinct;
-pub(crate) use internal::text::{capitalized, count, grouped};
+pub use internal::text::{capitalized, count, grouped};
 use internal::text::{quoted, shortened};
 use serde_json::Value;
 
@@ -66,14 +66,14 @@ impl<'a> Text<'a> {
 
 /// The precision of the times in a text: as many decimals as distinguish them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Precision {
+pub struct Precision {
     /// The length of a unit of the last decimal, in nanoseconds.
     unit: u64,
     decimals: usize,
 }
 
 impl Precision {
-    pub(crate) fn of(times: impl IntoIterator<Item = Nanos>) -> Self {
+    pub fn of(times: impl IntoIterator<Item = Nanos>) -> Self {
         let times = distinct(times.into_iter().filter(|time| time.line().is_none()));
         let with = |decimals| Self { unit: 10_u64.pow(MAX_DECIMALS - decimals), decimals: decimals as usize };
         let differ = |precision: &Self| {
@@ -83,7 +83,7 @@ impl Precision {
     }
 
     /// Times that only occur together, in words.
-    pub(crate) fn show_all<const N: usize>(times: [Nanos; N]) -> [String; N] {
+    pub fn show_all<const N: usize>(times: [Nanos; N]) -> [String; N] {
         let precision = Self::of(times);
         times.map(|time| precision.show(time))
     }
@@ -93,7 +93,7 @@ impl Precision {
     }
 
     /// `14.2 s`, or the number of a line.
-    pub(crate) fn show(self, time: Nanos) -> String {
+    pub fn show(self, time: Nanos) -> String {
         let (rounded, second) = (self.rounded(time), 1_000_000_000 / self.unit);
         match time.line() {
             Some(_) => time.to_string(),
@@ -102,8 +102,13 @@ impl Precision {
     }
 }
 
+/// The time of an event in an explanation. Reports find the event by this text.
+pub fn show(time: Nanos) -> String {
+    Precision::of([]).show(time)
+}
+
 /// Texts with a separator between them.
-pub(crate) fn joined(texts: impl IntoIterator<Item: ToString>, separator: &str) -> String {
+pub fn joined(texts: impl IntoIterator<Item: ToString>, separator: &str) -> String {
     // Collects through `dyn`, so that there is little code for each caller.
     let texts: &mut dyn Iterator<Item = String> = &mut texts.into_iter().map(|text| text.to_string());
     Vec::from_iter(texts).join(separator)
@@ -118,7 +123,7 @@ pub(crate) fn notes<const N: usize>(notes: [Option<String>; N]) -> Option<String
 const MAX_DECIMALS: u32 = 9;
 
 /// A duration with two or three digits: `0.4 ms`, `12 ms`, `1.2 s`.
-pub(crate) fn duration(time: Nanos) -> String {
+pub fn duration(time: Nanos) -> String {
     match time.0 {
         0 => "0 s".to_owned(),
         1..1000 => format!("{} ns", time.0),

@@ -1,17 +1,10 @@
-//! From the findings of the checks, the events of a run and its coverage to one verdict. Start reading at [`verdict`], then [`decide`].
+//! The format of a verdict, and what the checks share to make their findings. The crate `judge` decides on runs.
 
-pub(crate) mod assessment;
-mod caveats;
 pub(crate) mod check_name;
-pub mod coverage;
-pub mod decide;
-pub(crate) mod decision;
 pub(crate) mod evidence;
 pub mod expect;
 #[doc(hidden)]
-pub mod incident;
-mod lost_append;
-pub(crate) mod order;
-pub(crate) mod reason;
+pub mod order;
+pub(crate) mod requirements;
 pub(crate) mod sighting;
 pub mod verdict;

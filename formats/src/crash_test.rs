@@ -5,19 +5,19 @@ mod damage;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use checker::incident::{self, Doubt, Excuse, Incident};
 use checker::symptom::Symptom;
 use checker::{Anomaly, Counts};
 use history::{Nanos, NodeId, RunPaths};
 use internal::crash::{Crash, FileOperation};
 use internal::text::count;
+use judge::incident::{self, Doubt, Excuse, Incident};
 use serde::{Deserialize, Serialize};
 
 pub use self::damage::FileDamage;
 use crate::ReadError;
 use crate::campaign::SweepFigures;
-use crate::requirement::Requirement;
 use crate::run::stored::read_sweep;
+use judge::requirement::Requirement;
 
 /// The time for stopping the clusters is not worth a remark.
 const ENDING_MS: u64 = 2000;

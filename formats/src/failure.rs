@@ -3,9 +3,9 @@
 //! A record has what a reader needs to get from the verdict to its cause. `reports` builds it from the files of a run, and renders
 //! the terminal, the top of the page, JUnit and `failure.md` from it. Its texts are finished: they are shown whole, and never searched.
 
-use checker::incident::Standing;
 use checker::symptom::Symptom;
 use history::{Nanos, NodeId, Outcome};
+use judge::incident::Standing;
 use serde::{Deserialize, Serialize};
 
 use crate::origin::Promise;

@@ -6,8 +6,8 @@
 
 use std::collections::HashSet;
 
-use checker::{Anomaly, Expect, Reason, Verdict};
-use internal::lists::Order;
+use checker::{Anomaly, Expect, Verdict};
+use judge::Reason;
 
 use crate::campaign::CampaignLink;
 
@@ -58,17 +58,7 @@ impl KnownKinds {
             _ => String::new(),
         };
 
-        let mut kinds = HashSet::new();
-        let mut titles = HashSet::new();
-        let mut ranked = Vec::new();
-        for anomaly in verdict.anomalies.drain(..) {
-            let repeats_kind = !kinds.insert(anomaly.kind.clone());
-            // One kind can have several titles: a stale read and a lost write are both `nonlinearizable`.
-            let repeats_title = !titles.insert((anomaly.kind.clone(), anomaly.title.clone()));
-            ranked.push(((repeats_kind, self.contains(&anomaly.kind), repeats_title), anomaly));
-        }
-        ranked.order_by_key(|(rank, _)| *rank);
-        verdict.anomalies.extend(ranked.into_iter().map(|(_, anomaly)| anomaly));
+        judge::order::put_known_last(&mut verdict.anomalies, &|kind| self.contains(kind));
 
         let explanation = &verdict.anomalies[0].explanation;
         if *explanation != former {
@@ -84,7 +74,8 @@ pub fn first_of_each_kind(anomalies: &[Anomaly]) -> impl Iterator<Item = &Anomal
 
 #[cfg(test)]
 mod tests {
-    use checker::{Counts, Decision};
+    use checker::Counts;
+    use judge::Decision;
 
     use super::*;
 
@@ -114,7 +105,7 @@ mod tests {
         assert_eq!(verdict.reason, "It is lost. A remark.");
 
         known.sort(&mut verdict);
-        checker::incident::Incidents::default().number(&mut verdict.anomalies);
+        (1..).zip(&mut verdict.anomalies).for_each(|(number, anomaly)| anomaly.id = format!("A{number}"));
         assert_eq!(order(&verdict), "A1 lost, A2 crash, A3 old, A4 lost, A5 old");
     }
 }

@@ -11,7 +11,6 @@ pub mod failure;
 pub mod hits;
 pub mod known;
 pub mod origin;
-pub mod requirement;
 pub mod run;
 pub mod scenarios;
 pub mod text;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::campaign::{CampaignLink, is_zero};
 use crate::hits::Hits;
-use crate::requirement::Requirement;
 use crate::scenarios::{PlannedSituation, RecoverySteps};
+use judge::requirement::Requirement;
 
 /// Which build a run tested, and what it belongs to.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

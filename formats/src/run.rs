@@ -5,10 +5,11 @@ pub mod stored;
 use std::collections::BTreeMap;
 use std::io;
 
-use checker::incident::Incident;
+use checker::Verdict;
 use checker::raft_trace::Trace;
-use checker::{ReasonParts, RunOutcome, Verdict};
 use history::{MissingFault, NodeId, Note, RunEntry, RunEvent, RunPaths, open_input};
+use judge::incident::Incident;
+use judge::{Ledger, ReasonParts, Remainder};
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
@@ -30,13 +31,15 @@ pub struct StoredVerdict {
     pub missing_faults: Vec<MissingFault>,
     #[serde(default, skip_serializing_if = "checker::Sightings::is_empty")]
     pub sightings: checker::Sightings,
+    /// Each requirement and check, the worst first. The outcome, the coverage and the remainder follow from it.
+    pub ledger: Ledger,
     /// Every failure that was seen.
     #[serde(default)]
     pub incidents: Vec<Incident>,
     /// What the verdict says besides its outcome, by topic.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Note>,
-    /// Set if a run with violations would not be valid without them either.
+    /// Set if a run with failures would not be valid if they were all known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remainder: Option<Remainder>,
     #[serde(default)]
@@ -51,11 +54,12 @@ pub struct StoredVerdict {
 
 impl StoredVerdict {
     /// The format of the file. A [`Verdict`] by itself has format 1.
-    pub const SCHEMA: u32 = 2;
+    pub const SCHEMA: u32 = 3;
 
     fn bare(verdict: Verdict) -> Self {
         Self {
             verdict,
+            ledger: Ledger::default(),
             missing_faults: Vec::new(),
             sightings: checker::Sightings::new(),
             incidents: Vec::new(),
@@ -65,27 +69,6 @@ impl StoredVerdict {
             headline: None,
             failures: None,
         }
-    }
-}
-
-/// The verdict on a run without its violations, and without the lacks that these have caused.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remainder {
-    /// `unknown` or `infrastructure`.
-    pub outcome: RunOutcome,
-    pub reason: String,
-    /// Whether a requirement is not met.
-    pub lacks_coverage: bool,
-}
-
-impl Remainder {
-    /// `None` if the verdict is valid.
-    pub fn of(verdict: &Verdict) -> Option<Self> {
-        (verdict.outcome != RunOutcome::Valid).then(|| Self {
-            outcome: verdict.outcome,
-            reason: verdict.reason.clone(),
-            lacks_coverage: !verdict.coverage.missing.is_empty(),
-        })
     }
 }
 

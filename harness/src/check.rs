@@ -15,7 +15,8 @@ mod reading;
 
 use std::path::{Path, PathBuf};
 
-use checker::{Budget, Decision, Verdict};
+use ::judge::Decision;
+use checker::{Budget, Verdict};
 use history::import::{Choices, EventReader};
 use history::{MissingFault, RunPaths};
 use reports::{HistoryInfo, Layout, Proof, Recording};
@@ -35,7 +36,7 @@ pub struct CheckReport<V = Verdict> {
     pub(crate) run: Option<RunPaths>,
     pub verdict: V,
     /// The parts of the reason, once that is finished.
-    pub reason: Option<checker::ReasonParts>,
+    pub reason: Option<::judge::ReasonParts>,
     /// Whether another interpretation of the history would change the verdict.
     pub depends: Option<AlternativeVerdict>,
     /// The initial values that were guessed.

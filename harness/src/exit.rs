@@ -109,7 +109,7 @@ mod tests {
         Verdict {
             outcome,
             anomalies,
-            ..checker::Decision::of_counted(None, Counts::default(), Vec::new()).render()
+            ..judge::Decision::of_counted(None, Counts::default(), Vec::new()).render()
         }
     }
 

@@ -4,7 +4,6 @@
 
 mod after_heal;
 mod assertions;
-mod backlog;
 pub(crate) mod check_progress;
 mod command_end;
 mod commands;
@@ -13,42 +12,37 @@ pub(crate) mod crash_test;
 mod crashes;
 pub(crate) mod criterion;
 mod damage;
-mod doubts;
-mod excuses;
 pub(crate) mod follow;
 mod hints;
 mod journal;
 mod losses;
 mod not_recovered;
-mod not_started;
 mod observed;
 mod omissions;
-mod remainder;
 pub(crate) mod requirements;
 mod roles;
 mod shortage;
-mod starved;
 mod terms;
 #[cfg(test)]
 mod tests;
 mod typed_options;
 pub(crate) mod untested;
-mod upgrade;
 pub(crate) mod varied;
 
 use std::path::Path;
 use std::time::Instant;
 
 use anyhow::Context;
-use checker::incident::{Incident, Incidents};
 use checker::raft_trace::raft_trace;
-use checker::{Budget, Claim, Finding, ReasonParts, Sighting, Sightings, Verdict};
-use formats::requirement::Step;
-use formats::run::{Remainder, StoredVerdict, excused_exits, raft_traces};
+use checker::{Budget, Claim, Finding, Sightings, Verdict};
+use formats::run::{StoredVerdict, excused_exits, raft_traces};
 use history::{
     Caveat, History, MissingFault, Note, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, read_history,
     read_run_entries,
 };
+use judge::incident::Incident;
+use judge::requirement::Step;
+use judge::{Decision, Ledger, ReasonParts, Remainder};
 use workloads::Workload;
 
 use self::criterion::workload;
@@ -64,12 +58,25 @@ pub(crate) use self::observed::{FinalState, Judge, Observed};
 /// The verdict on a run, and remarks about its files.
 pub struct RunVerdict {
     pub verdict: Verdict,
+    pub ledger: Ledger,
     pub reason: ReasonParts,
     pub sightings: Sightings,
     pub incidents: Vec<Incident>,
     pub notes: Vec<Note>,
     pub remainder: Option<Remainder>,
     pub remarks: Vec<String>,
+}
+
+impl From<Decision> for RunVerdict {
+    fn from(decision: Decision) -> Self {
+        let reason = decision.parts();
+        let notes = decision.notes();
+        let remainder = decision.remainder();
+
+        let verdict = Verdict { reason: decision.reason(), ..decision.verdict };
+        let Decision { ledger, sightings, incidents, .. } = decision;
+        Self { verdict, ledger, reason, sightings, incidents, notes, remainder, remarks: Vec::new() }
+    }
 }
 
 impl AsRef<Verdict> for RunVerdict {
@@ -95,7 +102,8 @@ impl RunVerdict {
         texts.for_each(redact::in_place(secrets));
 
         let notes = redact::value(self.notes, secrets);
-        Self { verdict, reason, incidents, notes, remainder, ..self }
+        let ledger = redact::value(self.ledger, secrets);
+        Self { verdict, ledger, reason, incidents, notes, remainder, ..self }
     }
 }
 
@@ -103,6 +111,7 @@ impl RunVerdict {
 pub fn write_verdict(run: &RunPaths, judged: &RunVerdict) -> anyhow::Result<()> {
     let stored = StoredVerdict {
         verdict: Verdict { schema: StoredVerdict::SCHEMA, ..judged.verdict.clone() },
+        ledger: judged.ledger.clone(),
         missing_faults: missing_faults(run)?,
         sightings: judged.sightings.clone(),
         incidents: judged.incidents.clone(),
@@ -194,8 +203,7 @@ pub fn run_as(
     if let Some(check) = judged.verdict.checks.iter_mut().find(|check| check.name == "forbidden-log") {
         check.duration_ms = record.log_search_ms.unwrap_or_default();
     }
-    let sightings = Sighting::of_all(&judged.verdict.anomalies, &judged.incidents, &judge.locator(&observed));
-    Ok((RunVerdict { sightings, remarks, ..judged }, (observed.history, truncation)))
+    Ok((RunVerdict { remarks, ..judged }, (observed.history, truncation)))
 }
 
 /// Reads what a run has observed so far. `remarks` gets those about its files.
@@ -215,10 +223,10 @@ fn load(
     events.extend_from_slice(&unrecorded.events);
     caveats.extend_from_slice(&unrecorded.caveats);
 
-    let mut incidents = Incidents::default();
+    let mut seen = Vec::new();
     if let Some(commands) = &record.commands {
-        let shortage = shortage::first(&entries).map(|(since, _)| since);
-        let quotes = command_end::judge(commands, paths, shortage, &mut history, &mut incidents)?;
+        let timeline = judge::timeline::shortage(&entries).into_iter().collect();
+        let quotes = command_end::judge(commands, paths, &timeline, &mut history, &mut seen)?;
         caveats.extend(quotes.into_iter().map(|detail| Caveat::Remark { detail }));
     }
 
@@ -246,10 +254,10 @@ fn load(
     caveats.extend(about_assertions);
 
     let final_state = untested::final_state(&caveats, &events);
-    let mut observed = Observed::new(history, &entries, events, caveats, final_state);
+    let mut observed = Observed::new(history, entries, events, caveats, final_state);
     observed.other_findings = other_findings;
     observed.recovery_hints = recovery_hints;
-    observed.incidents.extend(incidents);
+    observed.seen = seen;
     observed.messages = Some(paths.messages());
     Ok((observed, truncation))
 }

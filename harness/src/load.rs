@@ -26,9 +26,9 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
-use checker::coverage::is_same_refusal;
 use futures_util::FutureExt;
 use history::{Nanos, NodeId, Process};
+use judge::coverage::is_same_refusal;
 use machine::operations::OpenOperations;
 use nemesis::runner::Served;
 use parking_lot::Mutex;

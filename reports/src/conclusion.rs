@@ -5,12 +5,13 @@
 mod terminal;
 pub(crate) mod valid;
 
-use checker::{FaultTally, ReasonParts, RunOutcome, Verdict};
+use checker::{FaultTally, RunOutcome, Verdict};
 use formats::crash_test::Sweep;
 use formats::failure::Failure;
 use formats::text::fault_name;
 use history::{FaultPhase, Nanos};
 use internal::situations::is_case;
+use judge::ReasonParts;
 
 use crate::errors::Errors;
 use crate::failure::plain;

@@ -380,7 +380,8 @@ mod tests {
             history::RunEvent::Recovered { time, after: time },
         ];
         let info = history::RunInfo::default();
-        let reason = checker::decide(&info, &history, &events, Ok(Vec::new()), &Default::default()).reason;
+        let reason =
+            judge::decide(&judge::Case::new(judge::Evidence::new(&info, &history, &events))).reason();
         assert!(
             reason.contains("and 1 of unknown outcome") && reason.contains("replaced 2 clients"),
             "{reason}"

@@ -12,8 +12,9 @@ pub(crate) mod terms;
 mod tests;
 pub(crate) mod traced;
 
-use checker::{Anomaly, Sighting, Sightings, run_health};
+use checker::{Anomaly, Sighting, Sightings};
 use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
+use judge::run_health;
 
 use self::terms::{Terms, find_word, written};
 use crate::op::{decisive, subject};

@@ -40,7 +40,8 @@ pub(crate) fn compare(expected: &str, verdict: &Verdict) -> Option<Expectation> 
 #[cfg(test)]
 mod tests {
     use checker::RunOutcome::{Valid, Violation};
-    use checker::{Anomaly, Counts, Decision};
+    use checker::{Anomaly, Counts};
+    use judge::Decision;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use checker::assertions::covers;
 use checker::commands::FAILED;
-use checker::incident::{Incident, Standing};
 use internal::lists::distinct;
+use judge::incident::{Incident, Standing};
 
 use crate::text::{joined, moment, plural};
 

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use checker::{Anomaly, ReasonParts, RunOutcome, Verdict};
+use checker::{Anomaly, RunOutcome, Verdict};
 use formats::failure::Failure;
 use formats::origin::Origin;
 use formats::run::StoredVerdict;
@@ -17,6 +17,7 @@ use history::{
 };
 use internal::faults::DeclaredFaults;
 use internal::lists::{distinct, merge_ranges};
+use judge::ReasonParts;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -6,8 +6,8 @@
 //! Clients that were blocked by a fault catch up afterwards, which is not an overload. Therefore the criterion is the rate that
 //! the clients could have reached at the speed of the system without faults.
 
-use checker::coverage::possible_rate;
 use history::Nanos;
+use judge::coverage::possible_rate;
 use serde::{Deserialize, Serialize};
 
 use crate::load::Run;

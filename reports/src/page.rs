@@ -14,12 +14,13 @@ mod tables;
 mod tested;
 
 use askama::Template;
-use checker::{Anomaly, ReasonParts, RunOutcome, Verdict, durability};
+use checker::{Anomaly, RunOutcome, Verdict, durability};
 use formats::failure::Failure;
 use formats::known::{KnownKinds, first_of_each_kind};
 use formats::origin::Promise;
 use formats::run::stored::open_verdict;
 use history::RunPaths;
+use judge::ReasonParts;
 
 use self::anomaly::AnomalyView;
 use self::context::Fact;

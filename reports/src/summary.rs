@@ -4,12 +4,13 @@ use std::iter::once;
 use std::ops::Range;
 
 use checker::verdict::ViolatedKeys;
-use checker::{Anomaly, CheckOutcome, CheckResult, FaultTally, ReasonParts, RunOutcome, Verdict};
+use checker::{Anomaly, CheckOutcome, CheckResult, FaultTally, RunOutcome, Verdict};
 use formats::crash_test::Sweep;
 use formats::known::first_of_each_kind;
 use formats::run::stored::open_verdict;
 use formats::text::fault_name;
 use history::{Operation, RunPaths};
+use judge::ReasonParts;
 
 use crate::commands::{self, Execution};
 use crate::conclusion::{self, Conclusion};
@@ -376,8 +377,7 @@ mod tests {
 
     #[test]
     fn missing_coverage_is_listed_below_a_violation_only_on_request() {
-        let mut verdict =
-            checker::Decision::of_counted(None, checker::Counts::default(), Vec::new()).render();
+        let mut verdict = judge::Decision::of_counted(None, checker::Counts::default(), Vec::new()).render();
         verdict.coverage.missing = vec!["too few".to_owned(); 22];
         let listed = |verdict: &Verdict, is_verbose| {
             summary(verdict, None, &Layout { is_verbose, ..Layout::default() }).matches("too few").count()

@@ -1,11 +1,11 @@
 //! Why a run or a check has no result, and what to do next.
 
-use checker::decide::harness_error;
-use checker::run_health::failed_start;
 use checker::{CheckOutcome, CheckResult, RunOutcome, Verdict};
 use formats::campaign::Build;
 use formats::crash_test::Sweep;
 use history::{FaultPhase, RunEvent};
+use judge::harness_error;
+use judge::run_health::failed_start;
 
 use crate::errors::Errors;
 use crate::load::Run;
@@ -112,7 +112,7 @@ fn missing(verdict: &Verdict) -> Vec<String> {
     let unknown = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Unknown);
     // A check of the nodes that had nothing to examine, such as an empty log, does not decide the outcome.
     let unknown = unknown
-        .filter(|check| !check.is_untested() || !checker::run_health::NAMES.contains(&check.name.as_str()));
+        .filter(|check| !check.is_untested() || !judge::run_health::NAMES.contains(&check.name.as_str()));
     let notes = unknown.map(|check| {
         let note = check.note.as_deref().unwrap_or("no reason given");
         format!("Check {}: {}", check.name, clip(note, SENTENCE_CHARACTERS))

@@ -2,10 +2,10 @@
 //! which removes evidence. `nights` goes on from the verdict.
 
 use checker::RunOutcome::{Valid, Violation};
-use checker::incident::{Incident, MOST_INCIDENTS, Standing};
 use formats::campaign::Known;
 use formats::crash_test::Sweep;
 use formats::run::StoredVerdict;
+use judge::incident::{Incident, MOST_INCIDENTS, Standing};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use serde_json::{Value, json};
@@ -288,7 +288,7 @@ fn frequent_panic_and_its_crash_hide_no_other_panic() {
 
 mod long {
     use formats::campaign::{Status, Summary};
-    use formats::requirement::Requirement;
+    use judge::requirement::Requirement;
 
     use super::*;
 

@@ -6,9 +6,10 @@
 
 use std::sync::{Arc, Mutex};
 
-use checker::{Budget, RunOutcome, Verdict, decide};
+use checker::{Budget, RunOutcome, Verdict};
 use history::operation::Pairing;
 use history::{Clock, Event, History, Nanos, NodeId, Process, RunEvent, RunInfo};
+use judge::decide;
 use liar::{Anomaly, Injection};
 use targets::{ClientOptions, Routes};
 use tokio::net::TcpListener;
@@ -160,8 +161,10 @@ fn check(workload: &dyn Workload, history: &History, load_seconds: f64) -> Verdi
         replica(1),
         replica(2),
     ];
-    let findings = workload.check(history, &Budget::default());
-    decide(&info, history, &healthy, findings, &workload.requirements(load_seconds))
+    let findings = workload.check(history, &Budget::default()).unwrap();
+    let assessment = judge::Assessment { counts: workload.requirements(load_seconds), ..Default::default() };
+    let case = judge::Case::new(judge::Evidence::new(&info, history, &healthy));
+    decide(&judge::Case { findings, assessment, ..case }).render()
 }
 
 /// Runs the load against a new server.

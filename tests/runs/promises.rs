@@ -130,7 +130,7 @@ fn miss(&(options, store, check): &(&str, Store, &str)) -> Option<String> {
         println!("{options} {store:?}: {} {failed:?}", verdict.outcome);
 
         let is_meant =
-            |name: &&str| *name == check || check == "*" && !checker::run_health::NAMES.contains(name);
+            |name: &&str| *name == check || check == "*" && !judge::run_health::NAMES.contains(name);
         if check.is_empty() {
             verdict.outcome == Unknown
         } else {

@@ -17,7 +17,7 @@ use anyhow::ensure;
 const LONG_FILE_LINES: usize = 600;
 
 /// Which crates of the workspace a crate may depend on. The arrows of ARCHITECTURE.md.
-const LAYERS: [(&str, &[&str]); 15] = [
+const LAYERS: [(&str, &[&str]); 16] = [
     ("internal", &[]),
     ("history", &["internal"]),
     ("images", &["internal"]),
@@ -26,8 +26,9 @@ const LAYERS: [(&str, &[&str]); 15] = [
     ("targets", &["internal", "history", "images", "checker", "formats", "workloads"]),
     ("machine", &["internal", "history"]),
     ("nemesis", &["internal", "history", "machine"]),
-    ("formats", &["internal", "history", "checker"]),
-    ("reports", &["internal", "history", "checker", "formats"]),
+    ("judge", &["internal", "history", "checker"]),
+    ("formats", &["internal", "history", "checker", "judge"]),
+    ("reports", &["internal", "history", "checker", "judge", "formats"]),
     ("node", &[]),
     ("liar", &[]),
     (
@@ -37,6 +38,7 @@ const LAYERS: [(&str, &[&str]); 15] = [
             "history",
             "images",
             "checker",
+            "judge",
             "workloads",
             "targets",
             "machine",
@@ -52,6 +54,7 @@ const LAYERS: [(&str, &[&str]); 15] = [
             "history",
             "images",
             "checker",
+            "judge",
             "workloads",
             "targets",
             "machine",
@@ -66,10 +69,11 @@ const LAYERS: [(&str, &[&str]); 15] = [
 ];
 
 /// Crates that may not know a runtime or a network.
-const PURE: [(&str, &[&str]); 6] = [
+const PURE: [(&str, &[&str]); 7] = [
     ("internal", &["tokio", "reqwest", "rand"]),
     ("history", &["tokio", "reqwest", "rand"]),
     ("checker", &["tokio", "reqwest"]),
+    ("judge", &["tokio", "reqwest", "rand"]),
     ("workloads", &["tokio", "reqwest"]),
     ("formats", &["tokio", "reqwest"]),
     ("reports", &["tokio", "reqwest"]),

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context;
-use checker::run_health::first_acknowledged;
 use history::read_run_events;
+use judge::run_health::first_acknowledged;
 
 use super::node::{Cluster, Program, SHAKEDOWN, build_generator};
 use super::report::Report;

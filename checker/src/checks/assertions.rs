@@ -14,8 +14,8 @@ use internal::text::shortened;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::events::fault_events;
-use crate::run_health::show;
 use crate::symptom::without_ids;
+use crate::text::show;
 use crate::text::{capitalized, count, joined};
 use crate::{Anomaly, Finding};
 

@@ -26,8 +26,8 @@ use rustc_hash::FxHashSet;
 
 use self::service::{Access, Gap, Service, requests};
 use crate::checks::inspection::{Doubt, Inspection, Proof, doubt_if, inspect};
-use crate::coverage::{Window, windows};
 use crate::events::{FaultEvent, fault_events, stalled, stalls};
+use crate::events::{Window, windows};
 use crate::linearizable::completion;
 use crate::text::{Precision, count, duration, grouped, joined, shorten};
 use crate::{Anomaly, Budget, CheckError, Finding, Sighting};

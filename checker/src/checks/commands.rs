@@ -20,8 +20,7 @@ use internal::lists::{Order, distinct, merge_ranges};
 use rustc_hash::FxHashMap;
 
 pub use self::message::{failure, first_failure, last_message, with_failure};
-use crate::coverage::{Window, windows};
-use crate::events::{fault_events, faults};
+use crate::events::{Window, fault_events, faults, windows};
 use crate::symptom::FIRST_FAILURE;
 use crate::text::{Precision, count, joined};
 use crate::{Anomaly, Finding};

@@ -170,7 +170,7 @@ impl CheckResult {
 /// A proven violation.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Anomaly {
-    /// `A1`, `A2`, … in the order of the verdict. Checks leave it empty; [`crate::decide()`] assigns it.
+    /// `A1`, `A2`, … in the order of the verdict. Checks leave it empty; the judge of a run assigns it.
     pub id: String,
     /// The kind: `nonlinearizable`, `lost`, `stale`, `crash`, …
     pub kind: String,
@@ -209,7 +209,8 @@ pub struct Anomaly {
 }
 
 /// The kinds of anomalies in which acknowledged writes are gone.
-pub(crate) const LOSSES: [&str; 3] = ["lost", "lost-write", "unseen"];
+#[doc(hidden)]
+pub const LOSSES: [&str; 3] = ["lost", "lost-write", "unseen"];
 /// The title of anomalies of any kind in which an acknowledged write is gone.
 #[doc(hidden)]
 pub const LOST_WRITE: &str = "lost write";
@@ -217,7 +218,8 @@ pub const LOST_WRITE: &str = "lost write";
 impl Anomaly {
     /// An anomaly that operations prove, by the indices of their invocations; the last one contradicts the others. The
     /// sentence follows the name of the key.
-    pub(crate) fn new(kind: &str, key: Option<&str>, sentence: &str, operations: Vec<u64>) -> Self {
+    #[doc(hidden)]
+    pub fn new(kind: &str, key: Option<&str>, sentence: &str, operations: Vec<u64>) -> Self {
         let place = key.map_or_else(String::new, |key| format!("key {key}: "));
         Self {
             kind: kind.to_owned(),
@@ -371,7 +373,9 @@ impl Finding {
     }
 
     /// The same finding, but not tested if it is valid although the check lacks something that it needs to have seen.
-    pub(crate) fn unless_lacking(mut self, lacking: Option<String>) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unless_lacking(mut self, lacking: Option<String>) -> Self {
         if lacking.is_some() && self.result.outcome == CheckOutcome::Valid {
             self.result =
                 CheckResult { outcome: CheckOutcome::Unknown, examined: 0, note: lacking, ..self.result };
@@ -379,17 +383,10 @@ impl Finding {
         self
     }
 
-    /// The same finding with more anomalies.
-    pub(crate) fn with_anomalies(mut self, anomalies: impl IntoIterator<Item = Anomaly>) -> Self {
-        self.anomalies.extend(anomalies);
-        if !self.anomalies.is_empty() && self.result.outcome != CheckOutcome::Violation {
-            self.result = CheckResult { outcome: CheckOutcome::Violation, note: None, ..self.result };
-        }
-        self
-    }
-
     /// The same finding with a note that does not affect the outcome, unless it has a doubt.
-    pub(crate) fn with_remark(mut self, remark: Option<String>) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_remark(mut self, remark: Option<String>) -> Self {
         self.result.note = self.result.note.or(remark);
         self
     }
@@ -495,6 +492,14 @@ pub struct FaultTally {
     /// Had an effect on the system (bytes held, leader changed, process replaced).
     #[serde(default)]
     pub effective: u64,
+}
+
+impl FaultTally {
+    /// Whether a valid verdict says that this kind was not tested. It then does not count its injections either.
+    #[doc(hidden)]
+    pub fn is_untested(&self) -> bool {
+        self.effective == 0 && (self.evidenced == 0 || crate::events::waits_for_event(&self.kind))
+    }
 }
 
 /// The coverage of a run.

@@ -1,9 +1,10 @@
 //! The page of checks and anomalies.
 
+use checker::Isolation;
 use checker::glossary::{self, ANOMALIES, AnomalyEntry, CheckEntry, RUN_CHECKS, WORKLOAD_CHECKS};
 use checker::transactions::Phenomenon;
 use checker::verdict::anchor;
-use checker::{Isolation, run_health};
+use judge::run_health;
 
 use super::markdown::{Page, code, codes, escaped, sentence};
 

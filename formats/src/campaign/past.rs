@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::RunOutcome;
-use checker::run_health::NOT_STARTED;
 use internal::lists::Order;
 use jiff::ToSpan;
 use jiff::civil::Date;
+use judge::run_health::NOT_STARTED;
 use serde::{Deserialize, Serialize};
 
 use super::bug::{Bug, Gone, Pass};

@@ -1,6 +1,6 @@
 //! What a run with a violation has tested besides. Its outcome does not say that, and a known failure excuses only itself.
 
-use checker::run_health::NOT_STARTED;
+use judge::run_health::NOT_STARTED;
 use serde::{Deserialize, Serialize};
 
 use super::past::has_started;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use checker::run_health::NOT_STARTED;
+use judge::run_health::NOT_STARTED;
 use serde::{Deserialize, Serialize};
 
 use super::bug::Bug;

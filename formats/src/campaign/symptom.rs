@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::RunOutcome;
-use checker::incident::Doubt;
 pub use checker::symptom::Symptom;
 use history::{MissingFault, NodeId};
 use internal::lists::Order;
+use judge::incident::Doubt;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{Cell, PlanHeader, RunResult};
 use super::summary::{Row, Status};
 use crate::failure::Failure;
-use crate::requirement::Requirement;
 use crate::text::prefixed;
+use judge::requirement::Requirement;
 
 /// The kind of failure of a run whose expected violation did not appear.
 pub const UNEXPECTED_PASS: &str = "unexpected pass";

@@ -8,6 +8,7 @@
 mod description;
 mod duration;
 mod full_disk;
+mod ledger;
 mod record;
 mod sweep;
 mod symptom;
@@ -44,16 +45,18 @@ pub fn read_record<T: DeserializeOwned>(run: &RunPaths) -> Result<T, ReadError> 
 pub fn read_verdict<T: DeserializeOwned>(run: &RunPaths) -> Result<T, ReadError> {
     let path = run.verdict();
     let mut file = numbered(&path, StoredVerdict::SCHEMA)?;
-    if file["schema"] == 1 {
+    if let Some(schema @ (1 | 2)) = file["schema"].as_u64() {
+        file["ledger"] = Value::Array(Vec::new());
         let stored = typed(&path, file)?;
-        file = serde_json::json!(verdict::of_run(stored, run));
+        let stored = if schema == 1 { verdict::of_run(stored, run) } else { stored };
+        file = serde_json::json!(ledger::added(stored));
     }
     typed(&path, file)
 }
 
 /// A verdict without the fields that only `verdict.json` has. That is format 1, which the library `checker` still returns.
 pub fn open_verdict(verdict: Verdict) -> StoredVerdict {
-    verdict::completed(StoredVerdict::bare(verdict), &[])
+    ledger::added(verdict::completed(StoredVerdict::bare(verdict), &[]))
 }
 
 /// `crashes.json`.

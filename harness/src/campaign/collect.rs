@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::assertions::covers;
-use checker::{Expect, RunOutcome, Verdict, run_health};
+use checker::{Expect, RunOutcome, Verdict};
 use formats::campaign::{
     Cell, Figures, Fulfilment, Goal, PlanHeader, PlannedRun, Purpose, Row, RunCoverage, RunResult, SCHEMA,
     Status, Symptom,
@@ -15,6 +15,7 @@ use formats::run::StoredVerdict;
 use formats::run::stored::read_verdict;
 use history::RunPaths;
 use internal::lists::distinct;
+use judge::run_health;
 use serde_json::Value;
 
 use super::{directory, explore, incidents};

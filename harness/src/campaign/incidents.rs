@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::Anomaly;
-use checker::incident::{Excuse, Incident, Standing};
 use checker::symptom::{self, Symptom};
 use formats::campaign::{IncidentSummary, Proofs};
 use formats::crash_test::Sweep;
@@ -11,6 +10,7 @@ use formats::failure::Failure;
 use formats::run::StoredVerdict;
 use history::{History, Nanos, RunEntry, RunEvent, RunPaths, RunPhase, read_history, read_run_entries};
 use internal::lists::distinct;
+use judge::incident::{Excuse, Incident, Standing};
 
 use super::collect::rounded;
 

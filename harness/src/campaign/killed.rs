@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use ::judge::incident::Standing;
 use anyhow::Context;
-use checker::incident::Standing;
 use checker::symptom::Symptom;
 use checker::{Budget, Expect, RunOutcome};
 use formats::campaign::{IncidentSummary, PlanHeader, PlannedRun, RunResult};

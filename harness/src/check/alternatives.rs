@@ -14,7 +14,7 @@ use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
 use checker::{
-    Budget, Check, CheckError, CheckOutcome, Claim, Counts, Decision, Finding, RunOutcome, Spec, Verdict,
+    Budget, Check, CheckError, CheckOutcome, Claim, Counts, Finding, RunOutcome, Spec, Verdict,
     session_guarantees,
 };
 use history::import::{
@@ -24,6 +24,7 @@ use history::import::{
 use history::{
     Header, History, NameId, Nanos, Operation, Operations, Order, Outcome, Process, Topic, ValueId,
 };
+use judge::Decision;
 use reports::HistoryInfo;
 use serde::Serialize;
 use serde_json::Value;

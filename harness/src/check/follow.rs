@@ -1,7 +1,8 @@
 //! The end of `check --follow`.
 
-use checker::{Decision, RunOutcome};
+use checker::RunOutcome;
 use internal::text::count;
+use judge::Decision;
 
 use super::CheckReport;
 use crate::judge::follow::{Follow, Followed};

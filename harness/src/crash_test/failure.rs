@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use checker::Anomaly;
-use checker::incident::{Incident, Standing};
 use checker::symptom::Symptom;
 use history::NodeId;
 use internal::text::shortened;
+use judge::incident::{Incident, Standing};
 use machine::disk::recording::without_numbers;
 
 use crate::judge::crash_state::{Circumstances, Proof};

@@ -5,10 +5,10 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use checker::incident::{Doubt, Standing};
 use formats::crash_test::{CrashFinding, Cut, Program};
 use history::{Event, HistoryWriter, NodeId, RunPaths};
 use internal::crash::{FileOperation, Survival};
+use judge::incident::{Doubt, Standing};
 use machine::disk::tree;
 
 use super::failure::{Failure, Key};

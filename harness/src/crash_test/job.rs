@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use checker::incident::Incident;
 use history::{Caveat, Clock, RunEntry, RunPaths};
 use internal::crash::Crash;
+use judge::incident::Incident;
 use machine::EventSink;
 use machine::disk::recording::{Class, TooLarge};
 use machine::disk::tree;

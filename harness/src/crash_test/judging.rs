@@ -2,15 +2,14 @@
 //! and the state of the test machine. This file adds no rule; it only notes how each incident has shown itself.
 
 use anyhow::bail;
-use checker::incident::{Incident, Standing};
 use checker::verdict::LOST_WRITE;
-use checker::{
-    Anomaly, Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Verdict, assertions, run_health,
-};
+use checker::{Anomaly, Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Verdict, assertions};
 use history::assertions::Entry;
 use history::operation::Pairing;
 use history::{Caveat, Event, Nanos, NodeId, RunEntry, RunEvent};
 use internal::lists::Order;
+use judge::incident::{Incident, Standing};
+use judge::run_health;
 use machine::guardian::{ExitClass, ExitStatus};
 use machine::shortage;
 
@@ -240,8 +239,12 @@ impl Job<'_> {
             failures.push(self.describe(incident, anomaly, &nodes, halt, is_explained));
         }
         failures.retain(|failure| !self.goes_on_beside(failure));
-        self.excused
-            .replace(incidents.into_iter().filter(|incident| incident.standing.is_excused()).collect());
+        let is_noted = |incident: &Incident| match incident.standing {
+            Standing::Violation => false,
+            Standing::Doubt(why) => why.has_symptom(),
+            Standing::Excused(_) => true,
+        };
+        self.excused.replace(incidents.into_iter().filter(is_noted).collect());
 
         let mut checks = verdict.checks;
         checks.retain(|check| !run_health::NAMES.contains(&&*check.name));
@@ -328,7 +331,7 @@ impl Job<'_> {
 
         let mut observed = Observed::new(
             pairing.finish(None),
-            &nodes.entries,
+            nodes.entries.clone(),
             nodes.events.clone(),
             nodes.caveats.clone(),
             final_state,

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use checker::incident::{Doubt, Excuse, Incident, Incidents, Standing};
 use checker::symptom::Symptom;
 use formats::crash_test::{self, CrashFinding, CrashTally, Sweep};
-use formats::requirement::Requirement;
 use internal::crash::Crash;
 use internal::lists::Order;
 use internal::text::count;
+use judge::incident::{Doubt, Excuse, Incident, Incidents, Standing};
+use judge::requirement::Requirement;
 use machine::disk::recording::Class;
 
 use super::budget::Waits;

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use checker::incident::{Excuse, Standing};
 use internal::crash::Crash;
+use judge::incident::{Excuse, Standing};
 use machine::disk::recording::CrashState;
 
 use super::POLL_PERIOD;

@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::incident::{Excuse, Incident, Standing};
 use checker::symptom::Symptom;
 use history::{Event, Nanos, NodeId, Role, RunEvent};
 use internal::crash::Crash;
 use internal::lists::Order;
+use judge::incident::{Excuse, Incident, Standing};
 use machine::disk::recording::CrashState;
 use nemesis::{Cluster, Operation};
 use tempfile::TempDir;

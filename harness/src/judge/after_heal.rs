@@ -3,10 +3,10 @@
 //! Such a failure can be wrong data, which only its message shows. So even a valid verdict quotes it.
 
 use checker::commands::{first_failure, last_message};
-use checker::incident::{Doubt, Standing};
 use history::Operation;
 use internal::lists::Order;
 use internal::text::count;
+use judge::incident::{Doubt, Standing};
 use workloads::commands::end::{Cause, Circumstance, status};
 use workloads::commands::results::quoted;
 use workloads::commands::{Commands, Source};

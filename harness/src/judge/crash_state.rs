@@ -1,6 +1,6 @@
 //! The standing of a failure in a crash state. A trial records what it saw and under which circumstances, and decides nothing.
 
-use checker::incident::{Doubt, Excuse, Standing};
+use judge::incident::{Doubt, Excuse, Standing};
 
 /// How a failure has shown itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,16 +1,16 @@
 //! Sums up the states of a sweep from its `crashes.json`. Each of them was [judged](super::observed) when it was tried.
 
 use anyhow::ensure;
-use checker::incident::{Incident, Incidents};
-use checker::{Anomaly, Assessed, Claim, Coverage, Decision, Finding, RunOutcome, Sightings, Verdict};
+use checker::{Anomaly, Claim, Coverage, Finding, RunOutcome, Verdict};
 use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
-use formats::requirement::{Requirement, Step};
-use formats::run::Remainder;
 use formats::run::stored::read_sweep;
 use history::{Operations, RunInfo, RunPaths, Topic, read_history};
 use internal::text::{count, grouped};
+use judge::incident::{Incident, Incidents};
+use judge::requirement::{Requirement, Step};
+use judge::requirements::{shown_if, unless_any};
+use judge::{Assessed, Decision};
 
-use super::requirements::{shown_if, unless_any};
 use super::{Recorded, RunVerdict};
 use crate::store::Record;
 
@@ -38,7 +38,10 @@ fn verdict(paths: &RunPaths, record: Record, operations: &Operations) -> anyhow:
     let Record { info, origin, .. } = record;
 
     let anomalies: Vec<Anomaly> = sweep.violations().map(anomaly).collect();
-    let results = Vec::from_iter(origin.requirements.iter().flat_map(|one| assess(one, &sweep)));
+    let results = origin.requirements.iter().flat_map(|requirement| {
+        assess(requirement, &sweep).into_iter().map(|result| (requirement.clone(), result))
+    });
+    let results = Vec::from_iter(results);
 
     let states = sweep.total(|row| row.states);
     let tried = format!(
@@ -70,10 +73,14 @@ fn verdict(paths: &RunPaths, record: Record, operations: &Operations) -> anyhow:
     };
     let mut incidents = Incidents::default();
     incidents.extend(sweep.findings.iter().map(incident).chain(sweep.incidents.clone()));
-    let remainder = remainder(&undecided, &sweep, &results);
+
+    // A failure without a crash state leaves nothing to sweep, unless the nodes serve on after it.
+    let ended_by =
+        sweep.violations().find(|finding| finding.cut.is_none() && !only_reports(&finding.anomaly.kind));
+    let ended_by = ended_by.map(anomaly);
 
     let mut decision =
-        Decision::of_states(undecided, sweep.error.clone(), &results, incidents.clone(), summary);
+        Decision::of_states(undecided, sweep.error.clone(), &results, incidents, ended_by.as_ref(), summary);
     let remark = |text: String| Topic::Remark.note(text);
     if decision.outcome == RunOutcome::Valid {
         decision.remarks.extend(listed_apart(&sweep).into_iter().map(remark));
@@ -81,39 +88,12 @@ fn verdict(paths: &RunPaths, record: Record, operations: &Operations) -> anyhow:
     decision.remarks.extend(sweep.remarks_on_time().into_iter().map(remark));
     decision.remarks.extend(omissions.into_iter().chain(of_options.map(remark)));
 
-    let notes = decision.notes();
-    let reason = decision.parts();
-    let mut verdict = decision.render();
-
+    let mut judged = RunVerdict::from(decision);
+    let verdict = &mut judged.verdict;
     let is_open = matches!(verdict.outcome, RunOutcome::Unknown | RunOutcome::Infrastructure);
     let doubt = is_open.then(|| verdict.reason.clone());
-    verdict.checks.push(Finding::new("crash-states", states, verdict.anomalies.clone(), doubt).result);
-
-    let incidents = incidents.of_verdict(&verdict.anomalies, &|incident, _| incident);
-    Ok(RunVerdict {
-        verdict,
-        reason,
-        sightings: Sightings::new(),
-        incidents,
-        notes,
-        remainder,
-        remarks: Vec::new(),
-    })
-}
-
-/// What a crash test with violations lacks besides them. Its doubts are incidents anyway.
-fn remainder(undecided: &Verdict, sweep: &Sweep, results: &[Assessed]) -> Option<Remainder> {
-    sweep.violations().next()?;
-
-    // A failure without a crash state leaves nothing to sweep, unless the nodes serve on after it.
-    let has_prevented_states =
-        sweep.violations().any(|finding| finding.cut.is_none() && !only_reports(&finding.anomaly.kind));
-    let results = if has_prevented_states { &[] } else { results };
-
-    let verdict = Verdict { anomalies: Vec::new(), ..undecided.clone() };
-    let rest =
-        Decision::of_states(verdict, sweep.error.clone(), results, Incidents::default(), String::new());
-    Remainder::of(&rest.render())
+    verdict.checks.push(Finding::new(judge::CRASH_STATES, states, verdict.anomalies.clone(), doubt).result);
+    Ok(judged)
 }
 
 /// Whether an anomaly of this kind is only something that a node has said, so that it hinders no trial.
@@ -124,7 +104,7 @@ pub(crate) fn only_reports(kind: &str) -> bool {
 /// That of a violation has the id of its anomaly.
 fn incident(finding: &CrashFinding) -> Incident {
     let mut incident = finding.incident();
-    if incident.standing == checker::incident::Standing::Violation {
+    if incident.standing == judge::incident::Standing::Violation {
         incident.id = anomaly(finding).id;
     }
     incident
@@ -182,9 +162,12 @@ fn assess(requirement: &Requirement, sweep: &Sweep) -> Vec<Assessed> {
             let cause = "No assertion was reported, neither in a recording nor after a crash; `shakedown run` names possible causes.";
             Vec::from_iter((sweep.assertions_hit.unwrap_or(0) == 0).then(|| cause.to_owned()))
         }
+        // Each doubt is an entry of its own.
         Requirement::Confirmation => {
-            let incidents = sweep.findings.iter().map(CrashFinding::incident).chain(sweep.incidents.clone());
-            incidents.filter(|incident| incident.standing.is_doubt()).map(|doubt| doubt.explanation).collect()
+            let mut incidents =
+                sweep.findings.iter().map(CrashFinding::incident).chain(sweep.incidents.clone());
+            let has_doubt = incidents.any(|incident| incident.standing.is_doubt());
+            return Vec::from_iter((!has_doubt).then(|| shown_if(true, requirement)));
         }
         // More time does not help a recording that has no states.
         Requirement::CrashStates { least } if !sweep.crashes.is_empty() || sweep.untested.is_empty() => {

@@ -1,8 +1,8 @@
 //! What the output of a node says about a crash that no forbidden line explains.
 
-use checker::run_health;
 use history::{Nanos, NodeId, RunEvent, RunPaths};
 use internal::exit_status;
+use judge::run_health;
 
 use crate::logs::{self, Quote, cause};
 

@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use checker::availability::{self, AvailabilityLimits};
-use checker::incident::{Incident, Standing};
 use checker::verdict::LOST_WRITE;
 use checker::{Anomaly, Finding};
 use history::{Caveat, Operations, Outcome, RunEvent, RunPhase};
+use judge::incident::{Incident, Standing};
 
 /// So many reads of values have to exist before it means something that none came from another node.
 const LEAST_READS: usize = 20;

@@ -6,10 +6,10 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use checker::Finding;
-use checker::run_health::show;
 use formats::run::carries;
 use history::{Message, Nanos, Operations, open_input};
 use internal::text::{count, shortened};
+use judge::run_health::show;
 use serde_json::Value;
 
 /// How much of the journal is read. Nothing is said about later operations.

@@ -38,7 +38,7 @@ pub(super) fn lost_quorum(nodes: &[NodeId], events: &[RunEvent]) -> Option<Cavea
 
     let detail = format!(
         "`{kind}` had taken the quorum at {}. If the system does not promise to recover from that, use `--quorum never`.",
-        checker::run_health::show(*time)
+        judge::run_health::show(*time)
     );
     (nodes.len() > 1).then_some(Caveat::Remark { detail })
 }

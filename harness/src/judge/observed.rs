@@ -1,7 +1,7 @@
-//! The one function that turns what was observed into a verdict.
+//! Checks what was observed, and gives it to the crate `judge`.
 //!
 //! A run, a stored or killed one, a run that is still being watched, and each state of a sweep all end here. They
-//! differ in what they have [`Observed`], and a state has no coverage to reach. No rule has a second copy.
+//! differ in what they have [`Observed`], and a state has no coverage to reach.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -9,26 +9,23 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use checker::availability::AvailabilityLimits;
-use checker::coverage::faults_without_service;
-use checker::incident::{Excuse, Incident, Incidents};
 use checker::wrong_bytes::wrong_bytes;
-use checker::{
-    Anomaly, Assessment, Budget, CheckError, CheckOutcome, Claim, Decision, Expect, Finding, RunOutcome,
-    Sighting, Verdict,
-};
+use checker::{Budget, CheckError, CheckOutcome, Claim, Expect, Finding, RunOutcome, Verdict};
 use formats::known::KnownKinds;
-use formats::requirement::Requirement;
 use history::{Caveat, History, Nanos, Note, Operation, Roles, RunEntry, RunEvent, RunInfo, RunPaths, Topic};
+use judge::coverage::faults_without_service;
+use judge::requirement::Requirement;
+use judge::timeline::Circumstance;
+use judge::{Assessment, Case, Evidence, Seen};
 use workloads::bytes::Data;
 use workloads::outcome::{self, unreadable_reads};
 use workloads::{Promised, Run, Variation, Workload};
 
 use super::criterion::Criterion;
-use super::remainder::Premises;
 use super::requirements::{self, Facts};
 use super::{
-    RunVerdict, backlog, commands, doubts, excuses, hints, journal, losses, not_started, omissions,
-    recorded_claim, recorded_workload, roles, shortage, starved, typed_options, upgrade, varied,
+    RunVerdict, commands, hints, journal, losses, omissions, recorded_claim, recorded_workload, roles,
+    shortage, typed_options, varied,
 };
 use crate::availability::Limits;
 use crate::files;
@@ -46,6 +43,8 @@ pub(crate) enum FinalState {
 /// Everything that is known about a run, or about one state of a sweep.
 pub(crate) struct Observed {
     pub(super) history: History,
+    /// They have the circumstances of the exits among the `events`.
+    entries: Vec<RunEntry>,
     events: Vec<RunEvent>,
     caveats: Vec<Caveat>,
     final_state: FinalState,
@@ -54,7 +53,7 @@ pub(crate) struct Observed {
     /// The results of checks that read other files: traces, terms, the replicas of further roles.
     pub(crate) other_findings: Vec<Finding>,
     /// The failures that the history and the events do not show by themselves.
-    pub(super) incidents: Incidents,
+    pub(super) seen: Vec<Seen>,
     /// The remarks among the caveats that may explain why the system did not recover.
     pub(super) recovery_hints: Vec<Caveat>,
     /// The file with the messages between the nodes.
@@ -64,17 +63,15 @@ pub(crate) struct Observed {
 }
 
 impl Observed {
-    /// `entries` have the circumstances of the exits among the `events`.
     pub(crate) fn new(
         mut history: History,
-        entries: &[RunEntry],
-        mut events: Vec<RunEvent>,
-        mut caveats: Vec<Caveat>,
+        entries: Vec<RunEntry>,
+        events: Vec<RunEvent>,
+        caveats: Vec<Caveat>,
         mut final_state: FinalState,
     ) -> Self {
         let operations = &history.operations;
-        let (shortage, caveat) = shortage::first(entries).unzip();
-        caveats.splice(0..0, caveat);
+        let shortage = judge::timeline::shortage(&entries).map(|shortage| shortage.span.from);
         if shortage
             .is_some_and(|since| operations.iter().any(|one| one.is_final && shortage::has_met(&one, since)))
         {
@@ -87,20 +84,15 @@ impl Observed {
                 operations.iter().map(|operation| Operation { is_final: false, ..operation }).collect();
         }
 
-        let mut incidents = Incidents::default();
-        starved::withdraw(&mut events, &caveats, &mut incidents);
-        excuses::exits(entries, &events, &mut incidents);
-        caveats.extend(excuses::given_up(entries));
-        excuses::errors_after_faults(&mut caveats, &mut incidents);
-        excuses::lines(&mut events, &mut caveats, &mut incidents);
         Self {
             history,
+            entries,
             events,
             caveats,
             final_state,
             shortage,
             other_findings: Vec::new(),
-            incidents,
+            seen: Vec::new(),
             recovery_hints: Vec::new(),
             messages: None,
             data: None,
@@ -131,16 +123,40 @@ struct WholeRun {
     election_timeout: Option<Nanos>,
 }
 
+/// What the plan of a whole run adds to its case.
+struct OfLoad<'a> {
+    info: Cow<'a, RunInfo>,
+    assessment: Assessment,
+    unsteadiness: Option<Circumstance>,
+    caveats: Vec<Caveat>,
+    read_hint: Option<Caveat>,
+    /// For a valid verdict.
+    notes: Vec<Note>,
+}
+
+impl<'a> OfLoad<'a> {
+    fn none(info: &'a RunInfo) -> Self {
+        Self {
+            info: Cow::Borrowed(info),
+            assessment: Assessment::default(),
+            unsteadiness: None,
+            caveats: Vec::new(),
+            read_hint: None,
+            notes: Vec::new(),
+        }
+    }
+}
+
 impl WholeRun {
-    /// Whether it has violations, and was not meant to end with them, as it is with `--expect` and `--fail-fast`.
-    fn has_remainder(&self, verdict: &Verdict, events: &[RunEvent]) -> bool {
+    /// Whether it was meant to end with its violation, by `--expect` or `--fail-fast`. What it then lacks does not matter.
+    fn has_reached_goal(&self, verdict: &Verdict, events: &[RunEvent]) -> bool {
         let is_expected =
             self.record.info.expect.parse::<Expect>().is_ok_and(|expect| expect.is_met_by(verdict));
 
         let known = KnownKinds::with_entries(self.record.origin.campaign.as_ref());
         let has_failed_fast = events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. }))
             && known.lacks_any(&verdict.anomalies);
-        verdict.outcome == RunOutcome::Violation && !is_expected && !has_failed_fast
+        verdict.outcome == RunOutcome::Violation && (is_expected || has_failed_fast)
     }
 }
 
@@ -207,77 +223,38 @@ impl Judge {
         })
     }
 
-    /// The verdict, every failure that was seen, and what a run with violations lacks besides them.
+    /// The verdict, its ledger, and every failure that was seen.
     pub(crate) fn judge(&self, observed: &Observed, budget: &Budget) -> RunVerdict {
-        let Observed { history, events, .. } = observed;
+        let Observed { history, entries, events, .. } = observed;
         let run = Run { history, events, promised: self.load.as_ref().and_then(|load| load.promised) };
-        let mut caveats = observed.caveats.clone();
+        let (findings, error) = self.findings(observed, &run, budget);
+        let other_findings = self.made(observed.other_findings.clone());
 
-        // With a node that never ran, commands fail and work is left undone. That says nothing about the system.
-        let not_started = self.not_started(&run);
-        let has_started = not_started.is_empty();
-        let (mut findings, error) = if has_started {
-            self.findings(observed, &run, budget)
-        } else {
-            (observed.other_findings.clone(), None)
-        };
-        caveats.extend(not_started);
-        let backlog = backlog::withdraw(&mut findings, &caveats);
+        let all_findings = [&findings[..], &other_findings].concat();
+        let of_load = self.load.as_ref().map(|load| self.of_load(load, &run, &all_findings));
+        let OfLoad { info, assessment, unsteadiness, caveats, read_hint, mut notes } =
+            of_load.unwrap_or_else(|| OfLoad::none(&self.info));
+        let caveats = [read_hint.as_slice(), &observed.caveats, &caveats].concat();
 
-        let requirements = self.load.as_ref().map(|load| &load.requirements[..]).unwrap_or_default();
-        let (of_upgrade, upgrade_incidents) =
-            upgrade::failures(requirements, &history.operations, events, &caveats).unzip();
-        findings.splice(0..0, of_upgrade);
-
-        // Many checks cannot decide without the final reads, which a run for speed leaves out on purpose.
-        if self.load.as_ref().is_some_and(|load| load.record.measures_speed()) {
-            findings.retain(|finding| finding.result.outcome != CheckOutcome::Unknown);
-        }
-
-        let mut info = Cow::Borrowed(&self.info);
-        let mut assessment = Assessment::default();
-        let mut remarks = Vec::new();
-        let mut open = doubts::Open::default();
-        let mut read_hint = None;
-        if let Some(load) = &self.load {
-            let facts =
-                Facts { record: &load.record, workload: &*self.workload, run: &run, findings: &findings };
-            (assessment, remarks) = facts.assess(&load.requirements);
-            open = doubts::Open::of(&facts, &load.requirements, &caveats);
-            if let Some(own) = &load.record.commands {
-                remarks.extend(commands::notes(
-                    own,
-                    &history.operations,
-                    load.record.origin.own_outage(events),
-                ));
-            }
-
-            if load.requirements.contains(&Requirement::CommandMeetsFault) {
-                remarks.extend(leave_out_unapplied(info.to_mut(), &load.record.chosen_faults, events));
-            }
-
-            caveats.extend(self.outages(load, &run));
-            remarks.extend(omissions::notes(&load.record, &history.operations));
-            caveats.extend(typed_options::of_run(&load.record, &run).map(|detail| Caveat::Remark { detail }));
-            caveats.push(Caveat::ChosenFaults { faults: load.record.chosen_faults.clone() });
-            if load.record.offers_registers {
-                let nodes = self.roles.all().iter().map(|role| role.nodes.len()).sum();
-                read_hint = hints::for_stale_reads(&findings, &history.operations, nodes);
-                caveats.splice(0..0, read_hint.clone());
-            }
-        }
-
-        assessment.incidents.extend(backlog);
-        assessment.incidents.extend(upgrade_incidents.into_iter().flatten());
-        error.iter().for_each(|error| open.add_broken_check(error));
-        assessment.incidents.extend(observed.incidents.iter().map(|incident| match has_started {
-            true => incident.clone(),
-            false => incident.clone().excused(Excuse::Machine),
-        }));
-        let mut decision =
-            Decision::of_run(&info, history, events, findings.clone(), error.clone(), &assessment, &caveats);
-        self.known.sort(&mut decision.verdict);
-        decision.number();
+        let mut decision = judge::decide(&Case {
+            evidence: Evidence {
+                info: &info,
+                roles: &self.roles,
+                history,
+                events,
+                entries,
+                caveats: &caveats,
+            },
+            findings,
+            other_findings,
+            error,
+            seen: observed.seen.clone(),
+            circumstances: Vec::from_iter(unsteadiness),
+            requirements: self.load.as_ref().map_or(&[], |load| &load.requirements),
+            assessment,
+            limits: self.limits(),
+            is_known: &|kind| self.known.contains(kind),
+        });
 
         // Without a client, the requirement of a command after the last heal takes the place of this check.
         if let Some(load) = &self.load
@@ -292,44 +269,52 @@ impl Judge {
 
         // With any other outcome, most of them would only be its consequences.
         if decision.verdict.outcome == RunOutcome::Valid {
-            decision.remarks.append(&mut remarks);
+            decision.remarks.append(&mut notes);
         }
+        hints::attach(&mut decision.incidents, read_hint.as_slice(), &observed.recovery_hints);
+        hints::attach_workers(&mut decision.incidents, &caveats);
 
-        let mut incidents = std::mem::take(&mut decision.incidents);
-        let reason = decision.parts();
-        let notes = decision.notes();
-        let verdict = decision.render();
-
-        let violated = self.load.as_ref().filter(|load| load.has_remainder(&verdict, events));
-        let remainder = violated.and_then(|load| {
-            let facts =
-                Facts { record: &load.record, workload: &*self.workload, run: &run, findings: &findings };
-            let requirements = &load.requirements;
-            Premises { facts, info: &info, requirements, caveats: &caveats, error }
-                .remainder(&verdict, &incidents)
+        let mut judged = RunVerdict::from(decision);
+        judged.remainder.take_if(|_| {
+            self.load.as_ref().is_none_or(|load| load.has_reached_goal(&judged.verdict, events))
         });
-        open.add_to(&mut incidents, &verdict, remainder.as_ref());
-
-        let mut incidents = incidents.of_verdict(&verdict.anomalies, &self.locator(observed));
-        shortage::excuse_doubts(&mut incidents, observed.shortage);
-        hints::attach(&mut incidents, read_hint.as_slice(), &observed.recovery_hints);
-        hints::attach_workers(&mut incidents, &caveats);
-        RunVerdict {
-            verdict,
-            reason,
-            sightings: Default::default(),
-            incidents,
-            notes,
-            remainder,
-            remarks: Vec::new(),
-        }
+        judged
     }
 
-    pub(super) fn locator<'a>(
-        &self,
-        observed: &'a Observed,
-    ) -> impl Fn(Incident, &Anomaly) -> Incident + use<'a> {
-        Sighting::locator(&observed.history, &observed.events, self.limits())
+    fn of_load<'a>(&'a self, load: &WholeRun, run: &Run<'_>, findings: &[Finding]) -> OfLoad<'a> {
+        let Run { history, events, .. } = *run;
+        let record = &load.record;
+        let facts = Facts { record, workload: &*self.workload, run, findings };
+
+        let (assessment, mut notes) = facts.assess(&load.requirements);
+        if let Some(own) = &record.commands {
+            notes.extend(commands::notes(own, &history.operations, record.origin.own_outage(events)));
+        }
+
+        let mut info = Cow::Borrowed(&self.info);
+        if load.requirements.contains(&Requirement::CommandMeetsFault) {
+            notes.extend(leave_out_unapplied(info.to_mut(), &record.chosen_faults, events));
+        }
+        notes.extend(omissions::notes(record, &history.operations));
+
+        let mut caveats = Vec::from_iter(self.outages(load, run));
+        caveats.extend(typed_options::of_run(record, run).map(|detail| Caveat::Remark { detail }));
+        caveats.push(Caveat::ChosenFaults { faults: record.chosen_faults.clone() });
+
+        let nodes = self.roles.all().iter().map(|role| role.nodes.len()).sum();
+        let read_hint = record
+            .offers_registers
+            .then(|| hints::for_stale_reads(findings, &history.operations, nodes))
+            .flatten();
+        OfLoad { info, assessment, unsteadiness: facts.unsteadiness(), caveats, read_hint, notes }
+    }
+
+    /// Many checks cannot be made without the final reads, which a run for speed leaves out on purpose.
+    fn made(&self, mut findings: Vec<Finding>) -> Vec<Finding> {
+        if self.load.as_ref().is_some_and(|load| load.record.measures_speed()) {
+            findings.retain(|finding| finding.result.outcome != CheckOutcome::Unknown);
+        }
+        findings
     }
 
     fn limits(&self) -> Option<AvailabilityLimits> {
@@ -339,15 +324,7 @@ impl Judge {
         }
     }
 
-    fn not_started(&self, run: &Run<'_>) -> Vec<Caveat> {
-        if self.load.is_some() && !self.roles.is_uniform() {
-            not_started::find(&run.history.operations, run.events)
-        } else {
-            Vec::new()
-        }
-    }
-
-    /// The results of all checks that have worked, and the error of the workload's check if that has not.
+    /// The results of all checks of the history that have worked, and the error of the workload's check if that has not.
     fn findings(
         &self,
         observed: &Observed,
@@ -371,7 +348,7 @@ impl Judge {
             Ok(findings) => (findings, None),
             Err(error @ CheckError::Program(_)) => (availability(), Some(error)),
             // An invalid history proves nothing.
-            Err(error) => return (observed.other_findings.clone(), Some(error)),
+            Err(error) => return (Vec::new(), Some(error)),
         };
 
         if let Some(since) = observed.shortage {
@@ -392,11 +369,10 @@ impl Judge {
             varied::describe(&mut findings, operations, data);
         }
         hints::add_retransmissions(&mut findings, run, self.limits(), &observed.caveats);
-        super::command_end::name_tests(&mut findings, &observed.incidents);
+        super::command_end::name_tests(&mut findings, &observed.seen, operations);
         findings.extend(unreadable_reads(operations));
         findings.extend(self.bytes(observed, budget));
-        findings.extend_from_slice(&observed.other_findings);
-        (findings, error)
+        (self.made(findings), error)
     }
 
     /// Only a load with varied values has to show that bytes were compared.

@@ -1,22 +1,20 @@
-//! Compares the facts of a run with the requirements of its plan. What the facts do not show is not met.
+//! The requirements of a stored run, and the results of those that need its workload or its record.
 
 pub(super) mod executions;
-mod failover;
 mod last_command;
-mod long_fault;
-mod outage;
-mod sessions;
 
-use std::collections::BTreeMap;
-
-use checker::{Assessed, Assessment, Claim, Finding, Requirements};
-use formats::requirement::{Requirement, Step, StepEnd};
-use history::{Caveat, FaultPhase, Nanos, Note, Operations, Outcome, RunEvent, RunPhase, Topic};
+use checker::{Claim, Finding, Requirements};
+use history::{Caveat, FaultPhase, Note, Operations, Outcome, RunEvent, RunPhase, Topic};
 use internal::lists::Order;
+use judge::requirement::{Requirement, Step, StepEnd};
+use judge::requirements::{shown_if, unless_any};
+use judge::timeline::Circumstance;
+use judge::{Assessed, Assessment};
+use judge::{Fact, Span};
 use workloads::own::interned;
 use workloads::{Run, Workload, evidence};
 
-use super::{terms, upgrade};
+use super::terms;
 use crate::store::Record;
 
 /// Everything that a run has recorded, and the results of its checks.
@@ -80,75 +78,32 @@ pub(crate) fn of_faults(
     operations: &Operations,
     events: &[RunEvent],
 ) -> Option<Assessed> {
-    let cause = match requirement {
-        Requirement::Failover => failover::missing(events),
-        Requirement::CommandMeetsFault => executions::none_under_faults(operations, events),
-        Requirement::Session => sessions::short_sessions(operations, events),
-        Requirement::ServedAfterUpgrade { recovery_ms, readers } => {
-            return upgrade::assessed(
-                requirement,
-                Nanos::from_millis(*recovery_ms),
-                readers,
-                operations,
-                events,
-            );
+    match requirement {
+        Requirement::CommandMeetsFault => {
+            unless_any(executions::none_under_faults(operations, events), requirement).pop()
         }
-        Requirement::Outage { fault, length_ms, chosen_nodes } => {
-            match outage::course(fault, Nanos::from_millis(*length_ms), events) {
-                // It comes only once.
-                outage::Course::Short(_) if !chosen_nodes.is_empty() => return None,
-                course => outage::shortfall(fault, &course),
-            }
-        }
-        Requirement::LongFault { faults, victim, limit_ms } => {
-            let is_met =
-                long_fault::was_survived(faults, victim, Nanos::from_millis(*limit_ms), operations, events);
-            let advice = "Use `kill` or `pause`, and leave --time-limit out or raise it.";
-            (!is_met).then(|| {
-                format!(
-                    "Availability is tested only if {requirement}, and clients are served meanwhile. {advice}"
-                )
-            })
-        }
-        _ => return None,
-    };
-    unless_any(cause, requirement).pop()
-}
-
-pub(super) fn shown_if(is_shown: bool, requirement: &Requirement) -> Assessed {
-    if is_shown {
-        Assessed::Met(requirement.to_string())
-    } else {
-        Assessed::Unseen(format!("nothing shows that {requirement}"))
+        _ => judge::requirements::of_faults(requirement, operations, events),
     }
-}
-
-/// One result for each cause, or else the requirement as met.
-pub(super) fn unless_any(
-    causes: impl IntoIterator<Item = String>,
-    requirement: &Requirement,
-) -> Vec<Assessed> {
-    let unmet = Vec::from_iter(causes.into_iter().map(Assessed::Unmet));
-    if unmet.is_empty() { vec![shown_if(true, requirement)] } else { unmet }
 }
 
 impl Facts<'_> {
     /// Also returns remarks for a valid verdict.
     pub(super) fn assess(&self, requirements: &[Requirement]) -> (Assessment, Vec<Note>) {
-        let mut assessment = counted(requirements, self.workload);
-        assessment.was_unsteady = self.was_overloaded();
-
         // An overload explains all else that is missing.
+        let was_overloaded = self.was_overloaded();
         let mut ordered = Vec::from_iter(requirements);
-        ordered.order_by_key(|one| !(assessment.was_unsteady && **one == Requirement::Recovery));
+        ordered.order_by_key(|one| !(was_overloaded && **one == Requirement::Recovery));
 
+        let mut assessment = counted(requirements, self.workload);
         let mut remarks = Vec::new();
-        assessment.others = ordered.into_iter().flat_map(|one| self.results(one, &mut remarks)).collect();
+        for requirement in ordered {
+            let results = self.results(requirement, &mut remarks);
+            assessment.others.extend(results.into_iter().map(|result| (requirement.clone(), result)));
+        }
         (assessment, remarks)
     }
 
-    /// The match has no wildcard, so that a new kind of requirement cannot pass without a rule.
-    pub(super) fn results(&self, requirement: &Requirement, remarks: &mut Vec<Note>) -> Vec<Assessed> {
+    fn results(&self, requirement: &Requirement, remarks: &mut Vec<Note>) -> Vec<Assessed> {
         use Requirement::*;
 
         let Run { history, events, .. } = *self.run;
@@ -156,30 +111,9 @@ impl Facts<'_> {
         let shown_if = |is_shown| vec![shown_if(is_shown, requirement)];
 
         match requirement {
-            // The checker has these: see `counted`, and the caveats on faults.
-            Operations { .. }
-            | Overlaps { .. }
-            | FinalReads
-            | Replicas
-            | Effect { .. }
-            | AnyEffect { .. }
-            | MissingFault { .. } => Vec::new(),
-            // A command may have stopped the faults, or ended the load.
-            Outage { fault, length_ms, chosen_nodes } if !chosen_nodes.is_empty() => {
-                let course = outage::course(fault, Nanos::from_millis(*length_ms), events);
-                remarks.extend(outage::shortfall(fault, &course).map(|text| Topic::Gap.note(text)));
-                if course == outage::Course::Complete { shown_if(true) } else { Vec::new() }
-            }
-            Failover
-            | Session
-            | ServedAfterUpgrade { .. }
-            | CommandMeetsFault
-            | LongFault { .. }
-            | Outage { .. } => Vec::from_iter(of_faults(requirement, operations, events)),
-            Results => unless_any(self.missing_results(remarks), requirement),
-            Healing => shown_if(is_all_healed(events)),
             Recovery if self.was_overloaded() => vec![Assessed::Unmet(self.overload())],
-            Recovery => shown_if(events.iter().any(|event| matches!(event, RunEvent::Recovered { .. }))),
+            Results => unless_any(self.missing_results(remarks), requirement),
+            CommandMeetsFault => Vec::from_iter(of_faults(requirement, operations, events)),
             CommandsEnd if let Some(hang) = executions::first_hang(operations) => vec![Assessed::Unmet(hang)],
             CommandsEnd if self.record.measures_speed() => shown_if(true),
             Command { .. } | CommandsEnd if RunPhase::FinalReads.began(events).is_none() => shown_if(false),
@@ -200,19 +134,16 @@ impl Facts<'_> {
                     None => shown_if(false),
                 }
             }
-            Step { step } if self.ends(*step).next().is_none() => shown_if(false),
-            Step { step } => unless_any(self.ends(*step).flat_map(|end| end.problems.clone()), requirement),
-            Requirement::Workload | CrashStates { .. } | Confirmation | Unknown => shown_if(false),
+            _ => judge::requirements::results(requirement, operations, events, &self.record.steps, remarks)
+                .unwrap_or_else(|| shown_if(false)),
         }
     }
 
-    /// Whether it needs a command to pass whose last execution is a violation.
-    pub(super) fn has_failed_command(&self, requirement: &Requirement) -> bool {
-        let Requirement::Command { names, .. } = requirement else { return false };
-        let operations = &self.run.history.operations;
-
-        let last = operations.iter().rfind(|one| names.contains(&one.f) && one.outcome != Outcome::Ok);
-        last.is_some_and(|last| last.outcome == Outcome::Fail)
+    /// The fact that the system had not served steadily before its first fault, if that matters.
+    pub(super) fn unsteadiness(&self) -> Option<Circumstance> {
+        let has_chosen_data = self.record.origin.campaign.as_ref().is_some_and(|link| link.has_chosen_data);
+        let fact = if has_chosen_data { Fact::ChosenData } else { Fact::Unsteady };
+        self.was_overloaded().then(|| Circumstance::new(fact, Span::ALWAYS).with_detail(self.overload()))
     }
 
     fn ends(&self, step: Step) -> impl Iterator<Item = &StepEnd> {
@@ -238,7 +169,7 @@ impl Facts<'_> {
     }
 
     /// Whether the system did not serve after its faults, and had not done so steadily before them either.
-    pub(super) fn was_overloaded(&self) -> bool {
+    fn was_overloaded(&self) -> bool {
         let Run { history, events, .. } = *self.run;
         let has_failed = events.iter().any(|event| matches!(event, RunEvent::NotRecovered { .. }));
         let Some(warm_up) = self.ends(Step::WarmUp).next().filter(|_| has_failed) else { return false };
@@ -258,7 +189,7 @@ impl Facts<'_> {
     }
 
     /// The remarks of the run name the varied data.
-    pub(super) fn overload(&self) -> String {
+    fn overload(&self) -> String {
         let Record { info, options, .. } = self.record;
         let load =
             format!("{} operations from {} clients", self.run.history.operations.len(), info.concurrency);
@@ -271,21 +202,4 @@ impl Facts<'_> {
     was not tested. It got {load}{advice}."
         )
     }
-}
-
-fn is_all_healed(events: &[RunEvent]) -> bool {
-    let mut active = BTreeMap::new();
-    for event in events {
-        let RunEvent::Fault { fault, phase, .. } = event else { continue };
-        match phase {
-            FaultPhase::Injected | FaultPhase::Healing => _ = active.insert(fault, *phase),
-            FaultPhase::Healed => _ = active.remove(fault),
-            // The heal is postponed until the end of the load, where its failure would be an error of the run.
-            FaultPhase::Skipped if active.get(fault) == Some(&FaultPhase::Healing) => {
-                _ = active.remove(fault)
-            }
-            _ => {}
-        }
-    }
-    active.is_empty()
 }

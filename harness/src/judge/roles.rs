@@ -1,7 +1,8 @@
 //! Fits a run with roles to the checkers, which know one group of nodes that all serve and share one log.
 
-use checker::{Finding, run_health};
+use checker::Finding;
 use history::{Role, Roles, RunEntry, RunInfo};
+use judge::run_health;
 
 /// The run with only those nodes that have to answer final reads.
 pub(super) fn with_serving_nodes(info: RunInfo, roles: &Roles) -> RunInfo {

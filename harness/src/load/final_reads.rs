@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use checker::coverage::is_same_refusal;
 use history::{NodeId, Operations, Outcome};
+use judge::coverage::is_same_refusal;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use workloads::outcome::is_silence;

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use formats::requirement::Requirement;
 use history::{NodeId, Role};
+use judge::requirement::Requirement;
 use nemesis::queue::Quorum;
 use nemesis::{Kind, Nemesis};
 use workloads::commands::Commands;

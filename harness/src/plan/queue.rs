@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use formats::requirement::Requirement;
 use history::ScheduledFault;
+use judge::requirement::Requirement;
 use nemesis::queue::{self, CaseQuota, Demands, Forecast, Lack, Queue, Setting};
 use nemesis::{HitCounts, Kind};
 

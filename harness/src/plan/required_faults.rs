@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use formats::requirement::{Requirement, Victim};
+use judge::requirement::{Requirement, Victim};
 use nemesis::queue::{self, CaseQuota, Obstacle, RequiredFault, Setting};
 
 use super::{Plan, ScheduleKind};

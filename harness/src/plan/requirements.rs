@@ -3,9 +3,9 @@
 //! The patterns here have no `..`, so a new field of a plan or a new option does not compile until it says what it requires.
 
 use checker::Claim;
-use formats::requirement::{Requirement, Step, Victim};
 use history::Role;
 use internal::lists::distinct;
+use judge::requirement::{Requirement, Step, Victim};
 use nemesis::{Kind, Nemesis};
 use targets::Terms;
 use workloads::commands::{self, AssertionMode, Commands, Prefix, Source};

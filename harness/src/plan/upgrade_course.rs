@@ -114,7 +114,7 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use formats::requirement::Requirement;
+    use judge::requirement::Requirement;
 
     use super::*;
     use crate::plan::arguments::tests::{description, plan_of};

@@ -17,9 +17,9 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use formats::requirement::{Step, StepEnd};
 use futures_util::TryFutureExt;
 use history::{Caveat, RunEvent, RunPaths, RunPhase};
+use judge::requirement::{Step, StepEnd};
 use machine::EventSink;
 use nemesis::queue::Status;
 use parking_lot::Mutex;

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use checker::{Assessed, Assessment, Measured, Need};
-use formats::requirement::Requirement;
 use history::operation::Pairing;
 use history::{FaultPhase, RunEvent, RunInfo, RunPaths, read_run_events};
+use judge::requirement::Requirement;
+use judge::{Assessed, Assessment, Measured, Need};
 use nemesis::Kind;
 use nemesis::queue::{Lack, Status};
 use tokio::sync::watch;
@@ -279,7 +279,7 @@ impl CoverageMeter {
                 Need::Verified(fault) | Need::Effect(fault) => {
                     for_faults.push(Requirement::Effect { fault: fault.clone() })
                 }
-                Need::OperationsUnderFaults => for_faults.extend(
+                Need::OperationsUnderFaults(_) => for_faults.extend(
                     self.requirements
                         .iter()
                         .find(|one| matches!(one, Requirement::Operations { .. }))
@@ -314,7 +314,7 @@ impl CoverageMeter {
         let mut certain = events.to_vec();
         certain.retain(|event| !matches!(event, RunEvent::Fault { fault, .. } if active.contains(fault)));
         let mut measured = self.counted.measure(&self.info, self.pairing.operations(), &certain, &[]);
-        measured.retain(|one| one.need == Need::OperationsUnderFaults && !one.is_met());
+        measured.retain(|one| matches!(one.need, Need::OperationsUnderFaults(_)) && !one.is_met());
         measured
     }
 

@@ -7,8 +7,9 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use ::judge::run_health;
 use anyhow::Context;
-use checker::{Budget, CheckOutcome, Claim, Expect, RunOutcome, Spec, Verdict, run_health};
+use checker::{Budget, CheckOutcome, Claim, Expect, RunOutcome, Spec, Verdict};
 use formats::known::KnownKinds;
 use history::assertions::{self, Entry, State};
 use history::{RunPaths, read_run_events};
@@ -218,7 +219,6 @@ impl Watcher {
 
     /// If the events cannot be read, the verdict says so.
     fn has_crash(&self) -> bool {
-        read_run_events(&self.so_far.paths.nemesis())
-            .is_ok_and(|(events, _)| !run_health::crash(&events).anomalies.is_empty())
+        read_run_events(&self.so_far.paths.nemesis()).is_ok_and(|(events, _)| run_health::has_crash(&events))
     }
 }

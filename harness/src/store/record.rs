@@ -7,9 +7,9 @@ use std::ops::Not;
 use std::path::PathBuf;
 
 use formats::origin::Origin;
-use formats::requirement::StepEnd;
 use formats::run::stored::read_record;
 use history::{Caveat, MissingFault, Note, RunInfo, RunPaths};
+use judge::requirement::StepEnd;
 use serde::{Deserialize, Serialize};
 use workloads::bytes::Limits;
 use workloads::commands::{AssertionMode, Commands};

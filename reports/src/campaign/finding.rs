@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use checker::run_health::NOT_STARTED;
 use formats::campaign::{
     Bug, Build, Gone, Known, ProofFact, Proofs, Row, RunSymptom, Status, Summary, Symptom, SymptomAge,
 };
 use formats::text::share;
 use internal::lists::{Order, distinct};
 use internal::shell::quoted;
+use judge::run_health::NOT_STARTED;
 
 use super::answer::standing;
 use crate::text::{abridged, clip, commit, is_unprintable, joined, plural, prefixed};

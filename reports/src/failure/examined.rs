@@ -3,8 +3,9 @@
 //! A node is examined only while no fault is active. So the trouble began at an unknown time between the last examination that the
 //! node passed and the first that it failed.
 
-use checker::{Sighting, run_health};
+use checker::Sighting;
 use history::{Caveat, Nanos, RunEvent};
+use judge::run_health;
 
 pub(super) const DIVERGED: &str = "replicas-diverged";
 const KINDS: [&str; 5] = ["unresponsive", "unhealthy", "member-missing", "replica-stuck", DIVERGED];

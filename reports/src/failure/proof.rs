@@ -4,11 +4,12 @@ use std::collections::HashSet;
 
 use checker::symptom::Symptom;
 use checker::verdict::{LOST_WRITE, ViolatedKeys};
-use checker::{Anomaly, CheckOutcome, CheckResult, Claim, Verdict, run_health};
+use checker::{Anomaly, CheckOutcome, CheckResult, Claim, Verdict};
 use formats::failure::{Failure, MAX_PROOF_OPERATIONS, Period, ProofOperation};
 use formats::known::first_of_each_kind;
 use history::{Operation, Outcome};
 use internal::lists::{Order, distinct};
+use judge::run_health;
 
 use super::NAME_CHARACTERS;
 use crate::commands;

@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 
-use checker::incident::{Doubt, Incident, Standing};
 use checker::symptom::Symptom;
 use checker::{Anomaly, Sighting};
 use formats::campaign::ProofFact;
@@ -10,6 +9,7 @@ use formats::failure::{Commands, Event, Failure, Period};
 use formats::text::fault_name;
 use history::{Nanos, Operation, RunPaths};
 use internal::lists::distinct;
+use judge::incident::{Doubt, Incident, Standing};
 
 use super::cause::{self, Circumstances};
 use super::{NAME_CHARACTERS, examined, log, outage, proof};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use askama::Template;
-use checker::run_health::NOT_STARTED;
 use formats::campaign::{Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, Tried, group_by};
 use formats::text::share;
 use internal::lists::{Order, distinct};
+use judge::run_health::NOT_STARTED;
 
 use super::Page;
 use super::context::{self, Fact, about};

@@ -2,8 +2,8 @@
 
 use checker::Counts;
 use formats::origin::meets_outage;
-use formats::requirement::Requirement;
 use history::Topic;
+use judge::requirement::Requirement;
 
 use crate::load::Run;
 use crate::metrics::Metrics;

@@ -188,7 +188,7 @@ fn not_decided_names_one_cause_and_what_would_decide_it() {
             let last = results.last_mut().unwrap();
             last.outcome = checker::RunOutcome::Infrastructure;
             last.code = 5;
-            last.kind = Some(checker::run_health::NOT_STARTED.into());
+            last.kind = Some(judge::run_health::NOT_STARTED.into());
             last.reason = "n1 did not start.".into();
         }),
     ];

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use checker::RunOutcome;
-use checker::run_health::NOT_STARTED;
 use expect_test::expect;
 use formats::campaign::stored::open_summary;
 use formats::campaign::{
@@ -14,6 +13,7 @@ use formats::failure::{Failure, LogLine, ProofOperation};
 use history::{Nanos, Outcome};
 use jiff::ToSpan;
 use jiff::civil::{Date, date};
+use judge::run_health::NOT_STARTED;
 use proptest::prelude::*;
 use reports::campaign::{annotations, headline, render};
 

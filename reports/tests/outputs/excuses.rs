@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use checker::RunOutcome;
-use checker::incident::Doubt;
-use checker::run_health::NOT_STARTED;
 use formats::campaign::{
     Aspect, Baseline, Cell, Dimension, Earlier, Exploration, Fulfilment, IncidentSummary, Known, PlanHeader,
     PlannedRun, Purpose, RunCoverage, RunResult, RunSymptom, Status, Summary, Symptom, summarize,
 };
+use judge::incident::Doubt;
+use judge::run_health::NOT_STARTED;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 

@@ -2,7 +2,6 @@
 
 use checker::RunOutcome;
 use checker::assertions::anomaly_kind;
-use checker::incident::Doubt;
 use expect_test::expect;
 use formats::campaign::stored::open_summary;
 use formats::campaign::{
@@ -10,6 +9,7 @@ use formats::campaign::{
 };
 use history::NodeId;
 use jiff::civil::date;
+use judge::incident::Doubt;
 use reports::campaign::{all_doubts, headline, render};
 
 use crate::campaigns::campaign;

@@ -266,6 +266,14 @@ fn unknown_version_of_a_node_that_did_not_start_is_not_another_build() {
         .assert_eq(&lines_with(&run.html(), &["<h1>", ">next:<"]));
 }
 
+/// The anomalies of these events alone.
+fn of_events(events: &[history::RunEvent]) -> checker::Finding {
+    let info = history::RunInfo::default();
+    let history = history::History::default();
+    let decision = judge::decide(&judge::Case::new(judge::Evidence::new(&info, &history, events)));
+    checker::Finding::new("nodes", 1, decision.verdict.anomalies, None)
+}
+
 #[test]
 fn second_crash_is_shown_with_the_events_of_its_own_time() {
     let (run, at) = (TestRun::new(RunOutcome::Violation), history::Nanos::from_millis);
@@ -274,7 +282,7 @@ fn second_crash_is_shown_with_the_events_of_its_own_time() {
     let stall = json!({"event": "stall", "time": at(15_000), "length": at(100)});
     let events = [first, exit(5_234, "n1"), stall, exit(15_234, "n2")];
     fs::write(run.dir.nemesis(), events.map(|event| format!("{event}\n")).concat()).unwrap();
-    let crashes = checker::run_health::crash(&history::read_run_events(&run.dir.nemesis()).unwrap().0);
+    let crashes = of_events(&history::read_run_events(&run.dir.nemesis()).unwrap().0);
     run.edit("verdict.json", &|verdict| verdict["anomalies"] = json!(crashes.anomalies)).render();
     assert_eq!([1, 2].map(|number| section(&run.html(), number).contains("234 ms before")), [false, true]);
 }

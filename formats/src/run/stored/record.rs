@@ -4,7 +4,7 @@ use history::{RunEvent, Topic};
 use serde_json::{Value, json};
 
 use super::full_disk;
-use crate::requirement::Requirement;
+use judge::requirement::Requirement;
 
 /// An entry of a wrong type is left as it is, so that the parser names it.
 pub(super) fn convert(record: &mut Value, events: &[RunEvent]) {

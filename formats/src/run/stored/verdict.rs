@@ -1,10 +1,11 @@
 //! `verdict.json` of format 1, which may have its failures only as anomalies, and its reason only as one text.
 
-use checker::decide::harness_error;
-use checker::incident::{Incident, Standing};
 use checker::symptom::Symptom;
-use checker::{Anomaly, CheckResult, Reason, ReasonParts, Verdict};
+use checker::{Anomaly, CheckResult, Verdict};
 use history::{RunEvent, RunPaths};
+use judge::harness_error;
+use judge::incident::{Incident, Standing};
+use judge::{Reason, ReasonParts};
 use serde::Deserialize;
 
 use super::{record, symptom};
@@ -21,7 +22,6 @@ struct Expectation {
 }
 
 pub(super) fn of_run(mut stored: StoredVerdict, run: &RunPaths) -> StoredVerdict {
-    stored.verdict.schema = StoredVerdict::SCHEMA;
     stored.verdict.repro = record::repeat_command(&stored.verdict.repro);
 
     // The first releases did not list the known kinds last.

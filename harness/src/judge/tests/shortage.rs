@@ -1,7 +1,7 @@
 //! What counts after shakedown has run out of something.
 
-use checker::incident::{Excuse, Standing};
 use history::RunPaths;
+use judge::incident::{Excuse, Standing};
 
 use super::*;
 

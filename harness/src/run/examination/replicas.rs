@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use checker::run_health::PATIENCE;
 use futures_util::future::join_all;
 use history::{Caveat, NodeId};
+use judge::run_health::PATIENCE;
 use targets::Replica;
 use tokio::time::sleep;
 

@@ -3,9 +3,9 @@
 //! Silence proves little, so everything else is ruled out. The node answered before the load beside another one, so
 //! silence is not the habit of a follower. Only time counts in which another node answers. A refusal is a response.
 
-use checker::run_health::PATIENCE;
 use futures_util::future::join_all;
 use history::{Caveat, NodeId};
+use judge::run_health::PATIENCE;
 
 use super::wait::Expired;
 use super::{Examination, ExaminedSystem, NoResponse, Observation, Question};

@@ -109,8 +109,7 @@ impl Examiner {
             });
         }
 
-        let anomalies =
-            checker::run_health::divergence(&events).into_iter().flat_map(|found| found.anomalies);
+        let anomalies = judge::run_health::divergence(&events).into_iter().flat_map(|found| found.anomalies);
         kinds.extend(anomalies.map(|anomaly| anomaly.kind));
         kinds.sort();
         kinds.dedup();

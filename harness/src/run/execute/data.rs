@@ -1,8 +1,8 @@
 //! Varied values and names of keys in a run: the limits before the load, and what was sent after it.
 
-use formats::requirement::Step;
 use history::Caveat;
 use internal::text::count;
+use judge::requirement::Step;
 
 use super::Run;
 use crate::load::limits::{FoundLimits, mebibytes};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use formats::requirement::Step;
 use history::{Caveat, Nanos, NodeId, Role, RunEvent};
 use internal::cluster::{Reply, RequestError};
+use judge::requirement::Step;
 use machine::FaultPeriod;
 use machine::procfs::Identity;
 use parking_lot::Mutex;
@@ -212,7 +212,7 @@ impl<'a> ExaminedCluster<'a> {
 
     async fn record_outage(&self, limit: Duration, mut detail: String) {
         let time = self.now();
-        let moment = checker::run_health::show(time);
+        let moment = judge::run_health::show(time);
         match self.stage {
             Stage::Load => detail += &format!(" That was at {moment}, during the load."),
             Stage::BeforeRestart(_) => detail += &format!(" That was at {moment}, before the last restart."),

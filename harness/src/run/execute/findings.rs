@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use formats::hits::{HitRow, Hits};
-use formats::requirement::{Step, StepEnd};
 use history::{Caveat, FaultPhase, Nanos, RunEvent, Topic, read_run_events};
 use internal::lists::Order;
+use judge::requirement::{Step, StepEnd};
 use nemesis::HitCounts;
 use targets::ClientFinding;
 use tokio::task::block_in_place;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use formats::requirement::Step;
 use history::{Caveat, NodeId, RunPhase, read_history};
+use judge::requirement::Step;
 use machine::starvation;
 use machine::wait::{Deadline, until};
 use tokio::task::block_in_place;

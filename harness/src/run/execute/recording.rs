@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use formats::requirement::StepEnd;
 use history::{Caveat, Clock, Nanos, RunEntry, RunEvent, RunPaths, RunPhase};
 use internal::faults::DeclaredFaults;
+use judge::requirement::StepEnd;
 use machine::shortage::{self, Shortage};
 use machine::{EventSink, starvation};
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Whether a run with two builds has tested both.
 
-use formats::requirement::Step;
 use history::{Caveat, NodeId};
+use judge::requirement::Step;
 use machine::process::Age;
 use nemesis::Kind;
 

@@ -1,8 +1,8 @@
 //! Removes secrets from the names of symptoms. A name has `#` for what can vary, so a secret with digits is not there as it is.
 
-use checker::incident::Incident;
 use checker::symptom::{name_of_line, without_ids};
 use internal::lists::distinct;
+use judge::incident::Incident;
 
 use super::in_place;
 
@@ -51,8 +51,8 @@ pub(crate) fn incidents(mut incidents: Vec<Incident>, secrets: &[&str]) -> Vec<I
 
 #[cfg(test)]
 mod tests {
-    use checker::incident::Standing;
     use checker::symptom::Symptom;
+    use judge::incident::Standing;
 
     use super::*;
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use checker::run_health::NOT_STARTED;
 use checker::symptom::{MIGRATION_FAILED, REFUSED_FUNCTION};
 use formats::campaign::{
     Comparison, LEVEL_PERCENT, Rate, Repeats, RunSymptom, Standing, Summary, Symptom, SymptomAge, Tolerance,
 };
 use internal::lists::{Order, distinct};
+use judge::run_health::NOT_STARTED;
 
 use super::listed;
 use super::quotes::evidence;

@@ -3,8 +3,9 @@
 use std::fs;
 
 use checker::raft_trace::raft_trace;
-use checker::{Finding, RunOutcome, run_health};
+use checker::{Finding, RunOutcome};
 use history::{Nanos, NodeId, RunEvent};
+use judge::run_health;
 use reports::merged::{Filter, LogFile, Period, Recording, Selection, Sources, write_lines};
 use serde_json::json;
 
@@ -155,8 +156,7 @@ fn anomaly_of_run_events_is_shown_at_its_own_event() {
         vec![replica(1000, 1, 9, "a"), replica(4000, 2, 9, "b"), replica(7000, 3, 9, "a")],
         vec![replica(1000, 1, 9, "a"), replica(4000, 2, 5, "b"), replica(40_000, 2, 5, "b")],
     ] {
-        let finding = run_health::protocol(&events).or_else(|| run_health::divergence(&events));
-        let finding = finding.unwrap_or_else(|| run_health::forbidden_log(&events));
+        let finding = super::of_events(&events);
 
         // What an examination shows has begun at some time before it, so the logs begin with the load.
         let is_examined = matches!(events[0], RunEvent::Replica { .. });
@@ -169,7 +169,7 @@ fn anomaly_of_run_events_is_shown_at_its_own_event() {
 fn early_line_of_a_large_own_log_is_shown_without_secrets() {
     let events = [forbidden(1000)];
     let run = run_with(&events);
-    store(&run, &run_health::forbidden_log(&events));
+    store(&run, &super::of_events(&events));
 
     let line = |second, text: &str| {
         let time = jiff::Timestamp::from_millisecond(wall_ms(&run, second) as i64).unwrap();

@@ -1,0 +1,153 @@
+//! The one table that says what a failure means beside a recorded fact. The first row that applies decides.
+//!
+//! A failure without a row is a violation or a doubt, by its [`Sign`]. No other code excuses a failure, or makes a doubt of one.
+//! `docs/reference/excuses.md` is generated from the table.
+
+#[cfg(test)]
+mod tests;
+
+use crate::incident::Standing::{Doubt as Doubted, Excused};
+use crate::incident::{Doubt, Excuse, Standing};
+use crate::seen::Sign::*;
+use crate::timeline::Circumstance;
+use crate::{Fact, Seen, Sign, Span, Timeline};
+
+/// Which failures of its signs a row covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Covers {
+    /// The one with which the fact was recorded.
+    Itself,
+    /// Those of the fact's nodes that were proven in its time.
+    ItsNodes,
+    /// Those of any node that were proven in its time, because each node can cause them.
+    AnyNode,
+}
+
+#[derive(Debug)]
+pub struct Row {
+    pub fact: Fact,
+    pub signs: &'static [Sign],
+    pub covers: Covers,
+    /// The nodes and the time of the fact, for the manual.
+    pub when: &'static str,
+    pub standing: Standing,
+}
+
+/// What a node does by itself.
+const OF_NODES: &[Sign] = &[Exit, FailedRestart, ForbiddenLine, ChildCrash, ChildAbort, Panic];
+/// What is not served. None of these is a wrong answer.
+const UNSERVED: &[Sign] = &[Outage, Silence, Refusal, MissingMember, FailedMigration, RefusedFunction];
+
+const fn row(
+    fact: Fact,
+    signs: &'static [Sign],
+    covers: Covers,
+    standing: Standing,
+    when: &'static str,
+) -> Row {
+    Row { fact, signs, covers, when, standing }
+}
+
+#[rustfmt::skip]
+pub const TABLE: &[Row] = &[
+    // What shakedown has done to a node.
+    row(Fact::RestartPolicy, &[Exit], Covers::Itself, Excused(Excuse::Restart),
+        "a node with `restart`, during a fault of a role that it needs and shortly after it; or a first start that is retried"),
+    row(Fact::StopSignal, &[Exit], Covers::Itself, Excused(Excuse::StopSignal),
+        "status 1 of the process that got the stop signal"),
+    row(Fact::LongOutage, &[Exit, FailedTest], Covers::Itself, Excused(Excuse::LongOutage),
+        "the roles and commands that need the stopped role, during the long outage"),
+    row(Fact::ToleratedFault, &[Exit, ForbiddenLine, Refusal], Covers::Itself, Excused(Excuse::Fault),
+        "the node of a fault that it need not survive, until 5 s after the heal; its refusals until its restart"),
+    row(Fact::NoQuorum, &[Outage], Covers::Itself, Excused(Excuse::Fault),
+        "the system, until such nodes are restarted, if the others could not have served without them"),
+    row(Fact::Delay, &[ChildAbort], Covers::ItsNodes, Excused(Excuse::Watchdog),
+        "all nodes that a fault has not ended, during it and for 35 s; the same after a stall of the machine"),
+
+    // Failures of the test itself. The outcome is `infrastructure`.
+    row(Fact::MachineFailure, OF_NODES, Covers::ItsNodes, Excused(Excuse::Machine),
+        "the nodes that lacked disk space, memory or a system call, from then on"),
+    row(Fact::MachineFailure, UNSERVED, Covers::AnyNode, Excused(Excuse::Machine),
+        "all nodes, from then on"),
+    row(Fact::Shortage, OF_NODES, Covers::AnyNode, Excused(Excuse::Machine),
+        "all nodes, after shakedown ran out of descriptors, threads or memory"),
+    row(Fact::Shortage, UNSERVED, Covers::AnyNode, Excused(Excuse::Machine),
+        "the same"),
+    row(Fact::Shortage, &[FailedTest], Covers::AnyNode, Excused(Excuse::Machine),
+        "the executions that had not ended by then"),
+    row(Fact::RoleNotStarted, OF_NODES, Covers::ItsNodes, Excused(Excuse::Machine),
+        "a node of a role that ended with an error status before any fault and any success, for the whole run"),
+    row(Fact::RoleNotStarted, UNSERVED, Covers::AnyNode, Excused(Excuse::Machine),
+        "all nodes of such a run"),
+    row(Fact::RoleNotStarted, &[WrongResult, FailedTest], Covers::AnyNode, Excused(Excuse::Machine),
+        "its whole history, because work is left undone"),
+    row(Fact::BeforeFirstWrite, &[Exit, FailedRestart], Covers::AnyNode, Excused(Excuse::NotStarted),
+        "all nodes, until the first acknowledged write"),
+    row(Fact::NeverBegan, OF_NODES, Covers::AnyNode, Excused(Excuse::NotStarted),
+        "all nodes of a cluster that did not start"),
+
+    // What keeps a failure from being proven.
+    row(Fact::ChosenData, &[Outage], Covers::AnyNode, Excused(Excuse::ChosenData),
+        "a run that was unsteady before its first fault, with data that an exploration chose"),
+    row(Fact::Unsteady, &[Outage], Covers::AnyNode, Doubted(Doubt::Unsteady),
+        "any other run that was unsteady before its first fault"),
+    row(Fact::Starvation, &[FailedRestart, UnansweredChange], Covers::AnyNode, Doubted(Doubt::Starved),
+        "all nodes, for 10 s after a wait that ended starved"),
+    row(Fact::Backlog, &[WrongResult], Covers::Itself, Doubted(Doubt::Undecided),
+        "the kinds of anomalies that were still becoming fewer at the final reads"),
+
+    // Test commands.
+    row(Fact::ActiveFault, &[FailedTest], Covers::Itself, Excused(Excuse::Fault),
+        "an execution that met a fault"),
+    row(Fact::NotServing, &[FailedTest], Covers::Itself, Excused(Excuse::NotServing),
+        "an execution after a heal, while a probe said that the system did not serve"),
+    row(Fact::BrokenConnection, &[FailedTest], Covers::Itself, Excused(Excuse::Connection),
+        "an execution after a heal, with a broken connection on its path"),
+    row(Fact::NoPassSinceHeal, &[FailedTest], Covers::Itself, Doubted(Doubt::NoAnswer),
+        "an execution that could not tell, after a whole time to recover without a pass"),
+    row(Fact::InconclusiveStatus, &[FailedTest], Covers::Itself, Excused(Excuse::Inconclusive),
+        "any other execution with a status of `inconclusive`"),
+    row(Fact::StaleConnection, &[FailedTest], Covers::Itself, Doubted(Doubt::StaleConnection),
+        "a final check that met a connection that the last restart had broken"),
+    row(Fact::BeforeFaults, &[FailedTest], Covers::Itself, Doubted(Doubt::NotStarted),
+        "an execution before the first fault"),
+    row(Fact::UnreadResults, &[FailedTest], Covers::Itself, Doubted(Doubt::Undecided),
+        "an execution whose results cannot be read"),
+    row(Fact::PassedLater, &[FailedTest], Covers::Itself, Doubted(Doubt::NotRepeated),
+        "an execution in the time to recover, if a later one has passed"),
+    row(Fact::Unconfirmed, &[FailedTest], Covers::Itself, Doubted(Doubt::Unconfirmed),
+        "any other execution in that time, and one that shakedown ended early"),
+];
+
+impl Row {
+    /// The sentences of the fact, if it covers the failure. They may be empty.
+    fn cover<'a>(&self, seen: &Seen, timeline: &'a Timeline) -> Option<&'a str> {
+        if !self.signs.contains(&seen.sign) {
+            return None;
+        }
+
+        // A failure at an unknown time is covered only by a fact that has lasted until the end.
+        let proven = seen.span.map_or(Span::END, |span| span.to);
+        let covers = |one: &&Circumstance| {
+            one.span.contains(proven)
+                && (self.covers == Covers::AnyNode || one.nodes.contains(seen.node.as_ref()))
+        };
+        match self.covers {
+            Covers::Itself => seen.facts.contains(&self.fact).then_some(""),
+            Covers::ItsNodes | Covers::AnyNode => {
+                timeline.with(self.fact).find(covers).map(|one| &*one.detail)
+            }
+        }
+    }
+}
+
+/// What a failure means for the verdict.
+pub fn standing(seen: &Seen, timeline: &Timeline) -> Standing {
+    with_detail(seen, timeline).0
+}
+
+/// The same, and the sentences of the fact that has decided it.
+pub(crate) fn with_detail<'a>(seen: &Seen, timeline: &'a Timeline) -> (Standing, &'a str) {
+    let covered = TABLE.iter().find_map(|row| Some((row.standing, row.cover(seen, timeline)?)));
+    covered.unwrap_or((seen.sign.standing(), ""))
+}

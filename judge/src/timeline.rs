@@ -1,0 +1,187 @@
+//! The recorded facts that can change what a failure means, each with the nodes and the time that it covers.
+//!
+//! This file only lists them. [`crate::excuses`] says which fact matters for which failure.
+
+mod not_started;
+
+use checker::events::fault_events;
+use history::{Caveat, FaultPhase, Nanos, NodeId, RunEntry, RunEvent};
+use rustc_hash::FxHashMap;
+
+use crate::run_health::{first_acknowledged, never_began, show};
+use crate::{Evidence, Nodes, Span};
+
+/// For how long after a fault a watchdog may still react to it: Gunicorn's default `timeout` of 30 s, and a margin.
+const WATCHDOG_TIME: Nanos = Nanos::from_millis(35_000);
+/// A shorter stall of the test machine wakes no watchdog.
+const LEAST_STALL: Nanos = Nanos::from_millis(1000);
+/// The longest time between the end of a wait and the record of its failure. The node is asked once more for the reason.
+const RECORD_TIME: Nanos = Nanos::from_millis(10_000);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::VariantArray)]
+pub enum Fact {
+    // These are part of the timeline.
+    /// shakedown or the test machine made nodes fail.
+    MachineFailure,
+    /// shakedown ran out of descriptors, threads or memory, so that clients, links and disks fail by themselves.
+    Shortage,
+    /// A node of a role failed before anything had happened to the system.
+    RoleNotStarted,
+    BeforeFirstWrite,
+    /// The cluster failed before the test began.
+    NeverBegan,
+    /// A fault or a stall of the test machine may have made a worker late.
+    Delay,
+    /// A wait ended while other processes held the CPUs.
+    Starvation,
+    /// The system had not served steadily before the first fault.
+    Unsteady,
+    /// The same, with data that an exploration chose.
+    ChosenData,
+
+    // These are recorded with one failure, and cover only that.
+    /// A fault that the node need not survive.
+    ToleratedFault,
+    /// The nodes that refused all work after such a fault left their role without a quorum.
+    NoQuorum,
+    RestartPolicy,
+    StopSignal,
+    LongOutage,
+    /// The check had reported such anomalies less and less often, until the time to settle was over.
+    Backlog,
+    ActiveFault,
+    NotServing,
+    BrokenConnection,
+    /// A command that cannot be repeated met a connection that the last restart had broken.
+    StaleConnection,
+    InconclusiveStatus,
+    /// No execution had passed in the whole time to recover.
+    NoPassSinceHeal,
+    BeforeFaults,
+    /// The results of a command cannot be read.
+    UnreadResults,
+    /// A command failed within the time to recover, and has passed later.
+    PassedLater,
+    /// A command failed within the time to recover, or shakedown ended it before its runner was done.
+    Unconfirmed,
+}
+
+/// A fact, and what it covers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Circumstance {
+    pub fact: Fact,
+    pub nodes: Nodes,
+    pub span: Span,
+    /// Sentences for the failures that it turns into doubts. It may be empty.
+    pub detail: String,
+}
+
+impl Circumstance {
+    /// One of the whole system.
+    pub fn new(fact: Fact, span: Span) -> Self {
+        Self { fact, nodes: Nodes::All, span, detail: String::new() }
+    }
+
+    #[must_use]
+    pub fn with_detail(self, detail: String) -> Self {
+        Self { detail, ..self }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Timeline(Vec<Circumstance>);
+
+impl Timeline {
+    /// `others` are those that need the plan of the run.
+    pub fn of(evidence: &Evidence<'_>, others: impl IntoIterator<Item = Circumstance>) -> Self {
+        let Evidence { events, entries, caveats, .. } = *evidence;
+
+        let mut all = Vec::from_iter(shortage(entries));
+        all.extend(caveats.iter().filter_map(of_caveat));
+        all.extend(not_started::find(evidence));
+        all.extend(start(events));
+        all.extend(delays(events));
+        all.extend(others);
+        Self(all)
+    }
+
+    pub fn with(&self, fact: Fact) -> impl Iterator<Item = &Circumstance> {
+        self.0.iter().filter(move |one| one.fact == fact)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Circumstance> {
+        self.0.iter()
+    }
+}
+
+impl FromIterator<Circumstance> for Timeline {
+    fn from_iter<I: IntoIterator<Item = Circumstance>>(all: I) -> Self {
+        Self(Vec::from_iter(all))
+    }
+}
+
+/// The first shortage of shakedown's own resources.
+pub fn shortage(entries: &[RunEntry]) -> Option<Circumstance> {
+    let marked = entries.iter().filter(|entry| entry.explains_failures);
+    let RunEvent::Infrastructure { time, detail } = &marked.min_by_key(|entry| entry.event.time())?.event
+    else {
+        return None;
+    };
+    Some(Circumstance::new(Fact::Shortage, Span::since(*time)).with_detail(detail.clone()))
+}
+
+fn of_caveat(caveat: &Caveat) -> Option<Circumstance> {
+    match caveat {
+        Caveat::MachineFailure { time, node, detail } => Some(Circumstance {
+            fact: Fact::MachineFailure,
+            nodes: node.clone().map_or(Nodes::All, Nodes::Only),
+            span: Span::since(*time),
+            detail: detail.clone(),
+        }),
+        Caveat::Starved { time, awaited: None } => {
+            let span = Span { from: *time, to: *time + RECORD_TIME };
+            Some(Circumstance::new(Fact::Starvation, span).with_detail(starved(*time)))
+        }
+        _ => None,
+    }
+}
+
+/// Sentences on a wait that has ended starved.
+pub(crate) fn starved(time: Nanos) -> String {
+    format!(
+        "The run was starved at {}: other processes held the CPUs for most of a time limit, although that was lengthened \
+         fourfold. Use fewer --jobs, or a machine with less other work.",
+        show(time)
+    )
+}
+
+fn start(events: &[RunEvent]) -> impl Iterator<Item = Circumstance> {
+    let before = match first_acknowledged(events) {
+        Some(first) => first.0.checked_sub(1).map(|last| Span { from: Nanos(0), to: Nanos(last) }),
+        None => Some(Span::ALWAYS),
+    };
+    let before = before.map(|span| Circumstance::new(Fact::BeforeFirstWrite, span));
+    before.into_iter().chain(never_began(events).then(|| Circumstance::new(Fact::NeverBegan, Span::ALWAYS)))
+}
+
+/// A worker may wait for any other node, so only the end of its own node is ruled out.
+fn delays(events: &[RunEvent]) -> Vec<Circumstance> {
+    let healed = fault_events(events).filter(|event| event.phase == FaultPhase::Healed);
+    let healed = FxHashMap::from_iter(healed.map(|event| (event.fault, event.time)));
+
+    let injected = fault_events(events).filter(|event| event.phase == FaultPhase::Injected);
+    let of_faults = injected.map(|event| {
+        let to = healed.get(&event.fault).map_or(Span::END, |time| *time + WATCHDOG_TIME);
+        let ends_processes = matches!(event.kind.split([':', '@', ' ']).next(), Some("kill" | "power"));
+        let ended: &[NodeId] = if ends_processes { event.nodes } else { &[] };
+        Circumstance {
+            nodes: Nodes::AllBut(ended.to_vec()),
+            ..Circumstance::new(Fact::Delay, Span { from: event.time, to })
+        }
+    });
+
+    let stalls = checker::events::stalls(events).into_iter().filter(|(from, to)| *to - *from >= LEAST_STALL);
+    let of_stalls =
+        stalls.map(|(from, to)| Circumstance::new(Fact::Delay, Span { from, to: to + WATCHDOG_TIME }));
+    of_faults.chain(of_stalls).collect()
+}
