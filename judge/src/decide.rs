@@ -28,7 +28,8 @@ use crate::requirement::Requirement;
 use crate::seen::{self, Judged, Proof};
 use crate::timeline::Circumstance;
 use crate::{
-    Assessed, Assessment, Evidence, Ledger, Seen, Sign, Timeline, lost_append, order, remarks, run_health,
+    Assessed, Assessment, Evidence, Fact, Ledger, Seen, Sign, Span, Timeline, lost_append, order, remarks,
+    run_health,
 };
 
 /// A run, with all that had to be done outside this crate.
@@ -189,7 +190,7 @@ pub fn decide(case: &Case<'_>) -> Decision {
 
     Decision {
         remarks: remarks::all(evidence, &verdict, &first, &judged),
-        incidents: incidents(&shown, &judged, open_doubts(&ledger, &doubts, evidence)),
+        incidents: incidents(&shown, &judged, open_doubts(&ledger, &doubts, evidence, &timeline)),
         sightings: sightings(&shown, &judged),
         remainder: unexplained.map(cause),
         conditions: Vec::new(),
@@ -200,23 +201,24 @@ pub fn decide(case: &Case<'_>) -> Decision {
 }
 
 /// What an interrupt or an error of the harness has left open is their consequence, and no doubt.
-fn open_doubts(ledger: &Ledger, doubts: &[Vec<Incident>], evidence: &Evidence<'_>) -> Vec<Incident> {
+fn open_doubts(
+    ledger: &Ledger,
+    doubts: &[Vec<Incident>],
+    evidence: &Evidence<'_>,
+    timeline: &Timeline,
+) -> Vec<Incident> {
     let has = |lack| ledger.entries.iter().any(|entry| entry.lack() == Some(&lack));
-    let is_broken = has(Lack::Broken);
-    let is_whole = !is_broken && !has(Lack::FailedFast) && !evidence.is_cut_off();
+    let is_whole = !has(Lack::Broken) && !has(Lack::FailedFast) && !evidence.is_cut_off();
 
-    let stands = |entry: &Entry| match entry.lack() {
-        Some(Lack::Untested | Lack::MissingFault | Lack::Undecided) => is_whole,
-        Some(Lack::Unanswered | Lack::Starved) => !is_broken,
-        _ => true,
+    let needs_whole =
+        |entry: &Entry| matches!(entry.lack(), Some(Lack::Untested | Lack::MissingFault | Lack::Undecided));
+    let standing = ledger.entries.iter().zip(doubts).filter(|(entry, _)| is_whole || !needs_whole(entry));
+
+    let follows_shortage = |doubt: &&Incident| {
+        let end = doubt.first().map_or(Span::END, |occurrence| occurrence.to);
+        timeline.with(Fact::Shortage).any(|shortage| shortage.span.contains(end))
     };
-    ledger
-        .entries
-        .iter()
-        .zip(doubts)
-        .filter(|(entry, _)| stands(entry))
-        .flat_map(|(_, own)| own.clone())
-        .collect()
+    standing.flat_map(|(_, own)| own).filter(|doubt| !follows_shortage(doubt)).cloned().collect()
 }
 
 /// The violations in the order of their anomalies, then doubts, then what was excused.

@@ -1,7 +1,6 @@
 //! What counts after shakedown has run out of something.
 
 use history::RunPaths;
-use judge::incident::{Excuse, Standing};
 
 use super::*;
 
@@ -53,12 +52,11 @@ fn shortage_excuses_only_a_later_time_without_service() {
 
 #[test]
 fn shortage_excuses_only_later_doubts() {
-    let standing = |time| {
+    let doubts = |time| {
         let folder = tempfile::tempdir().unwrap();
         let facts = Facts::valid().with_caveat(starved(1600, Some("n2 to respond"))).with_event(at(time));
-        facts.judged_in(&RunPaths::new(folder.path().to_owned())).incidents[0].standing
+        facts.judged_in(&RunPaths::new(folder.path().to_owned())).incidents.len()
     };
 
-    assert_eq!(standing(1500), Standing::Excused(Excuse::Machine));
-    assert!(standing(1700).is_doubt());
+    assert_eq!([1500, 1700].map(doubts), [0, 1]);
 }

@@ -5,7 +5,6 @@ use std::fs;
 use checker::raft_trace::raft_trace;
 use checker::{Finding, RunOutcome};
 use history::{Nanos, NodeId, RunEvent};
-use judge::run_health;
 use reports::merged::{Filter, LogFile, Period, Recording, Selection, Sources, write_lines};
 use serde_json::json;
 
