@@ -6,6 +6,7 @@
 pub mod cluster;
 pub mod crash;
 pub mod duration;
+pub mod executables;
 pub mod exit_status;
 pub mod faults;
 pub mod files;

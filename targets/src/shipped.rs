@@ -81,7 +81,11 @@ impl Shipped {
             // Another process may do the same.
             let new = tempfile::tempdir_in(parent)?;
             for (name, content) in self.files {
-                write_file(&new.path().join(name), content)?;
+                let file = new.path().join(name);
+                match content.starts_with(b"#!") {
+                    true => internal::executables::write(&file, content)?,
+                    false => fs::write(&file, content)?,
+                }
             }
             let moved = fs::rename(new.path(), folder);
             if !is_there() {

@@ -89,7 +89,7 @@ fn files_behind_placeholders_are_kept() {
         let dir = Folder::new();
         described(&dir, lines);
         dir.run(5, SHORT);
-        std::fs::copy(dir.join("new"), dir.join("old")).unwrap();
+        dir.write("old", &dir.read("new"));
         dir.run(5, "rerun store/latest");
         assert_has(&dir.read("store/latest/nodes/n1/stderr.log"), &["old started"]);
     }

@@ -4,7 +4,6 @@
 
 use std::ffi::OsString;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::LazyLock;
@@ -12,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use checker::{RunOutcome, Verdict};
 use history::{History, RunEvent, RunInfo, RunPaths, ScheduledFault};
+use internal::executables;
 pub(crate) use internal::skip::is_available;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -163,10 +163,17 @@ impl Folder {
     pub(crate) fn write(&self, name: &str, text: &str) {
         let path = self.join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(&path, text).unwrap();
         if text.starts_with("#!") {
-            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+            executables::write(&path, text).unwrap();
+        } else {
+            fs::write(&path, text).unwrap();
         }
+    }
+
+    /// Copies a file into this folder, with its name and its mode.
+    pub(crate) fn copy(&self, file: impl AsRef<Path>) {
+        let file = file.as_ref();
+        executables::copy(file, &self.path().join(file.file_name().unwrap())).unwrap();
     }
 
     pub(crate) fn read(&self, name: &str) -> String {

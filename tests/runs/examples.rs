@@ -90,7 +90,7 @@ fn go_example(name: &str, output: &str, description: &str) -> Option<Folder> {
     assert!(build.status().unwrap().success());
     dir.bash(0, &format!("cp -r '{}/bin' .", built.display()));
 
-    std::fs::copy(sources.join(description), dir.join(description)).unwrap();
+    dir.copy(sources.join(description));
     Some(dir)
 }
 

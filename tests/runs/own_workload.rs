@@ -27,7 +27,7 @@ fn with_check(text: &str) -> String {
 fn shop() -> Folder {
     let dir = Folder::in_memory();
     for file in fs::read_dir(SHOP).unwrap().map(|file| file.unwrap().path()).filter(|path| path.is_file()) {
-        fs::copy(&file, dir.path().join(file.file_name().unwrap())).unwrap();
+        dir.copy(file);
     }
     dir
 }

@@ -40,7 +40,7 @@ impl Cluster {
     fn start() -> Self {
         let cluster = Self { folder: Folder::in_memory(), host: free_host(PORTS[0]) };
         let example = Path::new(ROOT).join("examples/running-cluster");
-        fs::copy(example.join("node.sh"), cluster.folder.join("node.sh")).unwrap();
+        cluster.folder.copy(example.join("node.sh"));
         let description = fs::read_to_string(example.join("staging.toml")).unwrap();
         cluster.folder.write("staging.toml", &description.replace("127.0.0.1", &cluster.host));
         PORTS.iter().for_each(|port| cluster.node("start", *port));
@@ -56,9 +56,14 @@ impl Cluster {
         command
     }
 
-    fn node(&self, step: &str, port: u16) {
+    fn script(&self, step: &str, port: u16) -> Command {
         let mut command = self.command("./node.sh");
-        assert!(command.args([step, &format!("{}:{port}", self.host)]).status().unwrap().success());
+        command.args([step, &format!("{}:{port}", self.host)]);
+        command
+    }
+
+    fn node(&self, step: &str, port: u16) {
+        assert!(self.script(step, port).status().unwrap().success());
     }
 
     fn shakedown(&self, line: &str) -> Output {
@@ -86,7 +91,10 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        PORTS.iter().for_each(|port| self.node("stop", *port));
+        // After a failed test some nodes may not run, and a second panic would abort all other tests.
+        for port in PORTS {
+            let _may_not_run = self.script("stop", port).status();
+        }
     }
 }
 

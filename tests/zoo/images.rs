@@ -40,7 +40,7 @@ pub(crate) fn with_image(rights: Rights, server: &str) -> Option<Machine> {
     for (name, text) in FILES {
         machine.dir.write(name, text);
     }
-    std::fs::copy(format!("{ROOT}/targets/systems/redis/node.sh"), machine.dir.join("node.sh")).unwrap();
+    machine.dir.copy(format!("{ROOT}/targets/systems/redis/node.sh"));
     machine.add_image(server, &format!("{server}.tar"));
     Some(machine)
 }

@@ -245,10 +245,7 @@ fn path_with_system_python() -> String {
 fn copy_of_shakedown() -> Folder {
     let folder = Folder::new();
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
-
-    // A process that another test starts meanwhile would inherit a descriptor for writing, and the copy could
-    // not be executed.
-    assert!(Command::new("cp").arg(SHAKEDOWN).arg(folder.path()).status().unwrap().success());
+    folder.copy(SHAKEDOWN);
     folder
 }
 

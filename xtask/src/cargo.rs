@@ -54,6 +54,6 @@ pub fn build_with_mutants(work: &Path) -> anyhow::Result<PathBuf> {
 fn build_as(work: &Path, name: &str, features: &str) -> anyhow::Result<PathBuf> {
     let programs = programs("", &format!("build --package shakedown --bin shakedown{features}"))?;
     fs::create_dir_all(work)?;
-    fs::copy(&programs[0], work.join(name))?;
+    internal::executables::copy(&programs[0], &work.join(name))?;
     Ok(work.join(name))
 }

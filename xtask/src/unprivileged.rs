@@ -30,7 +30,7 @@ pub(crate) fn run() -> anyhow::Result<()> {
 fn run_test(program: &Path, directory: &Path) -> anyhow::Result<()> {
     let name = program.file_name().context("a program without a name")?;
     let copy = directory.join(name);
-    fs::copy(program, &copy)?;
+    internal::executables::copy(program, &copy)?;
     fs::set_permissions(&copy, fs::Permissions::from_mode(0o755))?;
     println!("as uid {ACCOUNT}: {}", name.display());
     let account = ACCOUNT.to_string();

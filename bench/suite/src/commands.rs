@@ -47,8 +47,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let mut report = Report::new("commands", "What a command costs", &method);
 
     let script = work.join("connect");
-    std::fs::write(&script, SCRIPT)?;
-    xtask::process::execute(Command::new("chmod").arg("+x").arg(&script))?;
+    internal::executables::write(&script, SCRIPT)?;
     let test = format!("{RUN} --test {}", script.display());
     let store = work.join("commands");
 

@@ -58,9 +58,7 @@ impl StopFaults {
         // A service may run as any user.
         fs::set_permissions(&requests, Permissions::from_mode(0o777))
             .context("cannot make the folder of stop-faults writable")?;
-        files::write(&program(run), SCRIPT)?;
-        fs::set_permissions(program(run), Permissions::from_mode(0o755))
-            .context("cannot make stop-faults executable")?;
+        internal::executables::write(&program(run), SCRIPT).context("cannot write stop-faults")?;
 
         let (suspend, is_suspended) = watch::channel(false);
         let task = JoinSet::from_iter([serve(requests, suspend, sink.clone(), links.clone(), heal_limit)]);

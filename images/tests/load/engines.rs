@@ -1,7 +1,6 @@
 //! Names, with scripts in the place of Docker, Podman and skopeo.
 
 use std::fs;
-use std::process::Command;
 
 use expect_test::expect;
 use serde_json::json;
@@ -15,12 +14,10 @@ const ABSENT: &str = "echo 'no such image' >&2; exit 1";
 fn install(sandbox: &Sandbox, tool: &str, script: &str) {
     let folder = sandbox.folder.path().display();
     sandbox.write("saved.tar", Files::saved(&json!({}), &[layer().file("a", "1")]).tar());
-    sandbox.write("script", format!("#!/bin/sh\ncd '{folder}'\necho {tool} \"$@\" >> calls\n{script}\n"));
 
-    // A file that this process has written can be busy: another test's child holds a copy of the descriptor.
-    let mut copy = Command::new("install");
-    copy.arg("-D").arg(sandbox.path("script")).arg(sandbox.path("bin").join(tool));
-    assert!(copy.status().unwrap().success());
+    let text = format!("#!/bin/sh\ncd '{folder}'\necho {tool} \"$@\" >> calls\n{script}\n");
+    fs::create_dir_all(sandbox.path("bin")).unwrap();
+    internal::executables::write(&sandbox.path("bin").join(tool), text).unwrap();
 }
 
 fn engine(id: &str) -> String {

@@ -4,7 +4,6 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -159,8 +158,7 @@ impl TestHost {
     /// Writes an executable shell script; returns its path.
     pub(crate) fn script(&self, name: &str, text: &str) -> String {
         let file = self.path(name);
-        std::fs::write(&file, format!("#!/bin/sh\n{text}\n")).unwrap();
-        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
+        internal::executables::write(&file, format!("#!/bin/sh\n{text}\n")).unwrap();
         file.display().to_string()
     }
 

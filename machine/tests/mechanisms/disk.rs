@@ -368,7 +368,7 @@ async fn helper_mounts_where_namespaces_are_forbidden() {
     let path = directory.path();
     fs::create_dir(path.join("root")).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o777)).unwrap();
-    fs::copy(std::env::current_exe().unwrap(), path.join("test")).unwrap();
+    internal::executables::copy(&std::env::current_exe().unwrap(), &path.join("test")).unwrap();
     fs::set_permissions(path.join("test"), fs::Permissions::from_mode(0o755)).unwrap();
     let arguments = ["--mount", "--propagation", "private", "sh", "-c", WITHOUT_NAMESPACES];
     let mut command = Command::new("unshare");

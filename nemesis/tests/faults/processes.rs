@@ -92,7 +92,7 @@ impl Scene {
     /// Makes a copy of the executable of the nodes the target of upgrades.
     pub(crate) async fn offer_upgrade(&self) -> Image {
         let (own, path) = (std::env::current_exe().unwrap(), self.directory.join("other"));
-        std::fs::copy(&own, &path).unwrap();
+        internal::executables::copy(&own, &path).unwrap();
         let executable = self.processes.open(&path).await.unwrap();
 
         let build = |path: &std::path::Path| {

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::{Child, Command, Output};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 
-use crate::common::{Folder, ROOT, SHAKEDOWN, assert_has, ended, search_path, signal, stdout, wait_for};
+use crate::common::{Folder, ROOT, SHAKEDOWN, assert_has, ended, search_path, stdout, wait_for};
 
 /// With characters that URLs have to escape.
 pub(super) const PASSWORD: &str = "s3cr3t/p@ss";
@@ -87,7 +87,7 @@ impl Drop for Site {
         for server in &mut self.servers {
             // PostgreSQL has to end its children.
             if server.try_wait().is_ok_and(|ended| ended.is_none()) {
-                signal(server, Signal::TERM);
+                let _may_have_ended = kill_process(Pid::from_child(server), Signal::TERM);
                 let _ended = server.wait();
             }
         }

@@ -6,6 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use internal::executables;
 use walkdir::WalkDir;
 
 use crate::exit::usage;
@@ -101,9 +102,12 @@ fn copy_entry(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<(
 
 /// Writes a file of the key `files`. It is executable if it is a script.
 pub(super) fn write_script_or_text(file: &Path, text: &str) -> anyhow::Result<()> {
+    if text.starts_with("#!") {
+        return executables::write(file, text).with_context(|| format!("cannot write {}", file.display()));
+    }
+
     files::write(file, text)?;
-    let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
-    Ok(fs::set_permissions(file, Permissions::from_mode(mode))?)
+    Ok(fs::set_permissions(file, Permissions::from_mode(0o644))?)
 }
 
 #[cfg(test)]

@@ -281,7 +281,7 @@ async fn unusable_clock_file_is_a_start_error() {
 /// A reader that other accounts can execute, in a directory with this mode.
 async fn public_reader(host: &TestHost, mode: u32) -> SpawnCommand {
     fs::set_permissions(&host.directory, fs::Permissions::from_mode(mode)).unwrap();
-    fs::copy(own_program(), host.path("reader")).unwrap();
+    internal::executables::copy(own_program().as_ref(), &host.path("reader")).unwrap();
     host.role(&n(1), host.path("reader").to_str().unwrap(), "clock::reader").await
 }
 
