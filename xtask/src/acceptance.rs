@@ -27,6 +27,17 @@ const STORES_BYTES: u64 = 2 << 30;
 const BROWSER_STARTS: u32 = 3;
 /// The arguments of every campaign.
 const SERIAL: [&str; 4] = ["--seed", "1", "--jobs", "1"];
+/// The example with roles under the default faults.
+const CORRECT_STACK: &[&str] = &["run", "--seed=1", "--time-limit=15s", "--extend=1m"];
+/// The same with a bug that lost replies show.
+const RETRYING_STACK: &[&str] = &[
+    "run",
+    "--seed=1",
+    "--time-limit=30s",
+    "--setting=retry",
+    "--settle=0",
+    "--faults=lost-reply api -> db",
+];
 
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     Acceptance::build(root)?.carry_out(Acceptance::everything)?;
@@ -89,19 +100,22 @@ impl Acceptance {
         let selftest = |arguments: &'static str| -> Job<'_> { Box::new(|| self.selftest(arguments)) };
         jobs.extend(selftests.into_iter().map(selftest));
         jobs.extend(["faults", "workloads"].map(|name| self.campaign(name)));
-        jobs.push(Box::new(|| self.main_runs()));
+        jobs.push(Box::new(|| self.stack(&[CORRECT_STACK, RETRYING_STACK])));
+        jobs.push(Box::new(|| detection::fixed(&self.mutants, &self.store())));
+        jobs.push(self.campaign("main"));
+        jobs.push(Box::new(|| self.report()));
         Ok(jobs)
     }
 
-    /// The jobs that continuous integration has time for: what changes often break.
+    /// The jobs of continuous integration. None of them needs a fault that happens to hit.
     pub(crate) fn sample(&self) -> anyhow::Result<Vec<Job<'_>>> {
         Ok(vec![
-            Box::new(|| detection::fixed(&self.mutants, &self.store())),
-            Box::new(|| self.main_runs()),
+            self.campaign("functions"),
             Box::new(|| systems::sample(crate::files::root(), &self.shakedown, &self.store())),
-            self.campaign("workloads"),
-            Box::new(|| self.stack()),
-            Box::new(|| self.selftest("--only B6 --seconds 20 --seeds 2")),
+            Box::new(|| self.report()),
+            Box::new(|| self.stack(&[CORRECT_STACK])),
+            // This workload repeats writes by itself, and the mutant applies each of them again.
+            Box::new(|| self.selftest("--only D1 --workload exactly-once --seconds 5")),
         ])
     }
 
@@ -114,26 +128,32 @@ impl Acceptance {
         Box::new(move || campaigns::run(&self.shakedown, (name, true), &SERIAL, &self.store()).map(drop))
     }
 
-    /// The main job, and one of its reports in a browser.
-    fn main_runs(&self) -> anyhow::Result<()> {
+    /// The report of a short run with faults, in a browser.
+    fn report(&self) -> anyhow::Result<()> {
         let store = self.store();
-        let rows = campaigns::run(&self.shakedown, ("main", true), &SERIAL, &store)?;
-        let run = rows.into_iter().find_map(|row| row.result?.directory).context("no run has a directory")?;
-        self.browser(&store.join(run).join("report.html"))
+        let mut command = Command::new(&self.shakedown);
+        command.args([
+            "run",
+            "--nodes=3",
+            "--faults=kill,partition",
+            "--time-limit=5s",
+            "--extend=2m",
+            "--seed=1",
+        ]);
+
+        let output = bounded::output(command.arg("--out").arg(&store), LIMIT)?;
+        ensure!(output.status.success(), "{command:?}: {}{}", output.stdout, output.stderr);
+        self.browser(&store.join("latest/report.html"))
     }
 
-    /// The example with roles: correct under the default faults, and with a bug that lost replies show.
-    fn stack(&self) -> anyhow::Result<()> {
+    /// Installs the example with roles, and runs it with each of these arguments.
+    fn stack(&self, runs: &[&[&str]]) -> anyhow::Result<()> {
         let file = crate::files::root().join("examples/stack/stack.toml");
         let folder = self.store();
         fs::create_dir_all(&folder)?;
 
-        let lost_replies = "--faults=lost-reply api -> db";
-        for arguments in [
-            &["install", "--yes"][..],
-            &["run", "--seed=1", "--time-limit=15s", "--extend=1m"],
-            &["run", "--seed=1", "--time-limit=30s", "--setting=retry", "--settle=0", lost_replies],
-        ] {
+        let install: &[&str] = &["install", "--yes"];
+        for arguments in [&[install], runs].concat() {
             let mut command = Command::new(&self.shakedown);
             let output = bounded::output(command.args(arguments).arg(&file).current_dir(&folder), LIMIT)?;
             ensure!(output.status.success(), "{command:?}: {}{}", output.stdout, output.stderr);

@@ -26,7 +26,6 @@ pub(crate) struct Row {
 pub(crate) struct Ended {
     pub(crate) outcome: String,
     pub(crate) reason: String,
-    pub(crate) directory: Option<String>,
     pub(crate) target_version: String,
 }
 

@@ -2,23 +2,14 @@
 //!
 //! Real runs wait more than they compute, so the lints and the long searches run at the same time, with a low priority.
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::thread;
 
-use anyhow::{Context, ensure};
-
 use crate::acceptance::Acceptance;
+use crate::ignored_tests::{IgnoredTests, Task};
 use crate::process::execute;
 use crate::steps::step;
 use crate::{cargo, examples, jobs, systems, tidy};
-
-/// What the names of the tests contain that the command of the README ignores, and that this task runs.
-pub(crate) const LONG_TESTS: &str = "::long::";
-
-/// With the features of the README's command, so that nothing is compiled again.
-const BUILD_TESTS: &str = "test --workspace --features mutants --no-run";
 
 /// As in `nice(1)`: far below that of servers.
 const LOW_PRIORITY: i32 = 12;
@@ -41,43 +32,10 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
 fn real_runs(root: &Path) -> anyhow::Result<()> {
     // Cargo locks its folder while it builds, so everything is built here before Clippy begins.
     let acceptance = step("programs of the acceptance runs", || Acceptance::build(root))?;
-    let tests = step("programs of the long tests", || long_tests(root))?;
+    let tests = step("programs of the long tests", || IgnoredTests::build(root, Task::Ci))?;
 
-    step("long tests", || tests.into_iter().try_for_each(run_tests))?;
+    tests.run()?;
     step("acceptance", || acceptance.carry_out(Acceptance::sample))
-}
-
-fn long_tests(root: &Path) -> anyhow::Result<Vec<Command>> {
-    let mut commands = Vec::new();
-    for program in cargo::programs("", BUILD_TESTS)? {
-        // As Cargo would start it.
-        let mut command = Command::new(program);
-        command.env("CARGO_MANIFEST_DIR", root).current_dir(root);
-
-        command.args(["--ignored", LONG_TESTS]);
-        commands.push(command);
-    }
-    Ok(commands)
-}
-
-/// Runs a test program whose output is shown. The error repeats its failures, because the lints go on and print after them.
-fn run_tests(mut command: Command) -> anyhow::Result<()> {
-    let mut child =
-        command.stdout(Stdio::piped()).spawn().with_context(|| format!("cannot start {command:?}"))?;
-    let output = BufReader::new(child.stdout.take().expect("the output is piped"));
-
-    let mut failures = Vec::new();
-    for line in output.split(b'\n') {
-        let line = String::from_utf8_lossy(&line?).into_owned();
-        println!("{line}");
-        if line == "failures:" || !failures.is_empty() {
-            failures.push(line);
-        }
-    }
-
-    let status = child.wait()?;
-    ensure!(status.success(), "{command:?} ended with {status}\n{}", failures.join("\n"));
-    Ok(())
 }
 
 fn searches() -> anyhow::Result<()> {
@@ -115,22 +73,4 @@ fn lints(root: &Path) -> anyhow::Result<()> {
     step("clippy of the model checker", || clippy("--test model --all-features"))?;
     step("clippy without mutants", || clippy("--all-targets"))?;
     step("documentation", || cargo::run("doc --release --workspace --no-deps --document-private-items"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn error_of_a_test_program_ends_with_its_failures() {
-        let run = |status: u8| {
-            let mut command = Command::new("sh");
-            command.args(["-c", &format!("printf '%s\\n' passed failures: cause; exit {status}")]);
-            run_tests(command)
-        };
-
-        run(0).unwrap();
-        let error = run(101).unwrap_err().to_string();
-        assert!(error.ends_with("exit status: 101\nfailures:\ncause"), "{error}");
-    }
 }

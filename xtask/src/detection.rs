@@ -1,4 +1,4 @@
-//! Checks that runs with the default faults still detect mutants: the same few in continuous integration, and others each night.
+//! Checks that runs with the default faults still detect mutants: the same few among the acceptance runs, and others each night.
 
 use std::path::Path;
 

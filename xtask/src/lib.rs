@@ -12,6 +12,7 @@ mod ci;
 mod detection;
 mod examples;
 pub mod files;
+mod ignored_tests;
 mod jobs;
 mod links;
 mod nightly;
@@ -38,9 +39,9 @@ use files::root;
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 enum Task {
     /// What continuous integration runs beside the tests: format, lints, house rules, documentation, the long tests, and a
-    /// sample of the acceptance runs
+    /// report in a browser
     Ci,
-    /// What takes too long for `ci`: the benchmarks' tests, the mutants of the day, the tests of the faults without privileges, all acceptance runs, a campaign on Slurm, every
+    /// What takes too long for `ci`, or depends on chance: the statistical tests, the benchmarks' tests, the mutants of the day, the tests of the faults without privileges, all acceptance runs, a campaign on Slurm, every
     /// scenario, and pairs of a workload and a fault that the seed draws
     Nightly(nightly::Options),
     /// The house rules alone
@@ -91,6 +92,8 @@ pub fn main() -> ExitCode {
         Task::Slurm(options) => slurm::run(root(), &options),
         Task::Bench(arguments) => benchmarks::run(root(), &arguments),
     };
+    print!("{}", steps::times());
+
     let Err(error) = result else { return ExitCode::SUCCESS };
     eprintln!("xtask: {error:#}");
     ExitCode::FAILURE

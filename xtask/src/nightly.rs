@@ -1,5 +1,5 @@
-//! What takes longer than continuous integration may: the tests without mutants, without privileges and on an unprepared
-//! machine, the whole matrix of the zoo, the tests of the benchmarks, a million random histories for each comparison of a
+//! What takes longer than continuous integration may, or depends on chance: the tests without mutants, without privileges and on an unprepared
+//! machine, the statistical tests and further combinations in `tests/`, the tests of the benchmarks, a million random histories for each comparison of a
 //! checker with an oracle, the simulated disks beside real file systems, larger scopes of the model checker, all acceptance runs,
 //! all systems, the mutants of the day, runs of servers without a bug, documented bugs of released servers,
 //! a campaign on Slurm, every scenario, and then pairs of a workload and a fault on our Raft
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use crate::ci::LONG_TESTS;
+use crate::ignored_tests::{IgnoredTests, Task};
 use crate::steps::step;
 use crate::time::minutes;
 use crate::{
@@ -45,12 +45,7 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     step("tests of a build without mutants", || cargo::run("test --workspace --release"))?;
     step("tests without privileges", unprivileged::run)?;
     step("an unprepared machine", || unprepared::run(&unprepared::Options { account: None }))?;
-    step("the rest of the matrix of servers, starts and modes", || {
-        cargo::run(&format!("test --workspace --release --test zoo -- --ignored --skip {LONG_TESTS}"))
-    })?;
-    step("stores that break one promise each", || {
-        cargo::run("test --workspace --release --features mutants --test runs promises:: -- --ignored")
-    })?;
+    step("programs of the ignored tests", || IgnoredTests::build(root, Task::Nightly))?.run()?;
     step("programs of the benchmarks", || benchmarks::test(root))?;
     step("checkers and oracles", || compare_checkers(root, seed))?;
     step("simulated disks and real file systems", || compare_disks(root, seed))?;

@@ -2,17 +2,37 @@
 
 use std::sync::Mutex;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
-/// Runs a step and says how long it took.
+/// The rows of the table of [`times`], in the order in which the steps have ended.
+static ENDED: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+/// Runs a step and says how long it took, also if it fails.
 pub(crate) fn step<T>(name: &str, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
     println!("== {name}");
     let start = Instant::now();
-    let result = work().with_context(|| name.to_owned())?;
-    println!("== {name}: done in {:.0} s", start.elapsed().as_secs_f64());
-    Ok(result)
+    let result = work().with_context(|| name.to_owned());
+    let took = start.elapsed();
+
+    println!("== {name}: {} {} s", if result.is_ok() { "done in" } else { "failed after" }, took.as_secs());
+    ENDED.lock().expect("adding a row does not panic").push(row(name, took, result.is_ok()));
+    result
+}
+
+/// A table of the steps so far. It is empty for a task without steps.
+pub(crate) fn times() -> String {
+    let rows = ENDED.lock().expect("adding a row does not panic");
+    if rows.is_empty() {
+        return String::new();
+    }
+    format!("== times of the steps, some of which overlap\n{}", rows.concat())
+}
+
+fn row(name: &str, took: Duration, has_passed: bool) -> String {
+    let seconds = took.as_secs();
+    format!("{:>5}:{:02}  {name}{}\n", seconds / 60, seconds % 60, if has_passed { "" } else { " (failed)" })
 }
 
 /// Does all jobs, two at a time: real runs wait more than they compute. Ends with the first error.
@@ -45,6 +65,16 @@ mod tests {
     use anyhow::ensure;
 
     use super::*;
+
+    #[test]
+    fn table_has_the_steps_that_passed_and_those_that_failed() {
+        step("first", || Ok(())).unwrap();
+        step::<()>("second", || anyhow::bail!("no")).unwrap_err();
+
+        let table = times();
+        assert!(table.contains("  first\n") && table.contains("  second (failed)\n"), "{table}");
+        assert_eq!(row("build", Duration::from_secs(665), true), "   11:05  build\n");
+    }
 
     #[test]
     fn every_job_is_done_once() {

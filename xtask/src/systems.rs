@@ -25,8 +25,8 @@ const DEFAULT: &str = "default";
 const TWIN: &str = "twin.toml";
 /// Servers of Maven are a hundred megabytes.
 const INSTALL_LIMIT: Duration = Duration::from_secs(900);
-/// What continuous integration runs: a system that need not be compiled, also with a known-bad setting.
-const SAMPLE: [&str; 2] = ["redis-sentinel/default", "redis-sentinel/isolated-master"];
+/// What continuous integration runs: a system that need not be compiled. A known-bad setting would need a fault that happens to hit.
+const SAMPLE: [&str; 1] = ["redis-sentinel/default"];
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -267,7 +267,7 @@ mod tests {
         let system = toml::from_str::<System>("").unwrap().in_folder("kv", false);
         let after = |seed, status, outcome: &str, version: &str| {
             let (outcome, target_version) = (outcome.to_owned(), version.to_owned());
-            let result = Some(Ended { outcome, target_version, reason: String::new(), directory: None });
+            let result = Some(Ended { outcome, target_version, reason: String::new() });
             let rows = [Row { seed, result, ..row("kv.default/set", status) }];
             record(root.path(), &[(&system, DEFAULT)], &rows).unwrap();
             let Results { version, outcomes, .. } = &results(root.path()).unwrap()["kv"][DEFAULT];
