@@ -6,8 +6,9 @@ use std::os::unix::fs::symlink;
 use crate::common::{Folder, assert_has, has, said};
 
 const MINE: &str = "written by hand\n";
-const LIAR: &str = "--faults none --time-limit 1s --rate 50";
-const CAMPAIGN: &str = "--target liar --faults none --time-limit 1s --date 2027-01-05";
+/// The default workload would extend each load until it has seen all its rare operations.
+const LIAR: &str = "--workload counter --faults none --time-limit 1s --rate 50";
+const CAMPAIGN: &str = "--target liar --workload counter --faults none --time-limit 1s --date 2027-01-05";
 
 /// Names that shakedown also uses, or could take for its own.
 const NAMES: [&str; 17] = [

@@ -54,7 +54,7 @@ fn lost_reply_late_in_a_connection_shows_a_harmful_retry() {
         ["links", "switch"].into_iter().filter(|net| *net == "links" || has("network namespaces (switch)"))
     {
         let dir = system("twice", &["lost-reply front -> store"]);
-        dir.run(1, &format!("{RUN} --time-limit 4s --net {net}"));
+        dir.run(1, &format!("{RUN} --time-limit 2m --fail-fast --net {net}"));
 
         assert_has(&dir.verdict().anomalies[0].kind, &["duplicate"]);
         assert_eq!(hits(&dir), ["store: ", "front: ", "clients -> front: ", "front -> store: lost-reply"]);

@@ -27,9 +27,8 @@ target = "liar"
 label = "broken"
 workload = "counter"
 faults = "none"
-# A lost update needs operations that overlap, and a known failure ends no load.
-time-limit = "3s"
-options = { node-arg = ["--lie=lost-update", "--one-in=5"], rate = 0, extend = "60s" }
+# Unlike a lost update, a lost write needs no operations that happen to overlap.
+options = { node-arg = ["--lie=lost-write", "--one-in=3"], rate = 200, extend = "60s" }
 "#;
 
 const LIE_WITH_FAULTS: &str = r#"

@@ -215,7 +215,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn tag_that_cannot_read_the_files_of_the_last_one_is_a_regression() {
         let dir = repository("github");
         dir.write("kv.toml", &upgrade::description("kv.py"));

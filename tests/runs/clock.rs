@@ -34,7 +34,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn etcd_is_valid_under_clock_faults() {
         if !has_server("etcd", "etcd-server") {
             return;

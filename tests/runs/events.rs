@@ -8,6 +8,7 @@ use crate::common::Folder;
 
 /// Each event is awaited through all elections and returns, because a single one may be missed.
 #[test]
+#[ignore = "part of `cargo xtask nightly`"]
 fn elections_and_returns_of_raft_are_seen_on_the_links() {
     let dir = Folder::in_memory();
     dir.run(0, "run --nodes 3 --workload register --faults kill --time-limit 2s --seed 1");

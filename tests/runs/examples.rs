@@ -108,7 +108,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn asynchronous_copies_give_stale_reads_and_lose_writes() {
         let dir = Folder::in_memory();
         let store = format!("$ROOT/examples/python-kv/async.toml {LOW_RATE}");
@@ -121,7 +121,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn store_behind_a_client_program_is_linearizable_unless_reads_are_local() {
         let Some(dir) = go_store() else { return };
         run(&dir, Valid, "gokv.toml", "kill,partition");
@@ -129,7 +129,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn store_on_hashicorp_raft_is_linearizable_without_namespaces() {
         let Some(dir) = go_example("hashicorp-raft", "bin/raftkv", "raftkv.toml") else { return };
         dir.judged(
@@ -159,7 +159,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn shop_loses_a_change_in_a_kill_only_if_it_confirms_it_before_it_is_in_the_journal() {
         let dir = Folder::in_memory();
         let shop = "$ROOT/examples/shop/shop.toml";
@@ -191,7 +191,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn shop_from_a_compose_file_passes_the_commands_in_its_image() {
         if !has("containers") || !has("network namespaces (switch)") || !has_compose() {
             return;
@@ -216,7 +216,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn redis_loses_acknowledged_writes_in_a_kill_only_without_its_log() {
         if !has_server("redis-server", "redis-server") {
             return;

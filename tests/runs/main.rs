@@ -1,7 +1,7 @@
 //! Whole runs with real servers, short. The full-length ones are `cargo xtask acceptance`.
 //!
-//! Each mechanism has a test that always runs. The modules named `long` have the further and the expensive ones, which
-//! `cargo xtask ci` runs. A load has no higher rate and no more nodes than its test needs.
+//! Each mechanism has a test that always runs. The further and the expensive ones are ignored, and say which task runs them:
+//! `cargo xtask ci`, or `cargo xtask nightly` if they depend on chance. A load has no higher rate and no more nodes than its test needs.
 
 #[path = "../common/mod.rs"]
 mod common;

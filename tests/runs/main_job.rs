@@ -46,6 +46,7 @@ fn transactions_of_raft_are_strict_serializable() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn raft_is_valid_during_membership_changes() {
     let dir = Folder::in_memory();
     for workload in ["log", "membership", "agreement"] {
@@ -120,6 +121,7 @@ fn resolved_rerun_injects_faults_into_the_same_nodes() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask nightly`"]
 fn raft_with_local_reads_has_stale_reads() {
     let dir = Folder::in_memory();
     let load = "--workload register --faults partition --time-limit 2m --fail-fast --seed 3 --nodes 3";
@@ -136,7 +138,7 @@ mod long {
 
     /// Clients that wait for a paused node, or that write, are slower than the others.
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn fast_and_slow_clients_use_the_same_keys() {
         let dir = Folder::in_memory();
         let load = "--nodes 3 --rate 0 --faults pause --time-limit 4s --seed 1";
@@ -156,14 +158,14 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn raft_set_is_valid_under_faults() {
         Folder::in_memory().run(0, "run --workload set --time-limit 8s --seed 2 --nodes 3");
     }
 
     /// The control has no pause, after which Debian's etcd has real bugs: `etcd-15247` and `etcd-20418`.
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn etcd_has_stale_reads_only_with_serializable_reads() {
         if !has_server("etcd", "etcd-server") {
             return;

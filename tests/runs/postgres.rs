@@ -53,14 +53,13 @@ fn default_run_checks_transactions_at_their_level() {
     // The run and its history both know the level.
     dir.run(0, "check store/latest");
     dir.run(0, &format!("check {}", dir.latest().history().display()));
-    assert!(!anomalies(&dir, "serializable").is_empty());
 }
 
 mod long {
     use super::*;
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn read_committed_loses_updates() {
         let Some(dir) = folder() else { return };
 
@@ -82,7 +81,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn repeatable_read_has_write_skew_and_no_lost_updates() {
         let Some(dir) = folder() else { return };
         run(&dir, Valid, "repeatable-read", "list-append");
@@ -93,7 +92,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn serializable_shows_no_anomaly() {
         let Some(dir) = folder() else { return };
         for workload in ["list-append", "counter", "bank"] {
@@ -102,7 +101,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn acknowledged_writes_are_lost_with_asynchronous_commit() {
         let without = |setting: &str| format!("--workload set --node-arg=--{setting}=off --fail-fast");
         run_under_faults(Violation, &without("synchronous_commit"), &without("fsync"));

@@ -114,7 +114,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn silence_is_not_excused_because_a_health_check_turns_it_into_an_error() {
         if !has("disks (FUSE)") {
             return;

@@ -53,6 +53,7 @@ fn program_of_the_user_runs_as_an_operation_while_the_named_file_is_held() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn kills_at_file_steps_need_no_power_and_are_listed_with_their_steps() {
     if !has("disks (FUSE)") {
         return;
@@ -69,6 +70,7 @@ fn kills_at_file_steps_need_no_power_and_are_listed_with_their_steps() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn steps_of_a_catch_up_are_held_on_both_networks() {
     let mut networks = vec!["links"];
     networks.extend(has("network namespaces (switch)").then_some("switch"));

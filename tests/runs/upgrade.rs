@@ -61,6 +61,7 @@ fn failed_rollback_names_the_key_that_leaves_it_out() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn new_build_has_to_start_from_the_old_files_and_from_its_own() {
     for refused in ["1", "2"] {
         for builds in
@@ -72,6 +73,7 @@ fn new_build_has_to_start_from_the_old_files_and_from_its_own() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn launch_script_that_ignores_the_build_proves_no_upgrade() {
     let dir = releases("");
     dir.write("kv.toml", &dir.read("kv.toml").replace("'python3'", "'./start'"));

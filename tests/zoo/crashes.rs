@@ -570,7 +570,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     #[cfg(feature = "mutants")]
     fn snapshot_that_is_stored_before_its_index_is_found() {
         if has("disks (FUSE)") {

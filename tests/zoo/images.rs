@@ -116,13 +116,13 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn redis_with_own_rights_is_valid_under_faults() {
         survives(Rights::Own, "redis", NODE_FAULTS, &format!("--time-limit 5s {DENSE}"));
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn postgres_is_valid_under_faults() {
         // Its recovery takes seconds, so it would never serve between faults that are a second apart.
         let timing = "--time-limit 15s --extend 90s --rate 60 --vary bursts --concurrency 6 --nemesis-interval fixed:5s --seed 1";
@@ -132,7 +132,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn etcd_without_fsync_loses_writes_at_power_failures() {
         let Some(machine) = with_image(Rights::User, "etcd") else { return };
 

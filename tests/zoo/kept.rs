@@ -32,6 +32,7 @@ fn every_kept_key_is_finally_read_through_every_node_that_serves() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask nightly`"]
 fn fast_single_server_has_enough_overlaps_at_a_low_rate() {
     let run = "run store.toml --faults kill --time-limit 5s --extend 20s --rate 60 --seed 1";
     Machine::with_journal("", "").run(0, run);

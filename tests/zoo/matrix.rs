@@ -1,7 +1,7 @@
 //! A verdict depends on the server alone: not on how it is started, nor on the command that judges it.
 //!
-//! The tests that always run have each server in one mode. With the long ones they cover each pair of a server, a start and a
-//! mode. `cargo xtask nightly` runs the remaining combinations.
+//! The tests that always run have each server in one mode, and `cargo xtask ci` in a second one. One of the two is a whole run.
+//! `cargo xtask nightly` runs the remaining combinations.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -84,6 +84,11 @@ const MODES: [Mode; 4] = [Mode::Run, Mode::Crashes, Mode::FailFast, Mode::Killed
 /// The mode in which a server is always tested.
 fn usual_mode(server: usize) -> Mode {
     MODES[server % MODES.len()]
+}
+
+/// The mode in which continuous integration also tests it.
+fn second_mode(server: usize) -> Mode {
+    usual_mode(server + 1)
 }
 
 /// The start with which a server is tested in a mode.
@@ -193,8 +198,16 @@ macro_rules! matrix {
 
                 #[test]
                 #[ignore = "part of `cargo xtask ci`"]
+                fn in_a_second_mode() {
+                    let mode = second_mode(number());
+                    test($server, usual_start(number(), mode), mode);
+                }
+
+                #[test]
+                #[ignore = "part of `cargo xtask nightly`"]
                 fn other_modes() {
-                    for mode in MODES.into_iter().filter(|mode| *mode != usual_mode(number())) {
+                    let tested = [usual_mode(number()), second_mode(number())];
+                    for mode in MODES.into_iter().filter(|mode| !tested.contains(mode)) {
                         test($server, usual_start(number(), mode), mode);
                     }
                 }
@@ -226,6 +239,14 @@ matrix! {
     read_only: Server::journal("read-only", Some("not-recovered")),
     read_only_in_own_workload: Server::journal("read-only", Some("not-recovered")).with_own_workload(),
     hung_follower: Server::store("--bug=hung-follower", Some("unresponsive")),
+}
+
+#[test]
+fn continuous_integration_has_a_whole_run_of_each_server() {
+    for server in 0..NAMES.len() {
+        let modes = [usual_mode(server), second_mode(server)];
+        assert!(modes.contains(&Mode::Run) || modes.contains(&Mode::FailFast), "{}", NAMES[server]);
+    }
 }
 
 #[test]

@@ -94,7 +94,7 @@ macro_rules! with_all_rights {
             mod long {
                 use super::*;
 
-                $(with_all_rights!(@test $server $other #[ignore = "part of `cargo xtask ci`"]);)*
+                $(with_all_rights!(@test $server $other #[ignore = "part of `cargo xtask nightly`"]);)*
             }
         }
     )*};
@@ -177,7 +177,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn error_of_a_broken_follower_is_not_taken_for_the_usual_refusal() {
         let machine =
             Machine::new(Rights::Own, "--followers=refuse --bug=broken-follower", "faults = ['kill']");

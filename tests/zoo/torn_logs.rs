@@ -68,5 +68,8 @@ fn example_store_cuts_off_the_zeros() {
     let machine = Machine::without_server(Rights::Own);
     machine.dir.bash(0, &format!("cp -r '{ROOT}'/examples/python-kv/. ."));
 
+    // Nothing is served while the primary is down, so a cluster would need kills that happen to hit another node.
+    machine.dir.write("sync.toml", &machine.dir.read("sync.toml").replace("nodes   = 3", "nodes = 1"));
+
     survives(&machine, "sync.toml", "\"python3\",", "'sh', 'tear.sh', '{data}/log', 'python3',");
 }

@@ -6,9 +6,11 @@ use crate::machine::{Machine, Rights};
 #[test]
 fn sessions_outlive_the_restart_of_their_node() {
     let machine = Machine::new(Rights::Own, "", "faults = ['kill']");
-    let run = "run store.toml --workload sessions --time-limit 4s --extend 90s --rate 150 --seed 1";
-    machine.run(0, run);
-    machine.run(0, &format!("{run} --node-arg=--bug=slow-replay --expect violation:monotonic-reads"));
+    let run = "run store.toml --workload sessions --extend 90s --rate 150 --seed 1";
+    machine.run(0, &format!("{run} --time-limit 4s"));
+
+    let until_found = "--time-limit 5m --fail-fast --expect violation:monotonic-reads";
+    machine.run(0, &format!("{run} --node-arg=--bug=slow-replay {until_found}"));
 }
 
 #[test]

@@ -121,6 +121,7 @@ fn stale_pool_excuses_a_failure_and_the_verdict_quotes_it() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn stale_pool_beside_a_poller_excuses_a_failure_unless_the_node_got_over_it() {
     // The pauses stand for the start and the end of a test runner.
     let with_runner = |mode| {
@@ -146,6 +147,7 @@ fn stale_pool_beside_a_poller_excuses_a_failure_unless_the_node_got_over_it() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn client_that_expects_faults_and_has_no_timeout_hangs_on_a_named_connection() {
     let dir = system("");
     dir.write("script", NO_TIMEOUT);
@@ -248,7 +250,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn wrong_data_at_the_end_of_the_long_outage_is_a_violation() {
         // Only the long outage loses data.
         let script = PATIENT.replace("\"$now\" -gt \"$last\"", "$(($(date +%s) - began)) -lt 15");
@@ -259,7 +261,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn command_may_give_up_while_its_worker_still_backs_off() {
         let keys = "ready = 'log: ready'\n[workload.jobs]\nrun = ['./job']\nexpects_faults = true";
         let dir = with_app("backs-off", keys);

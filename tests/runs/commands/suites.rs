@@ -85,6 +85,7 @@ fn verdict_names_the_test_from_its_junit_file_and_gives_no_order_to_a_runner() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn late_reply_and_clean_close_show_bugs_of_a_client_and_only_those() {
     let dir = system("");
     dir.write("client.py", include_str!("client.py"));

@@ -56,13 +56,16 @@ fn running_commands_are_killed_before_eventually() {
         ("singleton_driver_s", "while :; do ./add; sleep 0.05; done"),
         ("eventually_e", "./verify"),
     ]);
-    let verdict = dir.judged(RunOutcome::Valid, &format!("run counter.toml {KILLS}"));
+
+    // No execution ends during the load, so the run uses all of its extension.
+    let run = format!("run counter.toml {KILLS} --extend 8s");
+    let verdict = dir.judged(RunOutcome::Valid, &run);
     assert_has(&verdict.reason, &["not tested: `singleton_driver_s`"]);
 
     let outcomes = Vec::from_iter(executions(&dir).into_iter().map(|execution| execution.outcome));
     assert_eq!(outcomes, [Outcome::Info, Outcome::Ok]);
 
-    let verdict = dir.judged(RunOutcome::Violation, &format!("run counter.toml {KILLS} --setting forgets"));
+    let verdict = dir.judged(RunOutcome::Violation, &format!("{run} --setting forgets"));
     assert_has(&verdict.reason, &["`eventually_e` ended with exit status 3"]);
 }
 
