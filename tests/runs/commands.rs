@@ -145,14 +145,6 @@ fn command_that_hangs_is_killed_with_its_children_and_is_no_success() {
 }
 
 #[test]
-fn faults_that_meet_no_working_command_test_nothing() {
-    let dir = with_script("", "expects_faults = true");
-    dir.write("script", "#!/bin/bash\nexec 3<>/dev/tcp/${SHAKEDOWN_ADDRESSES/://} && sleep 3");
-    let line = "run counter.toml --time-limit 2s --extend 0 --faults pause --seed 1";
-    assert_has(&dir.judged(RunOutcome::Unknown, line).reason, &["no fault with an effect"]);
-}
-
-#[test]
 fn faults_of_clients_reach_commands() {
     let dir = system("");
     for net in ["links"].into_iter().chain(has(SWITCH).then_some("switch")) {

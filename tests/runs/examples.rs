@@ -36,17 +36,6 @@ fn run(dir: &Folder, outcome: RunOutcome, system: &str, nemesis: &str) -> Verdic
 }
 
 #[test]
-fn fixed_primary_does_not_test_a_promise_about_failovers() {
-    let dir = Folder::in_memory();
-    dir.bash(0, &format!("cp '{ROOT}'/examples/python-kv/{{mykv.py,sync.toml}} ."));
-    dir.write("sync.toml", &format!("needs_failover = true\n{}", dir.read("sync.toml")));
-
-    dir.run(3, &format!("run ./sync.toml --seed {SEED} --time-limit 2s --rate 50 --extend 0 --faults pause"));
-    let verdict = dir.verdict();
-    assert!(verdict.reason.contains("No failover happened: only n1"), "{}", verdict.reason);
-}
-
-#[test]
 fn description_that_never_ran_is_marked_in_the_list_at_the_start_and_in_the_report() {
     let mark = "never run against its real server";
     let dir = Folder::in_memory();

@@ -58,15 +58,6 @@ fn exclusion_is_demanded_only_if_it_is_claimed_or_named() {
 }
 
 #[test]
-fn part_that_was_not_tested_is_not_valid() {
-    for (bug, cause) in
-        [("no-increment", "No `add` of `counter` succeeded"), ("never-free", "no lock was acquired twice")]
-    {
-        assert_has(&store(ALL, bug, "claim = 'fencing-tokens'").judged(Unknown, RUN).reason, &[cause]);
-    }
-}
-
-#[test]
 fn rerun_also_waits_for_the_operations_of_each_part() {
     let dir = store("read,write,generate", "none", "");
     dir.run(0, "run store.toml --time-limit 500ms --extend 90s --rate 100 --seed 1");

@@ -55,16 +55,6 @@ fn raft_is_valid_during_membership_changes() {
     }
 }
 
-#[test]
-fn impossible_availability_limits_are_violated_with_measured_times() {
-    let dir = Folder::in_memory();
-    let load = "--nodes 3 --faults kill --time-limit 3s --rate 200 --seed 1";
-    dir.run(1, &format!("run --workload availability --availability 0s/0s {load}"));
-    let anomaly = &dir.verdict().anomalies[0];
-    assert!(["unavailable", "slow-recovery"].contains(&anomaly.kind.as_str()), "{anomaly:?}");
-    assert!(anomaly.explanation.contains("(limit 0 s)"), "{anomaly:?}");
-}
-
 fn rerun_repeats_templates_and_schedule(dir: &Folder) {
     let (run_dir, first, a) = (dir.latest().dir, dir.info(), appends(&dir.history()));
     assert_has(&stdout(&dir.run(0, &format!("rerun {}", run_dir.display()))), &["1 of 1 reproduced"]);

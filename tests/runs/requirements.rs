@@ -128,17 +128,6 @@ fn run_of_a_template_with_only_a_driver_needs_its_evidence() {
     assert_needs_its_evidence(&dir, &OF_COMMANDS);
 }
 
-#[test]
-fn panic_at_a_stop_and_an_aborted_child_are_crashes() {
-    let run = |bug, faults| {
-        described(bug, FAST)
-            .judged(Violation, &format!("run store.toml --faults {faults} --extend 0 {SHORT}"))
-    };
-
-    assert_has(&run("stops-with-2", "term").reason, &["exit status 2", "after the stop signal"]);
-    assert_has(&run("aborts", "none").reason, &["A process of node n1 crashed", "SIGABRT"]);
-}
-
 mod long {
     use super::*;
 

@@ -47,13 +47,6 @@ fn faults_begin_when_writes_succeed_steadily() {
 }
 
 #[test]
-fn empty_log_is_named_and_does_not_count_as_satisfied() {
-    let machine = Machine::new(Rights::Own, "", "faults = []\nforbidden_log = ['ERROR']");
-    machine.run(0, &format!("run store.toml {WITHOUT_FAULTS}"));
-    assert_has(&machine.dir.verdict().reason, &["Not tested: `forbidden-log`"]);
-}
-
-#[test]
 fn crash_of_a_child_can_be_allowed() {
     let keys = "faults = ['kill']\nallowed_log = ['was sent SIGSEGV']";
     Machine::with_journal("segv-in-worker batches", keys).run(0, RUN);

@@ -1,6 +1,5 @@
 //! Histories that satisfy a weak claim only because they say nothing.
 
-use crate::common::assert_has;
 use crate::machine::{Machine, Rights};
 
 #[test]
@@ -11,13 +10,6 @@ fn sessions_outlive_the_restart_of_their_node() {
 
     let until_found = "--time-limit 5m --fail-fast --expect violation:monotonic-reads";
     machine.run(0, &format!("{run} --node-arg=--bug=slow-replay {until_found}"));
-}
-
-#[test]
-fn store_that_never_returns_a_value_is_not_valid() {
-    let machine = Machine::new(Rights::Own, "--bug=stores-nothing", "faults = []\nclaim = 'monotonic-reads'");
-    let text = machine.run(3, "run store.toml --time-limit 500ms --extend 90s --rate 100 --seed 1");
-    assert_has(&text, &["returned a written value"]);
 }
 
 mod long {

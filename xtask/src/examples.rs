@@ -10,8 +10,15 @@ use crate::files::entries;
 use crate::process::execute;
 use crate::python::{LINTERS, Tools};
 
-const PYTHON: [&str; 6] =
-    ["bench/images", "examples", "tests/clients", "tests/runs/tls", "tests/zoo", "xtask/src/reference"];
+const PYTHON: [&str; 7] = [
+    "bench/images",
+    "examples",
+    "tests/clients",
+    "tests/recordings",
+    "tests/runs/tls",
+    "tests/zoo",
+    "xtask/src/reference",
+];
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
 /// The same for the descriptions of known bugs.
