@@ -43,8 +43,8 @@ target = "liar"
 label = "known"
 workload = "counter"
 faults = "none"
-time-limit = "3s"
-options = { node-arg = ["--lie=lost-update", "--one-in=5"], rate = 0, extend = "60s" }
+time-limit = "1s"
+options = { node-arg = ["--lie=lost-write", "--one-in=3"], rate = 200, extend = "60s" }
 
 [[cells]]
 target = "liar"
