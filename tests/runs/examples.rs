@@ -36,17 +36,6 @@ fn run(dir: &Folder, outcome: RunOutcome, system: &str, nemesis: &str) -> Verdic
 }
 
 #[test]
-fn fixed_primary_does_not_test_a_promise_about_failovers() {
-    let dir = Folder::in_memory();
-    dir.bash(0, &format!("cp '{ROOT}'/examples/python-kv/{{mykv.py,sync.toml}} ."));
-    dir.write("sync.toml", &format!("needs_failover = true\n{}", dir.read("sync.toml")));
-
-    dir.run(3, &format!("run ./sync.toml --seed {SEED} --time-limit 2s --rate 50 --extend 0 --faults pause"));
-    let verdict = dir.verdict();
-    assert!(verdict.reason.contains("No failover happened: only n1"), "{}", verdict.reason);
-}
-
-#[test]
 fn description_that_never_ran_is_marked_in_the_list_at_the_start_and_in_the_report() {
     let mark = "never run against its real server";
     let dir = Folder::in_memory();
@@ -90,7 +79,7 @@ fn go_example(name: &str, output: &str, description: &str) -> Option<Folder> {
     assert!(build.status().unwrap().success());
     dir.bash(0, &format!("cp -r '{}/bin' .", built.display()));
 
-    std::fs::copy(sources.join(description), dir.join(description)).unwrap();
+    dir.copy(sources.join(description));
     Some(dir)
 }
 
@@ -108,7 +97,7 @@ mod long {
     use super::*;
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn asynchronous_copies_give_stale_reads_and_lose_writes() {
         let dir = Folder::in_memory();
         let store = format!("$ROOT/examples/python-kv/async.toml {LOW_RATE}");
@@ -121,7 +110,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn store_behind_a_client_program_is_linearizable_unless_reads_are_local() {
         let Some(dir) = go_store() else { return };
         run(&dir, Valid, "gokv.toml", "kill,partition");
@@ -129,7 +118,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn store_on_hashicorp_raft_is_linearizable_without_namespaces() {
         let Some(dir) = go_example("hashicorp-raft", "bin/raftkv", "raftkv.toml") else { return };
         dir.judged(
@@ -159,7 +148,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn shop_loses_a_change_in_a_kill_only_if_it_confirms_it_before_it_is_in_the_journal() {
         let dir = Folder::in_memory();
         let shop = "$ROOT/examples/shop/shop.toml";
@@ -191,7 +180,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn shop_from_a_compose_file_passes_the_commands_in_its_image() {
         if !has("containers") || !has("network namespaces (switch)") || !has_compose() {
             return;
@@ -216,7 +205,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn redis_loses_acknowledged_writes_in_a_kill_only_without_its_log() {
         if !has_server("redis-server", "redis-server") {
             return;

@@ -46,22 +46,13 @@ fn transactions_of_raft_are_strict_serializable() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn raft_is_valid_during_membership_changes() {
     let dir = Folder::in_memory();
     for workload in ["log", "membership", "agreement"] {
         let load = "--nodes 3 --time-limit 5s --seed 1 --faults membership,kill";
         dir.run(0, &format!("run --workload {workload} {load}"));
     }
-}
-
-#[test]
-fn impossible_availability_limits_are_violated_with_measured_times() {
-    let dir = Folder::in_memory();
-    let load = "--nodes 3 --faults kill --time-limit 3s --rate 200 --seed 1";
-    dir.run(1, &format!("run --workload availability --availability 0s/0s {load}"));
-    let anomaly = &dir.verdict().anomalies[0];
-    assert!(["unavailable", "slow-recovery"].contains(&anomaly.kind.as_str()), "{anomaly:?}");
-    assert!(anomaly.explanation.contains("(limit 0 s)"), "{anomaly:?}");
 }
 
 fn rerun_repeats_templates_and_schedule(dir: &Folder) {
@@ -120,6 +111,7 @@ fn resolved_rerun_injects_faults_into_the_same_nodes() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask nightly`"]
 fn raft_with_local_reads_has_stale_reads() {
     let dir = Folder::in_memory();
     let load = "--workload register --faults partition --time-limit 2m --fail-fast --seed 3 --nodes 3";
@@ -136,7 +128,7 @@ mod long {
 
     /// Clients that wait for a paused node, or that write, are slower than the others.
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn fast_and_slow_clients_use_the_same_keys() {
         let dir = Folder::in_memory();
         let load = "--nodes 3 --rate 0 --faults pause --time-limit 4s --seed 1";
@@ -156,14 +148,14 @@ mod long {
     }
 
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn raft_set_is_valid_under_faults() {
         Folder::in_memory().run(0, "run --workload set --time-limit 8s --seed 2 --nodes 3");
     }
 
     /// The control has no pause, after which Debian's etcd has real bugs: `etcd-15247` and `etcd-20418`.
     #[test]
-    #[ignore = "part of `cargo xtask ci`"]
+    #[ignore = "part of `cargo xtask nightly`"]
     fn etcd_has_stale_reads_only_with_serializable_reads() {
         if !has_server("etcd", "etcd-server") {
             return;

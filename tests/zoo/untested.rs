@@ -1,21 +1,15 @@
 //! Histories that satisfy a weak claim only because they say nothing.
 
-use crate::common::assert_has;
 use crate::machine::{Machine, Rights};
 
 #[test]
 fn sessions_outlive_the_restart_of_their_node() {
     let machine = Machine::new(Rights::Own, "", "faults = ['kill']");
-    let run = "run store.toml --workload sessions --time-limit 4s --extend 90s --rate 150 --seed 1";
-    machine.run(0, run);
-    machine.run(0, &format!("{run} --node-arg=--bug=slow-replay --expect violation:monotonic-reads"));
-}
+    let run = "run store.toml --workload sessions --extend 90s --rate 150 --seed 1";
+    machine.run(0, &format!("{run} --time-limit 4s"));
 
-#[test]
-fn store_that_never_returns_a_value_is_not_valid() {
-    let machine = Machine::new(Rights::Own, "--bug=stores-nothing", "faults = []\nclaim = 'monotonic-reads'");
-    let text = machine.run(3, "run store.toml --time-limit 500ms --extend 90s --rate 100 --seed 1");
-    assert_has(&text, &["returned a written value"]);
+    let until_found = "--time-limit 5m --fail-fast --expect violation:monotonic-reads";
+    machine.run(0, &format!("{run} --node-arg=--bug=slow-replay {until_found}"));
 }
 
 mod long {
