@@ -9,6 +9,7 @@ mod clock_error;
 mod detection;
 mod follow;
 mod input;
+mod keys;
 mod omissions;
 mod questions;
 mod reading;

@@ -213,12 +213,15 @@ impl Operations {
         }
     }
 
-    pub(crate) fn is_ok(&self, at: usize) -> bool {
+    #[doc(hidden)]
+    #[inline]
+    pub fn is_ok(&self, at: usize) -> bool {
         self.outcome(at) == Outcome::Ok
     }
 
     /// The positions of the operations with this outcome.
-    pub(crate) fn with_outcome(&self, outcome: Outcome) -> impl Iterator<Item = usize> {
+    #[doc(hidden)]
+    pub fn with_outcome(&self, outcome: Outcome) -> impl Iterator<Item = usize> {
         (0..self.len()).filter(move |at| self.outcome(*at) == outcome)
     }
 

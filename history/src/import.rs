@@ -30,6 +30,8 @@
 //! * **Independent keys.** Jepsen's `[key value]` tuples are split if [`ReadOptions::independent`] is `true`. If it is not set,
 //!   the first unambiguous invocation decides: a read of `[key nil]`, or a compare-and-set of `[key [old new]]`. A later
 //!   contradiction is an error.
+//! * **Keys in arguments**, such as `{:key "a"}`, stay there until [`read_keys`] is called. The field `key` may also be called `k`,
+//!   `register` or `object`.
 //! * **Other records** (the nemesis, other log lines) are skipped and counted. [`EventReader::faults`] has the faults of the
 //!   nemesis.
 //! * **Omissions.** [`Doubts::omissions`] lists the records that are read as less than they say.
@@ -56,6 +58,7 @@ mod initial;
 mod inserts;
 mod jepsen;
 mod json;
+mod keys;
 mod lines;
 mod model;
 mod nemesis;
@@ -85,6 +88,7 @@ pub use initial::{
     write_initial_state, write_initial_values,
 };
 pub use inserts::rename_inserts;
+pub use keys::{is_read, read_keys, unexplained_read};
 pub use lines::{Located, locate};
 pub use model::{ModelGuess, guess_model};
 pub use number_texts::unify_numbers;

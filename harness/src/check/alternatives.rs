@@ -1,8 +1,8 @@
 //! Histories with two possible interpretations. The module `questions` has those that the file leaves open; the following have a
 //! defined meaning.
 //!
-//! * A `read` of `nil` in Jepsen's histories means "result unknown" to Knossos, and "no value" to many clients. The verdict
-//!   follows Knossos, and mentions the other interpretation if that is a violation.
+//! * A `read` of `nil` in Jepsen's histories means "result unknown" to Knossos, and "no value" to many clients. If the verdicts
+//!   differ, the result is `unknown`.
 //! * The lines of a file order events with equal or decreasing times. The verdict follows the lines, and mentions this if it is a
 //!   violation only for this reason.
 //! * Counters with reads of a final phase are those of Maelstrom, which are eventually consistent, or those of Jepsen's tests,
@@ -33,7 +33,7 @@ use super::assumed_state::{self, AssumedValue};
 use super::detection::{detect, has_final_reads, named_workload, of_named_workload};
 use super::input::{Input, header_claim, initial_remark, refuse_claim_about_time};
 use super::questions::Question;
-use super::{CheckReport, Draft, HowChecked, Reading, clock_error, omissions, questions};
+use super::{CheckReport, Draft, HowChecked, Reading, clock_error, keys, omissions, questions};
 use crate::judge::criterion::{Criterion, Model, Own};
 use crate::judge::untested;
 
@@ -111,6 +111,10 @@ fn judge_as(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Re
             _ => criterion,
         },
     };
+    keys::refuse_arguments(&input, reading, &criterion)?;
+    let is_object = matches!(criterion, Criterion::Model(spec, _) if !spec.is_transactional());
+    let possible_key = keys::possible_key(&input, reading).filter(|_| is_object);
+
     let counts = Counts::of(&input.history);
     let lacks_unit = input.lacks_unit;
 
@@ -129,6 +133,9 @@ fn judge_as(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Re
         checked.verdict.withdraw(reason, "the unit of the times is unknown");
     }
     omissions::qualify(&mut checked, &omitted);
+    if let Some(field) = possible_key {
+        keys::qualify(&mut checked, &field);
+    }
     Ok((checked, questions))
 }
 
@@ -145,21 +152,41 @@ impl Alternatives<'_> {
     fn judge(&self, mut input: Input) -> anyhow::Result<Draft> {
         let has_nil = matches!(self.model(), Some(spec) if spec == Spec::Register || empty(spec).is_some());
         let is_ambiguous = has_nil && input.readers.iter().all(EventReader::has_ambiguous_nil);
+        let operations = &input.history.operations;
+        let nil_reads = (0..operations.len()).filter(|at| is_ambiguous && found_nil(operations, *at)).count();
         let chosen = self.reading.nil.filter(|_| is_ambiguous);
-        let mut nil = chosen.unwrap_or(NilReadMeaning::Absent);
-        let lost = if is_ambiguous && chosen.is_none() { Lost::find(&input.history) } else { None };
-        let mut checked = self.once(&mut input, nil)?;
-        if checked.verdict.outcome != RunOutcome::Valid
-            && let Some(lost) = lost
-        {
-            nil = NilReadMeaning::Unknown;
-            checked = self.without_nil(&mut input, checked.verdict, &lost)?;
+        if chosen.is_some() || nil_reads == 0 {
+            return self.with_meaning(&mut input, chosen.unwrap_or(NilReadMeaning::Absent));
         }
+
+        let recorded = operations.clone();
+        let absent = self.with_meaning(&mut input, NilReadMeaning::Absent)?;
+        if absent.verdict.outcome == RunOutcome::Valid {
+            return Ok(absent);
+        }
+
+        // Reads that contradict no write hardly make a search harder, so it would be undecided without them too.
+        input.history.operations = recorded;
+        let has_late_read = has_nil_after_value(&input.history.operations);
+        if absent.verdict.outcome == RunOutcome::Unknown && !has_late_read {
+            return Ok(absent);
+        }
+
+        let unknown = self.with_meaning(&mut input, NilReadMeaning::Unknown)?;
+        if unknown.verdict.outcome == absent.verdict.outcome {
+            // The proof without those reads convinces the users of both meanings.
+            return Ok(if has_late_read { unknown } else { absent });
+        }
+        Ok(questions::of_nil(nil_reads as u64, self.reading).settle(unknown, absent))
+    }
+
+    fn with_meaning(&self, input: &mut Input, nil: NilReadMeaning) -> anyhow::Result<Draft> {
+        let mut checked = self.once(input, nil)?;
         if checked.verdict.outcome != RunOutcome::Valid && self.is_counter_without_claim(&input.history) {
-            return self.eventually(&mut input, checked.verdict);
+            return self.eventually(input, checked.verdict);
         }
-        self.name_eventual_set(&mut checked, &input);
-        self.with_other_start(&mut checked, &mut input, nil)?;
+        self.name_eventual_set(&mut checked, input);
+        self.with_other_start(&mut checked, input, nil)?;
         self.by_times(checked, input, nil)
     }
 
@@ -367,37 +394,14 @@ impl Alternatives<'_> {
         Ok(findings)
     }
 
-    /// Judges once more what is a violation, or undecided, if reads of `nil` found nothing.
-    fn without_nil(&self, input: &mut Input, strict: Decision, lost: &Lost) -> anyhow::Result<Draft> {
-        input.history.operations.retain(|row| !lost.found_nil.contains(&row.index) && !row.is_assumed());
-        let mut checked = self.once(input, NilReadMeaning::Unknown)?;
-        if strict.outcome == RunOutcome::Violation && checked.verdict.outcome != RunOutcome::Violation {
-            let line = input.line_of(lost.index, self.reading).map(|line| format!(" (line {line})"));
-            let reason = format!("{}{} is lost", lost.what, line.unwrap_or_default());
-            let outcome = &checked.verdict.outcome;
-            let word = if *outcome == RunOutcome::Valid { "this holds" } else { "undecided, and valid" };
-            let reads = match lost.reads {
-                1 => "1 read of nil has".to_owned(),
-                reads => format!("{reads} reads of nil have"),
-            };
-            checked.verdict.conditions.push(format!(
-                "{word} only if {reads} an unknown result; if they found nothing, {reason} (--nil absent judges it so)."
-            ));
-            checked.depends =
-                Some(AlternativeVerdict { option: "--nil absent", outcome: strict.outcome, reason });
-        }
-        Ok(checked)
-    }
-
     /// Whether a violation depends on the order of lines with equal times.
-    fn by_times(&self, mut checked: Draft, input: Input, nil: NilReadMeaning) -> anyhow::Result<Draft> {
+    fn by_times(&self, mut checked: Draft, input: &Input, nil: NilReadMeaning) -> anyhow::Result<Draft> {
         let has_ties =
             |file: &EventReader| file.order() == Order::Lines && file.ties() > 0 && !file.was_set_back();
         let is_open = checked.verdict.outcome == RunOutcome::Violation
             && self.reading.order.is_none()
             && input.readers.iter().any(has_ties)
             && self.paths.iter().all(|path| path.is_file());
-        drop(input);
         if !is_open {
             return Ok(checked);
         }
@@ -460,45 +464,16 @@ fn known_state(operations: &Operations, initial: &Value) -> InitialState {
     keys.into_iter().filter_map(|key| state(&key).map(|state| (key, state))).collect()
 }
 
-/// A value that is lost if `nil` means an empty register.
-#[derive(Debug, PartialEq)]
-struct Lost {
-    /// The index of the operation that wrote or saw the lost value.
-    index: u64,
-    what: String,
-    /// The number of reads of `nil` that were invoked when their register had a value.
-    reads: usize,
-    /// The indices of all reads of `nil`.
-    found_nil: HashSet<u64>,
-}
-
-impl Lost {
-    /// Finds reads of `nil` that were invoked when their register certainly had a value, which is never deleted.
-    fn find(history: &History) -> Option<Self> {
-        let operations = &history.operations;
-        let mut filled: HashMap<NameId, (Nanos, usize)> = HashMap::new();
-        for at in 0..operations.len() {
-            let has_value = operations.outcome(at) == Outcome::Ok && !found_nil(operations, at);
-            let Some(ret) = operations.ret(at).filter(|_| has_value) else { continue };
-            let first = filled.entry(operations.key(at)).or_insert((ret, at));
-            *first = (*first).min((ret, at));
-        }
-        let reads = (0..operations.len()).filter(|at| found_nil(operations, *at));
-        let all = reads.clone().map(|at| operations.index(at)).collect();
-        let late: Vec<usize> = reads
-            .filter(|at| filled.get(&operations.key(*at)).is_some_and(|(ret, _)| *ret < operations.call(*at)))
-            .collect();
-        let read = *late.first()?;
-        let before = |at: &usize| {
-            let is_same = operations.key(*at) == operations.key(read) && !found_nil(operations, *at);
-            is_same
-                && operations.outcome(*at) == Outcome::Ok
-                && operations.ret(*at).is_some_and(|ret| ret < operations.call(read))
-        };
-        let last = (0..operations.len()).filter(before).max_by_key(|at| operations.ret(*at))?;
-        let row = operations.get(last);
-        Some(Self { index: row.index, what: what(&row), reads: late.len(), found_nil: all })
+/// Whether a read of `nil` was invoked when its key certainly had a value.
+fn has_nil_after_value(operations: &Operations) -> bool {
+    let mut filled: HashMap<NameId, Nanos> = HashMap::new();
+    for at in operations.with_outcome(Outcome::Ok).filter(|at| !found_nil(operations, *at)) {
+        let Some(end) = operations.ret(at) else { continue };
+        filled.entry(operations.key(at)).and_modify(|first| *first = end.min(*first)).or_insert(end);
     }
+
+    let mut reads = (0..operations.len()).filter(|at| found_nil(operations, *at));
+    reads.any(|at| filled.get(&operations.key(at)).is_some_and(|first| *first < operations.call(at)))
 }
 
 fn found_nil(operations: &Operations, at: usize) -> bool {
@@ -519,16 +494,6 @@ fn fill_nil(operations: &mut Operations, empty: &Value) {
         let filled =
             rows.map(|row| if is_nil_read(&row) { Operation { output: empty.clone(), ..row } } else { row });
         *operations = filled.collect();
-    }
-}
-
-/// The operation that proves that a register had a value.
-fn what(row: &Operation) -> String {
-    let key = row.key.as_ref().map_or_else(String::new, |key| format!(" to key {key}"));
-    match row.f.as_str() {
-        "write" => format!("the write of {}{key}", row.input),
-        "read" => format!("the value {} that was read{}", row.output, key.replace(" to ", " from ")),
-        _ => format!("the {} of {}{key}", row.f, row.input),
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use checker::Claim;
 use history::import::{
-    EventReader, Format, InitialState, Omission, Omitted, ReadOptions, adopt_completions, locate,
+    EventReader, Format, InitialState, Omission, Omitted, ReadOptions, adopt_completions, locate, read_keys,
     unify_numbers,
 };
 use history::timeline::{Found, Unit};
@@ -14,6 +14,7 @@ use internal::text::count;
 use serde_json::Value;
 
 use super::{Reading, clock_error, omissions};
+use crate::judge::criterion::Model;
 use crate::judge::truncation_remark;
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
@@ -32,6 +33,7 @@ pub(super) struct Input {
     pub(super) lacks_unit: bool,
     /// Whether the model checks the results of changes, such as their versions.
     pub(super) checks_results: bool,
+    has_keys_in_arguments: bool,
 }
 
 impl Input {
@@ -44,6 +46,7 @@ impl Input {
             assumed: Vec::new(),
             lacks_unit: false,
             checks_results: false,
+            has_keys_in_arguments: false,
         }
     }
 
@@ -57,6 +60,13 @@ impl Input {
             }
             _ => Self::merge(paths, reading)?,
         };
+
+        // A workload or a check of its own, like a user's model, defines what its arguments are.
+        let is_object = matches!(reading.model, None | Some(Model::Object(_))) && reading.workload.is_none();
+        if is_object && !reading.has_program() && !input.is_of_run() && reading.independent != Some(false) {
+            input.has_keys_in_arguments = read_keys(&mut input.history.operations);
+        }
+
         input.unify_numbers();
         if let Some(error) = reading.clock_error.map(Nanos::from) {
             input.lacks_unit = !clock_error::widen(&mut input.history.operations, error);
@@ -74,7 +84,7 @@ impl Input {
     }
 
     /// Whether `shakedown run` recorded one of the histories.
-    fn is_of_run(&self) -> bool {
+    pub(super) fn is_of_run(&self) -> bool {
         self.readers.iter().filter_map(EventReader::header).any(Header::is_run)
     }
 
@@ -172,6 +182,9 @@ impl Input {
                 remark(&format!("process 0 of this file is process {shift} here, and so on"));
             }
         }
+        if self.has_keys_in_arguments {
+            remarks.push("the reads have arguments, so the keys were taken from the arguments".to_owned());
+        }
         remarks.extend(self.number.iter().map(|text| {
             format!("numbers were also recorded as text, such as {text}; both are taken for the same value")
         }));
@@ -186,8 +199,8 @@ impl Input {
 
 fn read(path: &Path, reading: &Reading, order: Option<Order>) -> anyhow::Result<(EventReader, History)> {
     let mut reader = match EventReader::open_as(path, reading.options(), order, reading.choices()) {
-        Err(_) if path.join("history.edn").is_file() => {
-            bail!("{} is a directory of Jepsen; check the history.edn in it", path.display())
+        Err(_) if let Some(name) = history_of_jepsen(path) => {
+            bail!("{} is a directory of Jepsen; check the {name} in it", path.display())
         }
         Err(error) if path.is_dir() => {
             let path = path.display();
@@ -205,6 +218,12 @@ fn read(path: &Path, reading: &Reading, order: Option<Order>) -> anyhow::Result<
         history.operations.scale(unit.nanos());
     }
     Ok((reader, history))
+}
+
+/// The name of the file with the history, if this is the directory of a Jepsen test.
+fn history_of_jepsen(directory: &Path) -> Option<String> {
+    let names = ["history.edn", "history.json", "history.txt", "jepsen.log"].into_iter();
+    names.flat_map(|name| [name.to_owned(), format!("{name}.gz")]).find(|name| directory.join(name).is_file())
 }
 
 /// Converts times that are since 1970 in another unit, if those of another file certainly are since 1970. A short file does not show

@@ -5,7 +5,9 @@ use checker::RunOutcome;
 use history::import::{CasResult, Omission, Unsuccessful};
 use history::timeline::Found;
 use history::{Order, Topic};
+use internal::text::count;
 
+use super::alternatives::NilReadMeaning;
 use super::input::Input;
 use super::{AlternativeVerdict, Draft, Reading, omissions};
 
@@ -75,6 +77,9 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
                 settled_by: &[],
             }));
         }
+        if doubts.nil_reads > 0 && reading.nil.is_none() {
+            questions.push(of_nil(doubts.nil_reads, reading));
+        }
         questions.extend(of_omissions(&doubts.omissions, reading));
         if let Some(line) = doubts.cut {
             questions.push(Question {
@@ -89,6 +94,19 @@ pub(super) fn of(input: &Input, reading: &Reading) -> Vec<Question> {
         }
     }
     questions
+}
+
+/// What so many reads of `nil` have returned. Knossos takes that for unknown, and many clients for no value.
+pub(super) fn of_nil(reads: u64, reading: &Reading) -> Question {
+    Question {
+        what: format!("{} of nil", count(reads as usize, "read")),
+        cases: [
+            ("if nil is an unknown result".into(), "--nil unknown"),
+            ("if it means that there was no value".into(), "--nil absent"),
+        ],
+        other: Reading { nil: Some(NilReadMeaning::Absent), ..reading.clone() },
+        settled_by: &[RunOutcome::Violation],
+    }
 }
 
 /// One other reading takes all rows at their word.

@@ -47,7 +47,7 @@ pub struct Reading {
     #[arg(long, value_parser = one_of(&ORDERS), conflicts_with_all = ["follow", "merge"])]
     pub(crate) order: Option<Order>,
     /// The meaning of a successful read of nil in Jepsen's histories of registers
-    /// [default: checks both; the verdict is that of Knossos, with a note if the other one differs]
+    /// [default: checks both; the result is unknown if they differ]
     #[arg(long, value_enum, conflicts_with = "follow")]
     pub(crate) nil: Option<NilReadMeaning>,
     /// What became of operations that a table records as not successful: they may have happened (info), or certainly failed (fail)
@@ -111,6 +111,7 @@ impl Reading {
         (choices.unsuccessful, choices.cas_result, choices.is_cut) =
             (self.unsuccessful, self.cas_result, self.is_cut);
         choices.is_newest_first = self.is_newest_first;
+        choices.is_nil_absent = self.nil == Some(NilReadMeaning::Absent);
         choices.is_literal = self.is_literal;
         choices
     }

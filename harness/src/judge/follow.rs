@@ -85,6 +85,12 @@ impl<R: AsRef<Verdict>> Follow<'_, R> {
                 Ok(ReaderEvent::Event(event, line)) => {
                     received += 1;
                     completed += u64::from(event.kind != history::EventKind::Invoke);
+
+                    // Only a check of the whole file reads a key in an argument, or refuses it.
+                    let has_argument = event.kind == history::EventKind::Invoke && !event.value.is_null();
+                    if has_argument && history::import::is_read(&event.f) && !followed.is_run() {
+                        followed.stream = None;
+                    }
                     if let Some(stream) = &mut followed.stream {
                         stream.push(event).with_context(|| format!("{}:{line}", self.path.display()))?;
                     }

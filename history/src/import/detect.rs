@@ -130,6 +130,28 @@ impl Start {
         distinct(names.filter(|name| !record::Fields::is_known(name)))
     }
 
+    /// An unknown field of the first operations that behaves like a key.
+    pub(super) fn possible_key(&self, format: Format) -> Option<String> {
+        let source = Source::of_bytes(&self.bytes);
+        let records: Vec<Value> = match format {
+            Format::Edn => {
+                let mut forms = Forms::new(source);
+                std::iter::from_fn(|| Some(forms.next().ok()??.1)).collect()
+            }
+            Format::ElleJson => {
+                let mut objects = Objects::new(source);
+                std::iter::from_fn(|| Some(objects.next().ok()??.1)).collect()
+            }
+            _ => return None,
+        };
+
+        let invocations =
+            records.iter().filter(|record| record["type"] == "invoke" && record["process"] != "nemesis");
+        let invocations = Vec::from_iter(invocations.filter_map(Value::as_object));
+        let mut unknown = invocations.first()?.keys().filter(|name| !record::Fields::is_known(name));
+        unknown.find(|name| super::keys::behaves_like_key(&invocations, name)).cloned()
+    }
+
     /// Events of shakedown, Elle's operations and etcd's operations are JSON objects with different fields. Events without a
     /// header can be of Elle too. They are shakedown's unless one of the operations is not valid there.
     fn json(&self) -> Option<Format> {
@@ -149,7 +171,11 @@ impl Start {
             format = Some(Format::Jsonl);
         }
         // Shakedown's format has no arrays.
-        format.filter(|_| self.bytes.trim_ascii_start().first() != Some(&b'['))
+        let format = format.filter(|_| self.bytes.trim_ascii_start().first() != Some(&b'['))?;
+
+        // Its reader would ignore a key with another name.
+        let may_have_key = self.possible_key(Format::ElleJson).is_some();
+        Some(if may_have_key { Format::ElleJson } else { format })
     }
 
     fn edn(&self) -> Format {
@@ -191,6 +217,7 @@ fn is_only_of_jepsen(operation: &Value) -> bool {
     }
     function_of(f.into(), value) == "txn"
         || is_of_jepsen(f, value)
+        || super::keys::KEY_FIELDS[1..].iter().any(|name| operation.get(name).is_some())
         || operation["type"] == "ok" && is_argument
 }
 

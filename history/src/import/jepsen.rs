@@ -17,7 +17,7 @@ use super::edn::Forms;
 use super::json::Objects;
 use super::key_text;
 use super::nemesis::Action;
-use super::record::{Fields, Marks, Record, record_or_nemesis};
+use super::record::{Fields, Marks, Record, record_or_nemesis, strip_colons};
 use super::table::Table;
 use crate::stop::{Next, Stop, until_truncation};
 use crate::{Event, EventKind, Nanos, Process, Truncation, stamp};
@@ -100,6 +100,8 @@ pub(super) struct Records {
     pub(super) unsuccessful: u64,
     /// The columns of a table, or the fields of JSON objects, that have no meaning.
     pub(super) unused: Vec<String>,
+    /// One of those fields that behaves like a key.
+    pub(super) possible_key: Option<String>,
     /// The records of the nemesis so far.
     pub(super) nemesis: Vec<Action>,
     /// The time of the last record of a client.
@@ -112,8 +114,10 @@ impl Records {
         stream: &mut Stream,
         independent: Option<bool>,
         is_porcupine: bool,
+        is_nil_absent: bool,
     ) -> Result<Self, Stop> {
         let mut records = Self { is_porcupine, ..Self::default() };
+        records.workloads.is_nil_absent = is_nil_absent;
         let mut known = independent;
         while let Some((line, record)) = records.read(stream)? {
             known = known.or(shows_independence(&record));
@@ -155,6 +159,7 @@ impl Records {
                 }
                 Some(mut record) => {
                     record.end_if_never_returned();
+                    strip_colons(&mut record.event);
                     let compared = self.workloads.compare_steps(line, &record.event);
                     compared.map_err(|mismatch| Stop::Invalid(line, mismatch.to_string()))?;
 

@@ -11,14 +11,31 @@
 //! | `bump-clock` | `reset-clock` |
 //! | `partition`, `isolate-X` | `stop-partition`, `heal` |
 //!
-//! Any other operation, such as `bitflip` or `strobe-clock`, is a fault that lasts as long as the operation.
+//! The verb may also come last, as in `quorum-pause`. Any other operation, such as `bitflip` or `strobe-clock`, is a fault that lasts as long as the operation.
 
+use rustc_hash::FxHashSet;
 use serde_json::Value;
 
 use crate::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent};
 
 /// What `start-X` and `stop-X` mean the other way round for: stopping it is the fault.
 const PROCESSES: [&str; 8] = ["node", "nodes", "db", "server", "process", "master", "tserver", "leader"];
+const VERBS: [&str; 14] = [
+    "start",
+    "stop",
+    "kill",
+    "crash",
+    "restart",
+    "pause",
+    "resume",
+    "unpause",
+    "bump",
+    "reset",
+    "partition",
+    "isolate",
+    "heal",
+    "check",
+];
 /// The kind of a fault that is only called `start`.
 const UNNAMED: &str = "nemesis";
 const PARTITION: &str = "partition";
@@ -54,7 +71,10 @@ struct Active {
 /// The injections and heals of the faults, in the order of the file. `time` says when a record happened.
 pub(super) fn faults(actions: &[Action], time: impl Fn(&Action) -> Nanos) -> Vec<RunEntry> {
     let has_stop = actions.iter().any(|action| action.f == "stop");
-    let has_kills = actions.iter().any(|action| matches!(words(&action.f).0, "kill" | "crash"));
+    let kills =
+        actions.iter().map(|action| words(&action.f)).filter(|(verb, _)| matches!(*verb, "kill" | "crash"));
+    let killed = FxHashSet::from_iter(kills.map(|(_, subject)| subject));
+    let has_kills = !killed.is_empty();
 
     let mut entries = Vec::new();
     let mut kinds = Vec::new();
@@ -66,7 +86,7 @@ pub(super) fn faults(actions: &[Action], time: impl Fn(&Action) -> Nanos) -> Vec
 
         let mut heal =
             |fault: Active| entries.push(event(&fault, FaultPhase::Healed, time(last), &Value::Null));
-        let (kind, lasts) = match effect(&first.f, restarts) {
+        let (kind, lasts) = match effect(&first.f, restarts, &killed) {
             Effect::Begins(kind) => (kind, true),
             Effect::Passes(kind) => (kind, false),
             Effect::Heals(kind) => {
@@ -106,18 +126,20 @@ fn operations(actions: &[Action]) -> impl Iterator<Item = &[Action]> {
 
 /// The verb of a function and its subject: `start-partition` and `partition-start` have the same.
 fn words(f: &str) -> (&str, &str) {
+    let verb_first = f.split_once(['-', '_']).unwrap_or((f, ""));
     match f.rsplit_once(['-', '_']) {
         Some((subject, verb @ ("start" | "stop"))) => (verb, subject),
-        _ => f.split_once(['-', '_']).unwrap_or((f, "")),
+        Some((subject, verb)) if VERBS.contains(&verb) && !VERBS.contains(&verb_first.0) => (verb, subject),
+        _ => verb_first,
     }
 }
 
-/// `restarts` says whether a plain `start` is that of killed nodes.
-fn effect(f: &str, restarts: bool) -> Effect {
+/// `restarts` says whether a plain `start` is that of killed nodes. `killed` has the subjects of all kills.
+fn effect(f: &str, restarts: bool, killed: &FxHashSet<&str>) -> Effect {
     let (verb, subject) = words(f);
     let of_subject =
         |kind: &str| if subject.is_empty() { kind.to_owned() } else { format!("{kind}-{subject}") };
-    let is_process = PROCESSES.contains(&subject);
+    let is_process = PROCESSES.contains(&subject) || killed.contains(subject);
 
     match (verb, subject) {
         ("start", "") if restarts => Effect::Heals("kill".into()),
@@ -130,7 +152,7 @@ fn effect(f: &str, restarts: bool) -> Effect {
         ("kill" | "crash", _) => Effect::Begins(of_subject("kill")),
         ("restart", _) => Effect::Heals(of_subject("kill")),
         ("pause", _) => Effect::Begins(of_subject("pause")),
-        ("resume", _) => Effect::Heals(of_subject("pause")),
+        ("resume" | "unpause", _) => Effect::Heals(of_subject("pause")),
         ("bump", _) => Effect::Begins("clock".into()),
         ("reset", "" | "clock") => Effect::Heals("clock".into()),
         ("partition" | "isolate", _) => Effect::Begins(PARTITION.into()),
@@ -209,6 +231,16 @@ mod tests {
             ("kill-master kill-tserver start-master", "+kill-master 1, +kill-tserver 3, -kill-master 6"),
             ("check-clock-offsets bump-clock reset-clock", "+clock 3, -clock 6"),
             ("bitflip stop-packet", "+bitflip 1, -bitflip 2"),
+            ("quorum-pause quorum-resume", "+pause-quorum 1, -pause-quorum 4"),
+            (
+                "quorum-kill quorum-start one_kill one_restart",
+                "+kill-quorum 1, -kill-quorum 4, +kill-one 5, -kill-one 8",
+            ),
+            (
+                "clock-bump clock-reset net-partition net-heal",
+                "+clock 1, -clock 4, +partition 5, -partition 8",
+            ),
+            ("start-pause stop-pause", "+pause 1, -pause 4"),
             ("isolate-leader heal", "+partition 1, -partition 4"),
         ] {
             assert_eq!(events(&Vec::from_iter(functions.split(' '))).join(", "), expected, "{functions}");

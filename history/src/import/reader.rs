@@ -25,7 +25,7 @@ use crate::operation::{PairError, Pairing};
 use crate::pairing::Repairs;
 use crate::stop::Stop;
 use crate::timeline::{Found, Moment, Unit};
-use crate::{Event, Header, History, HistoryReader, Order, Process, ReadError, Timeline, Truncation};
+use crate::{Event, Header, History, HistoryReader, NameId, Order, Process, ReadError, Timeline, Truncation};
 
 /// Options for reading a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -70,6 +70,8 @@ pub struct Choices {
     pub is_newest_first: bool,
     /// Whether the rows of a table are taken at their word; see [`Omitted`](super::Omitted).
     pub is_literal: bool,
+    /// Whether a `:read` of `nil` in a multi-register has found nothing. Otherwise its result is unknown, as in Knossos.
+    pub is_nil_absent: bool,
 }
 
 /// What a file leaves open, so that several [`Choices`] are possible.
@@ -84,6 +86,10 @@ pub struct Doubts {
     pub cut: Option<u64>,
     /// The records that are read as less than they say.
     pub omissions: Vec<Omission>,
+    /// The number of reads that depend on [`Choices::is_nil_absent`], and were left out.
+    pub nil_reads: u64,
+    /// A field without a meaning that behaves like a key, if no operation has one.
+    pub possible_key: Option<String>,
 }
 
 /// Reads the events of a file of any format.
@@ -139,9 +145,12 @@ impl Inner {
         }
 
         let unused = if format == Format::ElleJson { start.unused_fields() } else { Vec::new() };
+        let possible_key = start.possible_key(format);
         let stream = open_stream(start, format, choices)?;
         let mut stream = if choices.is_newest_first { stream.reversed()? } else { stream };
-        let mut records = Records::new(&mut stream, independent, format == Format::PorcupineKv)?;
+        let mut records =
+            Records::new(&mut stream, independent, format == Format::PorcupineKv, choices.is_nil_absent)?;
+        records.possible_key = possible_key;
         records.interpreter.is_cut = choices.is_cut;
         records.unused = stream.table().map_or(unused, |table| table.columns.unused.clone());
         Ok(Self::Records(Box::new(records), stream))
@@ -366,6 +375,10 @@ impl EventReader {
         let mut history = pairing.finish(self.header().cloned());
         if let Inner::Records(records, stream) = &self.inner {
             self.doubts.unsuccessful = records.unsuccessful;
+            self.doubts.nil_reads = records.workloads.nil_reads;
+            let has_no_keys =
+                || (0..history.operations.len()).all(|at| history.operations.key(at) == NameId::NONE);
+            self.doubts.possible_key = records.possible_key.clone().filter(|_| has_no_keys());
             let of_operations = stream.table().filter(|table| table.is_sorted());
             self.doubts.cut = of_operations.map_or(records.interpreter.cut, |table| table.cut);
             if stream.table().is_some() {

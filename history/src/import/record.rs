@@ -81,6 +81,13 @@ pub(super) struct Fields {
     time: Value,
     #[serde(deserialize_with = "canonical::json")]
     key: Value,
+    /// Other names for `key`, which has precedence.
+    #[serde(deserialize_with = "canonical::json")]
+    k: Value,
+    #[serde(deserialize_with = "canonical::json")]
+    register: Value,
+    #[serde(deserialize_with = "canonical::json")]
+    object: Value,
     error: Value,
     node: Value,
     #[serde(rename = "final?", alias = "final", alias = "seek-to-beginning?")]
@@ -114,7 +121,7 @@ impl Fields {
 
     /// Whether a value or a key has an integer that is rounded.
     pub(super) fn is_rounded(&self) -> bool {
-        canonical::is_rounded(&self.value) || canonical::is_rounded(&self.key)
+        [&self.value, &self.key, &self.k, &self.register, &self.object].into_iter().any(canonical::is_rounded)
     }
 
     pub(super) fn is_known(name: &str) -> bool {
@@ -132,6 +139,9 @@ impl Fields {
             "index" => &mut self.index,
             "time" => &mut self.time,
             "key" => &mut self.key,
+            "k" => &mut self.k,
+            "register" => &mut self.register,
+            "object" => &mut self.object,
             "error" => &mut self.error,
             "node" => &mut self.node,
             // Consumers of Kafka seek to the beginning only at the end of a test.
@@ -175,7 +185,7 @@ pub(super) fn record(fields: Fields) -> Result<Option<Record>, String> {
         },
         process,
         f: function(fields.f, &fields.value)?,
-        key: text(fields.key),
+        key: [fields.key, fields.k, fields.register, fields.object].into_iter().find_map(text),
         value: fields.value,
         error: text(fields.error),
         node: text(fields.node).map(NodeId),
@@ -249,7 +259,7 @@ fn function(f: Value, value: &Value) -> Result<String, String> {
 /// The function for a name: `txn` for transactions that are called `read` or `write`.
 pub(super) fn function_of(name: String, value: &Value) -> String {
     let is_transaction = ["read", "write"].contains(&name.as_str())
-        && has_steps(value, |step| matches!(step, "r" | "w" | "append"));
+        && has_steps(value, |step| matches!(step.trim_start_matches(':'), "r" | "w" | "append"));
     if is_transaction { "txn".into() } else { name }
 }
 
@@ -257,6 +267,16 @@ pub(super) fn function_of(name: String, value: &Value) -> String {
 pub(super) fn has_steps(value: &Value, is_known: impl Fn(&str) -> bool) -> bool {
     let is_step = |step: &Value| step[0].as_str().is_some_and(&is_known);
     value.as_array().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
+}
+
+/// Removes the colons that remain when the keywords of a transaction are printed as JSON: `[":r", 1, null]`.
+pub(super) fn strip_colons(event: &mut Event) {
+    let is_step = |name: &str| matches!(name, ":r" | ":w" | ":append" | ":read" | ":write");
+    if matches!(event.f.as_str(), "txn" | "read" | "write") && has_steps(&event.value, is_step) {
+        for step in event.value.as_array_mut().into_iter().flatten() {
+            step[0] = step[0].as_str().map(|name| name[1..].to_owned()).into();
+        }
+    }
 }
 
 pub(super) fn text(value: Value) -> Option<String> {

@@ -12,7 +12,7 @@
 //! | Adya's G2 | `:insert [7 [nil 1]]` | `insert [null, 1]` of key `7` |
 //! | Maelstrom's echo | `:echo "a"` -> `{:type "echo_ok" :echo "a"}` | `echo "a"` -> `"a"` |
 //!
-//! All other operations are not changed. A `:read` of `nil` in a multi-register has an unknown result in Knossos, so it is
+//! All other operations are not changed. A `:read` of `nil` in a multi-register has an unknown result in Knossos, so by default it is
 //! omitted. Consumers of Kafka only seek to the beginning at the end of a test, so their polls belong to the final phase.
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -49,6 +49,10 @@ pub(in crate::import) struct Workloads {
     /// Whether such steps were compared, so that the converted ones must not be.
     pub(in crate::import) has_compared_steps: bool,
     pub(in crate::import) omissions: Vec<Omission>,
+    /// See [`Choices::is_nil_absent`](crate::import::Choices::is_nil_absent).
+    pub(in crate::import) is_nil_absent: bool,
+    /// The number of reads of `nil` in multi-registers that were omitted.
+    pub(in crate::import) nil_reads: u64,
 }
 
 /// The kind of an operation, detected by function and value.
@@ -147,7 +151,7 @@ impl Workloads {
         match kind {
             Kind::Transfer => transfer(event),
             Kind::EchoReply => event.value = event.value["echo"].take(),
-            Kind::MultiRegister => multi_register(event),
+            Kind::MultiRegister => self.nil_reads += multi_register(event, self.is_nil_absent),
             Kind::GuardedInsert => {
                 (event.key, event.value) = (Some(key_text(event.value[0].take())), event.value[1].take());
             }
@@ -213,10 +217,15 @@ fn transfer(event: &mut Event) {
     };
 }
 
-fn multi_register(event: &mut Event) {
-    let is_unknown = |step: &Value| event.kind == EventKind::Ok && step[0] == "read" && step[2].is_null();
+/// Returns the number of reads that it omits.
+fn multi_register(event: &mut Event, is_nil_absent: bool) -> u64 {
+    let may_be_unknown = event.kind == EventKind::Ok && !is_nil_absent;
+    let is_unknown = |step: &Value| may_be_unknown && step[0] == "read" && step[2].is_null();
+    let omitted = registers(&event.value, is_unknown).len();
+
     event.value = registers(&event.value, |step| !is_unknown(step)).into();
     event.f = "txn".into();
+    omitted as u64
 }
 
 /// Some steps of an operation on a multi-register, as those of a transaction.

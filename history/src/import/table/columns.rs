@@ -57,7 +57,7 @@ const NAMES: [(Column, &[&str]); 16] = [
     (Column::Start, &["start", "begin", "call", "start_time", "call_time", "invoked", "started"]),
     (Column::End, &["end", "finish", "return", "end_time", "return_time", "completed", "finished", "ended"]),
     (Column::Duration, &["duration", "latency", "elapsed"]),
-    (Column::Key, &["key", "register", "object"]),
+    (Column::Key, &crate::import::keys::KEY_FIELDS),
     (Column::Index, &["index"]),
     (Column::Node, &["node", "server", "host"]),
 ];
